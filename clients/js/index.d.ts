@@ -2,6 +2,8 @@
 
 /** Text and bytes are stored as they are, and any other value as JSON. */
 export type Data = string | ArrayBuffer | ArrayBufferView | number | boolean | object | null;
+/** Uint8Array<ArrayBuffer>, which Blob and fetch take, spelled so that TypeScript 4 reads it. */
+export type Bytes = ReturnType<Uint8Array["slice"]>;
 export type Attributes = Record<string, string | number | boolean | readonly string[]>;
 /** A version, or: no check, version 0, a version above 0. */
 export type Expect = number | "any" | "none" | "exists";
@@ -102,6 +104,18 @@ export interface ConsumeOptions extends ReadOptions {
   onCaughtUp?: () => void;
 }
 
+/** Returns the events to append, if any. It may be called again, and must change nothing. */
+export type Decide<State> = (state: State) => (Data | NewEvent)[] | Promise<(Data | NewEvent)[]>;
+
+export interface DecideOptions extends Abortable {
+  /** If events were stored with this key before, their result counts, whatever `decide` says. */
+  key?: string;
+}
+
+export interface UpdateOptions extends DecideOptions, Pick<ConsumeOptions, "onGone"> {
+  fromNumber?: number;
+}
+
 export interface RequestOptions extends Abortable {
   attributes?: Attributes;
   key?: string | true;
@@ -160,6 +174,8 @@ export interface ReplyOptions extends Abortable {
   /** Default: the job's namespace, followed by /reply. */
   namespace?: string;
   attributes?: Attributes;
+  /** With `false`, one node is enough instead of a majority, and each reply is stored. */
+  once?: boolean;
 }
 
 export interface BlobOptions extends Abortable {
@@ -176,7 +192,7 @@ export interface WeirEvent {
   readonly number: number | undefined;
   /** In `consume`, the `start` that continues after this event. */
   readonly cursor: string | undefined;
-  readonly data: Uint8Array;
+  readonly data: Bytes;
   /** The data as UTF-8. Invalid bytes become U+FFFD. */
   readonly text: string;
   json<T = any>(): T;
@@ -211,6 +227,9 @@ export class NewEvent {
   readonly options: EventOptions & { namespace?: string };
 }
 
+/** Returns the pattern that matches only this namespace. */
+export function patternOf(namespace: string): string;
+
 export class Weir {
   /** Takes the URLs of the nodes of one cluster. It connects when it is first used. */
   constructor(urls: string | readonly string[], options?: WeirOptions);
@@ -231,11 +250,14 @@ export class Weir {
    */
   update(
     namespace: string,
-    decide: (events: WeirEvent[]) => (Data | NewEvent)[] | Promise<(Data | NewEvent)[]>,
-    options?: Abortable & { key?: string; fromNumber?: number } & Pick<ConsumeOptions, "onGone">,
+    decide: Decide<WeirEvent[]>,
+    options?: UpdateOptions,
   ): Promise<Produced | undefined>;
 
-  /** Reads the events of the namespaces that match the glob patterns. */
+  /**
+   * Reads the events of the namespaces that match the glob patterns. In a pattern, `*`, `?`, `[`
+   * and `\` are special: to read a name, pass `patternOf(name)`.
+   */
   consume(patterns: string | readonly string[], options?: ConsumeOptions): Reader;
   /** Throws NotFound if the node does not have the event. */
   get(id: string, options?: ReadOptions): Promise<WeirEvent>;
@@ -270,7 +292,7 @@ export class Weir {
   /** Stores the content unless it is there, and resolves to its name, "sha256-...". */
   putBlob(content: BlobContent, options?: BlobOptions & { type?: string }): Promise<string>;
   /** Yields the content in pieces. Throws BadBlob instead of the last piece if it is wrong. */
-  getBlob(name: string, options?: BlobOptions): AsyncGenerator<Uint8Array, void>;
+  getBlob(name: string, options?: BlobOptions): AsyncGenerator<Bytes, void>;
 }
 
 export class WeirError extends Error {

@@ -117,6 +117,10 @@ const checks = {
 
   async values_that_would_change_are_refused() {
     await assert.rejects(weir.produce("/a", NaN), /NaN cannot be stored/);
+    for (const ttl of [NaN, Infinity]) {
+      await assert.rejects(weir.produce("/a", "x", { ttl }), { name: "TypeError", message: /ttl/ });
+      await assert.rejects(weir.produceBatch("/a", [new NewEvent("x", { ttl })]), TypeError);
+    }
     for (const attributes of [{ a: undefined }, { a: Uint8Array.of(1) }, { "a=b": "c" }]) {
       await assert.rejects(weir.consume("/a", { attributes }).toArray(), /the attribute/);
     }

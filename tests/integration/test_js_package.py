@@ -9,11 +9,13 @@ import shutil
 import sys
 
 from browser import Browser
+from certificates import Authority
 from weir_test import CLI, ROOT, Process, Server, Skip
 from weir_test import expect, expect_equal, free_port, main, slow_test, test
 
 PACKAGE = os.path.join(ROOT, "clients", "js")
 CHECKS = os.path.join(ROOT, "tests", "integration", "js_package_checks.mjs")
+NEW_TSC = os.path.join(ROOT, "tests/integration/typescript/node_modules/typescript/bin/tsc")
 
 
 def read(*path):
@@ -108,6 +110,49 @@ def blobs_and_replies_are_shared_with_the_command_line(folder):
     *texts, name = run(folder, "node", "--input-type=module", "-e", WITH_COMMAND_LINE, *arguments)
     texts.append(server.weir("blob", "get", name).stdout)
     expect_equal(texts, ["from the shell", "HELLO", "from JavaScript"], "blobs and reply")
+
+
+WITH_UNTRUSTED_CERTIFICATE = """
+const [module, url] = process.argv.slice(1);
+const weir = new (await import(module)).Weir([url, url + "/"], { timeout: 600000 });
+const calls = [
+  () => weir.produce("/a", "x"),
+  () => weir.produce("/a", "x", { key: true }),
+  () => weir.consume("/a", { follow: true }).toArray(),
+];
+for (const call of calls) await call().catch((error) => console.log(String(error)));
+"""
+
+
+@test
+def an_untrusted_certificate_is_an_error_at_once(folder):
+    certificate, key = Authority(os.path.join(folder, "authority")).sign("node", "IP:127.0.0.1")
+    server = Server(folder, "--tls-certificate", certificate, "--tls-key", key)
+    arguments = (os.path.join(PACKAGE, "src", "index.js"), f"https://127.0.0.1:{server.port}")
+    said = run(folder, "node", "--input-type=module", "-e", WITH_UNTRUSTED_CERTIFICATE, *arguments)
+    wanted = "Unavailable: .*certificate.*NODE_EXTRA_CA_CERTS"
+    expect_equal([bool(re.match(wanted, line)) for line in said], [True] * 3, f"errors {said}")
+
+
+WITH_BROWSER_FUNCTIONS = """
+import { Weir } from "./package/index.js";
+
+const weir = new Weir("");
+const { data } = await weir.get("");
+new Blob([data]);
+await crypto.subtle.digest("SHA-256", data);
+await weir.produce("/a", await weir.putBlob(data));
+for await (const piece of weir.getBlob("")) new Response(piece);
+"""
+
+
+@test
+def a_new_typescript_lets_browser_functions_take_the_bytes(folder):
+    if not os.path.exists(NEW_TSC):
+        raise Skip("TypeScript is missing: run deploy/install-deps --tests")
+    shutil.copytree(PACKAGE, os.path.join(folder, "package"))
+    write(folder, "a.mts", WITH_BROWSER_FUNCTIONS)
+    run(folder, "node", NEW_TSC, *"--strict --noEmit --target es2022 --module node16 a.mts".split())
 
 
 def add_check(name):

@@ -364,6 +364,51 @@ def shares_blobs_and_replies_with_the_command_line(folder, package):
 
 
 @scenario
+def update_returns_the_first_result_of_its_key(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    opened = client.ask("produce", namespace="/a", data="100", expect=0)["id"]
+    asked = {"namespace": "/a", "amount": 70}
+    repeated = {"number": 2, "repeated": True}
+    expect_equal(client.ask("withdraw", **asked, key="w1"), {"number": 2, "repeated": False})
+    expect_equal(client.ask("withdraw", **asked, key="w1"), repeated, "a repeat without events")
+    expect_equal(client.ask("withdraw", **asked, key="w1", raises=True), repeated, "one that fails")
+    with AnswerCutter(node, 1000) as cutter:
+        expect_equal(Client(package, cutter, node).ask("withdraw", **asked, key="w2"), None)
+    client.fails("WeirError", "withdraw", **asked, key="w2", raises=True)
+    expect_equal(texts(node, "/a"), ["100", "-70"], "events")
+    remove(node, opened)
+    expect_equal(client.ask("withdraw", **asked, key="w1"), repeated, "a repeat after a removal")
+    client.fails("Gone", "withdraw", **asked, key="w2")
+
+
+@scenario
+def replies_and_gets_blobs_at_a_node_that_is_cut_off(folder, package):
+    with Cluster(folder, 2) as cluster:
+        node = cluster[1]
+        path, content, name = blob_file(folder, MEBIBYTE + 1)
+        node.weir("blob", "put", path)
+        subscribe(node, "upper")
+        cluster[2].kill()
+        client = Client(package, node, timeout=20 * SLOWNESS)
+        expect_blob(client, folder, name, content)
+        client.send("work", subscription="upper", reply=True, once=False)
+        expect_equal(node.weir("request", "-n", "/upper", "--timeout=15s", "-d", "a").stdout, "A")
+
+
+@scenario
+def makes_a_pattern_of_a_name(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    names = ["/users/a1", "/users/a[1]", "/users/*", "/users/a?", "/users/a\\1", "/users/{a}"]
+    for name in names:
+        client.ask("produce", namespace=name, data="x")
+    for name in names:
+        events = client.send("consume", patterns=[client.ask("pattern_of", namespace=name)]).items()
+        expect_equal([event["namespace"] for event in events], [name], "namespaces")
+
+
+@scenario
 def has_typed_errors(folder, package):
     node = Server(folder)
     client = Client(package, node)

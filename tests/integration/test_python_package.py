@@ -8,6 +8,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import io
+import math
 import os
 import pathlib
 import re
@@ -18,6 +19,7 @@ import subprocess
 import sys
 import threading
 from datetime import datetime, timedelta, timezone
+from unittest import mock
 
 from certificates import Authority
 from weir_test import (
@@ -387,6 +389,27 @@ def https_checks_the_certificate(folder):
 
 
 @test
+def an_infinite_timeout_is_no_limit(folder):
+    url = url_of(Server(folder))
+    for timeout in (math.inf, timedelta.max):
+        weir.Weir(url, timeout=timeout).produce("/a")
+        asyncio.run(weir.AsyncWeir(url, timeout=timeout).produce("/a"))
+    expect_equal(len(list(weir.Weir(url, timeout=math.inf).consume(follow=True, limit=4))), 4)
+
+
+@test
+def asyncio_tries_the_second_address_of_a_name(folder):
+    node = Server(folder)
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as full:
+        with socket.create_connection(full.getsockname()):  # further connections get no answer
+            addresses = [full.getsockname(), ("127.0.0.1", node.port)]
+            found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", each) for each in addresses]
+            with mock.patch("socket.getaddrinfo", return_value=found):
+                client = weir.AsyncWeir(f"http://localhost:{node.port}", timeout=5 * SLOWNESS)
+                asyncio.run(client.produce("/a"))
+
+
+@test
 def an_answer_may_be_split_or_cut_off_at_any_byte(folder):
     class Pieces:
         def __init__(self, *pieces):
@@ -411,7 +434,8 @@ def an_answer_may_be_split_or_cut_off_at_any_byte(folder):
         b"Content-Length: 12\r\n\r\nab\r\n0\r\n\r\ncde",
         b"Transfer-Encoding: chunked\r\n\r\n2\r\nab\r\nA;x=y\r\n\r\n0\r\n\r\ncde\r\n0\r\n\r\n",
     ):
-        answer = b"HTTP/1.1 200 OK\r\n" + rest
+        interim = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\nLink: <a>\r\n\r\n"
+        answer = interim + b"HTTP/1.1 200 OK\r\n" + rest
         for at in range(len(answer)):
             expect_equal(body(answer[:at], answer[at:]), b"ab\r\n0\r\n\r\ncde", f"split at {at}")
             raises(ConnectionError, body, answer[:at])

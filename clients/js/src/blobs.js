@@ -11,6 +11,7 @@ import { Reader } from "./reader.js";
 
 /** @typedef {import("./nodes.js").Nodes} Nodes */
 /** @typedef {import("../index.js").BlobContent} Content */
+/** @typedef {import("../index.js").ReadOptions} ReadOptions */
 /** @typedef {import("../index.js").BlobOptions & {type?: string}} Options */
 
 const PART_BYTES = 1 << 20;
@@ -94,11 +95,12 @@ class Pass {
 /**
  * Returns the namespace's version, and its last copy if the last part is usable. With `last`, it
  * reads the namespace as if it ended at that number.
- * @param {Nodes} nodes @param {string} name @param {AbortSignal} [signal] @param {number} [last]
+ * @param {Nodes} nodes @param {string} name @param {ReadOptions} options @param {number} [last]
  */
-async function readHead(nodes, name, signal, last) {
-  const from = last ? `&from-number=${last}` : "";
-  const target = `/events/blobs/${name}?backwards&limit=1&on-gone=continue&linearizable${from}`;
+async function readHead(nodes, name, { linearizable, signal }, last) {
+  const target = withParameters(`/events/blobs/${name}?backwards&limit=1&on-gone=continue`, {
+    linearizable, "from-number": last,
+  });
   const { json } = await nodes.call(target, { accept: "application/json", signal });
   const part = json.events[0] && new WeirEvent(json.events[0]);
   /** @type {number} */
@@ -114,13 +116,13 @@ async function readHead(nodes, name, signal, last) {
 
 /**
  * Returns the last complete copy, or else the last copy.
- * @param {Nodes} nodes @param {string} name @param {AbortSignal} [signal]
+ * @param {Nodes} nodes @param {string} name @param {ReadOptions} options
  */
-async function findReadable(nodes, name, signal) {
-  const last = await readHead(nodes, name, signal);
+async function findReadable(nodes, name, options) {
+  const last = await readHead(nodes, name, options);
   let head = last;
   while (head.copy && head.copy.start > 1 && head.copy.end < head.copy.size) {
-    head = await readHead(nodes, name, signal, head.copy.start - 1);
+    head = await readHead(nodes, name, options, head.copy.start - 1);
   }
   return head.copy && head.copy.end === head.copy.size ? head : last;
 }
@@ -151,11 +153,26 @@ async function hasPolicy(nodes, name, signal) {
 /**
  * Reads parts by number. Callers notice removed parts by the missing bytes.
  * @param {Nodes} nodes @param {string} name @param {number} first @param {number} last
+ * @param {ReadOptions} options
+ */
+function readParts(nodes, name, first, last, options) {
+  const range = { fromNumber: first, limit: last - first + 1 };
+  return new Reader(nodes, `/events/blobs/${name}`, { ...range, ...options, onGone() {} });
+}
+
+/**
+ * Yields the data of these parts. It asks the leader only if some are missing, because the read may
+ * have moved to a node that is behind.
+ * @param {Nodes} nodes @param {string} name @param {number} first @param {number} last
  * @param {AbortSignal} [signal]
  */
-function readParts(nodes, name, first, last, signal) {
-  const options = { fromNumber: first, limit: last - first + 1, linearizable: true, signal };
-  return new Reader(nodes, `/events/blobs/${name}`, { ...options, onGone() {} });
+async function* download(nodes, name, first, last, signal) {
+  for (const linearizable of [false, true]) {
+    for await (const part of readParts(nodes, name, first, last, { linearizable, signal })) {
+      first = (part.number ?? last) + 1;
+      yield part.data;
+    }
+  }
 }
 
 /** An upload. The parts from `start` to `version` equal the bytes that it has passed. */
@@ -197,11 +214,12 @@ class Upload {
   /** Moves to the end of the stored copy if that is right so far, or else begins a fresh copy. */
   async catchUp() {
     const { nodes, name, options: { signal } } = this;
-    const { version, copy } = await readHead(nodes, name, signal);
+    const current = { linearizable: true, signal };
+    const { version, copy } = await readHead(nodes, name, current);
     if (copy && this.start === 0 && (await hasPolicy(nodes, name, signal))) {
       // A policy removes parts by their own age, so only a copy that begins now will do.
       this.startMin = version + 1;
-      this.type ??= (await readHead(nodes, name, signal, copy.start)).type;
+      this.type ??= (await readHead(nodes, name, current, copy.start)).type;
     }
     if (copy?.size !== this.size || copy.start < this.startMin) {
       return this.rewind(version + 1);
@@ -209,7 +227,7 @@ class Upload {
     if (copy.start !== this.start) {
       await this.rewind(copy.start);
     }
-    for await (const { data } of readParts(nodes, name, this.version + 1, version, signal)) {
+    for await (const { data } of readParts(nodes, name, this.version + 1, version, current)) {
       if (!areEqual(data, await this.pass.peek(data.length))) {
         break;
       }
@@ -272,7 +290,12 @@ export async function* getBlob(nodes, name, options) {
   if (!/^sha256-[0-9a-f]{64}$/.test(name)) {
     throw new TypeError("a blob's name is sha256- and 64 lower-case hexadecimal digits");
   }
-  const { version, copy } = await findReadable(nodes, name, options.signal);
+  const { signal } = options;
+  // The hash proves the content, so a node that has all of it need not ask the leader.
+  const local = await findReadable(nodes, name, { signal });
+  const { version, copy } = local.copy && local.copy.end === local.copy.size
+    ? local
+    : await findReadable(nodes, name, { linearizable: true, signal });
   if (!copy) {
     throw new NotFound(`there is no blob ${name}`);
   }
@@ -281,7 +304,7 @@ export async function* getBlob(nodes, name, options) {
   }
   const hash = await newHash();
   let length = 0;
-  for await (const { data } of readParts(nodes, name, copy.start, version, options.signal)) {
+  for await (const data of download(nodes, name, copy.start, version, signal)) {
     hash.update(data);
     length += data.length;
     const isLast = length >= copy.size;

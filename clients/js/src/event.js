@@ -11,7 +11,7 @@ const textOf = (value) =>
 
 export class WeirEvent {
   #line;
-  /** @type {Uint8Array | undefined} */
+  /** @type {import("../index.js").Bytes | undefined} */
   #bytes;
 
   /** @param {any} line The event, in the JSON format of the HTTP interface. */

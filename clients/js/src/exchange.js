@@ -3,6 +3,12 @@
 
 import { Unavailable, errorOfAnswer } from "./errors.js";
 
+/**
+ * Returns true if Node.js has refused the node's certificate. A browser does not tell.
+ * @param {any} cause
+ */
+export const isBadCertificate = (cause) => /CERT|LEAF_SIGNATURE|INVALID_CA/.test(cause?.code);
+
 export class Exchange {
   controller = new AbortController();
   decoder = new TextDecoder();
@@ -31,7 +37,10 @@ export class Exchange {
       const reason = this.controller.signal.aborted
         ? `no answer for ${Math.round(this.patience)} ms`
         : cause.message;
-      throw new Unavailable(`${this.url}: ${reason}`, { cause });
+      const advice = isBadCertificate(cause)
+        ? "; correct the node's certificate, or name its authority in NODE_EXTRA_CA_CERTS"
+        : "";
+      throw new Unavailable(`${this.url}: ${reason}${advice}`, { cause });
     } finally {
       clearTimeout(timer);
     }

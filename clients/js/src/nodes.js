@@ -2,7 +2,7 @@
 
 import { binaryString, bytesOfText } from "./bytes.js";
 import { Unavailable, UnknownOutcome, VersionConflict } from "./errors.js";
-import { Exchange } from "./exchange.js";
+import { Exchange, isBadCertificate } from "./exchange.js";
 import { checkOptions, checkText, checkTimeout, textList } from "./options.js";
 
 const PATIENCE_MIN = 1000;
@@ -45,7 +45,7 @@ export function pause(ms, signal) {
  */
 function isRefusal(error) {
   return REFUSALS.includes(error.type) || error.cause?.code === "UND_ERR_CONNECT_TIMEOUT" ||
-    ["connect", "getaddrinfo"].includes(error.cause?.syscall);
+    ["connect", "getaddrinfo"].includes(error.cause?.syscall) || isBadCertificate(error.cause);
 }
 
 /** @param {string} text */
@@ -65,6 +65,8 @@ function baseUrl(text) {
 /** The attempts of one call. */
 export class Retries {
   count = 0;
+  /** The attempts in a row that have met an invalid certificate, which will stay invalid. */
+  badCertificates = 0;
 
   /** @param {Nodes} nodes @param {number} timeout @param {AbortSignal} [signal] */
   constructor(nodes, timeout, signal) {
@@ -83,7 +85,8 @@ export class Retries {
     }
     this.nodes.leave(url);
     const left = this.deadline - performance.now();
-    if (left <= 0) {
+    this.badCertificates = isBadCertificate(error.cause) ? this.badCertificates + 1 : 0;
+    if (left <= 0 || this.badCertificates === this.nodes.urls.length) {
       throw error;
     }
     this.nodes.onRetry?.(error, url);

@@ -72,13 +72,21 @@ export function withParameters(target, parameters) {
 }
 
 /**
+ * Returns the pattern that matches only this namespace.
+ * @param {string} namespace
+ */
+export function patternOf(namespace) {
+  checkText(namespace, "the namespace");
+  return namespace.replace(/[*?[\]{}\\]/g, "\\$&");
+}
+
+/**
  * Returns the target that reads exactly this namespace.
  * @param {string} namespace
  */
 export function namespaceTarget(namespace) {
-  checkText(namespace, "the namespace");
+  const escaped = patternOf(namespace);
   const [root, ...parts] = namespace.split("/");
-  const escaped = namespace.replace(/[*?[\]{}\\]/g, "\\$&");
   if (root === "" && escaped === namespace && !parts.some((part) => /^\.{0,2}$/.test(part))) {
     return `/events/${parts.map(encodeURIComponent).join("/")}`;
   }

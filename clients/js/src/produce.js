@@ -2,11 +2,13 @@
 
 import { base64OfBytes, bytesOfText } from "./bytes.js";
 import { randomKey } from "./crypto.js";
-import { NotReplicated } from "./errors.js";
+import { Conflict, NotReplicated } from "./errors.js";
 import { checkOptions, checkText, withParameters } from "./options.js";
 
 /** @typedef {import("../index.js").Data} Data */
 /** @typedef {import("../index.js").EventOptions & {namespace?: string}} EventOptions */
+
+export const JSON_LINES = "application/x-ndjson";
 
 export class NewEvent {
   /** @param {Data} [data] @param {EventOptions} [options] */
@@ -52,6 +54,9 @@ function lineStart({ namespace, attributes, parent, ttl }) {
   if (Object.values(attributes ?? {}).some(ArrayBuffer.isView)) {
     throw new TypeError("an attribute cannot hold bytes; encode them as text");
   }
+  if (typeof ttl === "number" && !Number.isFinite(ttl)) {
+    throw new TypeError(`the ttl cannot be ${ttl}; pass milliseconds, or no ttl to keep the event`);
+  }
   const json = JSON.stringify({ namespace, attributes, parent, ttl_ms: ttl });
   return json === "{}" ? "{" : `${json.slice(0, -1)},`;
 }
@@ -94,7 +99,7 @@ export async function produce(nodes, namespace, events, options) {
   const version = expect === undefined ? undefined : String(expect);
   const target = withParameters("/events", { namespace, expect: version, replicas });
   const { status, json } = await nodes.call(target, {
-    method: "POST", type: "application/x-ndjson", body, stores: true, key, signal,
+    method: "POST", type: JSON_LINES, body, stores: true, key, signal,
   });
   const produced = { count: 1, repeated: false, ...json };
   if (status === 202) {
@@ -102,4 +107,27 @@ export async function produce(nodes, namespace, events, options) {
     throw new NotReplicated(message, { status, produced });
   }
   return produced;
+}
+
+/**
+ * Returns the result of the produce that had this key, if there was one. The leader checks the key
+ * before the version, so this request is a repeat or is refused.
+ * @param {import("./nodes.js").Nodes} nodes @param {string} namespace
+ * @param {string | undefined} key @param {AbortSignal} [signal]
+ * @returns {Promise<import("../index.js").Produced | undefined>}
+ */
+export async function findKey(nodes, namespace, key, signal) {
+  if (typeof key !== "string") {
+    return undefined;
+  }
+  const target = withParameters("/events", { namespace, expect: Number.MAX_SAFE_INTEGER });
+  const call = { method: "POST", type: JSON_LINES, body: '{"data":""}\n', key, signal };
+  try {
+    return { count: 1, ...(await nodes.call(target, call)).json };
+  } catch (error) {
+    if (error instanceof Conflict) {
+      return undefined;
+    }
+    throw error;
+  }
 }

@@ -1,7 +1,7 @@
 // The client. index.d.ts describes its methods.
 
 import { getBlob, putBlob } from "./blobs.js";
-import { ErrorReply, Gone, NoReply, NotFound, VersionConflict, goneInUpdate } from "./errors.js";
+import { ErrorReply, Gone, NoReply, NotFound } from "./errors.js";
 import { WeirEvent } from "./event.js";
 import { Nodes, pause } from "./nodes.js";
 import {
@@ -11,11 +11,11 @@ import {
 import { unpark } from "./parked.js";
 import { produce } from "./produce.js";
 import { Reader } from "./reader.js";
+import { update } from "./update.js";
 import { handle, work } from "./worker.js";
 
 /** @typedef {import("../index.js").Weir} Declared */
 
-const CONFLICT_PAUSE_MAX = 200;
 const LAST_ATTEMPTS_MAX = 8;
 
 export class Weir {
@@ -39,52 +39,8 @@ export class Weir {
   }
 
   /** @type {Declared["update"]} */
-  async update(namespace, decide, options = {}) {
-    checkOptions(options, "key fromNumber onGone signal");
-    const { key, signal } = options;
-    const target = namespaceTarget(namespace);
-    /** @type {WeirEvent[]} */
-    const events = [];
-    let version = (options.fromNumber ?? 1) - 1;
-    let reported = 0;
-    /** @param {import("../index.js").GoneNotice} notice */
-    const noteGone = (notice) => {
-      reported = Math.max(reported, notice.last_number ?? 0);
-      options.onGone?.(notice);
-    };
-    const onGone = options.onGone && noteGone;
-    for (let conflicts = 1; ; conflicts++) {
-      const read = { fromNumber: version + 1, linearizable: true, onGone, signal };
-      try {
-        for await (const item of new Reader(this.#nodes, target, read)) {
-          events.push(item);
-          version = item.number ?? version;
-        }
-      } catch (error) {
-        // An error of `onGone` itself is passed on unchanged.
-        throw error instanceof Gone && !onGone
-          ? goneInUpdate(namespace, error, options.fromNumber ?? 1)
-          : error;
-      }
-      // The version is above the last event's number if the newest events were removed.
-      version = Math.max(version, reported);
-      const decided = await decide([...events]);
-      if (!Array.isArray(decided)) {
-        throw new TypeError("decide must return an array of new events, which may be empty");
-      }
-      if (decided.length === 0) {
-        return undefined;
-      }
-      try {
-        return await produce(this.#nodes, namespace, decided, { expect: version, key, signal });
-      } catch (error) {
-        if (!(error instanceof VersionConflict) || error.expectation !== "too_low") {
-          throw error;
-        }
-        reported = error.version;
-      }
-      await pause(Math.random() * Math.min(2 ** conflicts, CONFLICT_PAUSE_MAX), signal);
-    }
+  update(namespace, decide, options = {}) {
+    return update(this.#nodes, namespace, decide, options);
   }
 
   /** @type {Declared["consume"]} */

@@ -154,8 +154,8 @@ class Job extends WeirEvent {
 
   /** @type {import("../index.js").Job["reply"]} */
   async reply(data, options = {}) {
-    checkOptions(options, "error namespace attributes signal");
-    const { namespace = `${this.namespace}/reply`, error, signal } = options;
+    checkOptions(options, "error namespace attributes once signal");
+    const { namespace = `${this.namespace}/reply`, error, once = true, signal } = options;
     const { nodes, subscription } = this.#leases;
     const isReply = this.parent && this.namespace.endsWith("/reply");
     if (namespace === this.namespace || (isReply && !options.namespace)) {
@@ -165,7 +165,7 @@ class Job extends WeirEvent {
     const correlation = this.attributes.correlation ?? this.id;
     const failure = error === undefined ? undefined : { error: String(error) };
     const attributes = { correlation, ...options.attributes, ...failure };
-    const key = `reply-${subscription}-${this.id}`;
+    const key = once ? `reply-${subscription}-${this.id}` : undefined;
     return produce(nodes, namespace, [data], { parent: this.id, attributes, key, signal });
   }
 }

@@ -18,7 +18,7 @@ from ._errors import (
     VersionConflict,
     WeirError,
 )
-from ._events import Event, NewEvent, Produced, Removal
+from ._events import Event, NewEvent, Produced, Removal, pattern_of
 from ._reading import AsyncEvents
 from ._working import AsyncJob
 
@@ -47,4 +47,5 @@ __all__ = [
     "VersionConflict",
     "Weir",
     "WeirError",
+    "pattern_of",
 ]

@@ -25,17 +25,22 @@ class _Copy:
     size: int = 0
     stored: int = 0
 
+    def is_complete(self) -> bool:
+        return self.start > 0 and self.stored == self.size
 
-async def _last_line(cluster: Cluster, name: str, last: int | None) -> Any:
+
+async def _last_line(cluster: Cluster, name: str, last: int | None, linearizable: bool) -> Any:
     """Returns the part with the number `last`, by default the version; or a mark if it is gone."""
-    query = {"backwards": True, "limit": 1, "on-gone": "continue", "linearizable": True}
+    query = {"backwards": True, "limit": 1, "on-gone": "continue", "linearizable": linearizable}
     if last:
         query["from-number"] = last
     return await cluster.call(Request("GET", f"/events/blobs/{name}", query))
 
 
-async def _last_copy(cluster: Cluster, name: str, last: int | None = None) -> _Copy:
-    line = await _last_line(cluster, name, last)
+async def _last_copy(
+    cluster: Cluster, name: str, last: int | None = None, linearizable: bool = True
+) -> _Copy:
+    line = await _last_line(cluster, name, last, linearizable)
     if "mark" in line:
         return _Copy(line.get("last_number", 0))
     part = Event(line)
@@ -46,12 +51,12 @@ async def _last_copy(cluster: Cluster, name: str, last: int | None = None) -> _C
     return _Copy(version, start, size, offset + len(part.data))
 
 
-async def _readable_copy(cluster: Cluster, name: str) -> _Copy:
+async def _readable_copy(cluster: Cluster, name: str, linearizable: bool) -> _Copy:
     """Returns the last complete copy, or else the last copy."""
-    last = copy = await _last_copy(cluster, name)
+    last = copy = await _last_copy(cluster, name, None, linearizable)
     while copy.start > 1 and copy.stored < copy.size:
-        copy = await _last_copy(cluster, name, copy.start - 1)
-    return copy if copy.start and copy.stored == copy.size else last
+        copy = await _last_copy(cluster, name, copy.start - 1, linearizable)
+    return copy if copy.is_complete() else last
 
 
 async def _has_policy(cluster: Cluster, name: str) -> bool:
@@ -77,42 +82,60 @@ def _number(part: Event, key: str) -> int:
     return int(value) if isinstance(value, str) and re.fullmatch("[0-9]{1,20}", value) else -1
 
 
-def _parts(cluster: Cluster, name: str, first: int, last: int) -> AsyncEvents:
-    query = {"namespace": f"/blobs/{name}", "from-number": first, "linearizable": True}
+def _parts(
+    cluster: Cluster, name: str, first: int, last: int, linearizable: bool = True
+) -> AsyncEvents:
+    query = {"namespace": f"/blobs/{name}", "from-number": first, "linearizable": linearizable}
     return AsyncEvents(cluster, query, last - first + 1, on_gone=lambda _: None)
 
 
 class Download:
+    """The hash proves the content, so the leader is asked only if the node lacks some parts."""
+
     def __init__(self, cluster: Cluster, name: str) -> None:
         if not re.fullmatch("sha256-[0-9a-f]{64}", name):
             raise ValueError(f"{name!r} is not a blob's name: 'sha256-' and 64 hexadecimal digits")
         self._cluster = cluster
         self._name = name
         self._parts: AsyncEvents | None = None
+        self._first = self._last = 0  # the numbers of the parts that are still to come
+        self._is_linearizable = False  # of `_parts`
         self._digest = hashlib.sha256()
 
     async def next(self) -> bytes | None:
         """Returns the next piece, or None after the last piece if the hash is right."""
-        name = self._name
         if not self._parts:
-            copy = await _readable_copy(self._cluster, name)
-            if not copy.start:
-                raise NotFound(f"there is no blob {name}")
-            if copy.stored < copy.size:
-                detail = f"it has {copy.stored} of {copy.size} bytes; put it again"
-                raise BadBlob(f"the blob {name} is incomplete: {detail}")
-            self._parts = _parts(self._cluster, name, copy.start, copy.version)
-        async for part in self._parts:
+            copy = await self._find()
+            self._first, self._last = copy.start, copy.version
+            self._parts = _parts(self._cluster, self._name, self._first, self._last, False)
+        part = await anext(self._parts, None)
+        if not part and self._first <= self._last and not self._is_linearizable:
+            self._is_linearizable = True  # the read may have moved to a node that is behind
+            self._parts = _parts(self._cluster, self._name, self._first, self._last)
+            part = await anext(self._parts, None)
+        if part:
+            self._first = (part.number or 0) + 1
             piece = part.data
             self._digest.update(piece)
             return piece
-        if "sha256-" + self._digest.hexdigest() != name:
-            raise BadBlob(f"the blob {name} is damaged or partly removed; put it again")
+        if "sha256-" + self._digest.hexdigest() != self._name:
+            raise BadBlob(f"the blob {self._name} is damaged or partly removed; put it again")
         return None
 
     async def close(self) -> None:
         if self._parts:
             await self._parts.aclose()
+
+    async def _find(self) -> _Copy:
+        copy = await _readable_copy(self._cluster, self._name, linearizable=False)
+        if not copy.is_complete():
+            copy = await _readable_copy(self._cluster, self._name, linearizable=True)
+        if not copy.start:
+            raise NotFound(f"there is no blob {self._name}")
+        if copy.stored < copy.size:
+            detail = f"it has {copy.stored} of {copy.size} bytes; put it again"
+            raise BadBlob(f"the blob {self._name} is incomplete: {detail}")
+        return copy
 
 
 class Upload:
@@ -172,7 +195,7 @@ class Upload:
     async def _renew(self, copy: _Copy) -> None:
         """A policy removes parts by their own age, so only a copy that begins now will do."""
         self._start_min = copy.version + 1
-        line = await _last_line(self._cluster, self._name, copy.start)
+        line = await _last_line(self._cluster, self._name, copy.start, linearizable=True)
         if "mark" not in line:
             self._type = Event(line).attributes.get("content-type")
 

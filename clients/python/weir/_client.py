@@ -3,7 +3,6 @@
 import asyncio
 import io
 import os
-import random
 import ssl
 import time
 from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
@@ -13,14 +12,13 @@ from urllib.parse import quote
 
 from ._blobs import Download, Upload
 from ._cluster import Attempts, Cluster
-from ._errors import ErrorReply, Gone, NoReply, Unavailable, VersionConflict, gone_in_update
+from ._errors import ErrorReply, Gone, NoReply, Unavailable
 from ._events import (
     Attributes,
     Duration,
     Event,
     Expect,
     Produced,
-    Removal,
     attribute_parameters,
     duration_text,
     encode_batch,
@@ -34,6 +32,7 @@ from ._interrupts import is_handling_interrupt
 from ._producing import store
 from ._reading import AsyncEvents, OnGone
 from ._runtime import AsyncioRuntime, Runtime
+from ._updating import History, append_decided
 from ._working import RETRY_SECONDS, RETRY_SECONDS_MAX, AsyncJob, Backoff, Worker, subscription_path
 
 LAST_ATTEMPTS_MAX = 8
@@ -193,6 +192,7 @@ class AsyncWeir:
     ) -> AsyncEvents:
         """Iterates over the events that match a pattern, or over all events.
 
+        In a pattern, `*`, `?`, `[` and `\\` are special: to read a name, pass `pattern_of(name)`.
         `start` is a cursor, an event's id, "beginning" or "end". With `follow`, it waits for new
         events, and never gives up on the nodes. With `latest`, it yields the last event of each
         namespace. Removed events raise Gone, unless `on_gone` takes the notice.
@@ -249,56 +249,10 @@ class AsyncWeir:
         If another client appends first, `decide` is called again, with those events too.
         Returns None if `decide` returns no events. If one of the numbers was removed, it raises
         Gone, unless `on_gone` takes the notice: then `decide` gets the remaining events.
+        If events were stored with `key` before, it returns their result, whatever `decide` says.
         """
-        history: list[Event] = []
-        version = from_number - 1
-        reported = 0
-        deadline = time.monotonic() + self._cluster.timeout
-        pause = 0.002
-        while True:
-            version = await self._read_history(namespace, history, version, on_gone)
-            version = max(version, reported)  # older nodes do not name the missing numbers
-            if not (body := encode_batch(decide(tuple(history)))):
-                return None
-            try:
-                return await store(
-                    self._cluster, namespace, body, is_batch=True, expect=version, key=key
-                )
-            except VersionConflict as conflict:
-                if conflict.version < version or time.monotonic() >= deadline:
-                    raise
-                reported = conflict.version
-            await self._runtime.sleep(random.uniform(0, pause))
-            pause = min(2 * pause, 0.1)
-
-    async def _read_history(
-        self, namespace: str, history: list[Event], version: int, on_gone: OnGone | None
-    ) -> int:
-        """Appends the events after `version` to `history`, and returns the version after them."""
-        removed = 0
-
-        def note(removal: Removal) -> None:
-            nonlocal removed
-            removed = max(removed, removal.last_number or 0)
-            if on_gone:
-                on_gone(removal)
-
-        read = self.consume(
-            pattern_of(namespace),
-            from_number=version + 1,
-            linearizable=True,
-            on_gone=note if on_gone else None,
-        )
-        try:
-            async for event in read:
-                history.append(event)
-                version = event.number or version
-        except Gone as gone:
-            if on_gone:  # it has raised the error itself
-                raise
-            has_history = bool(history) or (gone.first_number or 0) > version + 1
-            raise gone_in_update(namespace, gone, has_history) from None
-        return max(version, removed)
+        history = History(self._cluster, namespace, from_number, on_gone)
+        return await append_decided(self._cluster, namespace, history.read, decide, key)
 
     async def request(
         self,

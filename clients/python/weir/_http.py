@@ -122,13 +122,8 @@ class Exchange:
         # A node that refuses a large body may answer and close before it has all of it.
         with contextlib.suppress(ConnectionError):
             await self._connection.send(self.node.encode(request), self.seconds)
-        while b"\r\n\r\n" not in self._buffer and len(self._buffer) < HEAD_BYTES_MAX:
-            await self._receive()
-        head, ending, self._buffer = self._buffer.partition(b"\r\n\r\n")
-        status = _STATUS_LINE.match(head)
-        if not status or not ending:
-            raise ConnectionError(f"the answer is not HTTP: {head[:40]!r}")
-        self.status = int(status[1])
+        while self.status < 200:  # interim answers, such as 100 Continue, have no body
+            head = await self._read_head()
         lines = (line.partition(b":") for line in head.lower().split(b"\r\n")[1:])
         headers = {name: value.strip() for name, _, value in lines}
         self._is_chunked = headers.get(b"transfer-encoding") == b"chunked"
@@ -156,6 +151,16 @@ class Exchange:
         if self._connection:
             self._connection.close()
             self._connection = None
+
+    async def _read_head(self) -> bytes:
+        while b"\r\n\r\n" not in self._buffer and len(self._buffer) < HEAD_BYTES_MAX:
+            await self._receive()
+        head, ending, self._buffer = self._buffer.partition(b"\r\n\r\n")
+        status = _STATUS_LINE.match(head)
+        if not status or not ending:
+            raise ConnectionError(f"the answer is not HTTP: {head[:40]!r}")
+        self.status = int(status[1])
+        return head
 
     async def _receive(self) -> None:
         assert self._connection

@@ -2,13 +2,48 @@
 
 import re
 import uuid
+from typing import Any
 
 from ._cluster import Attempts, Cluster, log
-from ._errors import NotReplicated
+from ._errors import Conflict, NotReplicated
 from ._events import Attributes, Duration, Expect, Produced, attribute_parameters, duration_text
 from ._http import Request, header_value
 
 REPLICAS_SECONDS = 5.0
+UNREACHABLE_VERSION = 2**53 - 1
+JSON_LINES = {"Content-Type": "application/x-ndjson"}
+
+
+def key_header(key: str | None) -> dict[str, str]:
+    if key is None:
+        return {}
+    escaped = re.sub(r'["\\]', r"\\\g<0>", header_value("key", key))
+    return {"Idempotency-Key": f'"{escaped}"'}
+
+
+def _produced_of(answer: dict[str, Any]) -> Produced:
+    return Produced(
+        answer["id"],
+        answer["cursor"],
+        answer.get("count", 1),
+        answer.get("number"),
+        answer.get("repeated", False),
+    )
+
+
+async def find_key(cluster: Cluster, namespace: str, key: str | None) -> Produced | None:
+    """Returns the result of the produce that had this key, if there was one.
+
+    The leader checks the key before the version, so this request is a repeat or is refused.
+    """
+    if key is None:
+        return None
+    query = {"namespace": namespace, "expect": UNREACHABLE_VERSION}
+    request = Request("POST", "/events", query, b'{"data":""}\n', JSON_LINES | key_header(key))
+    try:
+        return _produced_of(await cluster.call(request))
+    except Conflict:
+        return None
 
 
 async def store(
@@ -26,10 +61,7 @@ async def store(
 ) -> Produced:
     if key is None and expect is not None:
         key = uuid.uuid4().hex  # otherwise a retry would conflict with its own events
-    headers = {"Content-Type": "application/x-ndjson"} if is_batch else {}
-    if key is not None:
-        escaped = re.sub(r'["\\]', r"\\\g<0>", header_value("key", key))
-        headers["Idempotency-Key"] = f'"{escaped}"'
+    headers = (JSON_LINES if is_batch else {}) | key_header(key)
     query = {
         "namespace": namespace,
         "attr": attribute_parameters(attributes),
@@ -42,13 +74,7 @@ async def store(
     status, answer = await attempts.produce(Request("POST", "/events", query, body, headers), key)
     if "remark" in answer:
         log.info("%s: %s", namespace, answer["remark"])
-    produced = Produced(
-        answer["id"],
-        answer["cursor"],
-        answer.get("count", 1),
-        answer.get("number"),
-        answer.get("repeated", False),
-    )
+    produced = _produced_of(answer)
     if status == 202:
         detail = f"the events are stored, but so far on {answer['nodes']} of {replicas} nodes"
         error = NotReplicated(detail, status)

@@ -18,6 +18,8 @@ T = TypeVar("T")
 Action = Callable[[], Coroutine[Any, Any, None]]
 
 PIECE_BYTES = 256 * 1024
+NEXT_ADDRESS_SECONDS = 0.25  # as RFC 8305 recommends
+SOCKET_SECONDS_MAX = 2e6  # a longer timeout overflows, so it counts as no limit
 
 
 class Connection(Protocol):
@@ -75,13 +77,16 @@ class _BlockingConnection:
     def __init__(self, connected: socket.socket) -> None:
         self._socket = connected
 
+    def _set_timeout(self, seconds: float) -> None:
+        self._socket.settimeout(seconds if seconds <= SOCKET_SECONDS_MAX else None)
+
     async def send(self, data: bytes, seconds: float) -> None:
-        self._socket.settimeout(seconds)
+        self._set_timeout(seconds)
         for offset in range(0, len(data), PIECE_BYTES):
             self._socket.sendall(data[offset : offset + PIECE_BYTES])
 
     async def receive(self, seconds: float) -> bytes:
-        self._socket.settimeout(seconds)
+        self._set_timeout(seconds)
         return self._socket.recv(PIECE_BYTES)
 
     def is_reusable(self) -> bool:
@@ -154,7 +159,9 @@ class AsyncioRuntime:
         self, host: str, port: int, tls: ssl.SSLContext | None, seconds: float
     ) -> Connection:
         async with asyncio.timeout(seconds):
-            streams = await asyncio.open_connection(host, port, ssl=tls, limit=PIECE_BYTES)
+            streams = await asyncio.open_connection(
+                host, port, ssl=tls, limit=PIECE_BYTES, happy_eyeballs_delay=NEXT_ADDRESS_SECONDS
+            )
         return _AsyncioConnection(*streams)
 
     async def sleep(self, seconds: float) -> None:

@@ -98,10 +98,12 @@ class AsyncJob(LeasedEvent):
         error: str | None = None,
         attributes: Attributes | None = None,
         namespace: str | None = None,
+        once: bool = True,
     ) -> Produced:
         """Stores the reply, by default in NAMESPACE/reply. It does not acknowledge the job.
 
-        Only the first reply to a job is stored, even if the job is delivered again.
+        Only the first reply to a job is stored, even if the job is delivered again. That needs a
+        majority of the nodes. With `once=False`, one node is enough, and each reply is stored.
         """
         own = self.attributes
         is_reply = self.namespace.endswith("/reply") and self.parent and "correlation" in own
@@ -118,7 +120,7 @@ class AsyncJob(LeasedEvent):
             encode_data(data),
             attributes=added if error is None else {**added, "error": error},
             parent=self.id,
-            key=f"reply-{self._worker.name}-{self.id}",
+            key=f"reply-{self._worker.name}-{self.id}" if once else None,
         )
 
 

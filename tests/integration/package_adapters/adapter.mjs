@@ -4,7 +4,7 @@
 import { createReadStream, createWriteStream } from "node:fs";
 import { createInterface } from "node:readline";
 import { pipeline } from "node:stream/promises";
-import { LeaseLost, Weir, WeirError } from "../../../clients/js/src/index.js";
+import { LeaseLost, Weir, WeirError, patternOf } from "../../../clients/js/src/index.js";
 
 const milliseconds = (seconds) => (seconds === undefined ? undefined : seconds * 1000);
 const print = (line) => process.stdout.write(JSON.stringify(line) + "\n");
@@ -13,6 +13,15 @@ const weir = new Weir(process.argv.slice(2), {
   token: process.env.WEIR_TOKEN,
   timeout: milliseconds(process.env.ADAPTER_TIMEOUT),
 });
+
+function withdrawal(balance, amount, raises) {
+  if (balance < amount && raises) {
+    throw new WeirError("not enough money");
+  }
+  return balance >= amount ? [-amount] : [];
+}
+
+const outcome = (produced) => produced && { number: produced.number, repeated: produced.repeated };
 
 const commands = {
   async produce({ namespace, data, ...options }) {
@@ -33,7 +42,7 @@ const commands = {
     }
   },
 
-  async work({ subscription, batch, idle, hold, reply }) {
+  async work({ subscription, batch, idle, hold, reply, once }) {
     for await (const job of weir.work(subscription, { batch, idle: milliseconds(idle) })) {
       print({ item: { id: job.id, text: job.text, attempt: job.attempt } });
       if (hold) {
@@ -42,7 +51,7 @@ const commands = {
       if (reply && job.text === "fail") {
         await job.reply("refused", { error: "refused" });
       } else if (reply) {
-        await job.reply(job.text.toUpperCase());
+        await job.reply(job.text.toUpperCase(), { once });
       }
       await job.ack().catch((error) => {
         if (!(error instanceof LeaseLost)) {
@@ -61,6 +70,13 @@ const commands = {
     return { number };
   },
 
+  async withdraw({ namespace, amount, raises, key }) {
+    const decide = (events) =>
+      withdrawal(events.reduce((sum, item) => sum + item.json(), 0), amount, raises);
+    return outcome(await weir.update(namespace, decide, { key }));
+  },
+
+  pattern_of: ({ namespace }) => patternOf(namespace),
   put_blob: ({ path }) => weir.putBlob(() => createReadStream(path)),
   get_blob: ({ hash, path }) => pipeline(weir.getBlob(hash), createWriteStream(path)),
 };

@@ -50,7 +50,7 @@ async def consume(client, patterns, gone=False, **options):
         say(item={name: getattr(event, name) for name in ("id", "namespace", "text", "cursor")})
 
 
-async def work(client, subscription, hold=False, reply=False, **options):
+async def work(client, subscription, hold=False, reply=False, once=True, **options):
     async for job in items(client.work(subscription, **options)):
         say(item={"id": job.id, "text": job.text, "attempt": job.attempt})
         if hold:
@@ -58,7 +58,7 @@ async def work(client, subscription, hold=False, reply=False, **options):
         if reply and job.text == "fail":
             await result(job.reply("refused", error="refused"))
         elif reply:
-            await result(job.reply(job.text.upper()))
+            await result(job.reply(job.text.upper(), once=once))
         with contextlib.suppress(weir.LeaseLost):
             await result(job.ack())
 
@@ -70,6 +70,27 @@ async def request(client, namespace, data, timeout):
 async def increment(client, namespace):
     produced = await result(client.update(namespace, lambda events: [str(len(events) + 1)]))
     return {"number": produced.number}
+
+
+def withdrawal(balance, amount, raises):
+    if balance < amount and raises:
+        raise weir.WeirError("not enough money")
+    return [-amount] if balance >= amount else []
+
+
+def outcome(produced):
+    return produced and {"number": produced.number, "repeated": produced.repeated}
+
+
+async def withdraw(client, namespace, amount, raises=False, key=None):
+    def decide(events):
+        return withdrawal(sum(event.json() for event in events), amount, raises)
+
+    return outcome(await result(client.update(namespace, decide, key=key)))
+
+
+async def pattern_of(_, namespace):
+    return weir.pattern_of(namespace)
 
 
 async def put_blob(client, path):
