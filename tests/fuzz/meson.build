@@ -23,6 +23,7 @@ fuzz_targets = {
   'resp_parser': [frontend],
   'slice': [model],
   'subscription_event': [model],
+  'transaction_json': [text],
   'version_vector': [model],
   'weir': [client_core],
 }
