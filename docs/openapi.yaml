@@ -274,6 +274,38 @@ paths:
       parameters: *handshake_parameters
       responses: *handshake_responses
 
+  /transactions:
+    post:
+      operationId: transact
+      summary: Append to several namespaces, under conditions; all parts are stored, or none
+      parameters:
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+        - {name: Content-Encoding, in: header, schema: {type: string, enum: [gzip, x-gzip]}}
+        - name: Idempotency-Key
+          in: header
+          description: >-
+            Requests with the same key are stored once. The key counts in the namespace of the first
+            event, so a transaction without events cannot have one.
+          schema: {type: string, minLength: 1, maxLength: 255}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: array
+              minItems: 1
+              maxItems: 16384
+              items: {$ref: "#/components/schemas/Part"}
+          application/x-ndjson:
+            schema: {$ref: "#/components/schemas/Part"}
+      responses:
+        "200":
+          description: The transaction has no events. Its conditions hold, and its trims are done.
+          content: &transacted {application/json: {schema: {$ref: "#/components/schemas/Transacted"}}}
+        "201": {description: A majority of the nodes has the events on disk., content: *transacted}
+        default: *problem
+
   /event/{id}:
     parameters:
       - {name: id, in: path, required: true, schema: {$ref: "#/components/schemas/Id"}}
@@ -917,6 +949,51 @@ components:
         timestamp: *timestamp
         repeated: {type: boolean, description: An earlier request has stored the events.}
         remark: {type: string, description: "The events are stored, but something may be wrong."}
+    Part:
+      description: >-
+        A numbered append has namespace, expect and events. A condition has namespace and expect.
+        Plain events have no expect. A trim has namespace and trim.
+      type: object
+      additionalProperties: false
+      properties:
+        namespace: *name
+        expect:
+          description: The version that the namespace must have after the earlier parts.
+          anyOf: [{type: integer, minimum: 0}, {type: string, enum: [any, none, exists]}]
+        events:
+          description: They must not have id, timestamp or number.
+          type: array
+          items: {$ref: "#/components/schemas/NewEvent"}
+        trim:
+          type: object
+          minProperties: 1
+          maxProperties: 1
+          additionalProperties: false
+          properties:
+            keep: {type: integer, minimum: 0, description: Keep this many of the newest events.}
+            before: {type: integer, minimum: 0, description: Remove the events below this number.}
+    Transacted:
+      description: id, number and timestamp are those of the first event.
+      type: object
+      required: [id, number, repeated, parts, cursor]
+      properties:
+        id: *id_or_null
+        number: {type: [integer, "null"]}
+        timestamp: *timestamp
+        repeated: {type: boolean, description: An earlier request has stored the transaction.}
+        cursor: *cursor
+        parts:
+          description: The result of each part; null for a repeat.
+          type: [array, "null"]
+          items:
+            type: object
+            required: [id, number, count, version]
+            properties:
+              id: *id_or_null
+              number: {type: [integer, "null"], description: Of the part's first event.}
+              count: *integer
+              version: {type: [integer, "null"], description: "With expect, the version after the part."}
+              removed: {type: integer, description: "With trim, the number of removed events."}
     Removed:
       type: object
       required: [events, bytes, at_least, unreached]
@@ -1106,6 +1183,8 @@ components:
         cursor: *cursor
         id: {type: [string, "null"], description: "With no_reply, the stored request."}
         version: {type: integer, description: "With version_conflict, the namespace's version."}
+        part: {type: integer, description: "The index of a transaction's failed part, from 0."}
+        namespace: {type: string, description: The namespace of that part.}
         expectation: {type: string, enum: [too_low, too_high]}
         maybe: *maybe
         first_number: *first_number

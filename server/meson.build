@@ -294,6 +294,7 @@ frontend_sources = files(
   'frontend/http/stream.c',
   'frontend/http/subscriptions.c',
   'frontend/http/target.c',
+  'frontend/http/transaction.c',
   'frontend/resp/argument.c',
   'frontend/resp/budget.c',
   'frontend/resp/call.c',

@@ -148,6 +148,8 @@ def try_parameters(server, method, path, operation, samples):
         {name: sample_value(schema) for name, schema in parameters_in("path", operation).items()}
     )
     body = None
+    if path == "/transactions":
+        body = json.dumps({"namespace": "/t", "expect": 0})
     if "lease" in described:
         body = json.dumps({"leases": [samples["lease"]]})
 
@@ -248,6 +250,11 @@ def produce_and_read(call):
     for _ in range(2):
         call("POST", "/events/n?expect=none", "x", {"Idempotency-Key": "k"}, 201)
     call("POST", "/events/n?expect=none", "x", status=412)
+    parts = '{"namespace":"/t","expect":0,"events":[{}]} {"namespace":"/u","events":[{}]}'
+    for _ in range(2):
+        call("POST", "/transactions", parts, {"Idempotency-Key": "k"}, 201)
+    call("POST", "/transactions", parts, status=412)
+    call("POST", "/transactions", '{"namespace":"/t","trim":{"keep":1}}')
     call("POST", "/events/asked?reply&timeout=1ms", "x", status=504)
     for path in ("/events", "/events/a"):
         call("HEAD", path)

@@ -3,6 +3,8 @@
 
 #include "server/frontend/http/body.h"
 
+#include <assert.h>
+
 #include "proto/model/ttl.h"
 #include "proto/text/event_json.h"
 #include "proto/text/json_scan.h"
@@ -10,6 +12,7 @@
 #include "server/frontend/http/cloud_event.h"
 #include "server/frontend/http/gzip.h"
 #include "server/frontend/http/media.h"
+#include "server/session/produce_room.h"
 
 struct splitter {
     struct http *http;
@@ -283,6 +286,7 @@ static int split_text(struct splitter *splitter, struct bytes text)
     case BODY_CLOUD_EVENTS:
         return split_json(splitter, text);
     case BODY_EVENT:
+    case BODY_PARTS:
         break;
     }
     return add_data(splitter, text);
@@ -296,16 +300,22 @@ static size_t unpacked_length_max(struct http *http, const struct produce_option
     return options->format == BODY_EVENT || max > PRODUCE_BYTES_MAX ? max : PRODUCE_BYTES_MAX;
 }
 
-size_t http_body_unpacked_length(struct http *http, const struct produce_options *options,
-                                 struct bytes packed)
+// A request that must wait for memory comes again whenever some memory is free. Unpacking and
+// splitting all waiting bodies each time would take quadratic time.
+int http_body_check_room(struct http *http, const struct produce_options *options,
+                         struct bytes body, const struct request *request)
 {
-    size_t length = gzip_announced_length(packed);
-    size_t max = unpacked_length_max(http, options);
-    return length < max ? length : max;
+    size_t length = http->waiting_events_length;
+    if (length == 0 && options->is_gzip) {
+        size_t announced = gzip_announced_length(body);
+        size_t max = unpacked_length_max(http, options);
+        length = announced < max ? announced : max;
+    }
+    return length == 0 ? 0 : produce_room_check(http->session, request, length);
 }
 
-static int unpack(struct http *http, const struct produce_options *options, struct bytes packed,
-                  struct buffer *out)
+int http_body_unpack(struct http *http, const struct produce_options *options, struct bytes packed,
+                     struct buffer *out)
 {
     struct reason reason;
     size_t max = unpacked_length_max(http, options);
@@ -330,6 +340,7 @@ static int unpack(struct http *http, const struct produce_options *options, stru
 int http_body_read(struct http_body *body, struct http *http, const struct produce_options *options,
                    const struct http_request *request)
 {
+    assert(options->format != BODY_PARTS);
     struct splitter splitter = {.http = http, .options = options, .body = body};
     struct buffer unpacked = {0};
     struct bytes text = request->body;
@@ -341,7 +352,7 @@ int http_body_read(struct http_body *body, struct http *http, const struct produ
     }
     int err = 0;
     if (options->is_gzip && text.length > 0) {
-        err = unpack(http, options, text, &unpacked);
+        err = http_body_unpack(http, options, text, &unpacked);
         text = buffer_bytes(&unpacked);
     }
     if (err == 0) {

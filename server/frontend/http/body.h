@@ -11,9 +11,14 @@ struct http_body {
     enum body_format resembles;
 };
 
-// Estimates the length of a gzip body without unpacking it.
-size_t http_body_unpacked_length(struct http *http, const struct produce_options *options,
-                                 struct bytes packed);
+// Returns SESSION_SATURATED if it is known, without reading the body, that the node has no room for
+// its events now; otherwise 0. `request` is the request to come, without events.
+int http_body_check_room(struct http *http, const struct produce_options *options,
+                         struct bytes body, const struct request *request) MUST_CHECK;
+
+// Appends the content of a gzip body. HTTP_ANSWERED if it is malformed or too large; ERR_MEMORY.
+int http_body_unpack(struct http *http, const struct produce_options *options, struct bytes packed,
+                     struct buffer *out) MUST_CHECK;
 
 // HTTP_ANSWERED if the body is malformed or too large; ERR_MEMORY.
 int http_body_read(struct http_body *body, struct http *http, const struct produce_options *options,

@@ -142,6 +142,23 @@ static int copy_producer(struct http_conditions *conditions)
     return 0;
 }
 
+static int new_conditions(const struct produce_conditions *asked,
+                          struct http_conditions **conditions_out)
+{
+    struct http_conditions *conditions = calloc(1, sizeof *conditions);
+    if (conditions == NULL) {
+        return ERR_MEMORY;
+    }
+    conditions->asked = *asked;
+    int err = copy_producer(conditions);
+    if (err != 0) {
+        http_conditions_free(conditions);
+        return err;
+    }
+    *conditions_out = conditions;
+    return 0;
+}
+
 int http_conditions_read(struct http *http, struct http_request *request,
                          struct http_conditions **conditions_out)
 {
@@ -171,18 +188,28 @@ int http_conditions_read(struct http *http, struct http_request *request,
         *conditions_out = NULL;
         return 0;
     }
-    struct http_conditions *conditions = calloc(1, sizeof *conditions);
-    if (conditions == NULL) {
-        return ERR_MEMORY;
+    return new_conditions(&asked, conditions_out);
+}
+
+int http_conditions_read_key(struct http *http, const struct http_head *head,
+                             struct http_conditions **conditions_out)
+{
+    struct produce_conditions asked = {.expect = EXPECT_ANY};
+    for (unsigned i = 0; i < head->headers_count; i++) {
+        struct bytes name = head->headers[i].name;
+        if (!http_is_condition_header(name)) {
+            continue;
+        }
+        if (!http_name_is(name, HEADER_KEY) || asked.producer_kind == PRODUCER_KEY) {
+            return http_answer_problem(
+                http, &HTTP_BAD_REQUEST,
+                "nothing was stored: a transaction takes a single " HEADER_KEY
+                ", and not the headers of a producer");
+        }
+        asked.producer_kind = PRODUCER_KEY;
+        asked.producer = header_value(head, HEADER_KEY);
     }
-    conditions->asked = asked;
-    err = copy_producer(conditions);
-    if (err != 0) {
-        http_conditions_free(conditions);
-        return err;
-    }
-    *conditions_out = conditions;
-    return 0;
+    return new_conditions(&asked, conditions_out);
 }
 
 void http_conditions_free(struct http_conditions *conditions)
@@ -199,7 +226,6 @@ void http_conditions_free(struct http_conditions *conditions)
 void http_conditions_answer_error(struct http *http, const struct http_conditions *conditions,
                                   enum wire_error code, struct bytes text)
 {
-    static const struct http_problem refused = {409, "refused"};
     char detail[ERROR_TEXT_BYTES];
     bool can_be_plain =
         conditions->asked.expect == EXPECT_NO_NUMBER &&
@@ -207,10 +233,18 @@ void http_conditions_answer_error(struct http *http, const struct http_condition
     message_format(detail, sizeof detail, "%.*s%s", (int)text.length, (const char *)text.data,
                    can_be_plain ? TEXT_ONCE_NO : "");
     if (code == WIRE_REFUSED) { // by a read-only node, or a namespace of plain events
-        http_answer_problem(http, &refused, "%s", detail);
+        http_answer_problem(http, &HTTP_REFUSED, "%s", detail);
     } else {
         http_answer_error(http, code, bytes_of_text(detail));
     }
+}
+
+void http_conflict_format(enum expect_kind expect, uint64_t expected, uint64_t version,
+                          char out[HTTP_CONFLICT_MEMBERS_SIZE])
+{
+    bool is_too_low = expect == EXPECT_VERSION && expected < version;
+    snprintf(out, HTTP_CONFLICT_MEMBERS_SIZE, ",\"version\":%" PRIu64 ",\"expectation\":\"%s\"",
+             version, is_too_low ? "too_low" : "too_high");
 }
 
 static int answer_conflict(struct http *http, const struct http_conditions *conditions,
@@ -218,12 +252,11 @@ static int answer_conflict(struct http *http, const struct http_conditions *cond
 {
     const struct produce_conditions *asked = &conditions->asked;
     const struct buffer *name = &conditions->name;
-    bool is_too_low = asked->expect == EXPECT_VERSION && asked->version < version;
-    char members[64];
+    char members[HTTP_CONFLICT_MEMBERS_SIZE];
     char expected[24] = "1 or higher";
-    const struct http_problem problem = {412, "version_conflict", members};
-    snprintf(members, sizeof members, ",\"version\":%" PRIu64 ",\"expectation\":\"%s\"", version,
-             is_too_low ? "too_low" : "too_high");
+    struct http_problem problem = HTTP_VERSION_CONFLICT;
+    problem.members = members;
+    http_conflict_format(asked->expect, asked->version, version, members);
     if (asked->expect == EXPECT_VERSION) {
         snprintf(expected, sizeof expected, "%" PRIu64, asked->version);
     }

@@ -353,13 +353,18 @@ static void limit_pause(struct http *http, struct instant now)
     http->since.ns -= too_long > 0 ? too_long : 0;
 }
 
+static bool begins_with_path(struct bytes message, const char *start)
+{
+    size_t length = strlen(start);
+    return message.length > length && memcmp(message.data, start, length) == 0 &&
+           memchr("/? ", message.data[length], 3) != NULL;
+}
+
 // A request may be refused before its head is parsed or its route is found.
 static bool begins_produce(struct bytes message)
 {
-    static const char START[] = "POST /events";
-    size_t length = sizeof START - 1;
-    return message.length > length && memcmp(message.data, START, length) == 0 &&
-           memchr("/? ", message.data[length], 3) != NULL;
+    return begins_with_path(message, "POST /events") ||
+           begins_with_path(message, "POST /transactions");
 }
 
 static void begin_request(struct http *http, struct instant now)

@@ -11,7 +11,6 @@
 #include "server/frontend/http/reply_wait.h"
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/sender_check.h"
-#include "server/session/produce_room.h"
 
 enum note {
     NOTE_COUNT = 1 << 0,
@@ -128,21 +127,6 @@ static int check_right(struct http *http, const struct produce_options *options)
     return HTTP_ANSWERED;
 }
 
-// A request that must wait for memory comes again whenever some memory is free. Unpacking and
-// splitting all waiting bodies each time would take quadratic time.
-static int check_room(struct http *http, const struct produce_options *options, struct bytes body)
-{
-    size_t length = http->waiting_events_length;
-    if (length == 0 && options->is_gzip) {
-        length = http_body_unpacked_length(http, options, body);
-    }
-    if (length == 0) {
-        return 0;
-    }
-    const struct request request = request_of(http, options, &(struct http_body){0});
-    return produce_room_check(http->session, &request, length);
-}
-
 static int produce_body(struct http *http, const struct produce_options *options,
                         const struct http_request *asked)
 {
@@ -156,7 +140,8 @@ static int produce_body(struct http *http, const struct produce_options *options
     if (check_right(http, options) != 0) {
         return HTTP_ANSWERED;
     }
-    if (check_room(http, options, asked->body) == SESSION_SATURATED) {
+    const struct request empty = request_of(http, options, &(struct http_body){0});
+    if (http_body_check_room(http, options, asked->body, &empty) == SESSION_SATURATED) {
         return SESSION_SATURATED;
     }
     struct http_body body = {0};

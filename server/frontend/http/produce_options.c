@@ -84,7 +84,8 @@ static int read_encoding(struct http *http, struct produce_options *options,
 
 bool produce_options_allow_long_body(struct http_request *request)
 {
-    return http_type_is(http_header_find(&request->head, "content-type"), TYPE_LINES) ||
+    return bytes_are(request->target.raw_path, "/transactions") ||
+           http_type_is(http_header_find(&request->head, "content-type"), TYPE_LINES) ||
            http_header_count(&request->head, "content-encoding") > 0 ||
            http_parameter_find(&request->target, "split") != NULL;
 }
@@ -287,6 +288,21 @@ int produce_options_read(struct produce_options *options, struct http *http,
         options->has_split ? ""
                            : ", or send JSON objects, one a line, with exactly this header: "
                              "Content-Type: " TYPE_LINES);
+}
+
+int produce_options_read_for_parts(struct produce_options *options, struct http *http,
+                                   struct http_request *request)
+{
+    const struct http_head *head = &request->head;
+    options->format = BODY_PARTS;
+    for (unsigned i = 0; i < head->headers_count; i++) {
+        if (http_name_is(head->headers[i].name, "content-encoding") &&
+            read_encoding(http, options, &head->headers[i]) != 0) {
+            return HTTP_ANSWERED;
+        }
+    }
+    int err = http_after_read(http, &request->target, &options->cursor, &options->after);
+    return err != 0 ? err : http_parameters_end(http, &request->target);
 }
 
 void produce_options_deinit(struct produce_options *options)

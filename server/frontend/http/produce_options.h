@@ -6,11 +6,12 @@
 #include "server/frontend/http/http.h"
 
 enum body_format {
-    BODY_EVENT,       // the body is the data of one event
-    BODY_EVENT_LINES, // application/x-ndjson: each line describes an event
-    BODY_LINES,       // ?split=lines
-    BODY_ARRAY,       // ?split=array
-    BODY_CLOUD_EVENTS // ?split=cloudevents, in structured or batch mode
+    BODY_EVENT,        // the body is the data of one event
+    BODY_EVENT_LINES,  // application/x-ndjson: each line describes an event
+    BODY_LINES,        // ?split=lines
+    BODY_ARRAY,        // ?split=array
+    BODY_CLOUD_EVENTS, // ?split=cloudevents, in structured or batch mode
+    BODY_PARTS,        // of a transaction; not for http_body_read
 };
 
 // Zero-initialised is valid. Its views point into the request, and into its own buffers.
@@ -35,6 +36,9 @@ struct produce_options {
 // Takes all remaining parameters, and refuses unknown ones. HTTP_ANSWERED, ERR_MEMORY.
 int produce_options_read(struct produce_options *options, struct http *http,
                          struct http_request *request) MUST_CHECK;
+// The same for a transaction, which has only `after` and `is_gzip`.
+int produce_options_read_for_parts(struct produce_options *options, struct http *http,
+                                   struct http_request *request) MUST_CHECK;
 void produce_options_deinit(struct produce_options *options);
 
 // Returns whether the body may exceed the data of one event, because it is split or packed.

@@ -8,6 +8,7 @@
 static const struct http_route routes[] = {
     {"/events", HTTP_VERB_POST, http_produce, http_produce_take, NULL, http_produce_end},
     {"/events/", HTTP_VERB_POST, http_produce, http_produce_take, NULL, http_produce_end},
+    {"/transactions", HTTP_VERB_POST, http_transact, http_transact_take, NULL, http_transact_end},
     {"/events", HTTP_VERB_GET, http_read, http_stream_take, http_stream_make_more, http_stream_end,
      true},
     {"/events/", HTTP_VERB_GET, http_read, http_stream_take, http_stream_make_more, http_stream_end,

@@ -8,6 +8,11 @@ int http_produce(struct http *http, struct http_request *request);
 void http_produce_take(struct http *http, struct session_item *item);
 void http_produce_end(struct http *http);
 
+// transaction.c: POST /transactions
+int http_transact(struct http *http, struct http_request *request);
+void http_transact_take(struct http *http, struct session_item *item);
+void http_transact_end(struct http *http);
+
 // read.c: GET /events and /events/PATH; stream.c: the answer
 int http_read(struct http *http, struct http_request *request);
 void http_stream_take(struct http *http, struct session_item *item);
