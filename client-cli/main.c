@@ -25,6 +25,7 @@ const char *argp_program_version = "weir " WEIR_VERSION;
 
 static const struct command *const commands[] = {
     &command_produce,
+    &command_transact,
     &command_consume,
     &command_get,
     &command_last,

@@ -72,6 +72,8 @@ cli_library = static_library(
     'produce/producer.c',
     'produce/request.c',
     'produce/sequences.c',
+    'produce/transact.c',
+    'produce/transaction_parts.c',
     'run/keeper.c',
     'run/manifest.c',
     'run/pipeline.c',

@@ -99,6 +99,7 @@ extern const struct command command_run;
 extern const struct command command_status;
 extern const struct command command_subscriptions;
 extern const struct command command_trace;
+extern const struct command command_transact;
 
 // Parses the arguments of a command that has --output. `input` is for the command's own parser.
 // `format` holds the default, and is set if the option is given. A usage error ends the program.

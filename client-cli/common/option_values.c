@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <time.h>
 
+#include "client-cli/common/text_decoder.h"
 #include "client-cli/common/views.h"
 #include "client/weir.h"
 #include "proto/text/moment.h"
@@ -44,6 +45,17 @@ const char *option_namespace(const char *text, const char *option, struct argp_s
                    option, text);
     }
     return text;
+}
+
+const char *option_encoding(const char *name, struct argp_state *state)
+{
+    struct text_decoder decoder;
+    struct reason reason = {0};
+    if (text_decoder_init(&decoder, name, &reason) != 0) {
+        argp_error(state, "--encoding: %s", reason.text);
+    }
+    text_decoder_deinit(&decoder);
+    return name;
 }
 
 struct weir_id option_id(const char *text, const char *option, struct argp_state *state)

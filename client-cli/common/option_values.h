@@ -34,6 +34,9 @@ void attribute_options_add(struct attribute_options *attributes, const char *tex
 // Returns `text` if it is a namespace to which users may produce.
 const char *option_namespace(const char *text, const char *option, struct argp_state *state);
 
+// Returns the value of --encoding, if a text decoder takes it.
+const char *option_encoding(const char *name, struct argp_state *state);
+
 // An event id.
 struct weir_id option_id(const char *text, const char *option, struct argp_state *state);
 

@@ -9,7 +9,6 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
-#include "client-cli/common/text_decoder.h"
 #include "client-cli/common/views.h"
 #include "client-cli/produce/name_slips.h"
 #include "client-cli/produce/produce_file.h"
@@ -217,17 +216,6 @@ static void set_connect_timeout(struct options *options, const char *text, struc
     options->has_connect_timeout = true;
 }
 
-static void set_encoding(struct options *options, const char *name, struct argp_state *state)
-{
-    struct text_decoder decoder;
-    struct reason reason = {0};
-    if (text_decoder_init(&decoder, name, &reason) != 0) {
-        argp_error(state, "--encoding: %s", reason.text);
-    }
-    text_decoder_deinit(&decoder);
-    options->encoding = name;
-}
-
 static void set_file(const char **file, const char *option, const char *text,
                      struct argp_state *state)
 {
@@ -315,7 +303,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         set_file(&options->json, "--json", argument, state);
         return 0;
     case OPTION_ENCODING:
-        set_encoding(options, argument, state);
+        options->encoding = option_encoding(argument, state);
         return 0;
     case OPTION_SKIP_BAD_LINES:
         options->skips_bad_lines = true;

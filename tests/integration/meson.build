@@ -141,6 +141,7 @@ integration_tests = {
   'tls_client': 120,
   'torture': 300,
   'transactions': 120,
+  'transactions_json': 180,
   'trimming': 120,
   'ttl': 120,
   'unused_node': 120,
@@ -148,7 +149,7 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'blobs', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'transactions', 'trimming']
+sanitized = ['bad_input', 'blobs', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'transactions', 'transactions_json', 'trimming']
 
 foreach name, seconds : integration_tests
   suites = ['integration']

@@ -1,0 +1,326 @@
+// The whole input is read and parsed before anything connects, so a fault in its last line stores
+// nothing. libweir repeats the request within the time limit, and says why it failed.
+
+#include <assert.h>
+#include <inttypes.h>
+
+#include "client-cli/common/after_options.h"
+#include "client-cli/common/command.h"
+#include "client-cli/common/option_values.h"
+#include "client-cli/common/status_text.h"
+#include "client-cli/common/text_decoder.h"
+#include "client-cli/common/views.h"
+#include "client-cli/produce/produce_file.h"
+#include "client-cli/produce/transaction_parts.h"
+
+enum {
+    OPTION_KEY = 0x200,
+    OPTION_TIMEOUT,
+    OPTION_ENCODING,
+    LEADER_TIMEOUT_MS = 6000, // lets it hear "no leader" from two nodes
+};
+
+struct options {
+    struct connection_options *connection;
+    const char *path;
+    const char *key;
+    const char *encoding;
+    uint32_t timeout_ms; // 0: not given
+    struct after_options after;
+    enum format format;
+};
+
+static const struct argp_option option_table[] = {
+    {"key", OPTION_KEY, "KEY", 0,
+     "Store the transaction only if this key is new in the namespace of its first event", 0},
+    {"timeout", OPTION_TIMEOUT, "DURATION", 0, "How long to try (default: 6s)", 0},
+    {"encoding", OPTION_ENCODING, "NAME", 0,
+     "The encoding of the text, such as windows-1252 (default: UTF-8; UTF-16 is recognised)", 0},
+    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 0},
+    {0},
+};
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct options *options = state->input;
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = options->connection;
+        state->child_inputs[1] = &options->after;
+        return 0;
+    case OPTION_KEY:
+        if (argument[0] == '\0' || strlen(argument) > WEIR_PRODUCER_BYTES_MAX) {
+            argp_error(state, "--key: a key has 1 to %d bytes", WEIR_PRODUCER_BYTES_MAX);
+        }
+        options->key = argument;
+        return 0;
+    case OPTION_TIMEOUT:
+        options->timeout_ms = (uint32_t)option_duration_ms(argument, 1, "--timeout", state);
+        return 0;
+    case OPTION_ENCODING:
+        options->encoding = option_encoding(argument, state);
+        return 0;
+    case ARGP_KEY_ARG:
+        if (options->path) {
+            argp_error(state, "unexpected argument '%s': a transaction is one file", argument);
+        }
+        options->path = argument;
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static const struct argp transact_argp = {
+    .options = option_table,
+    .parser = parse,
+    .args_doc = "[FILE]",
+    .doc = "Append to several namespaces at once: all parts of the transaction are stored, or "
+           "none. The parts are JSON objects in FILE or on standard input, one after the other or "
+           "in an array.\v"
+           "A numbered append, a condition, plain events and a trim:\n"
+           "  {\"namespace\":\"/accounts/7\",\"expect\":3,\"events\":[{\"data\":-30}]}\n"
+           "  {\"namespace\":\"/limits/7\",\"expect\":12}\n"
+           "  {\"namespace\":\"/mail\",\"events\":[{\"data\":\"30 were sent\"}]}\n"
+           "  {\"namespace\":\"/positions/p\",\"trim\":{\"keep\":1}}\n\n"
+           "expect is a version, \"none\", \"exists\" or \"any\". An event has data or "
+           "data_base64, and may have attributes, parent and ttl_ms; a plain event also its own "
+           "namespace. A trim keeps the newest events, or with {\"before\":N} those from number N "
+           "on.\n\n"
+           "A transaction needs a majority of the nodes. Exit status 10 means that a namespace is "
+           "not at the expected version, and 7 that no leader got the transaction in time. Nothing "
+           "is stored then.\n\n"
+           "Examples:\n"
+           "  weir transact transfer.json --key transfer-81\n"
+           "  ./decide | weir transact --output json | jq '.parts[0].version'",
+    .children = after_children,
+};
+
+// --- The input ---------------------------------------------------------------------------------
+
+static int read_text(const struct cli *cli, const struct options *options, struct buffer *text,
+                     struct reason *reason)
+{
+    struct text_decoder decoder;
+    int err = text_decoder_init(&decoder, options->encoding, reason);
+    if (err != 0) {
+        return err;
+    }
+    err =
+        produce_file_read(options->path ? options->path : "-", cli->signal, &decoder.input, reason);
+    if (err == ERR_LIMIT) {
+        reason_set(reason, err, "the input has more than %d MiB, too much for one transaction",
+                   (int)(EVENT_DATA_BYTES_CEILING / MIB));
+    } else if (err == 0) {
+        err = text_decoder_move(&decoder, true, text, reason);
+    }
+    text_decoder_deinit(&decoder);
+    return err;
+}
+
+static int read_transaction(const struct cli *cli, const struct options *options,
+                            struct transaction_json *transaction)
+{
+    struct buffer text = {0};
+    struct reason reason = {0};
+    int err = read_text(cli, options, &text, &reason);
+    if (err == 0) {
+        err = transaction_json_read(transaction, buffer_bytes(&text), &reason);
+    }
+    buffer_deinit(&text);
+    if (err == ERR_CLOSED) {
+        return cli_status_of_signal(cli);
+    }
+    if (err != 0) {
+        cli_say("%s", err == ERR_MEMORY ? err_text(err) : reason.text);
+    }
+    return cli_status(err);
+}
+
+// --- The result --------------------------------------------------------------------------------
+
+// Pairs each part with its result.
+struct results {
+    struct bytes steps;
+    const struct weir_part_result *next;
+};
+
+static bool next_result(void *context, struct part_result *result_out)
+{
+    struct results *results = context;
+    if (results->steps.length == 0) {
+        return false;
+    }
+    const struct weir_part_result *result = results->next++;
+    *result_out = (struct part_result){
+        .first = id_from(result->first),
+        .count = (uint32_t)result->count,
+        .number = result->number,
+        .version = result->version,
+        .removed = result->removed,
+    };
+    int err = step_next(&results->steps, &result_out->part);
+    assert(err == 0);
+    return true;
+}
+
+static int print_json(struct output *output, const struct weir_produced *produced,
+                      struct results *results)
+{
+    const struct produce_verdict verdict = {
+        .outcome = produced->is_repeat ? OUTCOME_REPEATED : OUTCOME_STORED,
+        .first = id_from(produced->first),
+        .number = produced->number,
+        .time_ms = produced->timestamp_ms,
+    };
+    struct json_writer to = {.out = &output->buffer};
+    json_write(&to, "{");
+    transaction_json_write_result(&to, &verdict, next_result, results);
+    json_write(&to, "}\n");
+    return to.err;
+}
+
+static int print_part(struct output *output, const struct part_result *result)
+{
+    enum step_kind kind = result->part.kind;
+    uint64_t count = result->count > 0 ? result->count : result->removed;
+    const char *events = count == 1 ? "event" : "events";
+    if (kind == PART_PLAIN) {
+        return output_text(output, "stored %" PRIu64 " plain %s\n", count, events);
+    }
+    int err = status_append_shown(&output->buffer, result->part.name, "");
+    if (err != 0) {
+        return err;
+    }
+    if (kind == PART_CHECK) {
+        return output_text(output, ": at version %" PRIu64 "\n", result->version);
+    }
+    if (kind == PART_APPEND) {
+        return output_text(output, ": stored %" PRIu64 " %s, now at version %" PRIu64 "\n", count,
+                           events, result->version);
+    }
+    return output_text(output, ": removed %" PRIu64 " %s\n", count, events);
+}
+
+static int print_human(struct output *output, const struct weir_produced *produced,
+                       struct results *results)
+{
+    if (produced->is_repeat) {
+        char id[WEIR_ID_TEXT_SIZE];
+        weir_id_format(produced->first, id);
+        return output_text(output, "stored by an earlier attempt, with the first event %s\n", id);
+    }
+    int err = 0;
+    struct part_result result;
+    while (err == 0 && next_result(results, &result)) {
+        err = print_part(output, &result);
+    }
+    return err;
+}
+
+static int print_result(const struct cli *cli, const struct options *options,
+                        const struct transaction_json *transaction,
+                        const struct weir_produced *produced)
+{
+    assert(produced->is_repeat || produced->parts_count == transaction->parts_count);
+    struct results results = {.steps = buffer_bytes(&transaction->steps), .next = produced->parts};
+    struct output output;
+    output_init(&output, cli->signal);
+    int err = 0;
+    if (options->format == FORMAT_JSON) {
+        err = print_json(&output, produced, &results);
+    } else if (!cli->connection.is_quiet) {
+        err = print_human(&output, produced, &results);
+    }
+    int status = output_end(&output, err);
+    output_deinit(&output);
+    return status;
+}
+
+static void advise_on_repeating(const struct options *options,
+                                const struct transaction_json *transaction)
+{
+    if (options->key) {
+        cli_say("the same command can be repeated safely");
+    } else if (transaction->events_count > 0) {
+        cli_say("with --key, such a transaction can be repeated safely");
+    }
+}
+
+// --- The command -------------------------------------------------------------------------------
+
+static int transact(const struct cli *cli, const struct options *options, struct weir *weir,
+                    const struct transaction_json *transaction, const struct weir_part *parts)
+{
+    uint64_t default_ms = LEADER_TIMEOUT_MS + (uint64_t)options->after.timeout_ms;
+    const struct weir_produce_options how = {
+        .size = sizeof how,
+        .key = options->key,
+        .after = options->after.cursor,
+        .after_timeout_ms = options->after.timeout_ms,
+        .timeout_ms = options->timeout_ms > 0   ? options->timeout_ms
+                      : default_ms < UINT32_MAX ? (uint32_t)default_ms
+                                                : WEIR_TIMEOUT_NEVER,
+    };
+    uint64_t ticket;
+    int outcome = weir_transact(weir, parts, transaction->parts_count, &how, &ticket);
+    if (outcome != 0) {
+        return cli_failed(weir, outcome);
+    }
+    struct weir_produced produced;
+    outcome = weir_wait_produced(weir, ticket, -1, &produced);
+    if (outcome != 0) {
+        int status = outcome == WEIR_WOKEN ? cli_status_of_signal(cli) : cli_failed(weir, outcome);
+        cli_say("no answer came: the transaction may or may not be stored");
+        advise_on_repeating(options, transaction);
+        return status;
+    }
+    if (produced.err == 0) {
+        return print_result(cli, options, transaction, &produced);
+    }
+    cli_say("%s", produced.text);
+    if (produced.err == WEIR_ERR_UNKNOWN) {
+        advise_on_repeating(options, transaction);
+    }
+    return produced.err == WEIR_ERR_BUSY ? STATUS_TIMED_OUT : cli_status(produced.err);
+}
+
+static int connect_and_transact(const struct cli *cli, const struct options *options,
+                                const struct transaction_json *transaction)
+{
+    struct transaction_parts parts = {0};
+    struct weir *weir = NULL;
+    int status = STATUS_FAILURE;
+    if (transaction_parts_init(&parts, transaction) != 0) {
+        cli_say("%s", err_text(ERR_MEMORY));
+    } else {
+        status = cli_open(cli, WEIR_RECONNECT_LATER, 0, &weir);
+    }
+    if (status == 0) {
+        status = transact(cli, options, weir, transaction, parts.parts);
+    }
+    weir_free(weir);
+    transaction_parts_deinit(&parts);
+    return status;
+}
+
+static int run(struct cli *cli, int argc, char **argv)
+{
+    struct options options = {.connection = &cli->connection};
+    command_parse(&command_transact, argc, argv, &options, &options.format);
+    struct transaction_json transaction = {0};
+    int status = read_transaction(cli, &options, &transaction);
+    if (status == 0) {
+        status = connect_and_transact(cli, &options, &transaction);
+    }
+    transaction_json_deinit(&transaction);
+    return status;
+}
+
+const struct command command_transact = {
+    .name = "transact",
+    .summary = "append to several namespaces at once, under conditions",
+    .argp = &transact_argp,
+    .operand = OPERAND_FILE,
+    .run = run,
+};
