@@ -27,6 +27,7 @@ FOUND_BY_TITLE = re.compile(r"internals/|protocol\.html|repository/(?!clients/|R
 SEARCH_WORDS = {
     "alarms.html#disk_full": ["disk", "full"],
     "command-line.html#exit-statuses": ["exit"],
+    "event-sourcing.html#transactions": ["transaction", "transactions"],
     "operations.html#a-lost-majority": ["majority", "quorum"],
     "retention.html#erasing-a-customer": ["gdpr", "erase"],
     "subscriptions.html#putting-parked-events-back": ["dead", "letter", "dlq"],
