@@ -314,6 +314,19 @@ static bool take_token(struct bytes *rest, const char *token)
     return true;
 }
 
+// `rest` begins at the fault.
+static int explain_syntax(struct bytes rest, struct reason *reason)
+{
+    const uint8_t *end = memchr(rest.data, '\n', rest.length);
+    struct bytes line = bytes_of(rest.data, end ? (size_t)(end - rest.data) : rest.length);
+    uint8_t first = rest.data[0];
+    const char *hint = first == '}' || first == ']'   ? ": a comma too many, or a wrong bracket"
+                       : first == '{' || first == '[' ? ": a missing comma, or too many levels"
+                                                      : "";
+    return reason_set(reason, ERR_INVALID, "not JSON at '%.*s'%s", shown_length(line),
+                      (const char *)line.data, hint);
+}
+
 static int take_part(struct parts_reader *reader, struct bytes *rest, struct reason *reason)
 {
     struct transaction_json *transaction = reader->transaction;
@@ -326,11 +339,8 @@ static int take_part(struct parts_reader *reader, struct bytes *rest, struct rea
     } else if (rest->length == 0) {
         err = reason_set(reason, ERR_INVALID, "the text ends before the part does");
     } else {
-        const uint8_t *end = memchr(rest->data, '\n', rest->length);
-        struct bytes line = bytes_of(rest->data, end ? (size_t)(end - rest->data) : rest->length);
         reader->at = rest->data;
-        err = reason_set(reason, ERR_INVALID, "not JSON of at most %d levels, at '%.*s'",
-                         JSON_DEPTH_MAX, shown_length(line), (const char *)line.data);
+        err = explain_syntax(*rest, reason);
     }
     transaction->has_bad_part = err != 0;
     transaction->parts_count += err == 0;

@@ -179,6 +179,7 @@ def mistakes_in_the_text_are_explained(folder):
         ('{"namespace":"/a","trim":{"keep":1,"before":2}}', "trim is not"),
         ('{"namespace":"/a","trim":1}', "trim is not"),
         ('{"namespace":"/a",\n"expect":one}', "line 3, part 2: not JSON"),
+        ('{"namespace":"/a","expect":1,}', "a comma too many"),
         ('{"namespace":"/a","expect":1', "the text ends"),
         ("[]", "not a JSON object"),
     ):
