@@ -1,13 +1,13 @@
-// An event-sourced bank. Each account is a namespace of numbered events, and its balance is their
-// sum. Ten clients move money at the same time, and nodes or this program may die at any moment.
+// An event-sourced bank. Each account is a namespace of numbered events such as "+100" and "-30",
+// and its balance is their sum. Ten clients move money at the same time, and nodes or this program
+// may die at any moment.
 //
-// A transfer needs two produces, because a numbered produce has only one namespace:
+// A client reads the new events, checks the balance, and sends the debit and the credit as one
+// transaction. The debit expects the version that the client has read. If the account has changed
+// meanwhile, or the client's node was behind, nothing is stored. So no account is overdrawn.
 //
-// 1. The debit. A client reads the account, checks the balance, and appends with the version that
-//    it has read. If the account has changed meanwhile, or the client's node was behind, the
-//    append is refused. So no account is overdrawn.
-// 2. The credit. Its key names the debit, so any process may send it, and it is stored once. Each
-//    run begins by crediting the debits that an earlier run has left unfinished.
+// The events of a transaction become visible at once. So the balances add up to the same sum after
+// every read, even at a node that is cut off, and every read checks that.
 //
 // usage: bank run TRANSFERS [ADDRESS...] >> receipts    each client tries so many transfers
 //        bank audit [ADDRESS...] < receipts             checks the accounts and the receipts
@@ -23,16 +23,10 @@
 
 enum { ACCOUNTS = 8, CLIENTS = 10, OPENING_BALANCE = 100, TEXT_SIZE = 128 };
 
-enum entry_kind { OPENING, DEBIT, CREDIT };
-
-// An event of an account: "open 100", "debit 30 to 4" or "credit 30 from 2 number 17".
+// An event of an account.
 struct entry {
-    enum entry_kind kind;
-    unsigned amount;
-    unsigned other;        // the other account of a transfer
-    uint64_t debit_number; // CREDIT: the number of its debit in the other account
     struct weir_id id;
-    bool is_credited; // DEBIT: set by match_credits
+    int amount;
 };
 
 struct account {
@@ -45,13 +39,13 @@ struct account {
 // The accounts, as far as their reader has got.
 struct ledger {
     struct account accounts[ACCOUNTS];
+    char *cursor; // NULL before the first read
     bool keeps_entries;
 };
 
 struct client {
     pthread_t thread;
     const struct weir_options *options;
-    struct ledger ledger;
     uint64_t transfers;
     unsigned seed;
     atomic_bool *has_failed; // shared by all clients
@@ -76,53 +70,18 @@ static bool open_client(const struct weir_options *options, struct weir **weir_o
            report_failure("cannot connect: %s", reason.text);
 }
 
-// --- Events ------------------------------------------------------------------------------------
-
 static void format_name(unsigned account, char name[TEXT_SIZE])
 {
-    snprintf(name, TEXT_SIZE, "/bank/%u", account);
-}
-
-static void format_entry(const struct entry *entry, char text[TEXT_SIZE])
-{
-    switch (entry->kind) {
-    case OPENING:
-        snprintf(text, TEXT_SIZE, "open %u", entry->amount);
-        break;
-    case DEBIT:
-        snprintf(text, TEXT_SIZE, "debit %u to %u", entry->amount, entry->other);
-        break;
-    case CREDIT:
-        snprintf(text, TEXT_SIZE, "credit %u from %u number %" PRIu64, entry->amount, entry->other,
-                 entry->debit_number);
-        break;
-    }
-}
-
-static bool parse_entry(const char *text, struct entry *entry)
-{
-    if (sscanf(text, "open %u", &entry->amount) == 1) {
-        entry->kind = OPENING;
-    } else if (sscanf(text, "debit %u to %u", &entry->amount, &entry->other) == 2) {
-        entry->kind = DEBIT;
-    } else if (sscanf(text, "credit %u from %u number %" SCNu64, &entry->amount, &entry->other,
-                      &entry->debit_number) == 3) {
-        entry->kind = CREDIT;
-    } else {
-        return false;
-    }
-    return entry->other < ACCOUNTS;
+    snprintf(name, TEXT_SIZE, "/accounts/%u", account);
 }
 
 // A receipt is a line that records an acknowledged event.
-static void format_receipt(unsigned account, uint64_t number, const struct entry *entry,
-                           char line[2 * TEXT_SIZE])
+static void format_receipt(unsigned account, uint64_t number, struct entry entry,
+                           char line[TEXT_SIZE])
 {
     char id[WEIR_ID_TEXT_SIZE];
-    char text[TEXT_SIZE];
-    weir_id_format(entry->id, id);
-    format_entry(entry, text);
-    snprintf(line, 2 * TEXT_SIZE, "%u %" PRIu64 " %s %s\n", account, number, id, text);
+    weir_id_format(entry.id, id);
+    snprintf(line, TEXT_SIZE, "%u %" PRIu64 " %s %+d\n", account, number, id, entry.amount);
 }
 
 // --- Reading -----------------------------------------------------------------------------------
@@ -150,7 +109,8 @@ static bool apply_event(struct ledger *ledger, const struct weir_event *event)
     snprintf(text, sizeof text, "%.*s", (int)event->data.length, (const char *)event->data.data);
     unsigned index;
     struct entry entry = {.id = event->id};
-    if (sscanf(name, "/bank/%u", &index) != 1 || index >= ACCOUNTS || !parse_entry(text, &entry)) {
+    if (sscanf(name, "/accounts/%u", &index) != 1 || index >= ACCOUNTS ||
+        sscanf(text, "%d", &entry.amount) != 1) {
         return report_failure("%s has an event that the bank did not write: %s", name, text);
     }
     struct account *account = &ledger->accounts[index];
@@ -162,17 +122,48 @@ static bool apply_event(struct ledger *ledger, const struct weir_event *event)
         return false;
     }
     account->version = event->number;
-    account->balance += entry.kind == DEBIT ? -(int64_t)entry.amount : entry.amount;
+    account->balance += entry.amount;
     return account->balance >= 0 ||
            report_failure("%s is overdrawn at number %" PRIu64, name, event->number);
 }
 
-// Applies the events of a subscription until it ends.
-static bool read_events(struct weir *weir, const struct weir_subscribe_options *options,
-                        struct ledger *ledger)
+static bool check_sum(const struct ledger *ledger)
 {
+    int64_t sum = 0;
+    for (unsigned account = 0; account < ACCOUNTS; account++) {
+        sum += ledger->accounts[account].balance;
+    }
+    return sum == ACCOUNTS * OPENING_BALANCE ||
+           report_failure("the sum is %" PRId64 ", not %d", sum, ACCOUNTS * OPENING_BALANCE);
+}
+
+static bool keep_cursor(struct weir *weir, uint64_t subscription, struct ledger *ledger)
+{
+    const char *cursor;
+    if (weir_cursor(weir, subscription, &cursor) != 0) {
+        return report_failure("cannot read: no cursor");
+    }
+    free(ledger->cursor);
+    ledger->cursor = strdup(cursor);
+    return ledger->cursor || report_failure("out of memory");
+}
+
+// Reads the new events of all accounts. The node may be behind the leader, but it first waits until
+// it has the cursor `after`, unless that is NULL.
+static bool read_accounts(struct weir *weir, const char *after, struct ledger *ledger)
+{
+    const struct weir_subscribe_options options = {
+        .size = sizeof options,
+        .patterns = (const char *[]){"/accounts/**"},
+        .patterns_count = 1,
+        .start = ledger->cursor ? WEIR_START_CURSOR : WEIR_START_BEGINNING,
+        .start_cursor = ledger->cursor,
+        .stop = WEIR_STOP_NOW,
+        .after = after,
+        .after_timeout_ms = after ? 60000 : 0,
+    };
     uint64_t subscription;
-    if (weir_subscribe(weir, options, &subscription) != 0) {
+    if (weir_subscribe(weir, &options, &subscription) != 0) {
         return report_failure("cannot read: %s", weir_reason_text(weir));
     }
     const struct weir_notice *notice;
@@ -181,29 +172,16 @@ static bool read_events(struct weir *weir, const struct weir_subscribe_options *
             return false;
         }
         if (notice->kind == WEIR_NOTICE_END) {
-            return notice->end->err == 0 || report_failure("cannot read: %s", notice->end->text);
+            return notice->end->err == 0
+                       ? check_sum(ledger) && keep_cursor(weir, subscription, ledger)
+                       : report_failure("cannot read: %s", notice->end->text);
         }
     }
     return report_failure("cannot read: %s", weir_reason_text(weir));
 }
 
-// Reads the new events of an account. The node may be behind the leader.
-static bool read_account(struct weir *weir, unsigned account, struct ledger *ledger)
-{
-    char name[TEXT_SIZE];
-    format_name(account, name);
-    struct weir_subscribe_options options = {
-        .size = sizeof options,
-        .names = (const char *[]){name},
-        .names_count = 1,
-        .number_min = ledger->accounts[account].version + 1,
-        .stop = WEIR_STOP_NOW,
-    };
-    return read_events(weir, &options, ledger);
-}
-
-// Reads all accounts as of one moment. After the barrier, the node has every acknowledged event.
-static bool read_bank(struct weir *weir, struct ledger *ledger)
+// Reads linearizably: after the barrier, the node has every acknowledged event.
+static bool read_current_accounts(struct weir *weir, struct ledger *ledger)
 {
     const struct weir_result *result;
     do {
@@ -213,147 +191,97 @@ static bool read_bank(struct weir *weir, struct ledger *ledger)
             return report_failure("cannot read: %s", weir_reason_text(weir));
         }
     } while (result->err == WEIR_ERR_BUSY); // no node had a leader
-    struct weir_subscribe_options options = {
-        .size = sizeof options,
-        .patterns = (const char *[]){"/bank/*"},
-        .patterns_count = 1,
-        .stop = WEIR_STOP_NOW,
-        .after_timeout_ms = 60000,
-    };
     // The cursor makes another node wait for the same events, if the client moves there.
-    if (result->err != 0 || weir_result_cursor(result, &options.after) != 0) {
+    const char *after;
+    if (result->err != 0 || weir_result_cursor(result, &after) != 0) {
         return report_failure("cannot read: %s", result->err != 0 ? result->text : "no cursor");
     }
-    return read_events(weir, &options, ledger);
-}
-
-// Returns NULL if there is no such event.
-static struct entry *find_entry(const struct ledger *ledger, unsigned account, uint64_t number)
-{
-    if (account >= ACCOUNTS || number == 0 || number > ledger->accounts[account].version) {
-        return NULL;
-    }
-    return &ledger->accounts[account].entries[number - 1];
-}
-
-// Marks the debits that are credited. Each credit must have a debit of its own.
-static bool match_credits(struct ledger *ledger)
-{
-    for (unsigned account = 0; account < ACCOUNTS; account++) {
-        const struct entry *credit;
-        for (uint64_t number = 1; (credit = find_entry(ledger, account, number)); number++) {
-            if (credit->kind != CREDIT) {
-                continue;
-            }
-            struct entry *debit = find_entry(ledger, credit->other, credit->debit_number);
-            if (!debit || debit->kind != DEBIT || debit->other != account ||
-                debit->amount != credit->amount || debit->is_credited) {
-                return report_failure(
-                    "/bank/%u has a credit without a debit of its own at number %" PRIu64, account,
-                    number);
-            }
-            debit->is_credited = true;
-        }
-    }
-    return true;
+    return read_accounts(weir, after, ledger);
 }
 
 // --- Writing -----------------------------------------------------------------------------------
 
-// Appends an event and prints its receipt. *number_out is 0 after a conflict.
-static bool append_entry(struct weir *weir, unsigned account, struct entry entry,
-                         struct weir_produce_options options, uint64_t *number_out)
+// An amount for an account, and the version that the account must have.
+struct posting {
+    unsigned account;
+    int amount;
+    enum weir_expect expect;
+    uint64_t version;
+};
+
+// Stores all postings or none, and prints the receipt of the first. A conflict is not a failure.
+static bool post(struct weir *weir, const struct posting *postings, size_t count,
+                 bool *is_stored_out)
 {
-    char name[TEXT_SIZE];
-    char text[TEXT_SIZE];
-    format_name(account, name);
-    format_entry(&entry, text);
-    struct weir_draft draft = {.size = sizeof draft, .name = name, .data = weir_text(text)};
-    options.size = sizeof options;
-    options.timeout_ms = WEIR_TIMEOUT_NEVER; // the library retries until it knows the outcome
+    char names[ACCOUNTS][TEXT_SIZE];
+    char texts[ACCOUNTS][TEXT_SIZE];
+    struct weir_draft drafts[ACCOUNTS];
+    struct weir_part parts[ACCOUNTS];
+    for (size_t i = 0; i < count; i++) {
+        format_name(postings[i].account, names[i]);
+        snprintf(texts[i], TEXT_SIZE, "%+d", postings[i].amount);
+        drafts[i] = (struct weir_draft){
+            .size = sizeof *drafts, .name = names[i], .data = weir_text(texts[i])};
+        parts[i] = (struct weir_part){.size = sizeof *parts,
+                                      .kind = WEIR_PART_APPEND,
+                                      .expect = postings[i].expect,
+                                      .version = postings[i].version,
+                                      .drafts = &drafts[i],
+                                      .drafts_count = 1};
+    }
+    // The library retries, with a key of its own, until it knows the outcome.
+    const struct weir_produce_options options = {.size = sizeof options,
+                                                 .timeout_ms = WEIR_TIMEOUT_NEVER};
     uint64_t ticket;
     struct weir_produced produced;
-    if (weir_produce(weir, &draft, 1, &options, &ticket) != 0 ||
+    if (weir_transact(weir, parts, count, &options, &ticket) != 0 ||
         weir_wait_produced(weir, ticket, -1, &produced) != 0) {
-        return report_failure("cannot append to %s: %s", name, weir_reason_text(weir));
+        return report_failure("cannot post: %s", weir_reason_text(weir));
     }
-    if (produced.err == WEIR_ERR_CONFLICT) {
-        *number_out = 0;
-        return true;
-    }
+    *is_stored_out = produced.err == 0;
     if (produced.err != 0) {
-        return report_failure("cannot append to %s: %s", name, produced.text);
+        return produced.err == WEIR_ERR_CONFLICT ||
+               report_failure("cannot post: %s", produced.text);
     }
-    char receipt[2 * TEXT_SIZE];
-    entry.id = produced.first;
-    format_receipt(account, produced.number, &entry, receipt);
-    *number_out = produced.number;
+    char receipt[TEXT_SIZE];
+    const struct entry first = {.id = produced.first, .amount = postings[0].amount};
+    format_receipt(postings[0].account, produced.number, first, receipt);
     return (fputs(receipt, stdout) >= 0 && fflush(stdout) == 0) ||
            report_failure("cannot print a receipt");
 }
 
-// Finishes the transfer that began with this debit. Repeating it does no harm.
-static bool finish_transfer(struct weir *weir, unsigned from, uint64_t number,
-                            const struct entry *debit)
-{
-    char key[TEXT_SIZE];
-    snprintf(key, sizeof key, "debit-%u-%" PRIu64, from, number);
-    struct entry entry = {
-        .kind = CREDIT, .amount = debit->amount, .other = from, .debit_number = number};
-    struct weir_produce_options options = {.expect = WEIR_EXPECT_ANY, .key = key};
-    uint64_t credit_number;
-    return append_entry(weir, debit->other, entry, options, &credit_number);
-}
-
 // Moves the amount, unless the account has too little.
 static bool move_money(struct weir *weir, struct ledger *ledger, unsigned from, unsigned to,
-                       unsigned amount)
+                       int amount)
 {
-    const struct account *account = &ledger->accounts[from];
-    const struct entry debit = {.kind = DEBIT, .amount = amount, .other = to};
-    uint64_t number = 0;
-    while (number == 0) {
-        if (!read_account(weir, from, ledger)) {
+    bool is_stored = false;
+    while (!is_stored) {
+        if (!read_accounts(weir, NULL, ledger)) {
             return false;
         }
-        if (account->balance < amount) {
+        if (ledger->accounts[from].balance < amount) {
             return true;
         }
-        struct weir_produce_options options = {.expect = WEIR_EXPECT_VERSION,
-                                               .version = account->version};
-        if (!append_entry(weir, from, debit, options, &number)) {
+        const struct posting transfer[] = {
+            {from, -amount, WEIR_EXPECT_VERSION, ledger->accounts[from].version},
+            {to, +amount, WEIR_EXPECT_ANY, 0},
+        };
+        if (!post(weir, transfer, 2, &is_stored)) {
             return false;
         }
     }
-    return finish_transfer(weir, from, number, &debit);
+    return true;
 }
 
-// A conflict means that the account is open already.
+// A conflict means that the accounts are open already.
 static bool open_accounts(struct weir *weir)
 {
-    const struct entry opening = {.kind = OPENING, .amount = OPENING_BALANCE};
-    const struct weir_produce_options options = {.expect = WEIR_EXPECT_VERSION, .version = 0};
+    struct posting openings[ACCOUNTS];
     for (unsigned account = 0; account < ACCOUNTS; account++) {
-        uint64_t number;
-        if (!append_entry(weir, account, opening, options, &number)) {
-            return false;
-        }
+        openings[account] = (struct posting){account, OPENING_BALANCE, WEIR_EXPECT_VERSION, 0};
     }
-    return true;
-}
-
-static bool resume_transfers(struct weir *weir, const struct ledger *ledger)
-{
-    for (unsigned from = 0; from < ACCOUNTS; from++) {
-        const struct entry *entry;
-        for (uint64_t number = 1; (entry = find_entry(ledger, from, number)); number++) {
-            if (entry->kind == DEBIT && !entry->is_credited &&
-                !finish_transfer(weir, from, number, entry)) {
-                return false;
-            }
-        }
-    }
-    return true;
+    bool is_stored;
+    return post(weir, openings, ACCOUNTS, &is_stored);
 }
 
 // --- Commands ----------------------------------------------------------------------------------
@@ -362,23 +290,24 @@ static void *run_client(void *argument)
 {
     struct client *client = argument;
     struct weir *weir = NULL;
-    bool is_ok = open_client(client->options, &weir);
+    struct ledger ledger = {0};
+    bool is_ok = open_client(client->options, &weir) && read_current_accounts(weir, &ledger);
     for (uint64_t i = 0; is_ok && i < client->transfers && !*client->has_failed; i++) {
         unsigned from = (unsigned)rand_r(&client->seed) % ACCOUNTS;
         unsigned to = (from + 1 + (unsigned)rand_r(&client->seed) % (ACCOUNTS - 1)) % ACCOUNTS;
-        unsigned amount = 1 + (unsigned)rand_r(&client->seed) % OPENING_BALANCE;
-        is_ok = move_money(weir, &client->ledger, from, to, amount);
+        int amount = 1 + rand_r(&client->seed) % OPENING_BALANCE;
+        is_ok = move_money(weir, &ledger, from, to, amount);
     }
     if (!is_ok) {
         *client->has_failed = true;
     }
+    free(ledger.cursor);
     weir_free(weir);
     return NULL;
 }
 
-// Each client has its own thread, connection and balances. They start from those of the ledger.
-static bool run_clients(const struct weir_options *options, const struct ledger *ledger,
-                        uint64_t transfers)
+// Each client has its own thread, connection and ledger.
+static bool run_clients(const struct weir_options *options, uint64_t transfers)
 {
     atomic_bool has_failed = false;
     struct client clients[CLIENTS];
@@ -389,10 +318,6 @@ static bool run_clients(const struct weir_options *options, const struct ledger 
                                   .transfers = transfers,
                                   .seed = (unsigned)weir_clock(),
                                   .has_failed = &has_failed};
-        for (unsigned i = 0; i < ACCOUNTS; i++) {
-            client->ledger.accounts[i].version = ledger->accounts[i].version;
-            client->ledger.accounts[i].balance = ledger->accounts[i].balance;
-        }
         if (pthread_create(&client->thread, NULL, run_client, client) != 0) {
             report_failure("cannot start a thread");
             has_failed = true;
@@ -408,17 +333,16 @@ static bool run_clients(const struct weir_options *options, const struct ledger 
 // Every acknowledged event must be in the ledger, with the same number, id and data.
 static bool check_receipts(const struct ledger *ledger)
 {
-    char line[2 * TEXT_SIZE];
+    char line[TEXT_SIZE];
     while (fgets(line, sizeof line, stdin)) {
         unsigned account;
         uint64_t number;
         if (sscanf(line, "%u %" SCNu64, &account, &number) != 2) {
             return report_failure("not a receipt: %.*s", (int)strcspn(line, "\n"), line);
         }
-        const struct entry *entry = find_entry(ledger, account, number);
-        char stored[2 * TEXT_SIZE] = "";
-        if (entry) {
-            format_receipt(account, number, entry, stored);
+        char stored[TEXT_SIZE] = "";
+        if (account < ACCOUNTS && number > 0 && number <= ledger->accounts[account].version) {
+            format_receipt(account, number, ledger->accounts[account].entries[number - 1], stored);
         }
         if (strcmp(line, stored) != 0) {
             return report_failure("an acknowledged event is lost: %.*s", (int)strcspn(line, "\n"),
@@ -428,25 +352,28 @@ static bool check_receipts(const struct ledger *ledger)
     return !ferror(stdin) || report_failure("cannot read the receipts");
 }
 
-// Money is in an account, or in transit between a debit and its credit.
-static bool check_sum(const struct ledger *ledger)
+static void print_summary(const struct ledger *ledger)
 {
     uint64_t events = 0;
-    int64_t balances = 0;
-    int64_t in_transit = 0;
     for (unsigned account = 0; account < ACCOUNTS; account++) {
         events += ledger->accounts[account].version;
-        balances += ledger->accounts[account].balance;
-        const struct entry *entry;
-        for (uint64_t number = 1; (entry = find_entry(ledger, account, number)); number++) {
-            in_transit += entry->kind == DEBIT && !entry->is_credited ? entry->amount : 0;
-        }
     }
-    printf("%" PRIu64 " events, %" PRId64 " in accounts, %" PRId64 " in transit\n", events,
-           balances, in_transit);
-    return balances + in_transit == ACCOUNTS * OPENING_BALANCE ||
-           report_failure("the sum is %" PRId64 ", not %d", balances + in_transit,
-                          ACCOUNTS * OPENING_BALANCE);
+    printf("%" PRIu64 " transfers, and the sum is %d\n", (events - ACCOUNTS) / 2,
+           ACCOUNTS * OPENING_BALANCE);
+}
+
+static bool audit(struct weir *weir)
+{
+    struct ledger ledger = {.keeps_entries = true};
+    bool is_ok = read_current_accounts(weir, &ledger) && check_receipts(&ledger);
+    if (is_ok) {
+        print_summary(&ledger);
+    }
+    for (unsigned i = 0; i < ACCOUNTS; i++) {
+        free(ledger.accounts[i].entries);
+    }
+    free(ledger.cursor);
+    return is_ok;
 }
 
 int main(int argc, char **argv)
@@ -472,18 +399,7 @@ int main(int argc, char **argv)
     if (!open_client(&options, &weir)) {
         return 1;
     }
-    struct ledger ledger = {.keeps_entries = true};
-    bool is_ok;
-    if (is_run) {
-        is_ok = open_accounts(weir) && read_bank(weir, &ledger) && match_credits(&ledger) &&
-                resume_transfers(weir, &ledger) && run_clients(&options, &ledger, transfers);
-    } else {
-        is_ok = read_bank(weir, &ledger) && match_credits(&ledger) && check_receipts(&ledger) &&
-                check_sum(&ledger);
-    }
-    for (unsigned i = 0; i < ACCOUNTS; i++) {
-        free(ledger.accounts[i].entries);
-    }
+    bool is_ok = is_run ? open_accounts(weir) && run_clients(&options, transfers) : audit(weir);
     weir_free(weir);
     return !is_ok;
 }

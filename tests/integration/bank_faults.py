@@ -1,14 +1,18 @@
 """Runs examples/bank against three nodes that are killed, paused and partitioned, and audits it.
 
 The run consists of rounds. During a round, faults hit the nodes and the bank, while a second
-process audits the accounts or races the clients for their unfinished transfers. After a round,
-everything is healed, the bank must make progress, and every node must pass the audit.
+process audits the accounts. The bank's clients check the sum after each read of new events, and a
+reader at each node checks it in whole reads over HTTP. After a round, everything is healed, the
+bank must make progress, and every node must pass the audit.
 """
 
 import os
 import random
+import re
+import threading
 import time
 from collections.abc import Callable
+from http.client import HTTPConnection, HTTPException
 
 from cluster import Cluster, Node
 from faults import Faults
@@ -17,7 +21,9 @@ from weir_test import BUILD, Process, expect, expect_equal, processes, wait_unti
 BANK = os.path.join(BUILD, "examples", "bank")
 ROUND_SECONDS = 20
 CHECK_EVERY_SECONDS = 2
+READ_EVERY_SECONDS = 0.05
 FREEZE_SECONDS_MAX = 8
+SUM = 800
 TERM = "this node leads numbered events"
 
 Log = Callable[[str], None]
@@ -54,6 +60,41 @@ def succeed(process: Process) -> str:
     command = " ".join(process.arguments[1:])
     expect(status == 0, f"bank {command} exits with {status}: {process.stderr.text()}")
     return process.stdout.text()
+
+
+def read_sum(port: int) -> int | None:
+    """Adds up an ordinary read of all accounts. Returns None if the node gives no whole answer."""
+    connection = HTTPConnection("127.0.0.1", port, timeout=2 * FREEZE_SECONDS_MAX)
+    try:
+        connection.request("GET", "/events?namespace=/accounts/**")
+        body = connection.getresponse().read()
+    except (OSError, HTTPException):
+        return None
+    finally:
+        connection.close()
+    if b'"mark":"end"' not in body:
+        return None
+    return sum(map(int, re.findall(rb'"data":"([-+]\d+)"', body)))
+
+
+class Reader(threading.Thread):
+    """Reads the accounts at one node again and again, whatever happens to that node."""
+
+    def __init__(self, port: int) -> None:
+        super().__init__(daemon=True)
+        self.port = port
+        self.sums: list[int] = []
+        self.stopping = threading.Event()
+        wait_until(lambda: read_sum(port), "the opened accounts")
+        self.start()
+
+    def run(self) -> None:
+        while not self.stopping.wait(READ_EVERY_SECONDS):
+            if (found := read_sum(self.port)) is not None:
+                self.sums.append(found)
+
+    def check(self) -> None:
+        expect_equal(set(self.sums), {SUM}, f"the sums that were read at port {self.port}")
 
 
 def is_frozen(node: Node) -> bool:
@@ -109,6 +150,7 @@ class BankRun:
         self.bank = Bank(cluster.folder, [node.port for node in cluster.nodes.values()])
         succeed(self.bank.run(0))  # the first numbered produce needs every node
         self.faults = BankFaults(cluster, self.bank, seed, self.log)
+        self.readers = [Reader(node.port) for node in cluster.nodes.values()]
         self.checker = self.bank.audit()
         self.checks = 0
         self.check_at = 0.0
@@ -123,7 +165,7 @@ class BankRun:
         if not self.checker.is_running() and time.monotonic() >= self.check_at:
             succeed(self.checker)
             self.checks += 1
-            self.checker = self.bank.run(0) if self.checks % 2 else self.bank.audit()
+            self.checker = self.bank.audit()
             self.check_at = time.monotonic() + CHECK_EVERY_SECONDS
 
     def settle(self) -> str:
@@ -141,13 +183,13 @@ class BankRun:
         succeed(self.checker)
 
         def finish() -> list[str] | None:
-            """A debit of the killed clients may still be on its way."""
-            succeed(self.bank.run(0))
+            """A transfer of the killed clients may still be on its way."""
             results = [succeed(self.bank.audit(address)) for address in self.bank.addresses]
-            return results if all(" 0 in transit" in text for text in results) else None
+            return results if len(set(results)) == 1 else None
 
-        results = wait_until(finish, "no money in transit", 30)
-        expect_equal(len(set(results)), 1, f"the number of different results in {results}")
+        results = wait_until(finish, "the same result at every node", 30)
+        for reader in self.readers:
+            reader.check()
         self.cluster.wait_equal()
         return results[0].strip()
 
@@ -162,10 +204,16 @@ class BankRun:
             self.say(f"{first + length} s: {during} receipts under faults; {self.settle()}")
         terms = sum(process.stderr.text().count(TERM) for process in processes)
         self.say(f"faults: {self.faults.counts}; aimed at the leader: {self.faults.aimed}")
-        self.say(f"leaders' terms: {terms}; audits and resumed runs under faults: {self.checks}")
+        self.say(f"leaders' terms: {terms}; audits under faults: {self.checks}")
+        self.say(f"whole reads at each node: {[len(reader.sums) for reader in self.readers]}")
 
 
 def run_bank(folder: str, seed: int, seconds: int, say: Log) -> None:
     """Raises Failure at the first violation."""
     with Cluster(folder, 3) as cluster:
-        BankRun(cluster, seed, say).run(seconds)
+        run = BankRun(cluster, seed, say)
+        try:
+            run.run(seconds)
+        finally:
+            for reader in run.readers:
+                reader.stopping.set()

@@ -3,7 +3,7 @@
 
 import os
 
-from bank_faults import Bank, run_bank, succeed
+from bank_faults import SUM, Bank, read_sum, run_bank, succeed
 from weir_test import Server, expect, expect_equal, main, slow_test, test, test_seed
 
 SEED = test_seed(3)  # its first faults include kills, a pause and an isolation
@@ -19,7 +19,7 @@ def open_bank(folder):
 
 
 def append(server, account, text):
-    server.weir("produce", "-n", f"/bank/{account}", "-d", text, "--expect", "any")
+    server.weir("produce", "-n", f"/accounts/{account}", "-d", text, "--expect", "any")
 
 
 def expect_finding(audit, words):
@@ -32,28 +32,24 @@ def ten_clients_move_money_and_the_sum_stays(folder):
     _, bank = open_bank(folder)
     succeed(bank.run(20))
     count = bank.receipts_count()
-    expect(count > 50, f"only {count} receipts")
-    expect_equal(succeed(bank.audit()), f"{count} events, 800 in accounts, 0 in transit\n")
+    expect(count > 25, f"only {count} receipts")
+    expect_equal(succeed(bank.audit()), f"{count - 1} transfers, and the sum is 800\n")
 
 
 @test
-def an_unfinished_transfer_is_credited_once(folder):
+def half_a_transfer_is_noticed_by_every_reader(folder):
     server, bank = open_bank(folder)
-    append(server, 0, "debit 30 to 1")
-    expect_equal(succeed(bank.audit()), "9 events, 770 in accounts, 30 in transit\n")
-    for run in [bank.run(0) for _ in range(4)]:
-        succeed(run)
-    expect_equal(succeed(bank.audit()), "10 events, 800 in accounts, 0 in transit\n")
+    expect_equal(read_sum(server.port), SUM)
+    append(server, 0, "-30")
+    expect_equal(read_sum(server.port), SUM - 30)
+    expect_finding(bank.run(1), "the sum is 770, not 800")
 
 
 @test
 def the_audit_finds_wrong_events(folder):
-    credit = (1, "credit 30 from 0 number 2")
     cases = [
-        ("the sum is 805, not 800", [(0, "open 5")]),
-        ("/bank/0 is overdrawn at number 2", [(0, "debit 101 to 1")]),
-        ("without a debit of its own at number 2", [credit]),
-        ("without a debit of its own at number 3", [(0, "debit 30 to 1"), credit, credit]),
+        ("the sum is 805, not 800", [(0, "+5")]),
+        ("/accounts/0 is overdrawn at number 2", [(0, "-101"), (1, "+101")]),
     ]
     for index, (words, events) in enumerate(cases):
         server, bank = open_bank(os.path.join(folder, str(index)))
@@ -67,14 +63,14 @@ def the_audit_finds_wrong_events(folder):
 def the_audit_finds_lost_events_and_wrong_numbers(folder):
     server, bank = open_bank(folder)
     other_id = "0" * 19 + "160002"
-    for receipt in (f"0 2 {other_id} debit 30 to 1\n", f"0 1 {other_id} open 100\n"):
+    for receipt in (f"0 2 {other_id} -30\n", f"0 1 {other_id} +100\n"):
         expect_finding(bank.audit(more_receipts=receipt), f"event is lost: {receipt}")
-    server.produce("/bank/0", "debit 30 to 1")
-    expect_finding(bank.audit(), "/bank/0 has number 0 after 1")
+    server.produce("/accounts/0", "-30")
+    expect_finding(bank.audit(), "/accounts/0 has number 0 after 1")
 
 
 @slow_test
-def no_money_is_lost_while_nodes_are_killed_paused_and_partitioned(folder):
+def every_read_has_the_exact_sum_while_nodes_are_killed_paused_and_partitioned(folder):
     print(f"# seed {SEED}", flush=True)
     run_bank(folder, SEED, SECONDS, lambda text: print(f"# {text}", flush=True))
 
