@@ -167,6 +167,17 @@ static bool has_heard_of_wish(const struct scenario *scenario)
     return is_heard;
 }
 
+// Whether the other machine has the victim's promises, and waits only for slots of a series. If the
+// victim leads, the request for a missed slot takes the slow path.
+static bool waits_for_slots(const struct scenario *scenario)
+{
+    const struct replica *replica = scenario->other->service->cluster->replica;
+    uint16_t awaited = replica_frontier_waits_for(replica);
+    return awaited != 0 && history_strand(&scenario->world->history, awaited)->is_series &&
+           promises_heard(replica, awaited) >= scenario->leapt_to &&
+           promises_heard(replica, scenario->victim->identity.actor) >= scenario->leapt_to;
+}
+
 // Who lags behind holds nobody back: what it hears of it promises, before it holds it; at once as
 // long as somebody else reads in stable order.
 static void judge_raise(struct scenario *scenario, uint64_t held)
@@ -196,7 +207,8 @@ static void alone_watch(struct scenario *scenario)
     for (unsigned i = 0; i < world->machines_count; i++) {
         struct machine *machine = world->machines[i];
         is_wanted |= machine != victim && reads_stable(machine) &&
-                     (machine != scenario->other || has_heard_of_wish(scenario));
+                     (machine != scenario->other ||
+                      (has_heard_of_wish(scenario) && !waits_for_slots(scenario)));
         is_promised |= machine != victim && frontier_of(machine) >= scenario->leapt_to;
         if (machine != victim && machine != scenario->other && machine->is_up) {
             held = version_vector_get(&machine->store->published.vector, actor);
