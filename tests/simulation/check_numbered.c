@@ -16,16 +16,11 @@
 
 enum { READING_MS = 10000, POLL_MS = 5, SUBSCRIPTION_ID = 2 };
 
-struct found_event {
-    struct event_id id;
-    struct history_event known;
-};
-
 struct reading {
     struct plain_client client;
     bool is_done;
-    struct finding *findings; // by operation
-    struct found_event *events;
+    struct finding *findings;   // by operation
+    struct found_event *events; // that leaders have stored for operations
     uint32_t events_count;
     uint32_t events_capacity;
     uint32_t *order;
@@ -40,40 +35,45 @@ static void complain(struct world *world, uint32_t index, const char *what)
     world_violation(world, "numbered", "%s %s", text.text, what);
 }
 
+// Whether a leader has stored the event for an operation.
+static bool is_judged(const struct operations *operations, const struct history_event *event)
+{
+    return event->operation < operations->count &&
+           operations->items[event->operation].kind == OPERATION_PRODUCE && event->was.actor == 0;
+}
+
 static void take_event(struct reading *reading, const struct found_event *event)
 {
     struct world *world = reading->client.world;
     struct event_number number = event->known.number;
-    bool has_number = number.number > 0;
     uint32_t index = event->known.operation;
-    if (index >= world->operations.count ||
-        world->operations.items[index].kind == OPERATION_PLAIN || event->known.was.actor != 0) {
-        if (has_number) {
-            world_violation(world, "numbered", "the plain event %" PRIu64 ".%u has a number",
-                            event->id.counter, event->id.actor);
-        }
-        return;
-    }
     struct finding *finding = &reading->findings[index];
     if (finding->count == 0) {
-        *finding = (struct finding){
-            .first = event->id, .number = number.number, .time_ms = number.time_ms};
+        finding->events = event;
         reading->order[reading->order_count++] = index;
     }
     uint32_t place = finding->count++;
-    uint64_t *time_ms = &reading->times_ms[world->operations.items[index].intent.name];
-    if (event->known.place != place || event->id.actor != finding->first.actor ||
-        event->id.counter != finding->first.counter + place ||
-        number.number != (finding->number > 0 ? finding->number + place : 0)) {
-        complain(world, index, "has events whose ids or numbers are not consecutive");
-    } else if (has_number && number.time_ms < *time_ms) {
+    uint64_t *time_ms = &reading->times_ms[event->known.name];
+    if (event != finding->events + place || event->known.place != place ||
+        event->id.actor != finding->events[0].id.actor ||
+        event->id.counter != finding->events[0].id.counter + place) {
+        complain(world, index, "has events whose ids are not consecutive");
+    } else if (number.number > 0 && number.time_ms < *time_ms) {
         complain(world, index, "has a time below that of the previous number");
     }
-    *time_ms = has_number ? number.time_ms : *time_ms;
+    *time_ms = number.number > 0 ? number.time_ms : *time_ms;
 }
 
 static void add_event(struct reading *reading, uint16_t actor, struct history_event event)
 {
+    struct world *world = reading->client.world;
+    if (!is_judged(&world->operations, &event)) {
+        if (event.number.number > 0) {
+            world_violation(world, "numbered", "the plain event %" PRIu64 ".%u has a number",
+                            event.counter, actor);
+        }
+        return;
+    }
     reading->events = memory_grow(reading->events, &reading->events_capacity,
                                   reading->events_count + 1, sizeof *reading->events);
     reading->events[reading->events_count++] = (struct found_event){{event.counter, actor}, event};
@@ -109,12 +109,14 @@ static void add_removed(struct reading *reading, const struct machine *machine)
 
 static void take_events(struct reading *reading)
 {
+    uint32_t count = 0;
     for (uint32_t i = 0; i < reading->events_count; i++) {
-        const struct found_event *event = &reading->events[i];
-        const struct history_event *known =
-            history_find(&reading->client.world->history, event->id);
-        if (i == 0 || compare_found(event - 1, event) != 0 || !known || known->removed_ns == 0) {
-            take_event(reading, event);
+        const struct found_event event = reading->events[i];
+        const struct history_event *known = history_find(&reading->client.world->history, event.id);
+        if (count == 0 || compare_found(&reading->events[count - 1], &event) != 0 || !known ||
+            known->removed_ns == 0) {
+            reading->events[count] = event;
+            take_event(reading, &reading->events[count++]);
         }
     }
 }
@@ -153,7 +155,7 @@ static void read_all(struct reading *reading, unsigned machine)
     struct request request = {.kind = REQUEST_SUBSCRIBE, .id = SUBSCRIPTION_ID};
     request.subscribe.end = END_NOW;
     for (unsigned name = 0; name < NAMES_COUNT; name++) {
-        if (name >= NAMES_PLAIN || name == NAME_KEYED) {
+        if (name >= NAMES_PLAIN || (PARTS_PLAIN_NAMES >> name & 1)) {
             request.subscribe.entries[request.subscribe.entries_count++] =
                 (struct filter_entry){.text = bytes_of_text(HISTORY_NAMES[name]), .is_exact = true};
         }
@@ -168,11 +170,16 @@ static void read_all(struct reading *reading, unsigned machine)
     }
 }
 
-// Whether the leader would have stored the produce in any state.
+// Whether the leader would have stored events for the operation in any state.
 static bool is_unconditional(const struct operation *operation)
 {
-    return operation->intent.expect == EXPECT_ANY &&
-           operation->intent.producer_kind == PRODUCER_NONE;
+    for (uint32_t i = 0; i < operation->parts.count; i++) {
+        enum expect_kind expect = operation->parts.items[i].expect;
+        if (expect == EXPECT_EXISTS || expect == EXPECT_VERSION) {
+            return false;
+        }
+    }
+    return operation->count > 0 && operation->intent.producer_kind == PRODUCER_NONE;
 }
 
 // The leader judges no produce after an earlier one of the same connection was not judged.
@@ -192,6 +199,16 @@ static void check_pipeline(struct world *world, const struct finding *findings, 
     }
 }
 
+static void note_transaction(struct world *world, const struct operation *stored)
+{
+    if (!operation_has_verdict(stored)) {
+        world_note(world, RARE_TRANSACTION_UNANSWERED);
+    }
+    if (stored->count > 2 * CHUNK_EVENTS_MAX) {
+        world_note(world, RARE_TRANSACTION_LARGE);
+    }
+}
+
 static void check_operation(struct world *world, const struct finding *findings, uint32_t index)
 {
     const struct operation *operation = &world->operations.items[index];
@@ -201,6 +218,9 @@ static void check_operation(struct world *world, const struct finding *findings,
                          : operation->error != 0 && operation->error != WIRE_UNKNOWN_OUTCOME;
     if (operation->error == WIRE_UNKNOWN_OUTCOME) {
         world_note(world, found > 0 ? RARE_UNKNOWN_STORED : RARE_UNKNOWN_NOT_STORED);
+    }
+    if (operation->is_transaction && found > 0) {
+        note_transaction(world, operation);
     }
     if (found > 0 && found != operation->count) {
         complain(world, index, "is in the log in part");

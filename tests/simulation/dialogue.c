@@ -472,7 +472,7 @@ void dialogue_run(struct world *world)
 {
     static void (*const SUBJECTS[])(struct dialogue *) = {dialogue_about_log, dialogue_about_queue,
                                                           dialogue_about_streams};
-    enum { RETRY_SEEDS = 7 }; // one of so many
+    enum { SEEDS_CYCLE = 7, TRANSACTIONS_SEED = 4, RETRY_SEED = 6 };
     struct dialogue dialogue = {.world = world, .endpoint.ops = &HTTP_OPS};
     random_init(&dialogue.random, world->options.seed ^ RANDOM_SALT);
     for (unsigned i = 0; i < 2; i++) {
@@ -481,8 +481,10 @@ void dialogue_run(struct world *world)
     }
     world_trace(world, "dialogue", world->machines_count, 0, 0);
     start_machines(world);
-    if (world->options.seed % RETRY_SEEDS == RETRY_SEEDS - 1) {
+    if (world->options.seed % SEEDS_CYCLE == RETRY_SEED) {
         dialogue_about_retries(&dialogue);
+    } else if (world->options.seed % SEEDS_CYCLE == TRANSACTIONS_SEED) {
+        dialogue_about_transactions(&dialogue);
     } else {
         SUBJECTS[dialogue_below(&dialogue, sizeof SUBJECTS / sizeof *SUBJECTS)](&dialogue);
     }

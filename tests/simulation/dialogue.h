@@ -2,7 +2,8 @@
 // can say exactly what the answer must be. The checkers of runs with faults cannot be that exact.
 //
 // dialogue.c has the cluster and the connections. Each subject has its model: dialogue_log.c,
-// dialogue_queue.c, and dialogue_streams.c with dialogue_groups.c. dialogue_retry.c adds faults.
+// dialogue_queue.c, dialogue_transactions.c, and dialogue_streams.c with dialogue_groups.c.
+// dialogue_retry.c adds faults.
 #pragma once
 
 #include <jansson.h>
@@ -43,6 +44,7 @@ void dialogue_about_log(struct dialogue *dialogue);
 void dialogue_about_queue(struct dialogue *dialogue);
 void dialogue_about_retries(struct dialogue *dialogue);
 void dialogue_about_streams(struct dialogue *dialogue);
+void dialogue_about_transactions(struct dialogue *dialogue);
 
 // Only the native protocol sets policies. One without a limit is deleted (dialogue_log.c).
 void dialogue_set_policy(struct dialogue *dialogue, const struct policy *policy, int64_t wait_ms);

@@ -33,6 +33,9 @@ void history_deinit(struct history *history)
             free(history->strands[i]);
         }
     }
+    for (uint32_t i = 0; i < history->produces_count; i++) {
+        free(history->produces[i].names);
+    }
     free(history->strands);
     free(history->produces);
     buffer_deinit(&history->scratch);
@@ -156,7 +159,7 @@ static void check_produce(struct history *history, const struct history_strand *
     }
     bool fits = produce->is_judged == strand->is_series && produce->first.actor == actor &&
                 produce->first.counter + event->place == event->counter &&
-                produce->stored == event->place &&
+                produce->stored == event->place && event->place < produce->count &&
                 produce_name_at(produce, event->place) == event->name;
     produce->stored++;
     if (!fits) {
@@ -251,6 +254,12 @@ struct history_event *history_find(const struct history *history, struct event_i
     return is_found ? &strand->events[index] : NULL;
 }
 
+struct instant history_stored_at(const struct history *history, struct event_id id)
+{
+    const struct history_strand *strand = history->strands[id.actor];
+    return history_chunk_of(strand, history_event_above(strand, id.counter - 1))->first_at;
+}
+
 // An event of a branch has an id that another one has in the history: check_rescue.c.
 static void take_again(struct history *history, const struct history_event *again, uint16_t actor)
 {
@@ -291,6 +300,25 @@ struct event_id history_id_now(const struct history *history, struct event_id id
         event = history_find(history, id);
     }
     return id;
+}
+
+// Nodes show their logs only up to the end of a slot (observer.c), so that must end a transaction.
+static void check_slot_end(struct history *history, const struct history_strand *strand,
+                           uint16_t actor)
+{
+    uint32_t count = strand->events_count;
+    while (count > 0 && strand->events[count - 1].name == NAME_SYSTEM) {
+        count--;
+    }
+    const struct history_event *last = count > 0 ? &strand->events[count - 1] : NULL;
+    if (last && last->produce < history->produces_count &&
+        last->place + 1U != history->produces[last->produce].count) {
+        world_violation(history->world, "atomic",
+                        "a slot ends with event %llu.%u, which is only event %u of the %u of "
+                        "produce %u",
+                        (unsigned long long)last->counter, actor, last->place + 1U,
+                        history->produces[last->produce].count, last->produce);
+    }
 }
 
 void history_add_chunk(struct history *history, const struct machine *writer,
@@ -334,6 +362,9 @@ void history_add_chunk(struct history *history, const struct machine *writer,
         }
     }
     history->events += header->count;
+    if (strand->is_series && header->open == 0) {
+        check_slot_end(history, strand, header->actor);
+    }
 }
 
 void history_lose_chunk(struct history_strand *strand, uint32_t chunk)

@@ -5,6 +5,7 @@
 #include "proto/base/bytes.h"
 #include "proto/base/hash.h"
 #include "proto/base/instant.h"
+#include "proto/base/limits.h"
 #include "proto/model/block.h"
 #include "proto/model/chunk.h"
 #include "proto/model/event_id.h"
@@ -101,8 +102,13 @@ struct history_strand {
     struct instant lost_at; // when its owner's disk was last lost, or went back
 };
 
+// A large transaction has up to ten chunks.
+enum { HISTORY_PRODUCE_EVENTS_MAX = 10 * CHUNK_EVENTS_MAX };
+static_assert((int)HISTORY_PRODUCE_EVENTS_MAX >= (int)PRODUCER_EVENTS_MAX, "it covers producers");
+
 enum produce_state { PRODUCE_SENT, PRODUCE_ACKED, PRODUCE_REFUSED, PRODUCE_UNKNOWN };
 
+// A transaction with events is one produce.
 struct history_produce {
     struct event_id first; // as stored
     struct event_id told;  // as acknowledged
@@ -115,9 +121,11 @@ struct history_produce {
     uint8_t state; // enum produce_state
     uint32_t life; // of the machine, when it was sent
     bool is_on_branch;
-    bool is_mixed;                                  // its events have different names
-    bool is_judged;                                 // by the leader of a series
-    uint64_t removed[PRODUCER_EVENTS_MAX / 64 + 1]; // a bit for each place, under any of its ids
+    bool is_mixed;  // its events have different names
+    bool is_judged; // by the leader of a series
+    uint8_t *names; // of a transaction's events, by place; owned
+    // A bit for each place, under any of its ids.
+    uint64_t removed[HISTORY_PRODUCE_EVENTS_MAX / 64 + 1];
 };
 
 struct history {
@@ -180,6 +188,9 @@ bool history_lives_on(const struct history_strand *strand, uint64_t above, uint6
 // Returns the event with this id, or NULL if nobody has issued it.
 struct history_event *history_find(const struct history *history, struct event_id id);
 
+// Returns the time at which the first disk got this event, which must have been issued.
+struct instant history_stored_at(const struct history *history, struct event_id id);
+
 // The id that an event has now, after it was issued again, perhaps more than once.
 struct event_id history_id_now(const struct history *history, struct event_id id);
 
@@ -190,6 +201,11 @@ struct event_id event_was(const struct event *event);
 uint32_t history_new_produce(struct history *history, unsigned machine, uint32_t life, uint8_t name,
                              uint32_t count);
 
+static inline bool history_event_is_removed_by(const struct history_event *event, struct instant at)
+{
+    return event->removed_ns > 0 && event->removed_ns <= at.ns;
+}
+
 static inline bool produce_is_removed_at(const struct history_produce *produce, uint32_t place)
 {
     return produce->removed[place / 64] >> place % 64 & 1;
@@ -198,5 +214,8 @@ static inline bool produce_is_removed_at(const struct history_produce *produce, 
 // The name of the event at this place of a produce.
 static inline uint8_t produce_name_at(const struct history_produce *produce, uint32_t place)
 {
+    if (produce->names) {
+        return produce->names[place];
+    }
     return produce->is_mixed ? (uint8_t)((produce->name + place * 5) % NAMES_PLAIN) : produce->name;
 }

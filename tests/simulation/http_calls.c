@@ -1,46 +1,21 @@
 // A request that HTTP does not have, such as HELLO, becomes a probe, so that each reply has an
-// answer from the network as its cause. The barrier takes effect as `linearizable` of the VERSION
+// answer from the network as its cause. The barrier takes effect as `linearizable` of the reads
 // after it.
 #include <assert.h>
 #include <inttypes.h>
 
+#include "proto/model/step.h"
 #include "proto/model/ttl.h"
-#include "proto/text/json.h"
 #include "tests/simulation/http_exchange.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/wanted.h"
 
 // --- Produces ----------------------------------------------------------------------------------
 
-// Returns the value of the only attribute that clients set, or '\0'.
-static char attribute_of(const struct event *event)
-{
-    struct bytes rest = event->attributes;
-    size_t left = 0;
-    memory_must(rest.length > 0 ? attributes_begin(&rest, &left) : 0);
-    for (; left > 0; left--) {
-        struct attribute attribute;
-        memory_must(attributes_next(&rest, &attribute));
-        if (bytes_are(attribute.key, EVENT_ATTRIBUTE)) {
-            return (char)attribute.value.data[0];
-        }
-    }
-    return '\0';
-}
-
 static void add_line(struct buffer *out, const struct event *event)
 {
-    text_add(out, "{\"namespace\":\"%.*s\",", (int)event->name.length,
-             (const char *)event->name.data);
-    if (attribute_of(event) != '\0') {
-        text_add(out, "\"attributes\":{\"" EVENT_ATTRIBUTE "\":\"%c\"},", attribute_of(event));
-    }
-    if (event->attributes.length > 0 && event_ttl_ms(event) > 0) {
-        text_add(out, "\"ttl_ms\":%" PRIu64 ",", event_ttl_ms(event));
-    }
-    text_add(out, "\"data_base64\":");
-    memory_must(json_append_base64(out, event->data));
-    text_add(out, "}\n");
+    text_add_event(out, event);
+    text_add(out, "\n");
 }
 
 static void add_events(struct http_gateway *gateway, struct bytes events, uint32_t count)
@@ -58,8 +33,8 @@ static void add_events(struct http_gateway *gateway, struct bytes events, uint32
         }
         return;
     }
-    if (attribute_of(&event) != '\0') {
-        text_add(&gateway->target, "&attr=" EVENT_ATTRIBUTE "=%c", attribute_of(&event));
+    if (text_attribute_of(&event) != '\0') {
+        text_add(&gateway->target, "&attr=" EVENT_ATTRIBUTE "=%c", text_attribute_of(&event));
     }
     if (event.attributes.length > 0 && event_ttl_ms(&event) > 0) {
         text_add(&gateway->target, "&ttl=%" PRIu64 "ms", event_ttl_ms(&event));
@@ -291,6 +266,11 @@ static bool is_probe(const struct request *request)
            (request->kind == REQUEST_SETTLE && request->settle.leases.length == 0);
 }
 
+static bool is_transaction(const struct request *request)
+{
+    return request->kind == REQUEST_NUMBERED && steps_are_transaction(request->numbered.steps);
+}
+
 void call_ask(struct http_gateway *gateway)
 {
     const struct request *request = &gateway->request;
@@ -299,6 +279,8 @@ void call_ask(struct http_gateway *gateway)
         gateway_ask(gateway, "GET");
     } else if (request->kind == REQUEST_PRODUCE) {
         ask_produce(gateway, &request->produce);
+    } else if (is_transaction(request)) {
+        transaction_ask(gateway);
     } else if (request->kind == REQUEST_NUMBERED) {
         ask_numbered(gateway, &request->numbered);
     } else if (request->kind == REQUEST_VERSION) {
@@ -335,6 +317,10 @@ void call_take_answer(struct http_gateway *gateway)
     }
     json_t *answer = gateway_parse(gateway, buffer_bytes(&gateway->body));
     struct reply numbered = {.kind = REPLY_NUMBERED};
+    if (is_transaction(&gateway->request) && transaction_take_verdict(gateway, answer)) {
+        json_decref(answer);
+        return;
+    }
     if (kind == REQUEST_NUMBERED && read_verdict(gateway, answer, &numbered.numbered.verdict)) {
         gateway_reply(gateway, numbered);
     } else if (kind == REQUEST_SETTLE && json_object_get(answer, "failed")) {

@@ -1,7 +1,8 @@
 // The state that the files of the gateway share: one native request and its HTTP answer.
 //
 // http_gateway.c has the connection, http_text.c the values in requests and answers, http_calls.c
-// the requests that have one reply, and http_reads.c the subscriptions.
+// the requests that have one reply, except for http_transactions.c, and http_reads.c the
+// subscriptions.
 #pragma once
 
 #include <jansson.h>
@@ -44,6 +45,7 @@ struct http_gateway {
     struct random random;
     uint32_t mark; // of the cluster, from the last cursor
     uint32_t features;
+    bool has_barrier; // all later reads of the connection are linearizable
     char token[TOKEN_TEXT_LENGTH + 1];
     struct buffer waiting; // frames of requests
     struct buffer asked;   // the message of `request`; empty if no request is open
@@ -85,6 +87,10 @@ bool gateway_header(const struct http_gateway *gateway, const char *name, uint64
 
 void text_add(struct buffer *out, const char *format, ...) PRINTF_LIKE(2, 3);
 void text_add_escaped(struct buffer *out, struct bytes text);
+// Appends the JSON object with which a client produces the event.
+void text_add_event(struct buffer *out, const struct event *event);
+// Returns the value of the only attribute that clients set, or '\0'.
+char text_attribute_of(const struct event *event);
 
 // These return empty bytes, 0 or no id if the key is absent.
 struct bytes member_text(const json_t *object, const char *key);
@@ -106,6 +112,12 @@ struct reply gateway_error_of(struct http_gateway *gateway, const json_t *proble
 
 void call_ask(struct http_gateway *gateway);
 void call_take_answer(struct http_gateway *gateway);
+
+// --- http_transactions.c
+
+void transaction_ask(struct http_gateway *gateway);
+// Returns false, and gives no reply, if the answer is an error other than a conflict.
+bool transaction_take_verdict(struct http_gateway *gateway, const json_t *answer);
 
 // --- http_reads.c
 

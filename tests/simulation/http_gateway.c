@@ -95,6 +95,7 @@ static void ask_next(struct http_gateway *gateway)
     memory_must(buffer_append(&gateway->asked, message));
     buffer_consume(&gateway->waiting, gateway->waiting.length - rest.length);
     memory_must(request_decode(buffer_bytes(&gateway->asked), &gateway->request, &reason));
+    gateway->has_barrier |= gateway->request.kind == REQUEST_BARRIER;
     if (gateway->request.kind == REQUEST_SUBSCRIBE) {
         gateway_read_ask(gateway);
     } else {
@@ -111,6 +112,7 @@ static void begin_connection(struct http_gateway *gateway, const struct request_
     buffer_clear(&gateway->head);
     buffer_clear(&gateway->body);
     gateway->features = hello->features;
+    gateway->has_barrier = false;
     gateway->token[0] = '\0';
     if (hello->token.length > 0) {
         token_format(hello->token.data, gateway->token);

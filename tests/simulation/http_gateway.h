@@ -1,7 +1,7 @@
 // Lets a client of the native protocol speak HTTP instead. The gateway turns its requests into HTTP
 // requests, one at a time, and the answers into native replies, so the same checkers judge both.
 //
-// It knows PRODUCE, NUMBERED, BARRIER with VERSION, SUBSCRIBE, TAKE and SETTLE.
+// It knows PRODUCE, NUMBERED (also with parts), BARRIER, VERSION, SUBSCRIBE, TAKE and SETTLE.
 #pragma once
 
 #include "tests/simulation/world.h"

@@ -39,8 +39,8 @@ static void add_selection(struct http_gateway *gateway, const struct request_sub
         timestamp_format(subscribe->timestamp_min_ms, time);
         text_add(target, "&not-before=%s", time);
     }
-    text_add(target, "%s%s", subscribe->is_stable_order ? "&order=stable" : "",
-             subscribe->is_latest ? "&latest" : "");
+    text_add(target, "%s%s%s", subscribe->is_stable_order ? "&order=stable" : "",
+             subscribe->is_latest ? "&latest" : "", gateway->has_barrier ? "&linearizable" : "");
 }
 
 static void ask_backwards(struct http_gateway *gateway)
@@ -80,6 +80,9 @@ static void add_start(struct http_gateway *gateway, const struct request_subscri
         text_add(out, "%s", is_header ? "Last-Event-ID: " : "&from=");
         memory_must(buffer_append(out, buffer_bytes(&read->cursor_text)));
         text_add(out, "%s", is_header ? "\r\n" : "");
+    } else if (subscribe->start == START_AT_ID) {
+        text_add(&gateway->target, "&from=%" PRIu64 ".%u", subscribe->start_id.counter,
+                 subscribe->start_id.actor);
     }
     if (subscribe->number_min > 0) {
         text_add(&gateway->target, "&from-number=%" PRIu64, subscribe->number_min);
@@ -121,7 +124,8 @@ void gateway_read_ask(struct http_gateway *gateway)
         memory_must(
             cursor_format(gateway->mark, &read->passed, subscribe->accounted, &read->cursor_text));
     } else {
-        assert(subscribe->start == START_BEGINNING || subscribe->start == START_END);
+        assert(subscribe->start == START_BEGINNING || subscribe->start == START_END ||
+               subscribe->start == START_AT_ID);
     }
     if (subscribe->number_min > 0 && subscribe->limit == 0 && subscribe->end == END_NOW &&
         gateway_below(gateway, 2)) {

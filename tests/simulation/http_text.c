@@ -1,12 +1,15 @@
 // Events, errors and cursors as docs/http.md describes them. Only cursors, which are opaque to real
 // clients, are read with the code of the front end.
 #include <assert.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "proto/base/base64.h"
 #include "proto/model/slice.h"
+#include "proto/model/ttl.h"
 #include "proto/text/calendar.h"
+#include "proto/text/json.h"
 #include "server/frontend/http/cursor.h"
 #include "tests/simulation/http_exchange.h"
 #include "tests/simulation/memory.h"
@@ -31,6 +34,36 @@ void text_add_escaped(struct buffer *out, struct bytes text)
         bool is_plain = text.data[i] >= '-' && text.data[i] <= 'z' && !strchr("?=", text.data[i]);
         text_add(out, is_plain && !strchr("[\\]", text.data[i]) ? "%c" : "%%%02X", text.data[i]);
     }
+}
+
+char text_attribute_of(const struct event *event)
+{
+    struct bytes rest = event->attributes;
+    size_t left = 0;
+    memory_must(rest.length > 0 ? attributes_begin(&rest, &left) : 0);
+    for (; left > 0; left--) {
+        struct attribute attribute;
+        memory_must(attributes_next(&rest, &attribute));
+        if (bytes_are(attribute.key, EVENT_ATTRIBUTE)) {
+            return (char)attribute.value.data[0];
+        }
+    }
+    return '\0';
+}
+
+void text_add_event(struct buffer *out, const struct event *event)
+{
+    text_add(out, "{\"namespace\":\"%.*s\",", (int)event->name.length,
+             (const char *)event->name.data);
+    if (text_attribute_of(event) != '\0') {
+        text_add(out, "\"attributes\":{\"" EVENT_ATTRIBUTE "\":\"%c\"},", text_attribute_of(event));
+    }
+    if (event->attributes.length > 0 && event_ttl_ms(event) > 0) {
+        text_add(out, "\"ttl_ms\":%" PRIu64 ",", event_ttl_ms(event));
+    }
+    text_add(out, "\"data_base64\":");
+    memory_must(json_append_base64(out, event->data));
+    text_add(out, "}");
 }
 
 struct bytes member_text(const json_t *object, const char *key)

@@ -1,14 +1,19 @@
-// Decides whether the answers that the numbered clients got are linearizable.
+// Decides whether the answers that the numbered clients got are linearizable across all namespaces.
+// For transactions that is strict serializability.
 #pragma once
 
 #include "tests/simulation/world.h"
 
-// The events of an operation, as the final read found them.
+// An event of an operation, as the final read found it.
+struct found_event {
+    struct event_id id;
+    struct history_event known;
+};
+
+// The events of one operation, which have consecutive ids.
 struct finding {
-    struct event_id first; // none: it found none
+    const struct found_event *events; // NULL: it found none
     uint32_t count;
-    uint64_t number; // of the first event; 0: they have none
-    uint64_t time_ms;
 };
 
 // `findings` has an item for each operation. `order` lists the operations that were found, by id.

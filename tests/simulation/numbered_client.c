@@ -1,12 +1,14 @@
 // All clients compete for a few namespaces and producers. Each repeats its own failed requests, at
 // any node, and sometimes a recent request of another client, so that copies of a request race.
-// Nothing is judged here but the time that an answer takes.
+// Nothing is judged here but the time that an answer takes, and whether a scan is whole.
 #include "tests/simulation/numbered_client.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "client/core/events.h"
+#include "proto/model/transaction.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -23,9 +25,8 @@ enum {
     PROBE_MS = 100,
 };
 
-// The client's belief about a namespace, from the answers that it got.
+// The client's belief about the producers of a namespace, from the answers that it got.
 struct belief {
-    uint64_t version;
     uint64_t epoch[PRODUCER_NAMES];
     uint64_t sequence[PRODUCER_NAMES]; // the next one
 };
@@ -40,6 +41,8 @@ struct numbered_client {
     unsigned probed; // machine
     char trouble[300];
     struct belief beliefs[NAMES_COUNT];
+    uint64_t versions[NAMES_COUNT]; // as it believes; above 0 only if the namespace has numbers
+    struct event_id recent;         // the first event of its last stored request
     uint32_t outstanding[OUTSTANDING_MAX]; // operations, the oldest first
     unsigned outstanding_count;
     struct instant waits_since; // for the oldest
@@ -90,56 +93,95 @@ static uint32_t begin(struct numbered_client *client, struct operation operation
     return index;
 }
 
-static void append_events(const struct operation *operation, uint32_t index, struct buffer *out)
+static void append_events(const struct world *world, uint32_t index, struct buffer *out)
 {
+    const struct operation *operation = &world->operations.items[index];
     struct buffer attributes = {0};
     uint8_t data[OPERATION_DATA_LENGTH];
     store_be64(data, operation->produce);
     store_be32(data + EVENT_MARK_LENGTH, index);
     for (uint32_t place = 0; place < operation->count; place++) {
+        uint8_t name = produce_name_at(&world->history.produces[operation->produce], place);
         store_be32(data + 8, place);
         buffer_clear(&attributes);
         event_append_attribute(operation->produce, place, 0, &attributes);
-        memory_must(event_append(out, bytes_of_text(HISTORY_NAMES[operation->intent.name]),
+        memory_must(event_append(out, bytes_of_text(HISTORY_NAMES[name]),
                                  bytes_of(data, sizeof data), buffer_bytes(&attributes)));
     }
     buffer_deinit(&attributes);
 }
 
-static void produce(struct numbered_client *client, enum operation_kind kind, struct intent intent,
-                    uint32_t count)
+static uint32_t add_to_history(struct numbered_client *client, const struct operation *operation)
 {
     struct world *world = client->client.world;
-    uint32_t number = history_new_produce(&world->history, client->client.machine,
-                                          client->client.life, intent.name, count);
-    world->history.produces[number].writer = (uint16_t)(world->producers_count + client->index);
-    world->history.produces[number].is_judged = kind == OPERATION_PRODUCE;
-    uint32_t index = begin(
-        client,
-        (struct operation){.kind = kind, .intent = intent, .produce = number, .count = count});
+    uint32_t number =
+        history_new_produce(&world->history, client->client.machine, client->client.life,
+                            operation->intent.name, operation->count);
+    struct history_produce *produce = &world->history.produces[number];
+    produce->writer = (uint16_t)(world->producers_count + client->index);
+    produce->is_judged = operation->kind == OPERATION_PRODUCE;
+    produce->names = parts_list_names(operation->parts);
+    return number;
+}
+
+// Sends a produce of either kind, or a transaction.
+static void send_write(struct numbered_client *client, struct operation operation)
+{
+    struct world *world = client->client.world;
+    const struct intent *intent = &operation.intent;
+    operation.produce = operation.count > 0 ? add_to_history(client, &operation) : UINT32_MAX;
+    uint32_t index = begin(client, operation);
     struct buffer events = {0};
+    struct buffer steps = {0};
     char text[16];
-    append_events(operation_at(client, index), index, &events);
+    append_events(world, index, &events);
+    parts_encode(operation.parts, &steps);
     struct request request = {.kind = REQUEST_PRODUCE, .id = REQUEST_ID_FIRST + index};
-    if (kind == OPERATION_PLAIN) {
-        request.produce.events_count = count;
+    if (operation.kind == OPERATION_PLAIN) {
+        request.produce.events_count = operation.count;
         request.produce.events = buffer_bytes(&events);
     } else {
         request.kind = REQUEST_NUMBERED;
-        request.numbered.events_count = count;
+        request.numbered.events_count = operation.count;
         request.numbered.events = buffer_bytes(&events);
+        request.numbered.steps = buffer_bytes(&steps);
         request.numbered.conditions = (struct produce_conditions){
-            .expect = intent.expect,
-            .version = intent.version,
-            .producer_kind = intent.producer_kind,
-            .producer = producer_text(&intent, text),
-            .epoch = intent.epoch,
-            .sequence = intent.sequence,
+            .expect = intent->expect,
+            .version = intent->version,
+            .producer_kind = intent->producer_kind,
+            .producer = producer_text(intent, text),
+            .epoch = intent->epoch,
+            .sequence = intent->sequence,
         };
     }
-    world_trace(world, "produce", client->client.machine, number, count);
+    world_trace(world, operation.is_transaction ? "transaction" : "produce", client->client.machine,
+                operation.produce, operation.count);
     plain_client_send(&client->client, &request);
     buffer_deinit(&events);
+    buffer_deinit(&steps);
+}
+
+static void produce(struct numbered_client *client, enum operation_kind kind, struct intent intent,
+                    uint32_t count)
+{
+    send_write(client, (struct operation){.kind = kind, .intent = intent, .count = count});
+}
+
+// Takes the parts. A transaction without events has no key.
+static void transact(struct numbered_client *client, struct parts parts, bool has_key, uint32_t key)
+{
+    struct operation operation = {
+        .kind = OPERATION_PRODUCE,
+        .intent = {.name = parts_first_name(parts), .expect = EXPECT_ANY},
+        .parts = parts,
+        .count = parts_count_events(parts),
+        .is_transaction = true,
+    };
+    if (has_key && operation.count > 0) {
+        operation.intent.producer_kind = PRODUCER_KEY;
+        operation.intent.producer = key;
+    }
+    send_write(client, operation);
 }
 
 static uint8_t choose_name(struct numbered_client *client)
@@ -174,7 +216,7 @@ static void choose_producer(struct numbered_client *client, struct intent *inten
 static struct intent choose_intent(struct numbered_client *client)
 {
     struct intent intent = {.name = choose_name(client), .expect = EXPECT_VERSION};
-    uint64_t version = client->beliefs[intent.name].version;
+    uint64_t version = client->versions[intent.name];
     unsigned kind = below(client, 20);
     if (kind < 7) {
         intent.expect = EXPECT_ANY;
@@ -197,20 +239,42 @@ static void produce_anew(struct numbered_client *client)
     if (chance(client, 1)) {
         count = 65 + below(client, 100); // several chunks
     }
-    if (intent.expect == EXPECT_VERSION && client->beliefs[intent.name].version > 0) {
-        client->beliefs[intent.name].version += count; // the next one builds on it
+    if (intent.expect == EXPECT_VERSION && client->versions[intent.name] > 0) {
+        client->versions[intent.name] += count; // the next one builds on it
     }
     produce(client, OPERATION_PRODUCE, intent, count);
 }
 
-// Returns false if this operation is none that may be repeated.
+static struct parts choose_parts(struct numbered_client *client)
+{
+    return parts_choose(&client->random, client->versions, client->client.world->options.forgets);
+}
+
+static void transact_anew(struct numbered_client *client)
+{
+    bool has_key = chance(client, 70);
+    transact(client, choose_parts(client), has_key, client->client.world->operations.count);
+}
+
+// Returns false if this operation is none that may be repeated. Sometimes only the key is the same:
+// it then counts if the first event has the same namespace, whatever kind of request had it.
 static bool repeat(struct numbered_client *client, uint32_t index)
 {
     const struct operation *operation = operation_at(client, index);
-    if (operation->kind != OPERATION_PRODUCE || operation->intent.producer_kind == PRODUCER_NONE) {
+    struct intent intent = operation->intent;
+    if (operation->kind != OPERATION_PRODUCE || intent.producer_kind == PRODUCER_NONE) {
         return false;
     }
-    produce(client, OPERATION_PRODUCE, operation->intent, operation->count);
+    if (intent.producer_kind == PRODUCER_KEY && chance(client, 10)) {
+        transact(client, choose_parts(client), true, intent.producer);
+    } else if (!operation->is_transaction) {
+        produce(client, OPERATION_PRODUCE, intent, operation->count);
+    } else if (chance(client, 90)) {
+        transact(client, parts_copy(operation->parts), true, intent.producer);
+    } else {
+        intent.expect = intent.name < NAMES_PLAIN ? EXPECT_NO_NUMBER : EXPECT_ANY;
+        produce(client, OPERATION_PRODUCE, intent, 2);
+    }
     return true;
 }
 
@@ -221,6 +285,31 @@ static bool repeat_any(struct numbered_client *client)
     return count > 0 && repeat(client, count - 1 - below(client, range < count ? range : count));
 }
 
+static void send_barrier(struct numbered_client *client, uint32_t index)
+{
+    const struct request request = {.kind = REQUEST_BARRIER, .id = REQUEST_ID_FIRST + index};
+    plain_client_send(&client->client, &request);
+}
+
+static void send_scan(struct numbered_client *client, uint32_t index)
+{
+    struct request request = {.id = REQUEST_ID_FIRST + index};
+    scan_fill_request(operation_at(client, index)->scan, &request);
+    plain_client_send(&client->client, &request);
+}
+
+static void scan_anew(struct numbered_client *client, bool is_linearizable)
+{
+    struct scan *scan = scan_new(&client->random, client->recent, client->client.http);
+    scan->is_linearizable = is_linearizable;
+    uint32_t index = begin(client, (struct operation){.kind = OPERATION_SCAN, .scan = scan});
+    if (is_linearizable) {
+        send_barrier(client, index);
+    } else {
+        send_scan(client, index);
+    }
+}
+
 static void read_version(struct numbered_client *client, uint8_t name)
 {
     struct intent intent = {.name = name};
@@ -228,9 +317,8 @@ static void read_version(struct numbered_client *client, uint8_t name)
         intent.producer_kind = PRODUCER_NAMED;
         intent.producer = below(client, PRODUCER_NAMES);
     }
-    uint32_t index = begin(client, (struct operation){.kind = OPERATION_READ, .intent = intent});
-    const struct request request = {.kind = REQUEST_BARRIER, .id = REQUEST_ID_FIRST + index};
-    plain_client_send(&client->client, &request);
+    send_barrier(client,
+                 begin(client, (struct operation){.kind = OPERATION_READ, .intent = intent}));
 }
 
 static void send_one(struct numbered_client *client)
@@ -244,10 +332,14 @@ static void send_one(struct numbered_client *client)
         }
     }
     struct intent plain = {.name = choose_name(client)};
-    if (kind < 15) {
+    if (kind < 10) {
         read_version(client, plain.name);
-    } else if (kind < 18 && client->beliefs[plain.name].version > 0) {
+    } else if (kind < 18) {
+        scan_anew(client, kind < 15);
+    } else if (kind < 21 && client->versions[plain.name] > 0) {
         produce(client, OPERATION_PLAIN, plain, 1);
+    } else if (kind < 43) {
+        transact_anew(client);
     } else if (kind < 80 || !repeat_any(client)) {
         produce_anew(client);
     }
@@ -266,7 +358,7 @@ static void note_outcome(struct numbered_client *client, const struct operation 
                          enum produce_state state)
 {
     struct world *world = client->client.world;
-    if (operation->kind != OPERATION_READ) {
+    if (operation->count > 0) {
         world->history.produces[operation->produce].state = state;
     }
 }
@@ -287,14 +379,36 @@ static void on_closed(struct plain_client *plain)
     disconnect(container_of(plain, struct numbered_client, client));
 }
 
+static void learn_from_transaction(struct numbered_client *client,
+                                   const struct operation *operation)
+{
+    const struct parts parts = operation->parts;
+    if (operation->verdict.outcome == OUTCOME_CONFLICT) {
+        uint8_t name = parts.items[operation->failed_part].name;
+        uint64_t version = operation->verdict.version;
+        for (const struct part *part = parts.items; part < parts.items + operation->failed_part;
+             part++) {
+            uint64_t own = part->kind == PART_APPEND && part->name == name ? part->count : 0;
+            version -= own < version ? own : version;
+        }
+        client->versions[name] = version;
+    }
+    for (uint32_t i = 0; operation->verdict.outcome == OUTCOME_STORED && i < parts.count; i++) {
+        if (part_has_version(&parts.items[i])) {
+            client->versions[parts.items[i].name] = parts.items[i].told.version;
+        }
+    }
+}
+
 static void learn(struct numbered_client *client, const struct operation *operation)
 {
+    uint64_t *version = &client->versions[operation->intent.name];
     const struct produce_verdict *verdict = &operation->verdict;
     struct belief *belief = &client->beliefs[operation->intent.name];
     if (operation->kind == OPERATION_READ || verdict->outcome == OUTCOME_CONFLICT) {
-        belief->version = verdict->version;
-    } else if (verdict->number > 0 && verdict->number + verdict->count > belief->version) {
-        belief->version = verdict->number + verdict->count - 1;
+        *version = verdict->version;
+    } else if (verdict->number > 0 && verdict->number + verdict->count > *version) {
+        *version = verdict->number + verdict->count - 1;
     }
     bool is_surprise = operation->kind == OPERATION_READ || verdict->outcome > OUTCOME_REPEATED;
     if (operation->intent.producer_kind == PRODUCER_NAMED && is_surprise) {
@@ -312,6 +426,7 @@ static void note_stored(struct numbered_client *client, const struct operation *
     produce->state = PRODUCE_ACKED;
     produce->told = first;
     produce->nodes_durable = 1;
+    client->recent = first;
     world->history.acked++;
     world_trace(world, "acked", operation->machine, operation->produce, first.counter);
 }
@@ -344,6 +459,59 @@ static uint64_t last_number(const struct reply *page)
     return number.number;
 }
 
+static void complain(struct numbered_client *client, uint32_t index, const char *check,
+                     const char *what)
+{
+    struct world *world = client->client.world;
+    struct reason text;
+    operation_describe(&world->operations, index, &text);
+    world_violation(world, check, "%s %s", text.text, what);
+}
+
+static void end_scan(struct numbered_client *client, uint32_t index, const struct reply *reply)
+{
+    struct operation *operation = operation_at(client, index);
+    if (reply->kind == DELIVERY_END && reply->end.reason != END_REACHED) {
+        operation->error = WIRE_SHUTTING_DOWN;
+        return;
+    }
+    struct event_id missing = scan_find_cut(operation->scan, client->client.world);
+    if (!event_id_is_none(missing)) {
+        char what[100];
+        snprintf(what, sizeof what, "shows a transaction without its event %" PRIu64 ".%u",
+                 missing.counter, missing.actor);
+        complain(client, index, "atomic", what);
+    }
+}
+
+// Returns false if the reply has no results for the parts of the transaction.
+static bool take_results(struct operation *operation, const struct reply_numbered *reply)
+{
+    if (reply->verdict.outcome == OUTCOME_CONFLICT) {
+        operation->failed_part = transaction_failed_part(reply->results);
+        return operation->failed_part < operation->parts.count;
+    }
+    return reply->verdict.outcome != OUTCOME_STORED || parts_take_results(operation->parts, reply);
+}
+
+static void take_verdict(struct numbered_client *client, uint32_t index,
+                         const struct reply_numbered *reply)
+{
+    struct operation *operation = operation_at(client, index);
+    operation->verdict = reply->verdict;
+    note_outcome(client, operation, PRODUCE_REFUSED);
+    if (operation->verdict.outcome == OUTCOME_STORED && operation->count > 0) {
+        note_stored(client, operation, operation->verdict.first);
+    }
+    if (!operation->is_transaction) {
+        learn(client, operation);
+    } else if (take_results(operation, reply)) {
+        learn_from_transaction(client, operation);
+    } else {
+        complain(client, index, "numbered", "gets results that do not fit its parts");
+    }
+}
+
 static void take_answer(struct numbered_client *client, uint32_t index, const struct reply *reply)
 {
     struct operation *operation = operation_at(client, index);
@@ -355,21 +523,23 @@ static void take_answer(struct numbered_client *client, uint32_t index, const st
         note_stored(client, operation, reply->produced.first);
         return;
     }
+    if (reply->kind == REPLY_NUMBERED) {
+        take_verdict(client, index, &reply->numbered);
+        return;
+    }
+    if (operation->kind == OPERATION_SCAN) {
+        end_scan(client, index, reply);
+        return;
+    }
     if (reply->kind == REPLY_EVENTS) {
         operation->verdict.version = last_number(reply);
-    } else if (reply->kind == REPLY_VERSION) {
+    } else {
         operation->verdict = (struct produce_verdict){
             .version = reply->version.version,
             .has_sequence = reply->version.has_producer,
             .epoch = reply->version.epoch,
             .sequence = reply->version.sequence,
         };
-    } else {
-        operation->verdict = reply->numbered.verdict;
-        note_outcome(client, operation, PRODUCE_REFUSED);
-        if (operation->verdict.outcome == OUTCOME_STORED) {
-            note_stored(client, operation, operation->verdict.first);
-        }
     }
     learn(client, operation);
 }
@@ -410,17 +580,22 @@ static void on_reply(struct plain_client *plain, const struct reply *reply)
     if (reply->id < REQUEST_ID_FIRST) {
         return; // the answer to hello, or the end of the connection
     }
+    struct scan *scan = operation_at(client, index)->scan;
+    if (scan && reply->kind != REPLY_BARRIER && reply->kind != REPLY_ERROR &&
+        !scan_take(scan, world, reply)) {
+        return;
+    }
     client->waits_since = world->schedule.now;
     if (reply->kind == REPLY_BARRIER) {
-        ask_version(client, index);
+        (scan ? send_scan : ask_version)(client, index);
         return;
     }
     if (!take_outstanding(client, index)) {
         world_violation(world, "numbered", "m%u answers operation %u twice", plain->machine, index);
         return;
     }
-    take_answer(client, index, reply);
     operations_answer(&world->operations, index, world->schedule.now);
+    take_answer(client, index, reply);
     const struct operation *operation = operation_at(client, index);
     if (world->is_traced) {
         struct reason text;
@@ -428,7 +603,7 @@ static void on_reply(struct plain_client *plain, const struct reply *reply)
         printf("%12.6f  %s\n", (double)world->schedule.now.ns / 1e9, text.text);
     }
     client->is_probing &= operation->error != 0 && operation->error != WIRE_REFUSED;
-    if (operation->kind == OPERATION_PRODUCE && operation->error == 0) {
+    if (operation->kind == OPERATION_PRODUCE && operation->count > 0 && operation->error == 0) {
         voting_watch_answer(&world->voting, operation);
     }
     // Sometimes the client goes on after a failure, which the node must not accept.
@@ -453,6 +628,17 @@ static bool has_moved_up(const struct machine *machine, struct instant since, in
     return !instant_reached(instant_add(verdict_at, duration_ms(ms)), now);
 }
 
+// The nodes promise no time for plain produces and scans. Over HTTP, a scan holds up the others.
+static bool awaits_promised_answer(struct numbered_client *client)
+{
+    for (unsigned i = 0; i < (client->client.http ? client->outstanding_count : 1); i++) {
+        if (operation_at(client, client->outstanding[i])->kind == OPERATION_SCAN) {
+            return false;
+        }
+    }
+    return operation_at(client, client->outstanding[0])->kind != OPERATION_PLAIN;
+}
+
 static void check_patience(struct numbered_client *client)
 {
     struct world *world = client->client.world;
@@ -469,7 +655,7 @@ static void check_patience(struct numbered_client *client)
                           machine->frozen_until.ns < since.ns &&
                           path->latency_ns == world->network.sound.latency_ns &&
                           path->blocked_until.ns < since.ns - (int64_t)ANSWER_MS * 1000000;
-    if (is_undisturbed && operation_at(client, client->outstanding[0])->kind != OPERATION_PLAIN) {
+    if (is_undisturbed && awaits_promised_answer(client)) {
         struct reason text;
         operation_describe(&world->operations, client->outstanding[0], &text);
         world_violation(world, "liveness", "no answer in %d ms: %s", ms, text.text);
@@ -532,7 +718,7 @@ struct numbered_client *numbered_client_new(struct world *world, unsigned index)
     random_init(&client->random, (world->options.seed << 8 | index) ^ RANDOM_SALT);
     plain_client_init(&client->client, world, &OPS, "numbered");
     plain_client_allow_http(&client->client, index);
-    client->client.features = FEATURE_NUMBERS;
+    client->client.features = FEATURE_NUMBERS | FEATURE_GONE;
     return client;
 }
 
@@ -580,7 +766,14 @@ bool numbered_client_read(struct numbered_client *client, unsigned machine, uint
     if (!move_to(client, machine)) {
         return false;
     }
-    read_version(client, name);
+    if (chance(client, 30)) {
+        scan_anew(client, false);
+    }
+    if (chance(client, 30)) {
+        scan_anew(client, true);
+    } else {
+        read_version(client, name);
+    }
     return true;
 }
 

@@ -1,4 +1,4 @@
-// A client that sends numbered produces and linearizable reads, and notes them in the world's
+// A client that sends numbered produces, transactions and reads, and notes them in the world's
 // operations.
 #pragma once
 
@@ -12,7 +12,8 @@ void numbered_client_stop(struct numbered_client *client); // answers are still 
 
 // Sends a request to this machine now, unless the client is stopped.
 void numbered_client_visit(struct numbered_client *client, unsigned machine);
-// The same with a linearizable read of this namespace. Returns false if none was sent.
+// The same with a linearizable read of this namespace, or of several. Returns false if none was
+// sent.
 bool numbered_client_read(struct numbered_client *client, unsigned machine, uint8_t name);
 
 // Sends produces to this machine alone, one after the other, until the leader has judged one.

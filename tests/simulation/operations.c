@@ -9,16 +9,37 @@
 
 void operations_deinit(struct operations *operations)
 {
+    for (uint32_t i = 0; i < operations->count; i++) {
+        free(operations->items[i].parts.items);
+        scan_free(operations->items[i].scan);
+    }
     free(operations->items);
     free(operations->answered);
+}
+
+static struct parts parts_of_produce(const struct operation *operation)
+{
+    const struct intent *intent = &operation->intent;
+    struct part part = {
+        .kind = intent->expect == EXPECT_NO_NUMBER ? PART_PLAIN : PART_APPEND,
+        .name = intent->name,
+        .expect = intent->expect,
+        .number = intent->version,
+        .count = operation->count,
+    };
+    return parts_copy((struct parts){&part, 1});
 }
 
 uint32_t operations_add(struct operations *operations, const struct operation *operation)
 {
     operations->items = memory_grow(operations->items, &operations->capacity, operations->count + 1,
                                     sizeof *operations->items);
-    operations->items[operations->count] = *operation;
-    operations->items[operations->count].answered_at = INSTANT_NEVER;
+    struct operation *added = &operations->items[operations->count];
+    *added = *operation;
+    added->answered_at = INSTANT_NEVER;
+    if (added->kind == OPERATION_PRODUCE && !added->is_transaction) {
+        added->parts = parts_of_produce(added);
+    }
     return operations->count++;
 }
 
@@ -49,6 +70,19 @@ static void describe_answer(const struct operation *operation, char *text, size_
         snprintf(text, length, "%s at %.6f s", wire_error_name(operation->error), at_s);
         return;
     }
+    if (operation->kind == OPERATION_SCAN) {
+        const struct scan *scan = operation->scan;
+        struct event_id last =
+            scan->ids_count > 0 ? scan->ids[scan->ids_count - 1] : (struct event_id){0};
+        snprintf(text, length, "%u events of a series up to %" PRIu64 ".%u at %.6f s",
+                 scan->ids_count, last.counter, last.actor, at_s);
+        return;
+    }
+    if (operation->is_transaction && verdict->outcome == OUTCOME_CONFLICT) {
+        snprintf(text, length, "conflict at %.6f s: part %u, version %" PRIu64, at_s,
+                 operation->failed_part, verdict->version);
+        return;
+    }
     snprintf(text, length,
              "%s at %.6f s: id %" PRIu64 ".%u, number %" PRIu64 ", version %" PRIu64
              ", epoch %" PRIu64 ", sequence %" PRIu64,
@@ -57,22 +91,40 @@ static void describe_answer(const struct operation *operation, char *text, size_
              verdict->epoch, verdict->sequence);
 }
 
-void operation_describe(const struct operations *operations, uint32_t index, struct reason *out)
+static void describe_request(const struct operation *operation, char *text, size_t length)
 {
     static const char *const KINDS[] = {"produce", "read", "plain produce"};
     static const char *const EXPECTS[] = {"no number", "any", "exists", "version"};
     static const char *const PRODUCERS[] = {"no producer", "key", "producer"};
-    const struct operation *operation = &operations->items[index];
+    static const char *const SCANS[] = {"range", "latest events", "last events"};
     const struct intent *intent = &operation->intent;
+    const struct scan *scan = operation->scan;
+    if (operation->kind == OPERATION_SCAN) {
+        snprintf(text, length, "%s read of the %s of %s%s from %" PRIu64 ".%u",
+                 scan->is_linearizable ? "linearizable" : "local", SCANS[scan->kind],
+                 scan->patterns[0], scan->patterns[1] ? " and more" : "", scan->from.counter,
+                 scan->from.actor);
+    } else if (operation->is_transaction) {
+        char parts[140];
+        parts_describe(operation->parts, parts, sizeof parts);
+        snprintf(text, length, "transaction, %s%s %u", parts, PRODUCERS[intent->producer_kind],
+                 intent->producer);
+    } else {
+        snprintf(text, length, "%s, %s, expects %s %" PRIu64 ", %s %u/%" PRIu64 "/%" PRIu64,
+                 operation->is_redis ? "XADD" : KINDS[operation->kind], HISTORY_NAMES[intent->name],
+                 EXPECTS[intent->expect], intent->version, PRODUCERS[intent->producer_kind],
+                 intent->producer, intent->epoch, intent->sequence);
+    }
+}
+
+void operation_describe(const struct operations *operations, uint32_t index, struct reason *out)
+{
+    const struct operation *operation = &operations->items[index];
+    char request[200];
     char answer[160];
+    describe_request(operation, request, sizeof request);
     describe_answer(operation, answer, sizeof answer);
-    (void)reason_set(out, 0,
-                     "operation %u (%s%s, %s, expects %s %" PRIu64 ", %s %u/%" PRIu64 "/%" PRIu64
-                     ", sent to m%u at %.6f s; %s)",
-                     index, operation->is_http ? "HTTP " : "",
-                     operation->is_redis ? "XADD" : KINDS[operation->kind],
-                     HISTORY_NAMES[intent->name], EXPECTS[intent->expect], intent->version,
-                     PRODUCERS[intent->producer_kind], intent->producer, intent->epoch,
-                     intent->sequence, operation->machine, (double)operation->sent_at.ns / 1e9,
-                     answer);
+    (void)reason_set(out, 0, "operation %u (%s%s, sent to m%u at %.6f s; %s)", index,
+                     operation->is_http ? "HTTP " : "", request, operation->machine,
+                     (double)operation->sent_at.ns / 1e9, answer);
 }

@@ -4,16 +4,20 @@
 
 #include "proto/model/reply.h"
 #include "tests/simulation/history.h"
+#include "tests/simulation/parts.h"
+#include "tests/simulation/scan.h"
 
 enum { NO_OPERATION = UINT32_MAX };
 
 enum operation_kind {
-    OPERATION_PRODUCE, // one attempt: a retry is another operation, with other events
+    OPERATION_PRODUCE, // or a transaction. A retry is another operation, with other events
     OPERATION_READ,    // a barrier, and then a read of the version at the same node
     OPERATION_PLAIN,   // a plain produce on the same connection
+    OPERATION_SCAN,    // a read of several namespaces, perhaps after a barrier
 };
 
-// The conditions of a produce. The key or the name of the producer is made from `producer`.
+// The conditions of a produce. The key or the name of the producer is made from `producer`. A
+// transaction expects any version here, and has the name of its first event.
 struct intent {
     uint8_t name;
     enum expect_kind expect;
@@ -27,8 +31,11 @@ struct intent {
 struct operation {
     enum operation_kind kind;
     struct intent intent; // READ: the name, and perhaps a named producer
-    uint32_t produce;     // its number in the history
+    struct parts parts;   // PRODUCE; a produce has one part, which follows from its intent
+    struct scan *scan;    // SCAN
+    uint32_t produce;     // its number in the history, if it has events
     uint32_t count;       // of events
+    bool is_transaction;
     unsigned machine;
     uint32_t previous; // the numbered produce before it on its connection, or NO_OPERATION
     bool is_redis;     // an XADD, which may be stored although an earlier one has failed
@@ -37,6 +44,7 @@ struct operation {
     struct instant answered_at;     // INSTANT_NEVER: no answer came
     enum wire_error error;          // 0: none
     struct produce_verdict verdict; // READ: the version, and the state of the producer
+    uint32_t failed_part;           // of a conflict
 };
 
 // Zero-initialised is empty.
@@ -53,7 +61,7 @@ struct operations {
 enum { OPERATION_DATA_LENGTH = EVENT_MARK_LENGTH + 4 };
 
 void operations_deinit(struct operations *operations);
-// Returns the index. Pointers to other operations become invalid.
+// Takes the parts and the scan, and returns the index. Pointers to other operations become invalid.
 uint32_t operations_add(struct operations *operations, const struct operation *operation);
 void operations_answer(struct operations *operations, uint32_t index, struct instant now);
 
@@ -65,6 +73,17 @@ static inline bool operation_is_answered(const struct operation *operation)
 static inline bool operation_has_verdict(const struct operation *operation)
 {
     return operation_is_answered(operation) && operation->error == 0;
+}
+
+static inline bool operation_is_read(const struct operation *operation)
+{
+    return operation->kind == OPERATION_READ || operation->kind == OPERATION_SCAN;
+}
+
+static inline bool operation_is_linearizable(const struct operation *operation)
+{
+    return operation->kind == OPERATION_SCAN ? operation->scan->is_linearizable
+                                             : operation->kind != OPERATION_PLAIN;
 }
 
 // Whether the client was told that nothing was stored, and that the leader did not judge it.

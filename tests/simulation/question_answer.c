@@ -162,6 +162,7 @@ static void judge_last(struct question *question, const struct reply *reply)
             world, "reads", "%s at m%u gets %u events without %" PRIu64 ".%u, which the node holds",
             question->who, question->machine->index, count, missing.counter, missing.actor);
     }
+    stream_check_end(&question->stream);
     free(events);
 }
 

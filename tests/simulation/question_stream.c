@@ -278,6 +278,8 @@ static void judge_end(struct question *question, const struct reply *reply)
     } else if (reply->end.reason == END_STOPPED && !question->is_stopped) {
         world_violation(question->world, "reads", "%s at m%u is stopped, and did not ask for it",
                         question->who, question->machine->index);
+    } else if (reply->end.reason == END_REACHED && !is_full && subscribe->end == END_NOW) {
+        stream_check_end(&question->stream);
     }
 }
 

@@ -170,12 +170,32 @@ static void check_order(struct world *world, const struct redis_read *read,
     }
 }
 
+// A read that stops below its COUNT has reached the end of its range or of its node's log.
+static void check_end(struct world *world, const struct redis_read *read,
+                      const struct redis_entries *entries)
+{
+    if (entries->count == 0 || entries->count == read->count) {
+        return;
+    }
+    struct event_id id = entries->events[entries->count - 1];
+    const struct history_event *last = history_find(&world->history, id);
+    uint32_t count = world->history.produces[last->produce].count - last->place;
+    for (const struct history_event *next = last + 1; next < last + count; next++) {
+        if (next->name == read->name && next->number.number > 0 && next->removed_ns == 0 &&
+            is_in_range(read, next->number)) {
+            complain(world, read, "ends inside a transaction, before",
+                     (struct event_id){.counter = next->counter, .actor = id.actor});
+        }
+    }
+}
+
 void redis_reads_add(struct redis_reads *reads, const struct redis_read *read,
                      const struct redis_entries *entries)
 {
     struct world *world = reads->world;
     if (!read->is_of_group) {
         check_order(world, read, entries);
+        check_end(world, read, entries);
         redis_entries_check_served(world, read, entries, read->machine);
     }
     reads->items =
@@ -214,8 +234,8 @@ static void check_complete(struct world *world, const struct answered_read *answ
         if (event_number_compare(event->number, read->first) < 0) {
             return;
         }
-        bool is_removed = event->removed_ns > 0 && event->removed_ns <= answered->answered_at.ns;
-        if (is_in_range(read, event->number) && !is_removed) {
+        if (is_in_range(read, event->number) &&
+            !history_event_is_removed_by(event, answered->answered_at)) {
             complain(world, read, "skips", log[i]);
         }
     }

@@ -1,6 +1,7 @@
-// Each event that a new removal is the first to take needs a cause: a request, a step, a policy
-// that can be in force at the writer, a time to live, or the erasure of the original of a parked
-// copy. The rules restate docs/retention.md. Ages count from an event's timestamp to the true time.
+// Each event that a new removal is the first to take needs a cause: a request, a step, a part of a
+// transaction, a policy that can be in force at the writer, a time to live, or the erasure of the
+// original of a parked copy. The rules restate docs/retention.md. Ages count from an event's
+// timestamp to the true time.
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -171,6 +172,38 @@ static uint64_t count_later(const struct history *history, const struct history_
     return count;
 }
 
+// A transaction with events can trim only in the slot that has them, which has just been written.
+static bool may_trim_now(const struct world *world, const struct operation *operation)
+{
+    if (operation->count == 0) {
+        return !operation_is_answered(operation) || operation->error == WIRE_UNKNOWN_OUTCOME;
+    }
+    const struct history_produce *produce = &world->history.produces[operation->produce];
+    if (produce->stored != produce->count) {
+        return false;
+    }
+    return history_stored_at(&world->history, produce->first).ns == world->schedule.now.ns;
+}
+
+static bool is_trimmed_by_transaction(struct world *world, const struct history_event *event,
+                                      uint64_t later)
+{
+    for (uint32_t i = world->operations.count; i-- > 0;) {
+        const struct operation *operation = &world->operations.items[i];
+        for (uint32_t k = 0; k < operation->parts.count; k++) {
+            const struct part *part = &operation->parts.items[k];
+            bool is_taken = part->kind == PART_TRIM_KEEP ? later >= part->number
+                                                         : event->number.number < part->number;
+            if (part_kind_is_trim(part->kind) && part->name == event->name && is_taken &&
+                may_trim_now(world, operation)) {
+                world_note(world, RARE_TRANSACTION_TRIMMED);
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 static bool is_trimmed(const struct removal_book *book, const struct history_event *event)
 {
     uint64_t later = count_later(&book->world->history, event);
@@ -185,7 +218,7 @@ static bool is_trimmed(const struct removal_book *book, const struct history_eve
             return true;
         }
     }
-    return false;
+    return is_trimmed_by_transaction(book->world, event, later);
 }
 
 static bool reaches_size(const struct policy *policy, struct survivors survivors)

@@ -284,7 +284,7 @@ const struct series_loss *series_book_loss_during(const struct series_book *book
 {
     for (uint32_t i = 0; i < book->losses_count; i++) {
         const struct series_loss *loss = &book->losses[i];
-        if ((loss->is_admitted || operation->kind == OPERATION_READ) &&
+        if ((loss->is_admitted || operation_is_read(operation)) &&
             operation->answered_at.ns >= loss->from.ns && operation->sent_at.ns <= loss->until.ns) {
             return loss;
         }

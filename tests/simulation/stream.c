@@ -58,7 +58,7 @@ void stream_start_over(struct stream *stream)
     stream_deinit(stream);
     stream->fresh_ns = 0;
     stream->may_begin_again = false;
-    stream->last = (struct event_id){0};
+    stream->last = stream->last_of_series = (struct event_id){0};
 }
 
 void stream_pass(struct stream *stream, const struct version_vector *vector)
@@ -217,6 +217,9 @@ void stream_take(struct stream *stream, const struct received_event *event)
                                         .who = stream->who};
         removal_book_check_served(world, &serving, event->id.actor, next);
         (*position_of(stream, event->id.actor))++;
+        if (history_strand(&world->history, event->id.actor)->is_series) {
+            stream->last_of_series = event->id;
+        }
         if (world_is_told(world)) {
             narrate_events(world, event->id, event->id.counter, "comes to %s at m%u", stream->who,
                            stream->machine);
@@ -224,6 +227,19 @@ void stream_take(struct stream *stream, const struct received_event *event)
         if (stream->is_stable) {
             check_stable(stream, event->id);
         }
+    }
+}
+
+void stream_check_end(struct stream *stream)
+{
+    struct event_id id = stream->last_of_series;
+    const struct history_event *last = history_find(&stream->world->history, id);
+    const struct history_event *due = last ? stream_due(stream, id.actor) : NULL;
+    if (due && due->produce == last->produce) {
+        world_violation(stream->world, "atomic",
+                        "%s at m%u ends with event %" PRIu64 ".%u, without event %" PRIu64
+                        ".%u of the same produce or transaction",
+                        stream->who, stream->machine, id.counter, id.actor, due->counter, id.actor);
     }
 }
 

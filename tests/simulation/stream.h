@@ -29,7 +29,8 @@ struct stream {
     struct version_vector told[NAMES_COUNT]; // the notices of removed events
     struct reader_place place;
     bool is_stable;
-    struct event_id last; // in stable order
+    struct event_id last;           // in stable order
+    struct event_id last_of_series; // the last event of any series that came
 };
 
 // The index of the first event of the strand that a start includes; 0 for the end. `cursor`: that
@@ -55,6 +56,9 @@ const struct history_event *stream_next(struct stream *stream, uint16_t actor);
 const struct history_event *stream_due(struct stream *stream, uint16_t actor);
 
 void stream_take(struct stream *stream, const struct received_event *event);
+
+// The read has reached the end of its node's log, which must not lie inside a transaction.
+void stream_check_end(struct stream *stream);
 
 // A cursor covers only what came or is not wanted.
 void stream_check_cursor(struct stream *stream, const struct version_vector *cursor);
