@@ -198,8 +198,10 @@ static int judge_steps(struct leader *leader, struct round_draft *round,
 static int judge_transaction(struct leader *leader, struct round_draft *round,
                              struct leader_request *request)
 {
-    if (!judge_is_repeat(rows_of(leader, request).newest, &request->verdict) &&
-        leader_parts_judge(request)) {
+    bool has_failed =
+        IS_PLANTED(PLANTED_KEY_AFTER_CONDITIONS) && !leader_parts_judge(leader, request);
+    if (!has_failed && !judge_is_repeat(rows_of(leader, request).newest, &request->verdict) &&
+        leader_parts_judge(leader, request)) {
         return judge_steps(leader, round, request);
     }
     request_move(leader, request, &round->requests);

@@ -177,7 +177,7 @@ void leader_steps_release(struct row_cache *cache, struct leader_request *reques
 
 // Checks the expectations of a transaction whose rows are known, each after the parts before it.
 // If a part fails, this sets its result and the verdict, and returns false.
-bool leader_parts_judge(struct leader_request *request);
+bool leader_parts_judge(const struct leader *leader, struct leader_request *request);
 
 // Plans a request whose rows are known. Returns false if it first needs the answers to the
 // questions that it has put into `leader->fetch`. No fetch may be under way.

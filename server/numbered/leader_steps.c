@@ -11,6 +11,7 @@
 
 #include <stdlib.h>
 
+#include "proto/base/planted.h"
 #include "server/numbered/leader_state.h"
 
 enum { LOOK_AHEAD_STEPS_MAX = 32 * FETCH_QUESTIONS_MAX };
@@ -164,7 +165,7 @@ static bool has_only_plain_events(const struct cached_row *row)
     return row->last.number == 0 && row->last.has_plain_events;
 }
 
-bool leader_parts_judge(struct leader_request *request)
+bool leader_parts_judge(const struct leader *leader, struct leader_request *request)
 {
     for (uint32_t i = 0; i < request->steps_count; i++) {
         struct leader_step *step = &request->plan[i];
@@ -174,6 +175,13 @@ bool leader_parts_judge(struct leader_request *request)
         const struct step *part = &step->step;
         uint64_t version = step->previous ? step->previous->after.version : step->row->last.number;
         step->after.version = version + part->count;
+        if (IS_PLANTED(PLANTED_CHECK_MISSES_SLOT) && part->kind == PART_CHECK && version > 0 &&
+            step->row->pinned_at > leader->series.head) {
+            version--;
+        }
+        if (IS_PLANTED(PLANTED_STORED_AFTER_FAILED_CHECK) && part->kind == PART_CHECK) {
+            continue;
+        }
         bool is_plain = has_only_plain_events(step->row);
         if (is_plain || !judge_is_expected(part->expect, part->number, version)) {
             const struct step_result result = {is_plain ? STEP_PLAIN_ONLY : STEP_CONFLICT, version};

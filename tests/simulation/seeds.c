@@ -92,7 +92,7 @@ static uint64_t count_finds(enum planted plant, uint64_t first, uint64_t last, u
             earliest = seed;
         }
     }
-    printf("%-24s %4" PRIu64 " of %" PRIu64 " seeds", plant_name(plant), finds, last - first + 1);
+    printf("%-26s %4" PRIu64 " of %" PRIu64 " seeds", plant_name(plant), finds, last - first + 1);
     if (finds > 0) {
         printf(", first %" PRIu64, earliest);
     }
