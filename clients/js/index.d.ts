@@ -30,6 +30,12 @@ export interface EventOptions {
   ttl?: number;
 }
 
+export interface NewEventOptions extends EventOptions {
+  namespace?: string;
+  /** Stored as the attribute `type`. */
+  type?: string;
+}
+
 export interface ProduceOptions extends EventOptions, Abortable {
   /** Gives the events numbers, and stores them only if the namespace is at this version. */
   expect?: Expect;
@@ -51,6 +57,33 @@ export interface Produced {
   repeated: boolean;
   /** The events are stored, but something may be wrong. */
   remark?: string;
+}
+
+export interface TransactOptions extends Abortable {
+  /** Transactions with the same key are stored once. It counts in the first event's namespace. */
+  key?: string;
+}
+
+export interface PartResult {
+  /** The id and the number of the part's first event. */
+  id: string | undefined;
+  number: number | undefined;
+  count: number;
+  /** The namespace's version after the part, unless the part is plain. */
+  version: number | undefined;
+  /** The number of events that a trim has removed. */
+  removed: number;
+}
+
+export interface Committed {
+  /** The id and the number of the transaction's first event. */
+  id: string | undefined;
+  number: number | undefined;
+  /** A read with this cursor as `waitFor` sees the events, on any node. */
+  cursor: string;
+  /** An earlier attempt, or an earlier call with this key, has stored it. `parts` is then empty. */
+  repeated: boolean;
+  parts: PartResult[];
 }
 
 /** A notice of removed or lost events, with the keys of the HTTP interface. */
@@ -114,6 +147,44 @@ export interface DecideOptions extends Abortable {
 
 export interface UpdateOptions extends DecideOptions, Pick<ConsumeOptions, "onGone"> {
   fromNumber?: number;
+}
+
+export interface Snapshots<State> {
+  /** The snapshots of the namespace /a/7 go to FOLDER/a/7. */
+  folder: string;
+  /** Change it whenever the same events give another state. */
+  revision: number | string;
+  /** A load that has applied this many events stores a snapshot. Default: 100. */
+  every?: number;
+  /** Convert a state that does not consist of JSON's own types to such a value, and back. */
+  encode?: (state: State) => unknown;
+  decode?: (value: any) => State;
+}
+
+export interface AggregateOptions<State> {
+  /** Makes the state of an empty namespace. */
+  initial: () => State;
+  /** Returns the state after the event. */
+  apply: (state: State, event: WeirEvent) => State;
+  snapshots?: Snapshots<State>;
+}
+
+export interface Loaded<State> {
+  state: State;
+  /** The number of the last event, or 0. */
+  version: number;
+}
+
+/** Returns the results of an event. It may be called again, and must have no side effects. */
+export type Handler = (event: WeirEvent) => readonly Part[] | Promise<readonly Part[]>;
+
+export interface ProcessOptions extends Pick<ConsumeOptions, "onGone"> {
+  /** Where the first run begins: a cursor, "beginning" (default), "end" or an event's id. */
+  start?: string;
+  /** Ends when no event has come for this time. Without it, the nodes are tried for ever. */
+  idle?: number;
+  /** Ends the processor, without an error. */
+  signal?: AbortSignal;
 }
 
 export interface RequestOptions extends Abortable {
@@ -189,6 +260,8 @@ export interface WeirEvent {
   readonly parent: string | undefined;
   /** A value is a list if the event has its key more than once. */
   readonly attributes: Record<string, string | string[]>;
+  /** The attribute `type`, if the event has it once. */
+  readonly type: string | undefined;
   readonly number: number | undefined;
   /** In `consume`, the `start` that continues after this event. */
   readonly cursor: string | undefined;
@@ -222,9 +295,42 @@ export interface Reader extends AsyncIterable<WeirEvent> {
 
 /** An event of a batch that has its own namespace or options. */
 export class NewEvent {
-  constructor(data?: Data, options?: EventOptions & { namespace?: string });
+  constructor(data?: Data, options?: NewEventOptions);
   readonly data: Data | undefined;
-  readonly options: EventOptions & { namespace?: string };
+  readonly options: NewEventOptions;
+}
+
+/** Events for a namespace, as a part of a transaction. With `expect`, they get numbers. */
+export class Append {
+  constructor(namespace: string, events: Iterable<Data | NewEvent>, options?: { expect?: Expect });
+  readonly namespace: string;
+  readonly events: readonly (Data | NewEvent)[];
+  readonly expect: Expect | undefined;
+}
+
+/** A condition: the transaction is stored only if the namespace is at this version. */
+export class Check {
+  constructor(namespace: string, options: { expect: Expect });
+  readonly namespace: string;
+  readonly expect: Expect;
+}
+
+/** Removes a namespace's numbered events: all but the last `keep`, or those below `before`. */
+export class Trim {
+  constructor(namespace: string, options: { keep: number } | { before: number });
+  readonly namespace: string;
+  readonly keep: number | undefined;
+  readonly before: number | undefined;
+}
+
+export type Part = Append | Check | Trim;
+
+/** A state that is computed from the numbered events of a namespace. */
+export class Aggregate<State> {
+  constructor(options: AggregateOptions<State>);
+  readonly initial: () => State;
+  readonly apply: (state: State, event: WeirEvent) => State;
+  readonly snapshots: Snapshots<State> | undefined;
 }
 
 /** Returns the pattern that matches only this namespace. */
@@ -243,6 +349,11 @@ export class Weir {
     options?: ProduceOptions,
   ): Promise<Produced>;
   /**
+   * Stores all parts or none. It is sent again until a node answers, and is stored once. An error
+   * that concerns one part has its index in `part`.
+   */
+  transact(parts: readonly Part[], options?: TransactOptions): Promise<Committed>;
+  /**
    * Appends the events that `decide` returns for the namespace's numbered events. If another
    * writer was faster, it calls `decide` again. Resolves to undefined if there is nothing to store.
    * If one of the numbers was removed, it throws Gone, unless `onGone` takes the notice: then
@@ -253,6 +364,32 @@ export class Weir {
     decide: Decide<WeirEvent[]>,
     options?: UpdateOptions,
   ): Promise<Produced | undefined>;
+  /**
+   * Resolves to the current state of the namespace's numbered events. It throws Gone if events are
+   * missing that no snapshot covers. It stores a snapshot if one is due.
+   */
+  load<State>(
+    namespace: string,
+    aggregate: Aggregate<State>,
+    options?: Abortable,
+  ): Promise<Loaded<State>>;
+  /** Loads the aggregate, and appends the events that `decide` returns. Otherwise like `update`. */
+  execute<State>(
+    namespace: string,
+    aggregate: Aggregate<State>,
+    decide: Decide<State>,
+    options?: DecideOptions,
+  ): Promise<Produced | undefined>;
+  /**
+   * Stores the parts that `handler` returns for each matching event, exactly once. `position` is a
+   * namespace in which only this processor and its copies record their progress.
+   */
+  process(
+    position: string,
+    patterns: string | readonly string[],
+    handler: Handler,
+    options?: ProcessOptions,
+  ): Promise<void>;
 
   /**
    * Reads the events of the namespaces that match the glob patterns. In a pattern, `*`, `?`, `[`
@@ -301,6 +438,10 @@ export class WeirError extends Error {
   readonly status: number | undefined;
   /** The node's name for the error, such as "invalid_glob". */
   readonly type: string | undefined;
+  /** The index of the part of a transaction that is at fault, from 0. */
+  readonly part: number | undefined;
+  /** The namespace of that part, after a conflict. */
+  readonly namespace: string | undefined;
 }
 export class BadRequest extends WeirError {}
 export class Denied extends WeirError {}

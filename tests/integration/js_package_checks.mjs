@@ -252,6 +252,19 @@ const checks = {
     await assert.rejects(weir.consume("/a", options).toArray(), { name: "AbortError" });
   },
 
+  async a_signal_ends_a_processor_without_an_error() {
+    await weir.produceBatch("/in", numbers(3));
+    const copy = (item) => [new client.Append("/out", [item.text])];
+    const early = new AbortController(), late = new AbortController();
+    const abort = (item) => early.abort() ?? copy(item);
+    await weir.process("/position", "/in", abort, { signal: early.signal });
+    const waiting = weir.process("/position", "/in", copy, { signal: late.signal });
+    await weir.consume("/out", { follow: true, limit: 3 }).toArray();
+    late.abort();
+    await waiting;
+    assert.deepEqual(await texts(weir.consume("/out")), numbers(3));
+  },
+
   async only_safe_requests_are_repeated_after_a_lost_answer() {
     await assert.rejects((await losingOneAnswer("POST")).produce("/a", "1"), client.UnknownOutcome);
     assert.ok((await (await losingOneAnswer("POST")).produce("/a", "2", { key: true })).repeated);

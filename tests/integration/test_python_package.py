@@ -389,6 +389,20 @@ def https_checks_the_certificate(folder):
 
 
 @test
+def an_idle_processor_refreshes_its_position_until_it_is_cancelled(folder):
+    async def check(client):
+        processor = asyncio.create_task(client.process("/position", "/in", lambda _: []))
+        cursors = [e.json()["cursor"] async for e in client.consume(follow=True, limit=3)]
+        expect_equal(len(set(cursors)), 3, "different cursors")
+        processor.cancel()
+        await asyncio.wait([processor])
+        expect(processor.cancelled(), "the processor has failed", processor)
+
+    with mock.patch("weir._processing.REFRESH_SECONDS", 0.2):
+        asyncio.run(asyncio.wait_for(check(weir.AsyncWeir(url_of(Server(folder)))), 20 * SLOWNESS))
+
+
+@test
 def an_infinite_timeout_is_no_limit(folder):
     url = url_of(Server(folder))
     for timeout in (math.inf, timedelta.max):

@@ -7,6 +7,7 @@ run the commands of its units.
 
 import contextlib
 import http.server
+import json
 import os
 import re
 import shlex
@@ -54,6 +55,48 @@ def every_recipe_has_a_test(_):
     with open(__file__, encoding="utf-8") as file:
         tested = re.findall(r'with recipe\("(.*?)"', file.read())
     expect_equal(set(re.findall(r"^## (.*)", read_page(PAGE), re.M)), set(tested), "recipes")
+
+
+@test
+def the_aggregate_sells_each_item_once_while_copies_and_the_node_are_killed(folder):
+    server = Server(folder)
+    with recipe("An aggregate", folder, server) as section:
+        section.run_examples()
+        section.run("{ echo delivery 100; seq -f 'order-%g -1' 120; } > changes")
+        start = "./stock milk < changes > /dev/null &"
+        section.run(f"{start} first=$!")
+        for sold in (10, 40, 70):
+            section.run(start)
+            wait_until(lambda: len(data_of(server, "/stock/milk")) > sold, f"{sold} sales", 30)
+            section.run("kill -9 $! || true")
+            server.kill()
+            server.start()
+        said = section.run("./stock milk < changes && wait $first").splitlines()
+    orders = [f"order-{n} {'done' if n <= 100 else 'sold out'}" for n in range(1, 121)]
+    expect_equal(said, ["delivery done", *orders, "0 left"], "the output")
+    expect_equal(data_of(server, "/stock/milk"), ["100"] + ["1"] * 100, "the events")
+    expect(data_of(server, "/snapshots/stock/milk"), "there is no snapshot")
+
+
+@test
+def the_processor_invoices_each_order_once_while_copies_and_the_node_are_killed(folder):
+    server = Server(folder)
+    with recipe("A processor", folder, server) as section:
+        section.run_examples()
+        section.run("sed 's/, { idle: 1000 }//' invoices.mjs > service.mjs")
+        section.run("node service.mjs &")
+        for first in (1, 3001, 6001):
+            section.run("older=$!; node service.mjs &")
+            paid = "weir produce -n /orders/9 --attr type=paid --lines - --quiet"
+            section.run(f"seq {first} {first + 2999} | {paid}")
+            wait_until(lambda: len(data_of(server, "/invoices")) > first + 1, "an invoice", 30)
+            section.run("kill -9 $older")
+            server.kill()
+            server.start()
+        section.run("node invoices.mjs")
+    amounts = [json.loads(data)["amount"] for data in data_of(server, "/invoices")]
+    expect(amounts == [30, 12, *range(1, 9001)], "the invoices differ", len(amounts))
+    expect_equal(len(data_of(server, "/letters")), len(amounts), "the number of letters")
 
 
 @test

@@ -5,9 +5,8 @@
 import { areEqual, bytesOfText } from "./bytes.js";
 import { newHash, randomKey } from "./crypto.js";
 import { BadBlob, NotFound, VersionConflict, WeirError } from "./errors.js";
-import { WeirEvent } from "./event.js";
 import { attributeList, checkOptions, withParameters } from "./options.js";
-import { Reader } from "./reader.js";
+import { Reader, readNewest } from "./reader.js";
 
 /** @typedef {import("./nodes.js").Nodes} Nodes */
 /** @typedef {import("../index.js").BlobContent} Content */
@@ -97,21 +96,15 @@ class Pass {
  * reads the namespace as if it ended at that number.
  * @param {Nodes} nodes @param {string} name @param {ReadOptions} options @param {number} [last]
  */
-async function readHead(nodes, name, { linearizable, signal }, last) {
-  const target = withParameters(`/events/blobs/${name}?backwards&limit=1&on-gone=continue`, {
-    linearizable, "from-number": last,
-  });
-  const { json } = await nodes.call(target, { accept: "application/json", signal });
-  const part = json.events[0] && new WeirEvent(json.events[0]);
-  /** @type {number} */
-  const version = Math.max(part?.number ?? 0, json.gone?.last_number ?? 0);
+async function readHead(nodes, name, options, last) {
+  const { version, item: part } = await readNewest(nodes, `/blobs/${name}`, options, last);
   if (part?.number !== version) {
     return { version };
   }
   const [size, offset, start] = ["size", "offset", "start"].map((key) => +part.attributes[key]);
   const isValid = [size, offset, start].every(Number.isInteger) && start >= 1 && start <= version;
   const copy = isValid ? { size, start, end: offset + part.data.length } : undefined;
-  return { version, copy, type: part.attributes["content-type"] };
+  return { version, copy, type: [part.attributes["content-type"]].flat()[0] };
 }
 
 /**

@@ -11,6 +11,10 @@ export class WeirError extends Error {
     this.status = details.status;
     /** @type {string | undefined} */
     this.type = details.type;
+    /** @type {number | undefined} */
+    this.part = details.part ?? undefined;
+    /** @type {string | undefined} */
+    this.namespace = details.namespace ?? undefined;
   }
 }
 
@@ -157,6 +161,17 @@ export function goneInUpdate(namespace, cause, fromNumber) {
     "incomplete: pass onGone to decide on the remaining events" +
     (number === undefined ? "" : advice);
   const numbers = { first_number: firstNumber, first_remaining_number: number };
+  return new Gone(message, { maybe, ...numbers, status, type });
+}
+
+/** @param {string} namespace @param {Gone} cause */
+export function goneInAggregate(namespace, cause) {
+  const { maybe, firstNumber, firstRemainingNumber, status, type } = cause;
+  const message = `events of ${namespace} ${maybe ? "may be" : "are"} gone` +
+    (firstNumber ? ` from number ${firstNumber} on` : "") +
+    ", and no snapshot of this revision covers them, so its state is unknown: keep the events " +
+    "from the last snapshot's own event on";
+  const numbers = { first_number: firstNumber, first_remaining_number: firstRemainingNumber };
   return new Gone(message, { maybe, ...numbers, status, type });
 }
 

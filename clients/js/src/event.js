@@ -38,6 +38,11 @@ export class WeirEvent {
     return new Date(this.#line.timestamp);
   }
 
+  get type() {
+    const { type } = this.attributes;
+    return typeof type === "string" ? type : undefined;
+  }
+
   get data() {
     const { data, data_base64: base64 } = this.#line;
     this.#bytes ??= base64 === undefined ? bytesOfText(data ?? "") : bytesOfBase64(base64);

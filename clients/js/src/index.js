@@ -1,6 +1,8 @@
 export { Weir } from "./weir.js";
+export { Aggregate } from "./aggregate.js";
 export { patternOf } from "./options.js";
 export { NewEvent } from "./produce.js";
+export { Append, Check, Trim } from "./transact.js";
 export {
   BadBlob, BadRequest, Conflict, Denied, ErrorReply, Gone, LeaseLost, NoReply, NotFound,
   NotReplicated, Unavailable, UnknownOutcome, VersionConflict, WeirError,

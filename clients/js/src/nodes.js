@@ -17,6 +17,7 @@ const REFUSALS = ["no_leader", "busy", "shutting_down", "not_member", "disk_full
  * @property {string} [type] The content type of the body.
  * @property {string} [accept]
  * @property {boolean} [stores] The request stores events, so only a key makes a retry safe.
+ * @property {boolean} [isIdempotent] A retry is safe even without a key.
  * @property {string} [key]
  * @property {number} [timeout] Replaces the client's timeout.
  * @property {number} [patience] Replaces the time for which one node may be silent.
@@ -102,6 +103,8 @@ export class Nodes {
   current = 0;
   hasAnswered = false;
   #token;
+  /** @type {Set<string>} */
+  #warned = new Set();
 
   /** @param {string | readonly string[]} urls @param {import("../index.js").WeirOptions} options */
   constructor(urls, options) {
@@ -122,6 +125,22 @@ export class Nodes {
 
   get url() {
     return this.urls[this.current];
+  }
+
+  /** Returns the same nodes for calls that try for ever. */
+  withoutTimeout() {
+    const { urls, timeout, onRetry } = this;
+    const nodes = new Nodes(urls, { token: this.#token, timeout, onRetry });
+    nodes.timeout = Infinity;
+    return nodes;
+  }
+
+  /** @param {string} subject @param {string} cause */
+  warnOnce(subject, cause) {
+    if (!this.#warned.has(subject)) {
+      this.#warned.add(subject);
+      console.warn(`weir: ${subject}: ${cause}`); // eslint-disable-line no-console
+    }
   }
 
   /**
@@ -161,7 +180,7 @@ export class Nodes {
   async call(target, call) {
     const { method, body, signal, key, timeout = this.timeout } = call;
     const init = { method, body, headers: this.headers(call) };
-    const isRepeatable = !call.stores || key !== undefined;
+    const isRepeatable = !call.stores || call.isIdempotent || key !== undefined;
     const shortPatience = call.patience ?? Math.min(this.patience, timeout);
     const upload = (body?.length ?? 0) / UPLOAD_BYTES_PER_MS;
     const patience = (isRepeatable ? shortPatience : timeout) + upload;
@@ -192,11 +211,13 @@ export class Nodes {
       }
     } catch (/** @type {any} */ error) {
       const isSettled = error instanceof VersionConflict && error.expectation === "too_low";
-      if (!mayBeStored || isSettled || signal?.aborted) {
+      if (!mayBeStored || (isSettled && key !== undefined) || signal?.aborted) {
         throw error;
       }
-      const remedy = isRepeatable ? "repeat it with this error's key" : "a key makes a retry safe";
-      const message = `the produce may have been stored (${error.message}); ${remedy}`;
+      const remedy = key ? "repeat it with this error's key" : "a key makes a retry safe";
+      const message = call.isIdempotent && !key
+        ? `the request may have had its effect (${error.message}); it is safe to repeat it`
+        : `the events may have been stored (${error.message}); ${remedy}`;
       throw new UnknownOutcome(message, { ...error, cause: error, key });
     }
   }

@@ -6,14 +6,14 @@ import { Conflict, NotReplicated } from "./errors.js";
 import { checkOptions, checkText, withParameters } from "./options.js";
 
 /** @typedef {import("../index.js").Data} Data */
-/** @typedef {import("../index.js").EventOptions & {namespace?: string}} EventOptions */
+/** @typedef {import("../index.js").NewEventOptions} EventOptions */
 
 export const JSON_LINES = "application/x-ndjson";
 
 export class NewEvent {
   /** @param {Data} [data] @param {EventOptions} [options] */
   constructor(data, options = {}) {
-    checkOptions(options, "namespace attributes parent ttl");
+    checkOptions(options, "namespace type attributes parent ttl");
     this.data = data;
     this.options = options;
   }
@@ -61,25 +61,38 @@ function lineStart({ namespace, attributes, parent, ttl }) {
   return json === "{}" ? "{" : `${json.slice(0, -1)},`;
 }
 
+/** @param {unknown} events */
+export function checkBatch(events) {
+  if (typeof events === "string" || ArrayBuffer.isView(events)) {
+    throw new TypeError("a batch is a list of events; put a single event into an array");
+  }
+}
+
+/**
+ * Returns a JSON object for each event.
+ * @param {Iterable<Data | undefined>} events @param {EventOptions} shared
+ */
+export function encodeEvents(events, shared) {
+  checkBatch(events);
+  const sharedStart = lineStart(shared);
+  return [...events].map((item) => {
+    if (!(item instanceof NewEvent)) {
+      return `${sharedStart}${dataMember(item)}}`;
+    }
+    const { type } = item.options;
+    const typed = type === undefined ? undefined : { type };
+    const attributes = { ...shared.attributes, ...item.options.attributes, ...typed };
+    return `${lineStart({ ...shared, ...item.options, attributes })}${dataMember(item.data)}}`;
+  });
+}
+
 /** @param {Iterable<Data | undefined>} events @param {EventOptions} shared */
 function encodeBatch(events, shared) {
-  if (typeof events === "string" || ArrayBuffer.isView(events)) {
-    throw new TypeError("a batch is a list of events; use produce() for a single event");
-  }
-  const sharedStart = lineStart(shared);
-  let text = "";
-  for (const item of events) {
-    if (item instanceof NewEvent) {
-      const attributes = { ...shared.attributes, ...item.options.attributes };
-      text += `${lineStart({ ...shared, ...item.options, attributes })}${dataMember(item.data)}}\n`;
-    } else {
-      text += `${sharedStart}${dataMember(item)}}\n`;
-    }
-  }
-  if (text === "") {
+  const lines = encodeEvents(events, shared);
+  if (lines.length === 0) {
     throw new RangeError("a batch needs at least one event");
   }
-  return bytesOfText(text);
+  return bytesOfText(`${lines.join("\n")}\n`);
 }
 
 /**

@@ -6,7 +6,9 @@ import { Unavailable, errorOfProblem } from "./errors.js";
 import { WeirEvent } from "./event.js";
 import { Exchange } from "./exchange.js";
 import { Retries } from "./nodes.js";
-import { attributeList, checkOptions, duration, withParameters } from "./options.js";
+import {
+  attributeList, checkOptions, duration, namespaceTarget, withParameters,
+} from "./options.js";
 
 const HEARTBEAT_MAX = 5000;
 const OPTIONS = "start since last fromNumber latest limit follow attributes parent order " +
@@ -26,6 +28,22 @@ async function* linesOf(exchange) {
       yield lines;
     }
   }
+}
+
+/**
+ * Returns the version of a namespace, and its newest numbered event that has not been removed.
+ * With `last`, it reads the namespace as if it ended at that number.
+ * @param {import("./nodes.js").Nodes} nodes @param {string} namespace
+ * @param {import("../index.js").ReadOptions} options @param {number} [last]
+ * @returns {Promise<{version: number, item: WeirEvent | undefined}>}
+ */
+export async function readNewest(nodes, namespace, { linearizable, signal }, last) {
+  const target = withParameters(namespaceTarget(namespace), {
+    backwards: true, "from-number": last, limit: 1, "on-gone": "continue", linearizable,
+  });
+  const { json } = await nodes.call(target, { accept: "application/json", signal });
+  const item = json.events[0] && new WeirEvent(json.events[0]);
+  return { version: Math.max(item?.number ?? 0, json.gone?.last_number ?? 0), item };
 }
 
 export class Reader {

@@ -1,5 +1,6 @@
 // The client. index.d.ts describes its methods.
 
+import { Loader } from "./aggregate.js";
 import { getBlob, putBlob } from "./blobs.js";
 import { ErrorReply, Gone, NoReply, NotFound } from "./errors.js";
 import { WeirEvent } from "./event.js";
@@ -9,9 +10,11 @@ import {
   subscriptionTarget, textList, withParameters,
 } from "./options.js";
 import { unpark } from "./parked.js";
+import { Processor } from "./processor.js";
 import { produce } from "./produce.js";
 import { Reader } from "./reader.js";
-import { update } from "./update.js";
+import { transact } from "./transact.js";
+import { appendDecided, update } from "./update.js";
 import { handle, work } from "./worker.js";
 
 /** @typedef {import("../index.js").Weir} Declared */
@@ -38,9 +41,32 @@ export class Weir {
     return produce(this.#nodes, namespace, events, options);
   }
 
+  /** @type {Declared["transact"]} */
+  transact(parts, options = {}) {
+    return transact(this.#nodes, parts, options);
+  }
+
   /** @type {Declared["update"]} */
   update(namespace, decide, options = {}) {
     return update(this.#nodes, namespace, decide, options);
+  }
+
+  /** @type {Declared["load"]} */
+  async load(namespace, aggregate, options = {}) {
+    checkOptions(options, "signal");
+    return new Loader(this.#nodes, namespace, aggregate, options.signal).read();
+  }
+
+  /** @type {Declared["execute"]} */
+  async execute(namespace, aggregate, decide, options = {}) {
+    checkOptions(options, "key signal");
+    const loader = new Loader(this.#nodes, namespace, aggregate, options.signal);
+    return appendDecided(this.#nodes, namespace, () => loader.read(), decide, options);
+  }
+
+  /** @type {Declared["process"]} */
+  async process(position, patterns, handler, options = {}) {
+    await new Processor(this.#nodes, position, patterns, handler, options).run();
   }
 
   /** @type {Declared["consume"]} */

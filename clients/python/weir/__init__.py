@@ -1,5 +1,6 @@
 """Client for weir, the clustered event stream server. Start with `Weir` or `AsyncWeir`."""
 
+from ._aggregates import Aggregate, Loaded, Snapshots
 from ._blocking import Events, Job, Weir
 from ._client import AsyncWeir
 from ._errors import (
@@ -20,14 +21,19 @@ from ._errors import (
 )
 from ._events import Event, NewEvent, Produced, Removal, pattern_of
 from ._reading import AsyncEvents
+from ._transacting import Append, Check, Committed, Part, PartResult, Trim
 from ._working import AsyncJob
 
 __all__ = [
+    "Aggregate",
+    "Append",
     "AsyncEvents",
     "AsyncJob",
     "AsyncWeir",
     "BadBlob",
     "BadRequest",
+    "Check",
+    "Committed",
     "Conflict",
     "Denied",
     "ErrorReply",
@@ -36,12 +42,17 @@ __all__ = [
     "Gone",
     "Job",
     "LeaseLost",
+    "Loaded",
     "NewEvent",
     "NoReply",
     "NotFound",
     "NotReplicated",
+    "Part",
+    "PartResult",
     "Produced",
     "Removal",
+    "Snapshots",
+    "Trim",
     "Unavailable",
     "UnknownOutcome",
     "VersionConflict",

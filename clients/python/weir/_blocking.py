@@ -2,15 +2,18 @@
 
 import functools
 import ssl
-from collections.abc import Callable, Coroutine, Generator
+from collections.abc import Callable, Coroutine, Generator, Iterable, Sequence
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
+from ._aggregates import Aggregate, Loaded
 from ._blobs import Download
 from ._client import AsyncWeir, Source
-from ._events import Duration, Event
+from ._events import Duration, Event, Produced
 from ._interrupts import SignalWatch, is_handling_interrupt
+from ._processing import Processor
 from ._reading import AsyncEvents, OnGone
 from ._runtime import BlockingRuntime, run
+from ._transacting import Part
 from ._working import RETRY_SECONDS, RETRY_SECONDS_MAX, AsyncJob, Backoff, LeasedEvent, Worker
 
 P = ParamSpec("P")
@@ -138,6 +141,7 @@ class Weir:
     close = _blocking(AsyncWeir.aclose)
     produce = _blocking(AsyncWeir.produce)
     produce_batch = _blocking(AsyncWeir.produce_batch)
+    transact = _blocking(AsyncWeir.transact)
     consume = _iterating(AsyncWeir.consume)
     get = _blocking(AsyncWeir.get)
     last = _blocking(AsyncWeir.last)
@@ -148,6 +152,47 @@ class Weir:
     retry = _blocking(AsyncWeir.retry)
     discard = _blocking(AsyncWeir.discard)
     put_blob = _blocking(AsyncWeir.put_blob)
+
+    def load(self, namespace: str, aggregate: Aggregate[T]) -> Loaded[T]:
+        """Returns the current state of the namespace's numbered events, and their version.
+
+        It raises Gone if events are missing that no snapshot covers. It stores a snapshot if one
+        is due.
+        """
+        return run(self._inner.load(namespace, aggregate))
+
+    def execute(
+        self,
+        namespace: str,
+        aggregate: Aggregate[T],
+        decide: Callable[[T], Iterable[object]],
+        *,
+        key: str | None = None,
+    ) -> Produced | None:
+        """Loads the aggregate, and appends the events that `decide` returns for its state.
+
+        `decide` must not change the state. Conflicts, `key` and the result are as for `update`.
+        """
+        return run(self._inner.execute(namespace, aggregate, decide, key=key))
+
+    def process(
+        self,
+        position: str,
+        patterns: str | Sequence[str],
+        handle: Callable[[Event], Iterable[Part]],
+        *,
+        start: str = "beginning",
+        idle: Duration | None = None,
+        on_gone: OnGone | None = None,
+    ) -> None:
+        """Stores the parts that `handle` returns for each matching event, exactly once.
+
+        `position` is a namespace in which only this processor and its copies record their
+        progress. `start` counts for the first run. `handle` may be called again for an event, so
+        it must have no side effects. It runs for ever, or until no event has come for `idle`.
+        """
+        cluster = self._inner._cluster
+        run(Processor(cluster, position, patterns, handle, start, idle, on_gone).run())
 
     def work(
         self,

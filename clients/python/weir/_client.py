@@ -10,6 +10,7 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, BinaryIO, Literal, Protocol, Self, TypeVar
 from urllib.parse import quote
 
+from ._aggregates import Aggregate, Loaded, Loader
 from ._blobs import Download, Upload
 from ._cluster import Attempts, Cluster
 from ._errors import ErrorReply, Gone, NoReply, Unavailable
@@ -29,9 +30,11 @@ from ._events import (
 )
 from ._http import Node, Request
 from ._interrupts import is_handling_interrupt
+from ._processing import Handler, Processor
 from ._producing import store
 from ._reading import AsyncEvents, OnGone
 from ._runtime import AsyncioRuntime, Runtime
+from ._transacting import Committed, Part, transact
 from ._updating import History, append_decided
 from ._working import RETRY_SECONDS, RETRY_SECONDS_MAX, AsyncJob, Backoff, Worker, subscription_path
 
@@ -171,6 +174,14 @@ class AsyncWeir:
             replicas=replicas,
         )
 
+    async def transact(self, *parts: Part, key: str | None = None) -> Committed:
+        """Stores all parts or none. An error that concerns one of them has its index in `part`.
+
+        It is sent again until a node answers, and is stored once. `key` extends that to later
+        calls, and counts in the namespace of the first event.
+        """
+        return await transact(self._cluster, parts, key)
+
     def consume(
         self,
         *patterns: str,
@@ -253,6 +264,47 @@ class AsyncWeir:
         """
         history = History(self._cluster, namespace, from_number, on_gone)
         return await append_decided(self._cluster, namespace, history.read, decide, key)
+
+    async def load(self, namespace: str, aggregate: Aggregate[T]) -> Loaded[T]:
+        """Returns the current state of the namespace's numbered events, and their version.
+
+        It raises Gone if events are missing that no snapshot covers. It stores a snapshot if one
+        is due.
+        """
+        return Loaded(*await Loader(self._cluster, namespace, aggregate).read())
+
+    async def execute(
+        self,
+        namespace: str,
+        aggregate: Aggregate[T],
+        decide: Callable[[T], Iterable[object]],
+        *,
+        key: str | None = None,
+    ) -> Produced | None:
+        """Loads the aggregate, and appends the events that `decide` returns for its state.
+
+        `decide` must not change the state. Conflicts, `key` and the result are as for `update`.
+        """
+        loader = Loader(self._cluster, namespace, aggregate)
+        return await append_decided(self._cluster, namespace, loader.read, decide, key)
+
+    async def process(
+        self,
+        position: str,
+        patterns: str | Sequence[str],
+        handle: Handler,
+        *,
+        start: str = "beginning",
+        idle: Duration | None = None,
+        on_gone: OnGone | None = None,
+    ) -> None:
+        """Stores the parts that `handle` returns for each matching event, exactly once.
+
+        `position` is a namespace in which only this processor and its copies record their
+        progress. `start` counts for the first run. `handle` may be called again for an event, so
+        it must have no side effects. It runs for ever, or until no event has come for `idle`.
+        """
+        await Processor(self._cluster, position, patterns, handle, start, idle, on_gone).run()
 
     async def request(
         self,

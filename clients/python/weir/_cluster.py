@@ -29,13 +29,19 @@ class Cluster:
         self.nodes = nodes
         self.current = nodes[0]
         self.timeout = timeout
+        self._warned: set[str] = set()
+
+    def warn_once(self, subject: str, cause: str) -> None:
+        if subject not in self._warned:
+            self._warned.add(subject)
+            log.warning("%s: %s", subject, cause)
 
     def leave(self, node: Node) -> None:
         if self.current is node:
             self.current = self.nodes[(self.nodes.index(node) + 1) % len(self.nodes)]
 
     async def call(self, request: Request, timeout: float | None = None) -> Any:
-        """Sends a request that is safe to repeat, and returns the first line of JSON."""
+        """Sends a request that is safe to repeat, and returns its JSON, or the first line of it."""
         return await Attempts(self, timeout or self.timeout).call(request)
 
 
@@ -81,23 +87,28 @@ class Attempts:
     async def call(self, request: Request) -> Any:
         return (await self._send(request))[1]
 
-    async def produce(self, request: Request, key: str | None) -> tuple[int, Any]:
-        """Returns status and JSON. Without a key, the events are never sent twice."""
+    async def produce(
+        self, request: Request, key: str | None, is_idempotent: bool = False
+    ) -> tuple[int, Any]:
+        """Returns status and JSON. Only a key or `is_idempotent` lets it send the request twice."""
         doubts: list[Exception] = []
-        if key is None:
+        once = key is None and not is_idempotent
+        if once:
             self.silence = self._wait + self._timeout  # there is no second attempt to save time for
         try:
-            exchange, answer = await self._send(request, doubts, once=key is None)
+            exchange, answer = await self._send(request, doubts, once)
             return exchange.status, answer
         except WeirError as error:
             # An earlier attempt may still be stored, unless the version is already too high for it.
             is_passed = isinstance(error, VersionConflict) and error.expectation == "too_low"
-            if not doubts or is_passed:
+            if not doubts or (is_passed and key is not None):
                 raise
-            remedy = f"produce again with key={key!r}" if key else "a key makes a retry safe"
-            unknown = UnknownOutcome(
-                f"the events may have been stored: {error}; {remedy}", error.status, error.type
-            )
+            detail = f"the events may have been stored: {error}; a key makes a retry safe"
+            if key is not None:
+                detail = f"the events may have been stored: {error}; try again with key={key!r}"
+            elif is_idempotent:
+                detail = f"the request may have had its effect: {error}; it is safe to repeat it"
+            unknown = UnknownOutcome(detail, error.status, error.type)
             unknown.key = key
             raise unknown from error
 
@@ -148,7 +159,10 @@ async def _perform(exchange: Exchange, request: Request, streams: bool) -> Any:
         raise
     if not 200 <= exchange.status < 300:
         raise error_of_answer(exchange.status, body)
-    return None if exchange.status == 204 else parse_json(body.partition(b"\n")[0])
+    if exchange.status == 204:
+        return None
+    is_document = request.headers.get("Accept") == "application/json"
+    return parse_json(body if is_document else body.partition(b"\n")[0])
 
 
 def parse_json(text: bytes) -> Any:

@@ -3,11 +3,18 @@
 import json
 from typing import Any
 
-from ._events import Event, Produced
+from ._events import Event, Produced, name_of
 
 
 class WeirError(Exception):
-    """The base class. `status` and `type` are those of the node's answer, if there was one."""
+    """The base class. `status` and `type` are those of the node's answer, if there was one.
+
+    If one part of a transaction is at fault, `part` is its index, from 0. A conflict also has its
+    `namespace`.
+    """
+
+    part: int | None = None
+    namespace: str | None = None
 
     def __init__(self, detail: str, status: int | None = None, type: str | None = None) -> None:
         super().__init__(detail)
@@ -127,6 +134,17 @@ def gone_in_update(namespace: str, cause: Gone, has_history: bool) -> Gone:
     return gone_of({"detail": detail, "maybe": cause.maybe, **numbers})
 
 
+def gone_in_aggregate(namespace: str, cause: Gone) -> Gone:
+    first = cause.first_number
+    detail = (
+        f"events of {namespace} {'may be' if cause.maybe else 'are'} gone"
+        f"{f' from number {first} on' if first else ''}, and no snapshot of this revision covers "
+        "them, so its state is unknown: keep the events from the last snapshot's own event on"
+    )
+    numbers = {"first_number": first, "first_remaining_number": cause.first_remaining_number}
+    return gone_of({"detail": detail, "maybe": cause.maybe, **numbers})
+
+
 def error_of_answer(status: int, body: bytes) -> WeirError:
     """Converts an error answer, which may also be the page of a proxy."""
     try:
@@ -134,6 +152,14 @@ def error_of_answer(status: int, body: bytes) -> WeirError:
         detail, kind = problem["detail"], problem["type"].removeprefix("urn:weir:")
     except (ValueError, KeyError, TypeError, AttributeError):
         return WeirError(f"HTTP status {status}, and not from weir: {body[:200]!r}", status)
+    error = _error_of_problem(problem, detail, status, kind)
+    error.part = problem.get("part")
+    if problem.get("namespace"):
+        error.namespace = name_of(problem["namespace"])
+    return error
+
+
+def _error_of_problem(problem: dict[str, Any], detail: str, status: int, kind: str) -> WeirError:
     if kind == "version_conflict":
         conflict = VersionConflict(detail, status, kind)
         conflict.version, conflict.expectation = problem["version"], problem["expectation"]

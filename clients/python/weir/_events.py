@@ -58,6 +58,12 @@ class Event:
         }
 
     @property
+    def type(self) -> str | None:
+        """The attribute `type`, if the event has it once, as text."""
+        value = (self._fields["attributes"] or {}).get("type")
+        return value if isinstance(value, str) else None
+
+    @property
     def data(self) -> bytes:
         if "data_base64" in self._fields:
             return base64.b64decode(self._fields["data_base64"])
@@ -88,12 +94,14 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class NewEvent:
-    """An element of a batch that has more than data."""
+    """An element of a batch that has more than data. `type` is stored as an attribute."""
 
     data: object = None
     namespace: str | None = None
     attributes: Attributes | None = None
     parent: str | None = None
+    type: str | None = None
+    ttl: Duration | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -193,21 +201,32 @@ def _members(event: NewEvent, shared: Attributes) -> str:
         members.append('"namespace":' + to_json(event.namespace))
     if event.parent is not None:
         members.append('"parent":' + to_json(event.parent))
-    if event.attributes:  # on the node, they replace the attributes of the request
+    if event.ttl is not None:
+        members.append(f'"ttl_ms":{round(seconds_of(event.ttl) * 1000)}')
+    own = {**(event.attributes or {}), **({} if event.type is None else {"type": event.type})}
+    if own:  # on the node, they replace the attributes of the request
         encoded = {
             key: [{"base64": base64.b64encode(each).decode()} for each in _values(value)]
-            for key, value in {**shared, **event.attributes}.items()
+            for key, value in {**shared, **own}.items()
         }
         members.append('"attributes":' + to_json(encoded))
     return ",".join(members)
 
 
-def encode_batch(events: Iterable[object], shared: Attributes | None = None) -> bytes:
-    """Returns one line of JSON for each event."""
+def check_batch(events: object) -> None:
     if isinstance(events, (str, bytes, bytearray, memoryview, Mapping)):
         raise TypeError(f"a batch is a list of events, not a {type(events).__name__}")
-    lines = [
-        _members(new, shared or {}) if isinstance(new, NewEvent) else _data_member(new)
+
+
+def encode_events(events: Iterable[object], shared: Attributes | None = None) -> list[str]:
+    """Returns a JSON object for each event."""
+    check_batch(events)
+    return [
+        f"{{{_members(new, shared or {}) if isinstance(new, NewEvent) else _data_member(new)}}}"
         for new in events
     ]
-    return ("{" + "}\n{".join(lines) + "}\n").encode() if lines else b""
+
+
+def encode_batch(events: Iterable[object], shared: Attributes | None = None) -> bytes:
+    """Returns one line of JSON for each event."""
+    return "\n".join([*encode_events(events, shared), ""]).encode()

@@ -4,14 +4,38 @@ import math
 import time
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Self
+from typing import Any, NamedTuple, Self
 
 from ._cluster import Attempts, Cluster, parse_json
 from ._errors import Gone, Unavailable, WeirError, gone_of
-from ._events import Event, Removal, duration_text, removal_of
+from ._events import Event, Removal, duration_text, pattern_of, removal_of
 from ._http import Exchange, Request
 
 OnGone = Callable[[Removal], object]
+
+
+class Newest(NamedTuple):
+    """The version of a namespace, and its newest numbered event that has not been removed."""
+
+    version: int
+    event: Event | None
+
+
+async def read_newest(cluster: Cluster, namespace: str, last: int | None = None) -> Newest:
+    """With `last`, it reads the namespace as if it ended at that number."""
+    query = {
+        "namespace": pattern_of(namespace),
+        "backwards": True,
+        "from-number": last,
+        "limit": 1,
+        "on-gone": "continue",
+        "linearizable": True,
+    }
+    request = Request("GET", "/events", query, headers={"Accept": "application/json"})
+    answer = await cluster.call(request)
+    event = Event(answer["events"][0]) if answer["events"] else None
+    removed = (answer.get("gone") or {}).get("last_number", 0)
+    return Newest(max(event.number or 0, removed) if event else removed, event)
 
 
 class AsyncEvents:

@@ -1,13 +1,17 @@
-// Runs the commands of test_package_scenarios.py with the JavaScript package. The arguments are
+// Runs the commands of package_client.py with the JavaScript package. The arguments are
 // the URLs of the nodes. Commands, items and results are lines of JSON.
 
 import { createReadStream, createWriteStream } from "node:fs";
 import { createInterface } from "node:readline";
 import { pipeline } from "node:stream/promises";
-import { LeaseLost, Weir, WeirError, patternOf } from "../../../clients/js/src/index.js";
+import {
+  Aggregate, Append, Check, LeaseLost, NewEvent, Trim, Weir, WeirError, patternOf,
+} from "../../../clients/js/src/index.js";
+import { compilePattern } from "../../../clients/js/src/pattern.js";
 
 const milliseconds = (seconds) => (seconds === undefined ? undefined : seconds * 1000);
-const print = (line) => process.stdout.write(JSON.stringify(line) + "\n");
+const keepUndefined = (_, value) => value ?? null;
+const print = (line) => process.stdout.write(JSON.stringify(line, keepUndefined) + "\n");
 const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const weir = new Weir(process.argv.slice(2), {
   token: process.env.WEIR_TOKEN,
@@ -22,6 +26,21 @@ function withdrawal(balance, amount, raises) {
 }
 
 const outcome = (produced) => produced && { number: produced.number, repeated: produced.repeated };
+
+function partOf({ namespace, events, expect, ...bound }) {
+  if (Object.keys(bound).length > 0) {
+    return new Trim(namespace, bound);
+  }
+  const eventOf = ({ data, ...options }) => new NewEvent(data, options);
+  const list = events?.map((each) => (typeof each === "object" ? eventOf(each) : each));
+  return list ? new Append(namespace, list, { expect }) : new Check(namespace, { expect });
+}
+
+const account = (snapshots, applied = []) => new Aggregate({
+  initial: () => 0,
+  apply: (balance, item) => applied.push(item) && balance + item.json(),
+  snapshots,
+});
 
 const commands = {
   async produce({ namespace, data, ...options }) {
@@ -76,6 +95,64 @@ const commands = {
     return outcome(await weir.update(namespace, decide, { key }));
   },
 
+  transact: ({ parts, key }) => weir.transact(parts.map(partOf), { key }),
+
+  async load({ namespace, snapshots }) {
+    const applied = [];
+    const { state, version } = await weir.load(namespace, account(snapshots, applied));
+    return [state, version, applied.length];
+  },
+
+  // The state is a Set, which JSON cannot hold.
+  async load_types({ namespace, snapshots, converts }) {
+    const conversion = converts && { encode: (set) => [...set], decode: (list) => new Set(list) };
+    const { state } = await weir.load(namespace, new Aggregate({
+      initial: () => new Set(),
+      apply: (types, item) => types.add(item.type),
+      snapshots: { ...snapshots, ...conversion },
+    }));
+    return [...state].sort();
+  },
+
+  async execute({ namespace, amount, snapshots, key, hold }) {
+    const decide = async (balance) => {
+      if (hold) {
+        print({ item: balance });
+        await input.next();
+      }
+      return withdrawal(balance, amount);
+    };
+    return outcome(await weir.execute(namespace, account(snapshots), decide, { key }));
+  },
+
+  // Copies events. Some texts have other results, and a JSON array is a list of parts.
+  process({ position, patterns, into, gone, idle, start }) {
+    const special = {
+      large: ["x".repeat(2 ** 21)], many: Array(40000).fill(""), most: Array(60000).fill(""),
+    };
+    const handler = (item) => {
+      if (item.text === "fail") {
+        throw new WeirError("the handler has failed");
+      }
+      return item.text.startsWith("[")
+        ? item.json().map(partOf)
+        : [new Append(into, special[item.text] ?? [item.text])];
+    };
+    const onGone = gone ? () => print({ item: { gone: true } }) : undefined;
+    return weir.process(position, patterns, handler, { start, idle: milliseconds(idle), onGone });
+  },
+
+  // Appends the number of events in `into` to it, for each event.
+  add_up({ position, patterns, into, idle }) {
+    const count = new Aggregate({ initial: () => 0, apply: (n) => n + 1 });
+    const handler = async () => {
+      const { state, version } = await weir.load(into, count);
+      return [new Append(into, [state + 1], { expect: version })];
+    };
+    return weir.process(position, patterns, handler, { idle: milliseconds(idle) });
+  },
+
+  matching: ({ pattern, names }) => names.filter((name) => compilePattern(pattern).test(name)),
   pattern_of: ({ namespace }) => patternOf(namespace),
   put_blob: ({ path }) => weir.putBlob(() => createReadStream(path)),
   get_blob: ({ hash, path }) => pipeline(weir.getBlob(hash), createWriteStream(path)),
@@ -86,9 +163,10 @@ for (let line; !(line = await input.next()).done;) {
   try {
     print({ ok: (await commands[verb](command)) ?? null });
   } catch (error) {
-    if (!(error instanceof WeirError)) {
+    if (!(error instanceof WeirError || error instanceof TypeError)) {
       throw error;
     }
-    print({ error: error.name, detail: error.message });
+    const { name, message: detail, part, namespace, version } = error;
+    print({ error: name === "TypeError" ? "Mistake" : name, detail, part, namespace, version });
   }
 }

@@ -1,10 +1,11 @@
-"""Runs the commands of test_package_scenarios.py with the Python package.
+"""Runs the commands of package_client.py with the Python package.
 
 usage: adapter.py blocking|asyncio URL...
 """
 
 import asyncio
 import contextlib
+import dataclasses
 import inspect
 import json
 import os
@@ -14,6 +15,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).parents[3] / "clients" / "python"))
 
 import weir
+from weir._patterns import matches
 
 
 def say(**line):
@@ -89,6 +91,89 @@ async def withdraw(client, namespace, amount, raises=False, key=None):
     return outcome(await result(client.update(namespace, decide, key=key)))
 
 
+def part_of(namespace, events=None, expect=None, **bound):
+    if bound:
+        return weir.Trim(namespace, **bound)
+    if events is None:
+        return weir.Check(namespace, expect)
+    events = [weir.NewEvent(**each) if isinstance(each, dict) else each for each in events]
+    return weir.Append(namespace, events, expect)
+
+
+async def transact(client, parts, key=None):
+    committed = await result(client.transact(*(part_of(**part) for part in parts), key=key))
+    return dataclasses.asdict(committed)
+
+
+def account(snapshots=None, applied=None):
+    def apply(balance, event):
+        if applied is not None:
+            applied.append(event)
+        return balance + event.json()
+
+    return weir.Aggregate(int, apply, snapshots and weir.Snapshots(**snapshots))
+
+
+async def load(client, namespace, snapshots=None):
+    applied = []
+    loaded = await result(client.load(namespace, account(snapshots, applied)))
+    return [loaded.state, loaded.version, len(applied)]
+
+
+async def load_types(client, namespace, snapshots, converts):
+    """The state is a set, which JSON cannot hold."""
+    conversion = {"encode": sorted, "decode": set} if converts else {}
+    kept = weir.Snapshots(**snapshots, **conversion)
+    aggregate = weir.Aggregate(set, lambda types, event: types | {event.type}, kept)
+    return sorted((await result(client.load(namespace, aggregate))).state)
+
+
+async def execute(client, namespace, amount, snapshots=None, key=None, hold=False):
+    def decide(balance):
+        if hold:
+            say(item=balance)
+            sys.stdin.readline()
+        return withdrawal(balance, amount, False)
+
+    return outcome(await result(client.execute(namespace, account(snapshots), decide, key=key)))
+
+
+async def process(client, position, patterns, into, gone=False, **options):
+    """Copies events. Some texts have other results, and a JSON array is a list of parts."""
+
+    def handle(event):
+        if event.text.startswith("["):
+            return [part_of(**part) for part in event.json()]
+        if event.text == "fail":
+            raise weir.WeirError("the handler has failed")
+        special = {"large": ["x" * 2**21], "many": [""] * 40_000, "most": [""] * 60_000}
+        return [weir.Append(into, special.get(event.text, [event.text]))]
+
+    on_gone = (lambda _: say(item={"gone": True})) if gone else None
+    await result(client.process(position, patterns, handle, on_gone=on_gone, **options))
+
+
+async def add_up(client, position, patterns, into, idle=None):
+    """Appends the number of events in `into` to it, for each event."""
+    count = weir.Aggregate(int, lambda count, _: count + 1)
+
+    def append(loaded):
+        return [weir.Append(into, [loaded.state + 1], expect=loaded.version)]
+
+    def handle(_):
+        return append(client.load(into, count))
+
+    async def handle_async(_):
+        return append(await client.load(into, count))
+
+    handler = handle_async if isinstance(client, weir.AsyncWeir) else handle
+    await result(client.process(position, patterns, handler, idle=idle))
+
+
+async def matching(_, pattern, names):
+    return [name for name in names if matches(pattern, name)]
+
+
 async def pattern_of(_, namespace):
     return weir.pattern_of(namespace)
 
@@ -103,6 +188,14 @@ async def get_blob(client, hash, path):
             file.write(piece)
 
 
+def detail_of(error):
+    return "; ".join([str(error), *getattr(error, "__notes__", [])])
+
+
+def place_of(error):
+    return {name: getattr(error, name, None) for name in ("part", "namespace", "version")}
+
+
 async def main(kind, *urls):
     client = {"blocking": weir.Weir, "asyncio": weir.AsyncWeir}[kind](
         *urls, token=os.environ.get("WEIR_TOKEN"), timeout=float(os.environ["ADAPTER_TIMEOUT"])
@@ -112,7 +205,9 @@ async def main(kind, *urls):
         try:
             say(ok=await globals()[command.pop("do")](client, **command))
         except weir.WeirError as error:
-            say(error=type(error).__name__, detail=str(error))
+            say(error=type(error).__name__, detail=detail_of(error), **place_of(error))
+        except (TypeError, ValueError) as error:
+            say(error="Mistake", detail=str(error))
 
 
 asyncio.run(main(*sys.argv[1:]))

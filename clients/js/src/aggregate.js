@@ -1,0 +1,250 @@
+// Aggregates: a state that is folded from the numbered events of a namespace.
+//
+// A snapshot is a numbered event whose data is the state. Its attributes name the revision of the
+// user's code, and the number and id of the last folded event. A load reads on from that very
+// number, so one read both proves that the snapshot belongs to this history and delivers the later
+// events.
+
+import { Gone, VersionConflict, goneInAggregate } from "./errors.js";
+import { checkOptions, checkText, namespaceTarget } from "./options.js";
+import { produce } from "./produce.js";
+import { Reader, readNewest } from "./reader.js";
+import { dropOld } from "./transact.js";
+
+/** @typedef {import("./nodes.js").Nodes} Nodes */
+/** @typedef {import("../index.js").WeirEvent} WeirEvent */
+/** @typedef {import("../index.js").Snapshots<any>} Snapshots */
+/** @typedef {{state: any, version: number, id?: string}} Folded The state after this event. */
+/** @typedef {{version: number, item?: WeirEvent}} Newest */
+
+const SNAPSHOTS_KEPT = 2; // so that two revisions can run side by side during a deployment
+const EVERY = 100;
+
+/** @template State */
+export class Aggregate {
+  /** @param {import("../index.js").AggregateOptions<State>} options */
+  constructor(options) {
+    checkOptions(options, "initial apply snapshots");
+    const { initial, apply, snapshots } = options;
+    if (typeof initial !== "function" || typeof apply !== "function") {
+      throw new TypeError("an aggregate needs the functions initial, such as () => 0, and apply");
+    }
+    if (snapshots !== undefined) {
+      checkSnapshots(snapshots);
+    }
+    this.initial = initial;
+    this.apply = apply;
+    this.snapshots = snapshots;
+  }
+}
+
+/** @param {Snapshots} snapshots */
+function checkSnapshots(snapshots) {
+  checkOptions(snapshots, "folder revision every encode decode");
+  const { folder, revision, every = EVERY, encode, decode } = snapshots;
+  checkText(folder, "the folder of the snapshots");
+  if (!/[^/]/.test(folder) || !["string", "number"].includes(typeof revision) || !(every >= 1)) {
+    throw new TypeError('snapshots need a folder, such as "/snapshots", a revision and every >= 1');
+  }
+  if (!encode !== !decode) {
+    throw new TypeError("pass both encode and decode, or neither");
+  }
+}
+
+/**
+ * Throws if the value would come back from JSON as another value.
+ * @param {any} value
+ */
+function checkJson(value) {
+  if (value === null || ["string", "boolean"].includes(typeof value) || Number.isFinite(value)) {
+    return;
+  }
+  const prototype = value === undefined ? undefined : Object.getPrototypeOf(value);
+  if (prototype === Array.prototype) {
+    [...value].forEach(checkJson);
+  } else if (prototype === Object.prototype) {
+    Object.values(value).filter((member) => member !== undefined).forEach(checkJson);
+  } else {
+    const kind = typeof value === "object" ? `a ${value.constructor?.name}` : String(value);
+    throw new TypeError(`JSON changes ${kind}: pass encode and decode`);
+  }
+}
+
+/** The namespace that holds the snapshots of one aggregate. */
+class Shelf {
+  /**
+   * @param {Nodes} nodes @param {string} namespace @param {Snapshots} snapshots
+   * @param {AbortSignal} [signal]
+   */
+  constructor(nodes, namespace, snapshots, signal) {
+    this.nodes = nodes;
+    this.name = `${snapshots.folder.replace(/\/+$/, "")}/${namespace.replace(/^\//, "")}`;
+    this.snapshots = snapshots;
+    this.signal = signal;
+  }
+
+  /** @param {number} [last] */
+  newest(last) {
+    return readNewest(this.nodes, this.name, { linearizable: true, signal: this.signal }, last);
+  }
+
+  /** @param {WeirEvent} [snapshot] */
+  async before(snapshot) {
+    const last = (snapshot?.number ?? 0) - 1;
+    return last > 0 ? (await this.newest(last)).item : undefined;
+  }
+
+  /**
+   * Returns the content, if the event is a snapshot of this revision.
+   * @param {WeirEvent} [snapshot] @returns {Folded | undefined}
+   */
+  open(snapshot) {
+    const { revision, "last-number": number, "last-id": id } = snapshot?.attributes ?? {};
+    const isValid = /^\d+$/.test(String(number)) && typeof id === "string" && id !== "";
+    if (!snapshot || !isValid || revision !== String(this.snapshots.revision)) {
+      return undefined;
+    }
+    const { decode = (value) => value } = this.snapshots;
+    return { state: decode(snapshot.json()), version: Number(number), id };
+  }
+
+  /**
+   * Stores a snapshot if it is due. The load has succeeded, so a failure is a warning.
+   * @param {Folded} folded @param {number} newEvents @param {Newest} newest
+   */
+  async save({ state, version, id = "" }, newEvents, { version: expect, item }) {
+    const { nodes, name, signal, snapshots: { folder, revision, every = EVERY, encode } } = this;
+    if (newEvents < every) {
+      return;
+    }
+    const attributes = { revision: String(revision), "last-number": version, "last-id": id };
+    try {
+      if (item && !item.attributes["last-id"]) { // they would be trimmed
+        throw new TypeError(`${name} has other events: choose another folder`);
+      }
+      if (!encode) {
+        checkJson(state);
+      }
+      const text = JSON.stringify(encode ? encode(state) : state) ?? "null";
+      // The expectation keeps a slow client from replacing a newer snapshot.
+      await produce(nodes, name, [text], { attributes, expect, signal });
+    } catch (/** @type {any} */ error) {
+      signal?.throwIfAborted();
+      if (!(error instanceof VersionConflict)) {
+        nodes.warnOnce(`no snapshot was stored in ${folder}`, error.message);
+      }
+      return;
+    }
+    if (expect >= SNAPSHOTS_KEPT) {
+      await dropOld(nodes, name, SNAPSHOTS_KEPT, folder, signal);
+    }
+  }
+}
+
+/** Loads one aggregate. A further `read` folds only the new events. */
+export class Loader {
+  /** @type {Folded | undefined} */
+  #folded;
+
+  /**
+   * @param {Nodes} nodes @param {string} namespace @param {Aggregate<any>} aggregate
+   * @param {AbortSignal} [signal]
+   */
+  constructor(nodes, namespace, aggregate, signal) {
+    if (!(aggregate instanceof Aggregate)) {
+      throw new TypeError("make the aggregate with new Aggregate({ initial, apply })");
+    }
+    this.nodes = nodes;
+    this.namespace = namespace;
+    this.target = namespaceTarget(namespace);
+    this.aggregate = aggregate;
+    this.signal = signal;
+  }
+
+  /** Returns the current state and version. */
+  async read() {
+    let folded;
+    try {
+      folded = this.#folded && await this.#fold(this.#folded);
+    } catch (error) {
+      if (!(error instanceof Gone)) { // a newer snapshot may cover the gap
+        throw error;
+      }
+    }
+    this.#folded = folded ?? await this.#load();
+    return { state: this.#folded.state, version: this.#folded.version };
+  }
+
+  async #load() {
+    const { snapshots } = this.aggregate;
+    if (!snapshots) {
+      return this.#foldAll();
+    }
+    const shelf = new Shelf(this.nodes, this.namespace, snapshots, this.signal);
+    let newest = await shelf.newest();
+    while (true) {
+      try {
+        return await this.#loadFrom(shelf, newest);
+      } catch (error) {
+        // Another client may have taken a snapshot meanwhile, and then trimmed.
+        const tried = newest.version;
+        if (!(error instanceof Gone) || (newest = await shelf.newest()).version === tried) {
+          throw error;
+        }
+      }
+    }
+  }
+
+  /** @param {Shelf} shelf @param {Newest} newest */
+  async #loadFrom(shelf, newest) {
+    let snapshot = newest.item;
+    for (let left = SNAPSHOTS_KEPT - 1; snapshot; left--) {
+      const start = shelf.open(snapshot);
+      const folded = start && await this.#fold(start);
+      if (start && folded) {
+        await shelf.save(folded, folded.version - start.version, newest);
+        return folded;
+      }
+      snapshot = left > 0 ? await shelf.before(snapshot) : undefined;
+    }
+    const folded = await this.#foldAll();
+    await shelf.save(folded, folded.version, newest);
+    return folded;
+  }
+
+  async #foldAll() {
+    const empty = { state: this.aggregate.initial(), version: 0 };
+    return /** @type {Folded} */ (await this.#fold(empty));
+  }
+
+  /**
+   * Applies the events after `start`. Returns undefined if its last event does not exist.
+   * @param {Folded} start @returns {Promise<Folded | undefined>}
+   */
+  async #fold(start) {
+    const { nodes, target, aggregate, signal } = this;
+    const options = { fromNumber: Math.max(start.version, 1), linearizable: true, signal };
+    let { state, version, id } = start;
+    let isProven = id === undefined;
+    try {
+      for await (const events of new Reader(nodes, target, options).batches()) {
+        if (!isProven && events.shift()?.id !== start.id) {
+          return undefined;
+        }
+        isProven = true;
+        for (const item of events) {
+          state = aggregate.apply(state, item);
+          ({ id, number: version = 0 } = item);
+        }
+      }
+    } catch (error) {
+      if (!(error instanceof Gone)) {
+        throw error;
+      }
+      if (isProven || (error.firstNumber ?? 0) > start.version) {
+        throw goneInAggregate(this.namespace, error);
+      }
+    }
+    return isProven ? { state, version, id } : undefined;
+  }
+}

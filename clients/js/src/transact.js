@@ -1,0 +1,147 @@
+// Transactions: parts in several namespaces, which are stored together or not at all.
+
+import { bytesOfText } from "./bytes.js";
+import { randomKey } from "./crypto.js";
+import { NotFound, WeirError } from "./errors.js";
+import { checkOptions, checkText } from "./options.js";
+import { JSON_LINES, checkBatch, encodeEvents } from "./produce.js";
+
+/** @typedef {import("./nodes.js").Nodes} Nodes */
+/** @typedef {import("../index.js").Expect} Expect */
+/** @typedef {import("../index.js").Part} Part */
+
+/**
+ * JSON would turn NaN into null, and leave undefined out. Either could drop the condition.
+ * @param {unknown} expect
+ */
+function checkExpect(expect) {
+  if (!Number.isInteger(expect) && typeof expect !== "string") {
+    throw new TypeError(`expect must be a version, "none", "exists" or "any", not ${expect}`);
+  }
+}
+
+export class Append {
+  /**
+   * @param {string} namespace @param {Iterable<import("../index.js").Data>} events
+   * @param {{expect?: Expect}} [options]
+   */
+  constructor(namespace, events, options = {}) {
+    checkText(namespace, "the namespace");
+    checkBatch(events);
+    checkOptions(options, "expect");
+    if (options.expect !== undefined) {
+      checkExpect(options.expect);
+    }
+    this.namespace = namespace;
+    this.events = [...events];
+    this.expect = options.expect;
+  }
+}
+
+export class Check {
+  /** @param {string} namespace @param {{expect: Expect}} options */
+  constructor(namespace, options) {
+    checkText(namespace, "the namespace");
+    checkOptions(options, "expect");
+    checkExpect(options.expect);
+    this.namespace = namespace;
+    this.expect = options.expect;
+  }
+}
+
+export class Trim {
+  /** @param {string} namespace @param {{keep?: number, before?: number}} options */
+  constructor(namespace, options) {
+    checkText(namespace, "the namespace");
+    checkOptions(options, "keep before");
+    const { keep, before } = options;
+    if ((keep !== undefined && before !== undefined) || !Number.isInteger(keep ?? before)) {
+      throw new TypeError("a Trim needs either keep or before, as a whole number");
+    }
+    this.namespace = namespace;
+    this.keep = keep;
+    this.before = before;
+  }
+}
+
+/**
+ * Returns one line of JSON.
+ * @param {Part} part
+ */
+export function encodePart(part) {
+  if (part instanceof Trim) {
+    const { namespace, keep, before } = part;
+    return `${JSON.stringify({ namespace, trim: { keep, before } })}\n`;
+  }
+  if (!(part instanceof Append || part instanceof Check)) {
+    throw new TypeError("a part is an Append, a Check or a Trim");
+  }
+  const start = JSON.stringify({ namespace: part.namespace, expect: part.expect }).slice(0, -1);
+  const events = part instanceof Append ? encodeEvents(part.events, {}) : [];
+  return events.length > 0 ? `${start},"events":[${events.join(",")}]}\n` : `${start}}\n`;
+}
+
+/** @param {any} json @returns {import("../index.js").Committed} */
+function committedOf(json) {
+  const first = (/** @type {any} */ { id, number }) =>
+    ({ id: id ?? undefined, number: number ?? undefined });
+  const parts = (json.parts ?? []).map((/** @type {any} */ part) => ({
+    ...first(part), count: part.count, version: part.version ?? undefined,
+    removed: part.removed ?? 0,
+  }));
+  return { ...json, ...first(json), parts };
+}
+
+/**
+ * Sends the encoded parts until a node answers, so a repeat must be harmless. With `stores`, an
+ * error that follows a lost answer becomes UnknownOutcome.
+ * @param {Nodes} nodes @param {string[]} lines
+ * @param {{stores?: boolean, key?: string, signal?: AbortSignal}} options
+ */
+export async function commit(nodes, lines, options) {
+  const body = bytesOfText(lines.join(""));
+  const call = { method: "POST", type: JSON_LINES, body, isIdempotent: true, ...options };
+  try {
+    return committedOf((await nodes.call("/transactions", call)).json);
+  } catch (error) {
+    if (error instanceof NotFound) {
+      const message = "this node is too old for transactions: upgrade weir on all nodes";
+      throw new WeirError(message, { status: error.status, type: "needs_upgrade", cause: error });
+    }
+    throw error;
+  }
+}
+
+/**
+ * @param {Nodes} nodes @param {readonly Part[]} parts
+ * @param {import("../index.js").TransactOptions} options
+ */
+export async function transact(nodes, parts, options) {
+  if (!Array.isArray(parts)) {
+    throw new TypeError("give the parts as an array: transact([part1, part2], options)");
+  }
+  checkOptions(options, "key signal");
+  const lines = parts.map(encodePart);
+  const hasEvents = parts.some((part) => part instanceof Append && part.events.length > 0);
+  // Without a key, a retry would store the events twice.
+  const key = options.key ?? (hasEvents ? await randomKey() : undefined);
+  const stores = hasEvents || parts.some((part) => part instanceof Trim);
+  return commit(nodes, lines, { stores, key, signal: options.signal });
+}
+
+/**
+ * Trims snapshots or positions. If that fails they only take space, so it is a warning.
+ * @param {Nodes} nodes @param {string} namespace @param {number} keep @param {string} topic
+ * @param {AbortSignal} [signal]
+ */
+export async function dropOld(nodes, namespace, keep, topic, signal) {
+  try {
+    await commit(nodes, [encodePart(new Trim(namespace, { keep }))], { signal });
+  } catch (error) {
+    if (!(error instanceof WeirError)) {
+      throw error;
+    }
+    const remedy = `give the token the right to trim, or set a policy with --last ${keep}`;
+    nodes.warnOnce(`old events stay in ${topic}`, `${error.message}; ${remedy}`);
+  }
+}

@@ -1,0 +1,211 @@
+"""Aggregates: a state that is folded from the numbered events of a namespace.
+
+A snapshot is a numbered event whose data is the state. Its attributes name the revision of the
+user's code, and the number and id of the last folded event. A load reads on from that very number,
+so one read both proves that the snapshot belongs to this history and delivers the later events.
+"""
+
+import contextlib
+from collections.abc import Callable
+from dataclasses import KW_ONLY, dataclass
+from typing import Any, Generic, TypeVar
+
+from ._cluster import Cluster
+from ._errors import Gone, VersionConflict, WeirError, gone_in_aggregate
+from ._events import Event, pattern_of, to_json
+from ._producing import store
+from ._reading import AsyncEvents, Newest, read_newest
+from ._transacting import drop_old
+
+State = TypeVar("State")
+
+SNAPSHOTS_KEPT = 2  # so that two revisions can run side by side during a deployment
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshots:
+    """The snapshots of the namespace /a/7 go to FOLDER/a/7, after `every` new events.
+
+    Change `revision` whenever the same events give another state. The state must consist of JSON's
+    own types, unless `encode` and `decode` convert it to and from them.
+    """
+
+    folder: str
+    _: KW_ONLY
+    revision: int | str
+    every: int = 100
+    encode: Callable[[Any], object] | None = None
+    decode: Callable[[Any], object] | None = None
+
+    def __post_init__(self) -> None:
+        if not self.folder.strip("/") or self.every < 1:
+            raise ValueError("snapshots need a folder, such as '/snapshots', and every >= 1")
+        if (self.encode is None) != (self.decode is None):
+            raise ValueError("pass both encode and decode, or neither")
+
+
+@dataclass(frozen=True)
+class Aggregate(Generic[State]):
+    """`initial` makes the state of an empty namespace. `apply` returns the state after an event."""
+
+    initial: Callable[[], State]
+    apply: Callable[[State, Event], State]
+    snapshots: Snapshots | None = None
+
+    def __post_init__(self) -> None:
+        if not callable(self.initial):
+            raise TypeError("initial is a function that makes a new state, such as lambda: 0")
+
+
+@dataclass(frozen=True)
+class Loaded(Generic[State]):
+    """The state of an aggregate after the event with the number `version`."""
+
+    state: State
+    version: int
+
+
+@dataclass(frozen=True)
+class _Folded(Generic[State]):
+    """The state after the event with this number and id. Before the first, they are 0 and None."""
+
+    state: State
+    number: int = 0
+    id: str | None = None
+
+
+def _check_json(value: object) -> None:
+    """Raises TypeError if the value would come back from JSON with another type."""
+    if type(value) is dict:
+        for key, member in value.items():
+            if type(key) is not str:
+                raise TypeError(f"JSON changes the key {key!r}: pass encode and decode")
+            _check_json(member)
+    elif type(value) is list:
+        for element in value:
+            _check_json(element)
+    elif value is not None and type(value) not in (str, int, float, bool):
+        raise TypeError(f"JSON changes a {type(value).__name__}: pass encode and decode")
+
+
+class Loader(Generic[State]):
+    """Loads one aggregate. A further `read` folds only the new events."""
+
+    def __init__(self, cluster: Cluster, namespace: str, aggregate: Aggregate[State]) -> None:
+        self._cluster = cluster
+        self._namespace = namespace
+        self._aggregate = aggregate
+        self._folded: _Folded[State] | None = None
+
+    async def read(self, _reported: int = 0) -> tuple[State, int]:
+        """Returns the current state and version."""
+        folded = None
+        if self._folded:
+            with contextlib.suppress(Gone):  # a newer snapshot may cover the gap
+                folded = await self._fold(self._folded)
+        self._folded = folded or await self._load()
+        return self._folded.state, self._folded.number
+
+    async def _load(self) -> _Folded[State]:
+        snapshots = self._aggregate.snapshots
+        if not snapshots:
+            return await self._fold_all()
+        shelf = _Shelf(self._cluster, self._namespace, snapshots)
+        newest = await shelf.newest()
+        while True:
+            try:
+                return await self._load_from(shelf, newest)
+            except Gone:  # another client may have taken a snapshot meanwhile, and then trimmed
+                tried, newest = newest, await shelf.newest()
+                if newest.version == tried.version:
+                    raise
+
+    async def _load_from(self, shelf: "_Shelf", newest: Newest) -> _Folded[State]:
+        snapshot = newest.event
+        for left in reversed(range(SNAPSHOTS_KEPT)):
+            if (start := shelf.open(snapshot)) and (folded := await self._fold(start)):
+                await shelf.save(folded, folded.number - start.number, newest)
+                return folded
+            snapshot = await shelf.before(snapshot) if left else None
+        folded = await self._fold_all()
+        await shelf.save(folded, folded.number, newest)
+        return folded
+
+    async def _fold_all(self) -> _Folded[State]:
+        folded = await self._fold(_Folded(self._aggregate.initial()))
+        assert folded
+        return folded
+
+    async def _fold(self, start: _Folded[State]) -> _Folded[State] | None:
+        """Applies the events after `start`. Returns None if its last event does not exist."""
+        query = {
+            "namespace": pattern_of(self._namespace),
+            "from-number": max(start.number, 1),
+            "linearizable": True,
+        }
+        apply, state, last = self._aggregate.apply, start.state, None
+        try:
+            async with AsyncEvents(self._cluster, query) as events:
+                if start.id and (not (last := await anext(events, None)) or last.id != start.id):
+                    return None
+                async for last in events:
+                    state = apply(state, last)
+        except Gone as gone:
+            if start.id and not last and (gone.first_number or 0) <= start.number:
+                return None
+            raise gone_in_aggregate(self._namespace, gone) from None
+        return _Folded(state, last.number or 0, last.id) if last else start
+
+
+class _Shelf:
+    """The namespace that holds the snapshots of one aggregate."""
+
+    def __init__(self, cluster: Cluster, namespace: str, snapshots: Snapshots) -> None:
+        self._cluster = cluster
+        self._snapshots = snapshots
+        self._name = f"{snapshots.folder.rstrip('/')}/{namespace.removeprefix('/')}"
+
+    async def newest(self) -> Newest:
+        return await read_newest(self._cluster, self._name)
+
+    async def before(self, snapshot: Event | None) -> Event | None:
+        if not snapshot or (number := snapshot.number or 0) < 2:
+            return None
+        return (await read_newest(self._cluster, self._name, number - 1)).event
+
+    def open(self, snapshot: Event | None) -> _Folded[Any] | None:
+        """Returns the content, if the event is a snapshot of this revision."""
+        if not snapshot or snapshot.attributes.get("revision") != str(self._snapshots.revision):
+            return None
+        number, id = (snapshot.attributes.get(key) for key in ("last-number", "last-id"))
+        if not (isinstance(number, str) and number.isdecimal() and id and isinstance(id, str)):
+            return None
+        decode, value = self._snapshots.decode, snapshot.json()
+        return _Folded(decode(value) if decode else value, int(number), id)
+
+    async def save(self, folded: _Folded[Any], new_events: int, newest: Newest) -> None:
+        """Stores a snapshot if it is due. The load has succeeded, so a failure is a warning."""
+        snapshots, version = self._snapshots, newest.version
+        if new_events < snapshots.every:
+            return
+        attributes = {
+            "revision": str(snapshots.revision),
+            "last-number": folded.number,
+            "last-id": folded.id,
+        }
+        try:
+            if newest.event and "last-id" not in newest.event.attributes:  # they would be trimmed
+                raise ValueError(f"{self._name} has other events: choose another folder")
+            if not snapshots.encode:
+                _check_json(folded.state)
+            value = snapshots.encode(folded.state) if snapshots.encode else folded.state
+            body = to_json(value).encode()
+            # The expectation keeps a slow client from replacing a newer snapshot.
+            await store(self._cluster, self._name, body, attributes=attributes, expect=version)
+        except VersionConflict:
+            return
+        except (WeirError, TypeError, ValueError, RecursionError) as error:
+            self._cluster.warn_once(f"no snapshot was stored in {snapshots.folder}", str(error))
+            return
+        if version >= SNAPSHOTS_KEPT:
+            await drop_old(self._cluster, self._name, SNAPSHOTS_KEPT, snapshots.folder)

@@ -1,0 +1,258 @@
+"""A processor stores its results and its position in one transaction.
+
+The position is the newest event of a numbered namespace, and each transaction expects that
+namespace's version. So of several copies or attempts that start from one position, one succeeds.
+Only one transaction is under way, and after any refusal the position is read again: the processor
+never guesses which cursor belongs to a version.
+"""
+
+import contextlib
+import inspect
+import math
+import time
+import uuid
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+
+from ._cluster import Cluster
+from ._errors import BadRequest, Conflict, Denied, Gone, Unavailable, VersionConflict, WeirError
+from ._events import Duration, Event, NewEvent, Removal, seconds_of
+from ._patterns import matches
+from ._reading import AsyncEvents, OnGone, read_newest
+from ._transacting import Append, Part, Trim, commit, drop_old, encode_part
+
+Handler = Callable[[Event], Iterable[Part] | Awaitable[Iterable[Part]]]
+
+BATCH_EVENTS_MAX = 1000
+BATCH_BYTES = 512 * 1024  # too few for the most parts or events that a transaction may have
+BATCH_SECONDS = 1.0
+STANDBY_SECONDS = 3.0
+REFRESH_SECONDS = 300.0  # an old cursor makes a restart slow, and notices of removals vague
+POSITIONS_PER_TRIM = 100
+
+
+class _Refused(Exception):
+    """The batch was not stored, and the processor goes on from the stored position."""
+
+
+@dataclass
+class _Batch:
+    """The results of the events between the stored position and `cursor`."""
+
+    cursor: str
+    events: int = 0
+    last_id: str = ""
+    parts: list[Part] = field(default_factory=list)
+    lines: list[bytes] = field(default_factory=list)
+    size: int = 0
+    deadline: float = math.inf
+    has_notice: bool = False
+
+
+def _is_conditional(part: Part) -> bool:
+    return not isinstance(part, Trim) and part.expect not in (None, "any")
+
+
+def _destinations(part: Append) -> set[str]:
+    return {isinstance(new, NewEvent) and new.namespace or part.namespace for new in part.events}
+
+
+class Processor:
+    """The state of one call of `process`."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        position: str,
+        patterns: str | Sequence[str],
+        handle: Handler,
+        start: str,
+        idle: Duration | None,
+        on_gone: OnGone | None,
+    ) -> None:
+        self._patterns = sorted({patterns} if isinstance(patterns, str) else set(patterns))
+        if not self._patterns:
+            raise ValueError("a processor needs at least one pattern")
+        self._client = cluster
+        without_timeout = Cluster(cluster.runtime, cluster.nodes, math.inf)
+        self._cluster = without_timeout if idle is None else cluster
+        self._position = position
+        self._handle = handle
+        self._start = start
+        self._idle = math.inf if idle is None else seconds_of(idle)
+        self._on_gone = on_gone
+        self._run = uuid.uuid4().hex  # tells our own positions from those of another copy
+        self._version = 0
+        self._cursor = start  # of the position with that version
+        self._batch = _Batch(start)
+        self._events_max = BATCH_EVENTS_MAX
+        self._stored_at = self._handled_at = time.monotonic()
+        self._last_conflict: object = None
+
+    async def run(self) -> None:
+        await self._read_position()
+        while True:
+            try:
+                return await self._process()
+            except _Refused:
+                has_rival = await self._read_position()
+            except Gone:  # another copy may have processed the events before they were removed
+                if not (has_rival := await self._read_position()):
+                    raise
+            while has_rival:
+                await self._cluster.runtime.sleep(STANDBY_SECONDS)
+                has_rival = await self._read_position()
+
+    async def _read_position(self) -> bool:
+        """Adopts the stored position. Returns True if another copy has moved it."""
+        missing = None
+        while True:
+            version, event = await read_newest(self._cluster, self._position)
+            if version == self._version:
+                return False
+            if version == 0:  # the cluster was restored from an older backup
+                self._version, self._cursor = 0, self._start
+                return False
+            if event and event.number == version:
+                return self._adopt(version, event)
+            if version == missing:  # otherwise another copy may have trimmed it during the read
+                raise Gone(
+                    f"the position in {self._position} was removed, so it is unknown which events "
+                    "are processed: choose a start, and a new namespace for the position"
+                )
+            missing = version
+
+    def _adopt(self, version: int, event: Event) -> bool:
+        try:
+            stored = event.json()
+            cursor, patterns, run = stored["cursor"], set(stored["patterns"]), stored["run"]
+        except (ValueError, KeyError, TypeError):
+            raise Conflict(
+                f"{self._position} has other events: give the position a namespace of its own"
+            ) from None
+        if patterns != set(self._patterns):
+            raise Conflict(
+                f"{self._position} is the position of a processor of {sorted(patterns)}: choose a "
+                f"new namespace. To go on from the same place, pass start={cursor!r}"
+            )
+        self._version, self._cursor = version, cursor
+        return bool(run != self._run)
+
+    async def _process(self) -> None:
+        self._batch = _Batch(self._cursor)
+        self._stored_at = self._handled_at = time.monotonic()
+        try:
+            while True:
+                await self._catch_up()
+                is_old = time.monotonic() >= self._stored_at + REFRESH_SECONDS
+                if self._batch.events or self._batch.has_notice or is_old or not self._version:
+                    await self._commit()
+                if time.monotonic() >= (end := self._handled_at + self._idle):
+                    return
+                await self._wait(min(end, self._stored_at + REFRESH_SECONDS))
+        except Exception:
+            if self._batch.events:  # the events before the failure have their effect
+                await self._commit()
+            raise
+
+    def _read(self, limit: int | None = None, deadline: float = math.inf) -> AsyncEvents:
+        query = {"namespace": self._patterns, "from": self._batch.cursor, "follow": bool(limit)}
+        on_gone = self._note if self._on_gone else None
+        return AsyncEvents(self._cluster, query, limit, on_gone, deadline)
+
+    def _note(self, removal: Removal) -> None:
+        assert self._on_gone
+        self._on_gone(removal)
+        self._batch.has_notice = True
+
+    async def _catch_up(self) -> None:
+        """Handles the events that the node has."""
+        async with self._read() as events:
+            async for event in events:
+                await self._add(event)
+        self._batch.cursor = events.cursor or self._batch.cursor
+
+    async def _wait(self, deadline: float) -> None:
+        """Handles the next event, if it comes in time."""
+        found = []
+        async with self._read(1, deadline) as events:
+            with contextlib.suppress(Unavailable):  # the deadline has passed
+                async for event in events:
+                    found.append(event)
+        for event in found:
+            await self._add(event)
+        self._batch.cursor = events.cursor or self._batch.cursor
+
+    async def _add(self, event: Event) -> None:
+        results = self._handle(event)
+        if inspect.isawaitable(results):
+            results = await results
+        if not isinstance(results, Iterable):
+            raise TypeError("the handler must return a list of parts, which may be empty")
+        parts = list(results)
+        lines = [encode_part(part) for part in parts]
+        for part in parts:
+            self._check_result(part)
+        batch, now = self._batch, time.monotonic()
+        assert event.cursor
+        batch.cursor, batch.last_id = event.cursor, event.id
+        batch.events += 1
+        batch.parts += parts
+        batch.lines += lines
+        batch.size += sum(map(len, lines))
+        batch.deadline = min(batch.deadline, now + BATCH_SECONDS)
+        is_full = batch.events >= self._events_max or batch.size >= BATCH_BYTES
+        # A handler with conditions has read a state, and its next call must see these results.
+        if is_full or now >= batch.deadline or any(map(_is_conditional, parts)):
+            await self._commit()
+
+    def _check_result(self, part: Part) -> None:
+        names = _destinations(part) if isinstance(part, Append) else set()
+        if self._position in (part.namespace, *names):
+            raise ValueError(f"{self._position} is for the position: store the results elsewhere")
+        for name in names:
+            self._refuse_loop(name)
+
+    def _refuse_loop(self, namespace: str) -> None:
+        for pattern in self._patterns:
+            if matches(pattern, namespace):
+                raise ValueError(
+                    f"the processor reads {pattern}, so with events in {namespace} it would feed "
+                    "itself for ever: narrow its patterns, or store these events elsewhere"
+                )
+
+    async def _commit(self) -> None:
+        batch, self._batch = self._batch, _Batch(self._batch.cursor)
+        self._refuse_loop(self._position)  # only now a node has found the patterns valid
+        content = {"cursor": batch.cursor, "patterns": self._patterns, "run": self._run}
+        position = encode_part(Append(self._position, [content], expect=self._version))
+        try:
+            await commit(self._cluster, [position, *batch.lines], reports_doubt=False)
+        except (BadRequest, Conflict, Denied) as error:
+            if self._prepare_retry(batch, error):
+                raise _Refused from error
+            if error.part != 0 and batch.events:
+                error.add_note(f"the processor stops before the event {batch.last_id}")
+            raise
+        self._version, self._cursor = self._version + 1, batch.cursor
+        self._events_max = min(2 * self._events_max, BATCH_EVENTS_MAX)
+        self._stored_at = time.monotonic()
+        if batch.events:
+            self._handled_at = self._stored_at
+        if self._version % POSITIONS_PER_TRIM == 0:
+            await drop_old(self._client, self._position, 1, self._position)
+
+    def _prepare_retry(self, batch: _Batch, error: WeirError) -> bool:
+        """Returns False if another attempt would be refused too."""
+        if error.part == 0:
+            return isinstance(error, VersionConflict)
+        if batch.events > 1:  # smaller batches fit, or get as far as the event that is at fault
+            self._events_max = batch.events // 2
+            return True
+        if not isinstance(error, VersionConflict) or not error.part:
+            return False
+        part = batch.parts[error.part - 1]
+        assert not isinstance(part, Trim)
+        conflict = batch.last_id, part.namespace, part.expect
+        is_new, self._last_conflict = conflict != self._last_conflict, conflict
+        return is_new

@@ -1,0 +1,144 @@
+"""Transactions: parts in several namespaces, which are stored together or not at all."""
+
+import uuid
+from collections.abc import Iterable, Sequence
+from dataclasses import KW_ONLY, dataclass
+from typing import Any
+
+from ._cluster import Attempts, Cluster, log
+from ._errors import NotFound, WeirError
+from ._events import Expect, check_batch, encode_events, to_json
+from ._http import Request
+from ._producing import JSON_LINES, key_header
+
+
+@dataclass(frozen=True, slots=True)
+class Append:
+    """Events for a namespace: data, or NewEvents. With `expect`, they get numbers."""
+
+    namespace: str
+    events: Sequence[object]
+    expect: Expect | None = None
+
+    def __post_init__(self) -> None:
+        check_batch(self.events)
+        # An iterator would be empty when the caller repeats the transaction.
+        object.__setattr__(self, "events", tuple(self.events))
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """A condition: the transaction is stored only if the namespace is at this version."""
+
+    namespace: str
+    expect: Expect
+
+
+@dataclass(frozen=True, slots=True)
+class Trim:
+    """Removes a namespace's numbered events: all but the last `keep`, or those below `before`."""
+
+    namespace: str
+    _: KW_ONLY
+    keep: int | None = None
+    before: int | None = None
+
+    def __post_init__(self) -> None:
+        if (self.keep is None) == (self.before is None):
+            raise ValueError("a Trim needs either keep or before")
+
+
+Part = Append | Check | Trim
+
+
+@dataclass(frozen=True, slots=True)
+class PartResult:
+    """`id` and `number` are those of the part's first event, and `version` is the one after it."""
+
+    id: str | None
+    count: int
+    number: int | None
+    version: int | None
+    removed: int
+
+
+@dataclass(frozen=True, slots=True)
+class Committed:
+    """The result of a transaction. `id` and `number` are those of its first event.
+
+    If it is `repeated`, an earlier attempt or call has stored it, and `parts` is empty.
+    """
+
+    id: str | None
+    number: int | None
+    cursor: str
+    repeated: bool
+    parts: tuple[PartResult, ...]
+
+
+def encode_part(part: Part) -> bytes:
+    """Returns one line of JSON."""
+    if not isinstance(part, (Append, Check, Trim)):
+        raise TypeError(f"a part is an Append, a Check or a Trim, not a {type(part).__name__}")
+    members = ['"namespace":' + to_json(part.namespace)]
+    if isinstance(part, Trim):
+        bound = {"before": part.before} if part.keep is None else {"keep": part.keep}
+        members.append('"trim":' + to_json(bound))
+    elif part.expect is not None:
+        members.append('"expect":' + to_json(part.expect))
+    if isinstance(part, Append) and part.events:
+        members.append(f'"events":[{",".join(encode_events(part.events))}]')
+    return f"{{{','.join(members)}}}\n".encode()
+
+
+def _has_events(part: Part) -> bool:
+    return isinstance(part, Append) and bool(part.events)
+
+
+def _result_of(part: dict[str, Any]) -> PartResult:
+    removed = part.get("removed", 0)
+    return PartResult(part["id"], part["count"], part["number"], part["version"], removed)
+
+
+def _committed_of(answer: dict[str, Any]) -> Committed:
+    parts = tuple(map(_result_of, answer["parts"] or ()))
+    return Committed(answer["id"], answer["number"], answer["cursor"], answer["repeated"], parts)
+
+
+async def commit(
+    cluster: Cluster, lines: Iterable[bytes], key: str | None = None, reports_doubt: bool = True
+) -> Committed:
+    """Sends the encoded parts until a node answers, so a repeat must be harmless.
+
+    With `reports_doubt`, an error that follows a lost answer becomes UnknownOutcome.
+    """
+    request = Request("POST", "/transactions", {}, b"".join(lines), JSON_LINES | key_header(key))
+    try:
+        if reports_doubt:
+            attempts = Attempts(cluster, cluster.timeout)
+            _, answer = await attempts.produce(request, key, is_idempotent=True)
+        else:
+            answer = await cluster.call(request)
+    except NotFound as error:
+        detail = "this node is too old for transactions: upgrade weir on all nodes"
+        raise WeirError(detail, error.status, "needs_upgrade") from error
+    if "remark" in answer:
+        log.info("a transaction: %s", answer["remark"])
+    return _committed_of(answer)
+
+
+async def transact(cluster: Cluster, parts: Sequence[Part], key: str | None) -> Committed:
+    lines = [encode_part(part) for part in parts]
+    stores = any(map(_has_events, parts))
+    if key is None and stores:
+        key = uuid.uuid4().hex  # otherwise a retry would store the events twice
+    return await commit(cluster, lines, key, stores or any(isinstance(p, Trim) for p in parts))
+
+
+async def drop_old(cluster: Cluster, namespace: str, keep: int, topic: str) -> None:
+    """Trims snapshots or positions. If that fails they only take space, so it is a warning."""
+    try:
+        await commit(cluster, [encode_part(Trim(namespace, keep=keep))])
+    except WeirError as error:
+        remedy = f"give the token the right to trim, or set a policy with --last {keep}"
+        cluster.warn_once(f"old events stay in {topic}", f"{error}; {remedy}")
