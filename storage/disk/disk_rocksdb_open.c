@@ -33,8 +33,8 @@ enum {
     BLOOM_BITS_PER_KEY = 10,
     CACHE_SHARD_BITS = 3,
     FIRST_LEVEL_BUFFERS = 2, // they are several times as large as their compressed tables
-    LOG_LEVEL_NOTHING = 5, // the highest, at which nothing is ever said
-    TABLE_FORMAT = 5,      // that every version since 6.6 reads, 7.8 among them
+    LOG_LEVEL_NOTHING = 5,   // the highest, at which nothing is ever said
+    TABLE_FORMAT = 5,        // that every version since 6.6 reads, 7.8 among them
 };
 
 // --- Options
