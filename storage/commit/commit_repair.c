@@ -633,6 +633,8 @@ bool commit_note_repairs(struct store *store)
 {
     bool has_repaired = false;
     if (store->commit->has_given_up) {
+        // The new index would otherwise get the lost chunks from the cache.
+        recent_drop_up_to(&store->recent, UINT64_MAX);
         store_lose_index(store, INDEX_KNOWS_LOST);
         store->commit->has_given_up = false;
     }

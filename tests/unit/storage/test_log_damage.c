@@ -536,14 +536,14 @@ START_TEST(a_strand_goes_on_behind_a_hollow_range)
 }
 END_TEST
 
-static void give_up_damage(bool is_indexed)
+static void give_up_damage(bool is_indexed, bool is_cached)
 {
     struct log_fixture fixture;
     struct buffer copy = {0};
     struct chunk_header next;
     uint8_t key[EVENT_ID_KEY_LENGTH];
     fixture_init(&fixture, 10);
-    fixture.config.recent_bytes_max = 1;
+    fixture.config.recent_bytes_max = is_cached ? MIB : 1;
     fixture_open(&fixture);
     for (unsigned i = 0; i < 5; i++) {
         fixture_produce(&fixture, 6);
@@ -588,8 +588,9 @@ static void give_up_damage(bool is_indexed)
 
 START_TEST(damage_of_which_no_copy_is_left_becomes_hollow)
 {
-    give_up_damage(false);
-    give_up_damage(true);
+    give_up_damage(false, false);
+    give_up_damage(true, false);
+    give_up_damage(true, true);
 }
 END_TEST
 
