@@ -214,7 +214,7 @@ START_TEST(last_is_complete_although_a_removal_comes_between_its_steps)
 END_TEST
 
 // The node gets holes up to event 40, whose removal is event 7 of that actor.
-static const struct stream *wait_at_holes(uint16_t actor, const char *pattern)
+static void get_holes(uint16_t actor)
 {
     struct gone_state *state = &fixture.log.store->gone->state;
     state->serial = state->unexplained_serial = 1;
@@ -222,6 +222,11 @@ static const struct stream *wait_at_holes(uint16_t actor, const char *pattern)
     ck_assert_int_eq(version_vector_set(&state->bound, 1, 40), 0);
     ck_assert_int_eq(version_vector_set(&state->needed, actor, 7), 0);
     remove_kind0();
+}
+
+static const struct stream *wait_at_holes(uint16_t actor, const char *pattern)
+{
+    get_holes(actor);
     const struct stream *stream = subscribe_at_empty_cursor(1, pattern);
     client_run(&client);
     node_pass_ms(&fixture, 1000);
@@ -229,6 +234,18 @@ static const struct stream *wait_at_holes(uint16_t actor, const char *pattern)
     ck_assert(stream->count == 0 && stream->gone_count == 0 && stream->error == 0);
     return stream;
 }
+
+START_TEST(a_redis_client_does_not_wait_for_a_removal)
+{
+    begin(FEATURE_GONE);
+    session_set_protocol(client.session, PROTOCOL_RESP);
+    get_holes(9);
+    const struct stream *stream = subscribe_at_empty_cursor(1, PATTERNS[UNTOUCHED]);
+    client_run(&client);
+    ck_assert_uint_gt(stream->count, 0);
+    end();
+}
+END_TEST
 
 START_TEST(the_wait_for_a_removal_ends_when_a_seal_cuts_it_off)
 {
@@ -355,6 +372,7 @@ int main(void)
     suite_add(suite, a_subscription_that_has_caught_up_is_not_disturbed);
     suite_add(suite, an_older_client_gets_an_error_whose_cursor_skips_no_survivor);
     suite_add(suite, last_is_complete_although_a_removal_comes_between_its_steps);
+    suite_add(suite, a_redis_client_does_not_wait_for_a_removal);
     suite_add(suite, the_wait_for_a_removal_ends_when_a_seal_cuts_it_off);
     suite_add(suite, the_wait_for_a_removal_ends_after_five_seconds_without_progress);
     suite_add(suite, a_notice_waits_until_the_reader_can_account_for_it);
