@@ -64,7 +64,10 @@ static uint64_t series_start(void *context, uint16_t series)
     uint64_t end = 0;
     for (uint32_t i = 0; i < count; i++) {
         replica_member_at(cluster->replica, i, &member);
-        if (member.actor == series && member.is_series) {
+        if (member.actor == series && !member.is_series) {
+            return COUNTER_MAX;
+        }
+        if (member.actor == series) {
             end = member.state == MEMBER_GONE ? member.seal : COUNTER_MAX;
         }
     }

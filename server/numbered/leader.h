@@ -77,7 +77,8 @@ struct leader_env {
     uint64_t (*foreign_ordinal)(void *context, uint16_t series);
     const struct version_vector *(*vector)(void *context); // of the log
     size_t (*removals_pending)(void *context);             // see store_removals_pending
-    // The counters of that series lie above the result, which may be 0.
+    // The counters of that series lie above the result, which may be 0. It is COUNTER_MAX if the
+    // actor is a node.
     uint64_t (*series_start)(void *context, uint16_t series);
     uint32_t (*format)(void *context); // of the cluster
 };

@@ -37,8 +37,7 @@ struct removal_scratch {
     struct buffer event;
 };
 
-// A node may have an actor in the range of the series too. That does no harm, because the removals
-// take only numbered events.
+// A node may have an actor in the range of the series too. Its start keeps it out of the positions.
 static int list_heads(const struct leader *leader, struct version_vector *heads)
 {
     const struct version_vector *log = leader->config.env.vector(leader->config.env.context);
