@@ -131,12 +131,34 @@ static int doubt_add(struct subscription *subscription, const struct gone_report
     return version_vector_merge(&doubt->up_to, &report->up_to);
 }
 
-void subscription_doubt_report(struct subscription *subscription)
+// Redis clients are not told, and a group keeps its own account of removals.
+static bool checks_numbers(const struct subscription *subscription)
 {
     const struct session *session = subscription->session;
+    return subscription->number_min > 0 && session->protocol != PROTOCOL_RESP &&
+           !session->is_inside;
+}
+
+int subscription_doubt_version(struct subscription *subscription)
+{
+    struct gone_report *doubt = &subscription->numbers.doubt;
+    if (!checks_numbers(subscription) || subscription->end == END_NOW ||
+        store_port_gone_serial(subscription->session->service->port) == 0) {
+        return 0;
+    }
+    struct bytes name;
+    bool has_name = filter_only_name(subscription->filter->filter, &name);
+    assert(has_name);
+    if (buffer_append(&doubt->names, name)) {
+        return ERR_MEMORY;
+    }
+    return version_vector_copy(&doubt->up_to, &subscription->upper);
+}
+
+void subscription_doubt_report(struct subscription *subscription)
+{
     struct gone_report *report = &subscription->read.gone;
-    // Redis clients are not told, and a group keeps its own account of removals.
-    if (subscription->number_min == 0 || session->protocol == PROTOCOL_RESP || session->is_inside) {
+    if (!checks_numbers(subscription)) {
         return;
     }
     subscription->numbers.missing = (struct number_range){0};

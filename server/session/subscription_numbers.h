@@ -25,6 +25,10 @@ void subscription_numbers_deinit(struct subscription_numbers *numbers);
 // Remembers the last number of a delivery.
 void subscription_note_numbers(struct subscription *subscription, const struct block *block);
 
+// For a start above the node's version. A node that catches up may have holes in place of later
+// numbers, which no read will report. So the first event that arrives is checked. ERR_MEMORY.
+int subscription_doubt_version(struct subscription *subscription) MUST_CHECK;
+
 // Takes over the report of the read that is back, if the numbers can settle it. Otherwise the
 // report stays in the read.
 void subscription_doubt_report(struct subscription *subscription);

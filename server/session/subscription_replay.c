@@ -300,7 +300,10 @@ bool subscription_take_step(struct subscription *subscription, struct session_it
     if (subscription->state == SUBSCRIPTION_LIVE) {
         subscription->ordinal_next = step->ordinal_next;
     }
-    if (is_limited && is_cut) {
+    // Numbers are checked only up to the limit, and a live read does not stop there.
+    bool is_unchecked = subscription->state == SUBSCRIPTION_LIVE &&
+                        subscription_numbers_are_in_doubt(&subscription->numbers);
+    if (is_limited && (is_cut || is_unchecked)) {
         subscription_pass_slices(subscription, block);
         if (subscription->state == SUBSCRIPTION_REPLAY && step->gone_serial > 0) {
             pass_before_cut(subscription, block);

@@ -70,10 +70,12 @@ static void number_found(struct subscription *subscription)
         subscription_begin_replay(subscription); // without rows, the filter reads all of the log
     } else if (number_lookup_is_gone(&subscription->start_rows)) {
         subscription_begin_replay(subscription); // it must meet the removal, to tell of it
-    } else if (event_id_is_none(id)) {
-        begin_at_end(subscription);
-    } else {
+    } else if (!event_id_is_none(id)) {
         find(subscription, START_AT_ID, id);
+    } else if (subscription_doubt_version(subscription)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else {
+        begin_at_end(subscription);
     }
 }
 

@@ -26,6 +26,7 @@ static struct {
     size_t with_attributes;
     uint64_t bytes;
     uint64_t start; // the first series' entry in the cursor of SUBSCRIBED
+    uint64_t end;   // and in that of END
     unsigned gone_marks;
     struct number_range gone; // of the last mark
     struct number_page page;
@@ -128,12 +129,13 @@ static void note_events(const struct session_item *item)
     block_unref(item->block);
 }
 
-static void note_start(struct bytes cursor)
+static uint64_t first_series_in(struct bytes cursor)
 {
-    struct version_vector start = {0};
-    ck_assert_int_eq(version_vector_decode(&cursor, &start), 0);
-    seen.start = version_vector_get(&start, FIRST_SERIES);
-    version_vector_deinit(&start);
+    struct version_vector vector = {0};
+    ck_assert_int_eq(version_vector_decode(&cursor, &vector), 0);
+    uint64_t entry = version_vector_get(&vector, FIRST_SERIES);
+    version_vector_deinit(&vector);
+    return entry;
 }
 
 // Stops after a page of namespaces, whose views last until the next item.
@@ -150,7 +152,9 @@ static void receive(void)
         if (item.block) {
             note_events(&item);
         } else if (item.head.kind == REPLY_SUBSCRIBED) {
-            note_start(item.head.cursor);
+            seen.start = first_series_in(item.head.cursor);
+        } else if (item.head.kind == DELIVERY_END) {
+            seen.end = first_series_in(item.head.cursor);
         } else if (item.head.kind == REPLY_NAMESPACES) {
             return;
         }
@@ -457,6 +461,47 @@ START_TEST(a_tail_that_falls_behind_a_removal_is_told_its_numbers_once)
 }
 END_TEST
 
+START_TEST(a_tail_that_reaches_its_limit_does_not_pass_the_missing_numbers_after_it)
+{
+    begin(FEATURE_NUMBERS | FEATURE_GONE);
+    append_numbers(FIRST_SERIES, 10);
+    struct request request = from_number("/a", 1, END_NEVER);
+    request.subscribe.credit_bytes = 1;
+    request.subscribe.limit = 11;
+    ask(request);
+    append_numbers(FIRST_SERIES, 10);
+    struct removal removal = {.names = {bytes_of_text("/a"), true}};
+    ck_assert_int_eq(position_add(&removal.position, FIRST_SERIES, 1024, counter), 0);
+    fixture_remove(&fixture.log, &removal);
+    removal_deinit(&removal);
+    node_settle(&fixture);
+    ask((struct request){REQUEST_CREDIT, .credit.bytes = MIB});
+    expect_numbers(11, 11);
+    ck_assert_uint_eq(seen.gone_marks, 0);
+    ck_assert_uint_eq(seen.end, seen.ids[0].counter);
+    end();
+}
+END_TEST
+
+// A node that catches up gets no stub of a removed number, if its peer has a later one.
+START_TEST(a_tail_above_the_version_is_told_of_numbers_that_the_node_never_knew)
+{
+    for (unsigned unknown = 0; unknown <= 5; unknown += 5) {
+        begin(FEATURE_NUMBERS | FEATURE_GONE);
+        fill();
+        remove_11_to_40();
+        ask(from_number("/a", 63, END_NEVER));
+        version += unknown;
+        append_numbers(SECOND_SERIES, 10);
+        receive();
+        expect_numbers(unknown > 0 ? 66 : 63, version);
+        ck_assert_uint_eq(seen.gone_marks, unknown > 0);
+        expect_range(seen.gone, unknown > 0 ? 63 : 0, unknown > 0 ? 65 : 0);
+        end();
+    }
+}
+END_TEST
+
 START_TEST(namespaces_come_with_their_versions)
 {
     begin(FEATURE_NUMBERS);
@@ -545,6 +590,8 @@ int main(void)
     suite_add(suite, a_forward_page_is_empty_only_without_events);
     suite_add(suite, pages_cover_their_range_once_in_both_directions);
     suite_add(suite, a_tail_that_falls_behind_a_removal_is_told_its_numbers_once);
+    suite_add(suite, a_tail_that_reaches_its_limit_does_not_pass_the_missing_numbers_after_it);
+    suite_add(suite, a_tail_above_the_version_is_told_of_numbers_that_the_node_never_knew);
     suite_add(suite, namespaces_come_with_their_versions);
     suite_add(suite, attribute_filters_do_not_see_numbers);
     suite_add(suite, an_old_client_gets_no_system_attributes_except_in_strands);
