@@ -8,6 +8,7 @@
 #include "tests/simulation/admin.h"
 #include "tests/simulation/backup.h"
 #include "tests/simulation/checks.h"
+#include "tests/simulation/consumer.h"
 #include "tests/simulation/memory.h"
 
 enum {
@@ -96,6 +97,9 @@ static void found_anew(struct restores *restores)
         leased_ms += (int64_t)machine->life * LEASE_MS;
         lose_directory(machine);
         start_within(machine, 1, 3000);
+        for (unsigned k = 0; k < world->consumers_count; k++) {
+            consumer_leave(world->consumers[k], i); // no lost event is on its way any more
+        }
     }
     for (uint32_t actor = 1; actor < world->history.strands_count; actor++) {
         history_lose_rest(&world->history, (uint16_t)actor,
