@@ -4,6 +4,7 @@
 
 #include "server/session/node.h"
 #include "storage/disk/disk.h"
+#include "storage/removal/sweep_state.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
@@ -106,6 +107,11 @@ static void check_erased_in_time(struct world *world)
     struct machine *machine = world->machines[world->options.seed % world->machines_count];
     machine->sweeping.skipped_ms += HOUR_MS;
     world_pass(world, 1500);
+    // The compaction takes a step for each few keys, so a large log needs longer.
+    for (int64_t ms = 0; ms < SWEPT_MS && machine->is_up && machine->store->sweep->job.is_running;
+         ms += POLL_MS) {
+        world_pass(world, POLL_MS);
+    }
     for (uint32_t i = 0; machine->is_up && i < world->removals.removals_count; i++) {
         const struct known_removal *known = &world->removals.removals[i];
         if (known->removal.is_erasure && known->held_ns[machine->index] > 0) {
