@@ -104,9 +104,11 @@ static void take_event(struct latest_reader *reader, const struct received_event
         return;
     }
     struct event_id value = reader->known[known->name];
+    struct event_id given = reader->given[known->name];
+    int order = event_id_compare(id, given);
     if (version_vector_covers(&reader->start, id)) {
         violate(reader, "has a cursor that covers its", id);
-    } else if (event_id_compare(id, reader->given[known->name]) <= 0) {
+    } else if (order == 0 || (order < 0 && is_kept(world, given))) {
         violate(reader, "has a later value when it gets", id);
     } else if (!reader->is_listed && event_id_compare(id, reader->last) <= 0) {
         violate(reader, "gets its listing out of order at", id);
@@ -122,7 +124,7 @@ static void take_event(struct latest_reader *reader, const struct received_event
         world_note(world, RARE_LATEST_CHANGED);
     }
     reader->given[known->name] = reader->last = id;
-    if (event_id_compare(id, reader->values[known->name]) > 0) {
+    if (order < 0 || event_id_compare(id, reader->values[known->name]) > 0) {
         reader->values[known->name] = id;
     }
 }
