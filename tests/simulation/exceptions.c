@@ -18,6 +18,7 @@ static const char *const NAMES[EXCEPTIONS_COUNT] = {
     [EXCEPTION_PRODUCE_CUT] = "PRODUCE_CUT",
     [EXCEPTION_REMOVAL_SEALED_OFF] = "REMOVAL_SEALED_OFF",
     [EXCEPTION_REMOVAL_POSTPONED] = "REMOVAL_POSTPONED",
+    [EXCEPTION_VERSION_BEHIND] = "VERSION_BEHIND",
 };
 
 void exception_note(struct world *world, enum exception exception)

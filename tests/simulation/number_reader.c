@@ -7,6 +7,9 @@
 #include <stdlib.h>
 
 #include "client/core/events.h"
+#include "tests/simulation/checks.h"
+#include "tests/simulation/exceptions.h"
+#include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
 
@@ -96,6 +99,56 @@ static void take_events(struct number_reader *reader, struct bytes slices)
     }
 }
 
+// Whether the node has neither the event nor its stub. A node that has ended cannot be asked.
+static bool is_bare_hole(const struct number_reader *reader, struct event_id id)
+{
+    struct machine *machine = reader->client.world->machines[reader->client.machine];
+    if (!machine->is_up) {
+        return true;
+    }
+    struct chunk_place place;
+    struct buffer chunk = {0};
+    struct chunk_header header = {0};
+    int err = ERR_IO;
+    for (unsigned i = 0; i < 2 && err == ERR_IO; i++) { // a fault is meant for the machine
+        buffer_clear(&chunk);
+        err = strand_place_of(machine->store, id.actor, id.counter, &place);
+        err =
+            err ? err : check_read_chunk(machine, (struct event_id){place.first, id.actor}, &chunk);
+    }
+    if (err == 0) {
+        chunk_header_load(chunk.data, &header);
+    }
+    buffer_deinit(&chunk);
+    return err == 0 && (chunk_is_empty(&header) ||
+                        ((header.gone & ~header.stubs) >> (id.counter - header.first) & 1));
+}
+
+// Whether the node cannot know of this number: the cursor passes only bare holes from it on, and
+// the namespace goes on beyond the cursor.
+static bool is_above_version(const struct number_reader *reader,
+                             const struct version_vector *cursor, uint64_t number)
+{
+    const struct history *history = &reader->client.world->history;
+    bool goes_on = false;
+    for (uint16_t actor = 1; actor < history->strands_count; actor++) {
+        const struct history_strand *strand = history->strands[actor];
+        for (uint32_t i = 0; strand && strand->is_series && i < strand->events_count; i++) {
+            const struct history_event *event = &strand->events[i];
+            const struct event_id id = {.counter = event->counter, .actor = actor};
+            if (event->name != reader->name || event->number.number < number) {
+                continue;
+            }
+            if (!version_vector_covers(cursor, id)) {
+                goes_on = true;
+            } else if (event->removed_ns == 0 || !is_bare_hole(reader, id)) {
+                return false;
+            }
+        }
+    }
+    return goes_on;
+}
+
 // Checks the numbers after the last event, as far as the cursor has passed them.
 static void check_tail(const struct number_reader *reader, struct bytes encoded)
 {
@@ -107,8 +160,15 @@ static void check_tail(const struct number_reader *reader, struct bytes encoded)
             history_strand(&reader->client.world->history, entry.actor);
         uint32_t count = strand->is_series ? history_event_above(strand, entry.counter) : 0;
         for (const struct history_event *event = strand->events; count > 0; count--, event++) {
-            if (event->name == reader->name && event->number.number >= reader->expected) {
-                check_missing(reader, event->number.number);
+            uint64_t number = event->number.number;
+            if (event->name != reader->name || number < reader->expected || reader->has_loss ||
+                was_told(reader, number, false)) {
+                continue;
+            }
+            if (is_above_version(reader, &cursor, number)) {
+                exception_note(reader->client.world, EXCEPTION_VERSION_BEHIND);
+            } else {
+                check_missing(reader, number);
             }
         }
     }
