@@ -22,7 +22,7 @@ LIBRARIES = {
     "libweir-base.a": r"XXH\w+|LZ4_\w+|EVP_MAC\w*|SHA256_\w+|OSSL_PARAM_\w+|CRYPTO_memcmp",
     "libweir-model.a": r"",
     "libweir-wire.a": r"msgpack_\w+",
-    "libweir-text.a": r"json_\w+|strptime|localtime_r|mktime|strcasecmp|__ctype_b_loc",
+    "libweir-text.a": r"json_\w+|strptime|localtime_r|mktime|strn?casecmp|__ctype_b_loc",
     "libweir-replication.a": r"",
     "libweir-server-group.a": r"",
     "libweir-client-core.a": r"",
