@@ -3,9 +3,31 @@
 
 #include <assert.h>
 
+#include "proto/model/transaction.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 #include "tests/fuzz/fuzz_target.h"
+
+// A valid part has only one encoding.
+static void check_parts(struct bytes steps)
+{
+    uint32_t count = transaction_count_parts(steps);
+    struct bytes rest = steps;
+    struct step part;
+    for (uint32_t i = 0; step_next(&rest, &part) == 0; i++, steps = rest) {
+        struct reason why;
+        struct reason reason;
+        struct buffer again = {0};
+        assert(i < count);
+        if (part_check(&part, &why)) {
+            part_reason(&reason, 0, i, count, part.name, "%s", why.text);
+        } else if (step_append(&again, &part) == 0) {
+            assert(bytes_equal(buffer_bytes(&again),
+                               bytes_of(steps.data, steps.length - rest.length)));
+        }
+        buffer_deinit(&again);
+    }
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
 {
@@ -17,6 +39,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
         assert(result == ERR_INVALID || result == ERR_LIMIT || result == ERR_UNSUPPORTED ||
                result == MESSAGE_UNKNOWN_KIND);
         return 0;
+    }
+    if (request.kind == REQUEST_NUMBERED) {
+        check_parts(request.numbered.steps);
     }
     struct buffer first = {0};
     struct buffer second = {0};

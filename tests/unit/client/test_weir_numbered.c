@@ -2,6 +2,7 @@
 
 #include "client/weir_state.h"
 #include "proto/base/limits.h"
+#include "proto/model/step.h"
 #include "tests/unit/client/scripted_cluster.h"
 
 #define MS INT64_C(1000000)
@@ -384,6 +385,103 @@ START_TEST(a_barrier_tries_each_node_and_a_version_may_stay_with_its_node)
 }
 END_TEST
 
+static const struct weir_draft DRAFT = {.size = sizeof DRAFT, .name = "/a"};
+#define PART(...) ((struct weir_part){.size = sizeof(struct weir_part), __VA_ARGS__})
+#define APPEND_AT(at)                                                                              \
+    PART(.expect = WEIR_EXPECT_VERSION, .version = (at), .drafts = &DRAFT, .drafts_count = 1)
+#define CHECK_AT(at)                                                                               \
+    PART(.kind = WEIR_PART_CHECK, .name = "/b", .expect = WEIR_EXPECT_VERSION, .version = (at))
+
+static void transact(struct weir_part first, struct weir_part second)
+{
+    const struct weir_part parts[] = {first, second};
+    ck_assert_int_eq(weir_transact(cluster.weir, parts, 2, NULL, NULL), 0);
+}
+
+static void judge_parts(uint64_t id, struct produce_verdict verdict, struct step_result first,
+                        struct step_result second)
+{
+    uint8_t results[2 * STEP_RESULT_LENGTH];
+    step_result_encode(&first, results);
+    step_result_encode(&second, results + STEP_RESULT_LENGTH);
+    const struct reply_numbered numbered = {verdict, .results = bytes_of(results, sizeof results)};
+    cluster_reply(&cluster,
+                  &(struct reply){.kind = REPLY_NUMBERED, .id = id, .numbered = numbered});
+}
+
+START_TEST(a_transaction_tells_the_effects_of_its_parts_or_the_part_that_failed)
+{
+    begin((struct weir_options){0});
+    const struct step_result none = {0};
+    for (int i = 0; i < 3; i++) {
+        transact(CHECK_AT(7), APPEND_AT(3));
+    }
+    const uint64_t ids[] = {take_id(), take_id(), take_id()};
+    judge_parts(ids[0], (struct produce_verdict){.first = {50, SERIES}, .count = 1, .number = 4},
+                (struct step_result){.number = 7}, (struct step_result){.number = 4});
+    const struct weir_produced *produced = expect_result(0);
+    ck_assert(produced->parts_count == 2 && produced->parts[0].version == 7);
+    ck_assert(produced->parts[1].first.counter == 50 && produced->parts[1].version == 4);
+
+    const struct produce_verdict conflict = {OUTCOME_CONFLICT, .version = 4};
+    judge_parts(ids[1], conflict, none, (struct step_result){STEP_CONFLICT, 4});
+    produced = expect_result(WEIR_ERR_CONFLICT);
+    ck_assert(produced->has_failed_part && produced->failed_part == 1 && !produced->parts);
+    ck_assert(produced->version == 4 && produced->is_too_low);
+    ck_assert_ptr_nonnull(strstr(produced->text, "part 2 of 2 (/a)"));
+
+    judge_parts(ids[2], conflict, none, none); // a conflict without a part
+    expect_result(WEIR_ERR_UNKNOWN);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(of_unanswered_transactions_only_trims_without_events_are_not_sent_again)
+{
+    begin((struct weir_options){0});
+    const struct weir_part trim = PART(.kind = WEIR_PART_TRIM_KEEP, .name = "/a");
+    transact(CHECK_AT(1), trim);
+    transact(CHECK_AT(2), CHECK_AT(2));
+    transact(APPEND_AT(3), trim);
+    ck_assert_uint_eq(weir_pending(cluster.weir), 3);
+    for (int i = 0; i < 3; i++) {
+        take_id();
+    }
+    struct outgoing *outgoing;
+    produces_lost(&cluster.weir->produces, UINT64_MAX, "lost");
+    for (uint64_t ticket = 2; (outgoing = produces_queued(&cluster.weir->produces)); ticket++) {
+        ck_assert_uint_eq(outgoing->ticket_first, ticket);
+        ck_assert(outgoing->conditional->is_unknown == (ticket == 3));
+        produces_sent(&cluster.weir->produces, outgoing, 0);
+    }
+    ck_assert_uint_eq(cluster.weir->produces.sent_count, 2);
+    expect_result(WEIR_ERR_UNKNOWN);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_part_that_no_leader_would_accept_is_named_at_once)
+{
+    begin((struct weir_options){0});
+    const struct weir_part bad[] = {
+        PART(.expect = WEIR_EXPECT_ANY),
+        PART(.kind = WEIR_PART_CHECK, .name = "/b"),
+        PART(.kind = WEIR_PART_TRIM_KEEP, .name = "/$weir/members"),
+        PART(.name = "/b", .expect = WEIR_EXPECT_ANY, .drafts = &DRAFT, .drafts_count = 1),
+        PART(.version = 1, .drafts = &DRAFT, .drafts_count = 1),
+    };
+    for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
+        const struct weir_part parts[] = {APPEND_AT(0), bad[i]};
+        ck_assert_int_eq(weir_transact(cluster.weir, parts, 2, NULL, NULL), WEIR_ERR_INVALID);
+        ck_assert_ptr_nonnull(strstr(weir_reason_text(cluster.weir), "part 2 of 2"));
+    }
+    const struct weir_produce_options keyed = {.size = sizeof keyed, .key = "k"};
+    ck_assert_int_eq(weir_transact(cluster.weir, &CHECK_AT(0), 1, &keyed, NULL), WEIR_ERR_INVALID);
+    ck_assert_uint_eq(weir_pending(cluster.weir), 0);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client/weir_numbered");
@@ -400,5 +498,8 @@ int main(void)
     suite_add(suite, results_that_are_only_waited_for_do_not_pile_up);
     suite_add(suite, conditions_that_no_leader_would_accept_are_refused_at_once);
     suite_add(suite, a_barrier_tries_each_node_and_a_version_may_stay_with_its_node);
+    suite_add(suite, a_transaction_tells_the_effects_of_its_parts_or_the_part_that_failed);
+    suite_add(suite, of_unanswered_transactions_only_trims_without_events_are_not_sent_again);
+    suite_add(suite, a_part_that_no_leader_would_accept_is_named_at_once);
     return check_main(suite);
 }

@@ -174,6 +174,19 @@ const struct expected_request EXPECTED_REQUESTS[] = {
       .numbered = {.events_count = 1,
                    .events = EVENT_A_X,
                    .conditions = {EXPECT_VERSION, 3, PRODUCER_KEY, BYTES("k1")}}}},
+    {"transaction",
+     {REQUEST_NUMBERED, 40,
+      .numbered = {.events_count = 1,
+                   .events = EVENT_A_X,
+                   .conditions = {EXPECT_ANY, 0, PRODUCER_KEY, BYTES("k1")},
+                   .steps = BYTES("\4\14\0\2"
+                                  "\0\0\0\0\0\0\0\1"
+                                  "\0\0\0\0\0\0\0\3"
+                                  "\0\0\0\0\0\0\0\0/a"
+                                  "\5\10\0\2"
+                                  "\0\0\0\0\0\0\0\0"
+                                  "\0\0\0\0\0\0\0\0"
+                                  "\0\0\0\0\0\0\0\0/b")}}},
     {"numbered-producer",
      {REQUEST_NUMBERED, 36,
       .numbered = {.events_count = 1,
@@ -271,6 +284,9 @@ const struct expected_reply EXPECTED_REPLIES[] = {
                  .index_behind = 0}}},
     {"error",
      {REPLY_ERROR, 11, CURSOR_1042_1, .error = {WIRE_NOT_FOUND, BYTES("no event 7.9 here")}}},
+    {"error-part",
+     {REPLY_ERROR, 40, CURSOR_1042_1,
+      .error = {WIRE_DENIED, BYTES("part 2 of 2: x"), .has_part = true, .part = 1}}},
     {"error-connection", {REPLY_ERROR, 0, .error = {WIRE_MALFORMED, BYTES("id is 0")}}},
     {"chunks", {DELIVERY_CHUNKS, 6}},
     {"chunks-lz4", {DELIVERY_CHUNKS, 6}},

@@ -649,6 +649,13 @@ static void assert_same_other_reply(const struct reply *a, const struct reply *b
     }
 }
 
+static void assert_same_error_reply(const struct reply *a, const struct reply *b)
+{
+    ck_assert_uint_eq(a->error.code, b->error.code);
+    assert_same_bytes(a->error.text, b->error.text);
+    ck_assert(a->error.has_part == b->error.has_part && a->error.part == b->error.part);
+}
+
 static void assert_same_reply_fields(const struct reply *a, const struct reply *b)
 {
     switch ((enum reply_kind)a->kind) {
@@ -708,8 +715,7 @@ static void assert_same_reply_fields(const struct reply *a, const struct reply *
         assert_same_bytes(a->assigned.slices, b->assigned.slices);
         return;
     case REPLY_ERROR:
-        ck_assert_uint_eq(a->error.code, b->error.code);
-        assert_same_bytes(a->error.text, b->error.text);
+        assert_same_error_reply(a, b);
         return;
     case DELIVERY_MARK:
         assert_same_mark_reply(a, b);

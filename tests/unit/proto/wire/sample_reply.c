@@ -234,6 +234,14 @@ static void sample_other_reply(struct sample *sample, struct reply *reply_out)
     }
 }
 
+static void sample_error(struct sample *sample, struct reply *reply_out)
+{
+    reply_out->error.code = number32(sample);
+    reply_out->error.text = bytes_up_to(sample, 300);
+    reply_out->error.part = number32(sample);
+    reply_out->error.has_part = reply_out->error.part != 0;
+}
+
 static void sample_reply_fields(struct sample *sample, enum reply_kind kind,
                                 struct reply *reply_out)
 {
@@ -294,8 +302,7 @@ static void sample_reply_fields(struct sample *sample, enum reply_kind kind,
         reply_out->assigned.slices = bytes_up_to(sample, 65536);
         return;
     case REPLY_ERROR:
-        reply_out->error.code = number32(sample);
-        reply_out->error.text = bytes_up_to(sample, 300);
+        sample_error(sample, reply_out);
         return;
     case DELIVERY_MARK:
         sample_mark(sample, reply_out);
