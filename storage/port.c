@@ -221,9 +221,13 @@ struct read *store_port_take_read(struct store_port *port)
     return read_list_take(&port->reads_taken);
 }
 
+// A read may have met a trim whose slot is not published yet. Its owner may then read again, and
+// must find the events that replaced the trimmed ones. So the read waits for that commit.
 void store_complete_read(struct store *store, struct read *read)
 {
     struct store_port *port = read->port;
+    pthread_mutex_lock(&store->publishing);
+    pthread_mutex_unlock(&store->publishing);
     pthread_mutex_lock(&store->published.lock);
     read_list_add(&port->reads_done, read);
     port->wake(port->context);

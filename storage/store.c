@@ -36,6 +36,7 @@ static struct store *store_new(const struct store_config *config, struct disk *l
     store->log = log;
     store->index_disk = index;
     rwlock_init_writer_first(&store->chunks_lock);
+    pthread_mutex_init(&store->publishing, NULL);
     pthread_mutex_init(&store->published.lock, NULL);
     damage_init(&store->damage);
     store->gone = gone_new(config->seed);
@@ -72,6 +73,7 @@ void store_abandon(struct store *store)
     recent_deinit(&store->news);
     recent_deinit(&store->recent);
     pthread_mutex_destroy(&store->published.lock);
+    pthread_mutex_destroy(&store->publishing);
     free(store);
 }
 

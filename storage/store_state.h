@@ -172,6 +172,9 @@ struct store {
     pthread_rwlock_t chunks_lock;
     uint64_t sweep_writes; // since the start; under chunks_lock
 
+    // A commit holds it from hiding by its removals until it has published their slots.
+    pthread_mutex_t publishing;
+
     struct {
         pthread_mutex_t lock;
         struct store_port *ports;

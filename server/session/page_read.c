@@ -61,8 +61,22 @@ int page_read_begin(struct page_read *page, struct read *read, const struct serv
         .bytes_max = request->bytes_max > 0 ? request->bytes_max : PAGE_BYTES_MAX,
         .is_forward = request->is_forward,
     };
+    page->asked_last = page->request.last;
     look_up(page, read, service, first_window(&page->request));
     return 0;
+}
+
+bool page_read_lacks_newest(const struct page_read *page)
+{
+    return !page->block && !page->request.is_forward && page->asked_last > page->page.version;
+}
+
+void page_read_restart(struct page_read *page, struct read *read, const struct service *service)
+{
+    assert(!page->block);
+    page->request.last = page->asked_last;
+    page->gone_serial = 0;
+    look_up(page, read, service, first_window(&page->request));
 }
 
 // Takes over the block, which may be NULL.

@@ -10,6 +10,7 @@
 struct page_read {
     struct request_page request; // its name points into `name`
     struct buffer name;
+    uint64_t asked_last; // `request.last`, before it was lowered to the version
     struct number_lookup rows;
     struct number_range window;   // the numbers that are being read
     struct version_vector before; // the numbered events before the window
@@ -26,6 +27,12 @@ struct page_read {
 int page_read_begin(struct page_read *page, struct read *read, const struct service *service,
                     const struct request_page *request) MUST_CHECK;
 void page_read_deinit(struct page_read *page);
+
+// Whether a finished page should have begun with the namespace's newest event, but is empty.
+bool page_read_lacks_newest(const struct page_read *page);
+
+// Prepares the first read again, for an empty page that is finished.
+void page_read_restart(struct page_read *page, struct read *read, const struct service *service);
 
 // Takes a read that has succeeded. Returns 0 if `read` must be submitted again, PAGE_READ_DONE if
 // the results are set, or ERR_MEMORY.

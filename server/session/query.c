@@ -1,9 +1,6 @@
 // A query is one read of the store, or a few in sequence, and one reply. Few of a session run at
 // once, by weight, and none is started while the session has much to send: so what they hold in
 // memory is bounded however many are asked for.
-//
-// The last N are found from the end, then read forward from the first of them. Where they are more
-// than a reply holds, the oldest are left out.
 
 #include "server/session/query.h"
 
@@ -11,16 +8,16 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "proto/base/planted.h"
 #include "proto/model/chunk.h"
 #include "proto/model/request_type.h"
 #include "proto/model/slice.h"
 #include "server/session/access.h"
+#include "server/session/last_read.h"
 #include "server/session/namespaces_read.h"
-#include "server/session/newest_slices.h"
 #include "server/session/node.h"
 #include "server/session/number_lookup.h"
 #include "server/session/page_read.h"
+#include "server/session/query_arguments.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/stripping.h"
@@ -28,10 +25,12 @@
 #include "server/session/waiter.h"
 
 enum {
-    LAST_BYTES_MAX = 16 * MIB, // of the reply to LAST, or one larger event
-    LAST_RESTARTS_MAX = 3,     // after removals; then the reply may have fewer events
-    STRAND_BYTES = 1 * MIB,    // about, of a reply to STRAND, or one larger produce
+    RESTARTS_MAX = 16,      // after removals; then a reply may be short, but not empty
+    STRAND_BYTES = 1 * MIB, // about, of a reply to STRAND, or one larger produce
 };
+
+#define TEXT_TRIMS_ARE_FASTER                                                                      \
+    "the newest events are trimmed faster than they can be read: try again, or keep more of them"
 
 struct query {
     struct session *session;
@@ -43,14 +42,13 @@ struct query {
     bool is_running;
     struct waiter waiter;
     struct read read;
-    struct filter *filter;         // NULL for GET, STRAND and VERSION
-    struct newest_slices gathered; // LAST
-    uint64_t gone_serial;          // when the bounds were set
-    uint32_t events_max;           // LAST
-    uint32_t restarts;             // LAST
+    struct filter *filter; // NULL for GET, STRAND and VERSION
+    uint64_t gone_serial;  // when the bounds were set
+    uint32_t restarts;     // LAST, PAGE
     union {
         struct version_lookup version;
         struct page_read page;
+        struct last_read last;
     };
 };
 
@@ -61,11 +59,12 @@ static void query_free(struct query *query)
     waiter_deinit(&query->waiter);
     read_deinit(&query->read);
     filter_unref(query->filter);
-    newest_slices_deinit(&query->gathered);
     if (query->kind == REQUEST_VERSION) {
         version_lookup_deinit(&query->version);
     } else if (query->kind == REQUEST_PAGE) {
         page_read_deinit(&query->page);
+    } else if (query->kind == REQUEST_LAST) {
+        last_read_deinit(&query->last);
     }
     free(query);
 }
@@ -227,75 +226,34 @@ static void answer_not_found(struct query *query)
     }
 }
 
-// The first of the last N is known: read on from there. ERR_MEMORY.
-static int last_begin_reading(struct query *query, struct event_id found)
+// Whether a removal has come during the query and may have taken its events. A trim often shares a
+// slot with newer events, which lie outside the query's bounds, so the query begins again.
+static bool has_met_removal(const struct query *query)
 {
-    struct version_vector upper = query->read.upper;
-    query->read.upper = (struct version_vector){0};
-    read_deinit(&query->read);
-    if (event_id_is_none(found)) {
-        read_init(&query->read, READ_CANONICAL);
-    } else {
-        read_init(&query->read, READ_START);
-        query->read.start = IS_PLANTED(PLANTED_LAST_ONE_SHORT) ? START_AFTER_ID : START_FROM_ID;
-        query->read.position = found;
-    }
-    query->read.upper = upper;
-    query->read.filter = filter_ref(query->filter);
-    query->read.slices_only = true;
-    return 0;
+    struct store_port *port = query->session->service->port;
+    const struct version_vector none = {0};
+    uint64_t serial = query->gone_serial;
+    return serial != store_port_gone_serial(port) &&
+           store_port_may_be_gone(port, query->filter, &none, store_port_served(port), &serial);
 }
 
-static int last_begin_gathering(struct query *query)
-{
-    struct version_vector upper = query->read.upper;
-    struct version_vector lower = query->read.vector;
-    query->read.upper = (struct version_vector){0};
-    query->read.vector = (struct version_vector){0};
-    read_deinit(&query->read);
-    read_init(&query->read, READ_CANONICAL);
-    query->read.upper = upper;
-    query->read.lower = lower;
-    query->read.filter = filter_ref(query->filter);
-    query->read.slices_only = true;
-    return 0;
-}
-
-// A removal between the steps may have taken events that the search had counted.
-static bool last_may_be_short(const struct query *query)
-{
-    return query->restarts < LAST_RESTARTS_MAX &&
-           query->gone_serial != store_port_gone_serial(query->session->service->port) &&
-           newest_slices_count(&query->gathered) < query->events_max;
-}
-
-static int last_restart(struct query *query)
-{
-    query->restarts++;
-    newest_slices_deinit(&query->gathered);
-    read_deinit(&query->read);
-    read_init(&query->read, READ_LAST);
-    query->read.events_max = query->events_max;
-    return query_prepare(query);
-}
-
-// Positive: the reply is complete.
+// Positive: the reply is complete. ERR_BUSY: it is empty, but perhaps only because of trims.
 static int last_advance(struct query *query)
 {
-    if (query->read.kind == READ_LAST) {
-        return query->read.done ? last_begin_reading(query, query->read.found) : 0;
+    int outcome = last_read_advance(&query->last, &query->read);
+    if (outcome != LAST_READ_DONE) {
+        return outcome;
     }
-    if (query->read.kind == READ_START) {
-        return last_begin_gathering(query);
+    uint64_t count = newest_slices_count(&query->last.gathered);
+    if (count >= query->last.events_max || !has_met_removal(query)) {
+        return outcome;
     }
-    assert(query->read.kind == READ_CANONICAL);
-    struct block *block = query->read.block;
-    query->read.block = NULL;
-    int err = newest_slices_take(&query->gathered, block, LAST_BYTES_MAX);
-    if (err || !query->read.done) {
-        return err;
+    if (query->restarts++ == RESTARTS_MAX) {
+        return count > 0 ? outcome : ERR_BUSY;
     }
-    return last_may_be_short(query) ? last_restart(query) : 1;
+    read_deinit(&query->read);
+    last_read_begin(&query->last, &query->read, query->last.events_max);
+    return query_prepare(query);
 }
 
 static void last_completed(struct query *query)
@@ -304,7 +262,9 @@ static void last_completed(struct query *query)
     int outcome = last_advance(query);
     if (outcome == 0) {
         query_launch(query);
-    } else if (outcome < 0 || newest_slices_copy(&query->gathered, &block)) {
+    } else if (outcome == ERR_BUSY) {
+        query_refuse(query, WIRE_BUSY, TEXT_TRIMS_ARE_FASTER);
+    } else if (outcome < 0 || newest_slices_copy(&query->last.gathered, &block)) {
         query_refuse(query, WIRE_BUSY, "out of memory: ask for fewer events");
     } else {
         answer_events(query, block);
@@ -314,6 +274,14 @@ static void last_completed(struct query *query)
 static void page_completed(struct query *query)
 {
     int outcome = page_read_advance(&query->page, &query->read, query->session->service);
+    if (outcome > 0 && page_read_lacks_newest(&query->page) && has_met_removal(query)) {
+        if (query->restarts++ == RESTARTS_MAX) {
+            query_refuse(query, WIRE_BUSY, TEXT_TRIMS_ARE_FASTER);
+            return;
+        }
+        page_read_restart(&query->page, &query->read, query->session->service);
+        outcome = query_prepare(query);
+    }
     if (outcome == 0) {
         query_launch(query);
         return;
@@ -421,11 +389,6 @@ static int read_of_neighbor(struct read *read, const struct request_neighbor *ne
     return 0;
 }
 
-static struct event_id strand_position(const struct request_strand *strand)
-{
-    return (struct event_id){.counter = strand->after, .actor = strand->actor};
-}
-
 static int fill_page(struct query *query, const struct request_page *page, struct reason *reason)
 {
     const struct filter_entry entry = {.text = page->name, .is_exact = true};
@@ -448,8 +411,7 @@ static int query_fill(struct query *query, const struct request *request, struct
         return 0;
     }
     if (request->kind == REQUEST_LAST) {
-        read_init(&query->read, READ_LAST);
-        query->read.events_max = query->events_max = request->last.events_max;
+        last_read_begin(&query->last, &query->read, request->last.events_max);
         return access_filter(session, request->last.entries, request->last.entries_count, &all,
                              &query->filter, reason);
     }
@@ -478,42 +440,10 @@ static int query_fill(struct query *query, const struct request *request, struct
         query->session->holds_stubs = true;
     }
     read_init(&query->read, READ_STRAND);
-    query->read.position = strand_position(&request->strand);
+    query->read.position = (struct event_id){request->strand.after, request->strand.actor};
     query->read.bytes_max = STRAND_BYTES;
     query->read.takes_halves = true;
     return 0;
-}
-
-// What is wrong with the arguments, or NULL.
-static const char *arguments_are_wrong(const struct request *request, enum wire_error *code_out)
-{
-    *code_out = WIRE_INVALID_ARGUMENT;
-    uint32_t events_max = request->kind == REQUEST_LAST   ? request->last.events_max
-                          : request->kind == REQUEST_PAGE ? request->page.events_max
-                                                          : 1;
-    if (events_max == 0 || events_max > LAST_EVENTS_MAX) {
-        return "the number of last events must be from 1 to 65536";
-    }
-    if (request->kind == REQUEST_VERSION && request->version.producer.length > PRODUCER_BYTES_MAX) {
-        return "a producer's name has at most 255 bytes";
-    }
-    if (request->kind == REQUEST_NAMESPACES &&
-        (request->namespaces.page_max > NAMESPACES_PAGE_MAX ||
-         request->namespaces.after_name.length > NAMESPACE_BYTES_MAX)) {
-        return "a page has at most 1000 namespaces, and starts after a name of at most 1024 bytes";
-    }
-    struct event_id id = {.counter = 1, .actor = 1};
-    if (request->kind == REQUEST_GET) {
-        id = request->get.event;
-    } else if (request->kind == REQUEST_NEIGHBOR && request->neighbor.which != NEIGHBOR_FIRST) {
-        id = request->neighbor.event;
-    } else if (request->kind == REQUEST_STRAND) {
-        id = strand_position(&request->strand);
-        id.counter += id.counter == 0; // from the first
-    }
-    *code_out = WIRE_INVALID_ID;
-    bool is_id = id.actor > 0 && id.counter > 0 && id.counter <= COUNTER_MAX;
-    return is_id ? NULL : "an event id has a counter from 1 to 2^63-1 and an actor from 1 to 65535";
 }
 
 static struct query *query_new(struct session *session, const struct request *request)
@@ -541,7 +471,7 @@ static struct query *query_new(struct session *session, const struct request *re
 void query_submit(struct session *session, const struct request *request)
 {
     enum wire_error code;
-    const char *wrong = arguments_are_wrong(request, &code);
+    const char *wrong = query_check_arguments(request, &code);
     if (wrong) {
         session_answer_error(session, request->id, code, "%s", wrong);
         return;

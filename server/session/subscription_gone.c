@@ -54,7 +54,8 @@ static void fail_with_gone(struct subscription *subscription)
 }
 
 // A fresh start ignores earlier removals. Until it has delivered an event, it can therefore begin
-// again, unless the removal takes events that were stored after the client was told SUBSCRIBED.
+// again, unless the removal takes events that were stored after the client was told SUBSCRIBED. A
+// subscription that ends at the present was not going to get those.
 static bool may_begin_again(const struct subscription *subscription)
 {
     bool is_fresh = subscription->start == START_AT_TIME ||
@@ -62,13 +63,17 @@ static bool may_begin_again(const struct subscription *subscription)
     return is_fresh && subscription->state == SUBSCRIPTION_REPLAY && !subscription->is_stable &&
            !subscription->has_caught_up && subscription->delivered == 0 &&
            !(subscription->read.gone.flags & GONE_LOST) &&
-           version_vector_includes(&subscription->upper, &subscription->read.gone.up_to);
+           (version_vector_includes(&subscription->upper, &subscription->read.gone.up_to) ||
+            (subscription->end == END_NOW &&
+             subscription->searches_repeated < SEARCHES_REPEATED_MAX));
 }
 
 // The replay also takes the new events, because they may have replaced the removed ones.
 static void begin_again(struct subscription *subscription)
 {
     const struct service *service = subscription->session->service;
+    subscription->searches_repeated +=
+        !version_vector_includes(&subscription->upper, &subscription->read.gone.up_to);
     subscription->ordinal_next = service->ordinal + 1;
     if (version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
         subscription_prepare_replay(subscription)) {

@@ -114,15 +114,13 @@ static int end_before_id(struct subscription *subscription)
     return err ? err : subscription_bound_upper(subscription);
 }
 
-void subscription_begin(struct subscription *subscription)
+static void find_start(struct subscription *subscription)
 {
     const struct service *service = subscription->session->service;
-    subscription->state = SUBSCRIPTION_STARTING;
     subscription->ordinal_next = service->ordinal + 1;
     subscription->tails_version = service->tails_version;
     store_port_cut_tails(service->port, &subscription->end_cursor);
-    if (subscription_account_start(subscription, is_fresh(subscription)) ||
-        version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
+    if (version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
         end_before_id(subscription)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return;
@@ -161,6 +159,31 @@ void subscription_begin(struct subscription *subscription)
     }
 }
 
+// A fresh start is not told of the removals so far, and the store may be ahead of this loop. The
+// replay would then lack the trimmed events, and also those that their slot has put in their place.
+static bool has_accounted_for_unseen_slot(const struct subscription *subscription)
+{
+    bool replays = subscription->start != START_END &&
+                   (subscription->start != START_LAST || subscription->start_last > 0);
+    return replays && is_fresh(subscription) &&
+           subscription->gone_serial > subscription->began_serial;
+}
+
+void subscription_begin(struct subscription *subscription)
+{
+    subscription->state = SUBSCRIPTION_STARTING;
+    if (subscription_account_start(subscription, is_fresh(subscription))) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else if (has_accounted_for_unseen_slot(subscription)) {
+        // A read of nothing: when it is back, this loop has caught up with the store.
+        read_deinit(&subscription->read);
+        read_init(&subscription->read, READ_CANONICAL);
+        subscription_launch(subscription);
+    } else {
+        find_start(subscription);
+    }
+}
+
 void subscription_started(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
@@ -176,6 +199,10 @@ void subscription_started(struct subscription *subscription)
         if (!subscription_note_gone(subscription)) {
             subscription_begin_replay(subscription);
         }
+        return;
+    }
+    if (read->kind == READ_CANONICAL) {
+        find_start(subscription);
         return;
     }
     if (read->kind == READ_LAST && !read->done) {

@@ -279,6 +279,10 @@ static void commit_publish(struct store *store)
     bool has_moved = commit_has_moved(store);
     uint64_t events = store->commit->totals.events - store->commit->undo->totals.events;
     bool has_urgent_removals = commit_has_urgent_removals(store);
+    bool has_removals = store->commit->has_changed_gone;
+    if (has_removals) {
+        pthread_mutex_lock(&store->publishing);
+    }
     commit_publish_gone(store);
     for (size_t i = 0; i < store->commit->blocks_count; i++) {
         if (commit_may_cache(store, store->commit->blocks[i])) {
@@ -301,6 +305,9 @@ static void commit_publish(struct store *store)
     commit_complete(store, 0);
     store_wake_ports(store);
     pthread_mutex_unlock(&store->published.lock);
+    if (has_removals) {
+        pthread_mutex_unlock(&store->publishing);
+    }
     sweep_note_publish(store, store->commit->has_thin_chunk, has_urgent_removals);
     if (has_repaired) {
         store_signal_index(store);

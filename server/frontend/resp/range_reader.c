@@ -38,12 +38,18 @@ static bool is_full(const struct range_reader *reader, const struct resp_reply *
 {
     const struct range_query *query = &reader->query;
     return reader->count == query->count || reply->failure != 0 ||
+           (reader->left_out > 0 && !query->is_reverse) ||
            (query->bytes_max > 0 && reader->bytes >= query->bytes_max);
 }
 
 static void write_entry(struct range_reader *reader, struct resp_reply *reply,
                         const struct entry *entry)
 {
+    uint64_t counter_end = reader->query.counter_end;
+    if (counter_end > 0 && entry->event_id.counter >= counter_end) {
+        reader->left_out = entry->id.number;
+        return;
+    }
     size_t before = reply->buffer.length;
     entry_write(reply, entry);
     reader->bytes += reply->buffer.length - before;
@@ -109,8 +115,8 @@ static void set_state(struct range_reader *reader, const struct reply_version *s
 static bool may_be_replaced(const struct range_reader *reader)
 {
     const struct reply_version *state = &reader->state;
-    return reader->count == 0 && reader->query.count > 0 && state->length > 0 &&
-           event_number_compare(reader->query.end, ENTRY_ID_MAX) == 0 &&
+    return reader->count == 0 && reader->left_out == 0 && reader->query.count > 0 &&
+           state->length > 0 && event_number_compare(reader->query.end, ENTRY_ID_MAX) == 0 &&
            state->from_number < state->until_number && reader->restarts < RESTARTS_MAX;
 }
 

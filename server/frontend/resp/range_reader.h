@@ -10,6 +10,7 @@ struct range_query {
     struct event_number end;   // inclusive
     uint64_t count;            // of entries, at most
     size_t bytes_max;          // the range ends with the entry that reaches this; 0: no limit
+    uint64_t counter_end;      // only events with lower counters are read; 0: no limit
     bool is_reverse;
 };
 
@@ -26,6 +27,7 @@ struct range_reader {
     struct reply_version state;
     uint64_t count;               // of the written entries, which have no array header
     struct event_number first_id; // of the entry that was written first
+    uint64_t left_out;            // the lowest number that `counter_end` has left out, or 0
 };
 
 enum { RANGE_READY = 24 }; // differs from the results of a handler

@@ -2,6 +2,9 @@
 // first subscribes to every key at the end of the log, so no entry can fall between the pass and
 // the wait. An entry that arrives after an empty pass is answered straight from its delivery. All
 // readers of a key have the same filter, so the service selects a new entry only once for them.
+//
+// A pass over several keys leaves out the entries that arrive after its beginning, so it never has
+// a transaction's entry of one key without that of another.
 
 #include <stdlib.h>
 
@@ -19,6 +22,7 @@ enum {
     REPLY_BYTES = 16 * MIB,
     // The stopped subscriptions of the previous call may still count against the session's limit.
     BLOCKING_KEYS_MAX = SESSION_SUBSCRIPTIONS_MAX / 2,
+    RESTARTS_MAX = 8, // because of trims; the pass after that leaves nothing out
 };
 
 struct wanted {
@@ -37,6 +41,8 @@ struct xread {
     size_t entries_offset;   // and of its entries
     uint32_t answered_count; // keys in the reply
     bool has_missed;         // a wanted entry was delivered during the pass
+    uint64_t counter_end;    // of the pass, as in range_query
+    uint32_t restarts;
     struct range_reader reader;
 };
 
@@ -84,6 +90,7 @@ static void begin_reading(struct resp_call *call, uint32_t key)
         .end = ENTRY_ID_MAX,
         .count = xread->options.count,
         .bytes_max = REPLY_BYTES / xread->options.keys_count + 1,
+        .counter_end = xread->counter_end,
     };
     if (wanted->is_last) {
         query.start = (struct event_number){0};
@@ -95,12 +102,49 @@ static void begin_reading(struct resp_call *call, uint32_t key)
     begin_key(call, key);
 }
 
+static int begin_pass(struct resp_call *call)
+{
+    struct xread *xread = call->state;
+    xread->counter_end = 0;
+    if (xread->options.keys_count > 1 && xread->restarts < RESTARTS_MAX) {
+        struct bytes cursor = session_cursor(call->resp->session);
+        struct version_vector held = {0};
+        int err = version_vector_decode(&cursor, &held);
+        xread->counter_end = 1;
+        for (uint32_t i = 0; err == 0 && i < held.count; i++) {
+            const struct version_entry entry = held.entries[i];
+            if (entry.actor >= SERIES_ACTOR_MIN && entry.counter >= xread->counter_end) {
+                xread->counter_end = entry.counter + 1;
+            }
+        }
+        version_vector_deinit(&held);
+        if (err) {
+            return ERR_MEMORY; // the cursor is the node's own, so it is only cut if memory is short
+        }
+    }
+    buffer_clear(&call->reply.buffer);
+    xread->answered_count = 0;
+    begin_reading(call, 0);
+    return range_reader_submit(&xread->reader, call);
+}
+
+// Whether a trim may have replaced the key's wanted entries by ones that the pass leaves out.
+static bool may_be_replaced(const struct range_reader *reader)
+{
+    return reader->count == 0 && reader->left_out > 1 &&
+           reader->left_out > reader->query.start.number;
+}
+
 static int take_of_pass(struct resp_call *call, const struct session_item *item)
 {
     struct xread *xread = call->state;
     int outcome = range_reader_take(&xread->reader, call, item);
     if (outcome != RANGE_READY) {
         return outcome;
+    }
+    if (may_be_replaced(&xread->reader)) {
+        xread->restarts++;
+        return begin_pass(call);
     }
     end_key(call, xread->reader.count);
     if (xread->key + 1 < xread->options.keys_count && call->reply.buffer.length < 2 * REPLY_BYTES) {
@@ -109,7 +153,7 @@ static int take_of_pass(struct resp_call *call, const struct session_item *item)
         return answer_keys(call);
     } else if (xread->has_missed) {
         xread->has_missed = false;
-        begin_reading(call, 0);
+        return begin_pass(call);
     } else {
         call->is_blocked = true;
         call->deadline = xread->options.deadline;
@@ -201,7 +245,6 @@ static int parse_xread(struct resp_call *call)
         }
         entry_id_next(&wanted->start); // no entry has the highest id
     }
-    begin_reading(call, 0);
     return RESP_WAITING;
 }
 
@@ -214,7 +257,7 @@ static int run_xread(struct resp_call *call)
         outcome = subscribe_to_key(call, xread->subscribed_count);
         xread->subscribed_count += outcome == RESP_WAITING;
     }
-    return outcome == RESP_WAITING ? range_reader_submit(&xread->reader, call) : outcome;
+    return outcome == RESP_WAITING ? begin_pass(call) : outcome;
 }
 
 // When the node stops, the connection ends without an error: libraries reconnect after that, while
