@@ -62,6 +62,9 @@ static void index_begin_again(struct store *store, const char *why)
     } else if (!atomic_load(&store->indexer->is_broken)) {
         say_absent(store, why_not.text);
     }
+    pthread_mutex_lock(&store->published.lock);
+    store->indexer->emptied_ordinal = store->published.ordinal;
+    pthread_mutex_unlock(&store->published.lock);
     store->indexer->unflushed_events = 0;
     atomic_store(&store->indexer->lacks_room, false);
     atomic_store(&store->indexer->is_broken, result != 0);

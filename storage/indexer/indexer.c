@@ -475,10 +475,12 @@ static bool indexer_flush(struct store *store)
     return true;
 }
 
-// Adds what is next, from memory if it is still there.
+// Adds the next chunks, from memory if they are still there. An emptied index reads the earlier
+// chunks from the disk, because the recent blocks still have those that were given up as lost.
 static int indexer_add_next(struct store *store, uint64_t next)
 {
-    struct block *block = recent_find(&store->recent, next);
+    struct block *block =
+        next > store->indexer->emptied_ordinal ? recent_find(&store->recent, next) : NULL;
     if (block == NULL) {
         return indexer_add_arrivals(store, next);
     }

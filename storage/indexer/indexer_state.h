@@ -21,6 +21,7 @@ struct indexer {
     struct buffer chunk;           // what has left the recent blocks is read from the disk
     struct version_vector vector;  // scratch: what was published at the ordinal to reach
     unsigned losses;               // since the start
+    uint64_t emptied_ordinal;      // the end of the log when the index was last emptied
     bool has_rested;               // before the index is built again, not for the first time
     unsigned rest_s;               // how long nothing is to be done now
     bool must_retry;               // no memory or disk space, or the log cannot be read there

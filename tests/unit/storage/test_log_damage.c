@@ -469,6 +469,31 @@ START_TEST(with_peers_a_hole_ends_the_strand_and_the_node_starts)
 }
 END_TEST
 
+START_TEST(the_index_forgets_a_given_up_chunk_that_is_still_in_memory)
+{
+    struct log_fixture fixture;
+    struct buffer copy = {0};
+    fixture_init(&fixture, 9);
+    fixture_open(&fixture);
+    for (unsigned i = 0; i < 3; i++) {
+        fixture_produce(&fixture, 6);
+    }
+    fixture_index(&fixture);
+    const struct event_id first = fixture.events[6].id;
+    damage(&fixture, first, true, &copy);
+    struct append hollow = {.kind = APPEND_HOLLOW,
+                            .actor = first.actor,
+                            .first = first.counter,
+                            .last = fixture.events[11].id.counter};
+    ck_assert_int_eq(fixture_submit(&fixture, &hollow), 0);
+    fixture_index(&fixture);
+    ck_assert_uint_eq(indexed_events(&fixture), 12);
+    buffer_deinit(&copy);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(a_strand_goes_on_behind_a_hollow_range)
 {
     struct log_fixture fixture;
@@ -760,6 +785,7 @@ int main(void)
     suite_add(suite, the_scrub_goes_on_where_it_was_after_a_restart);
     suite_add(suite, a_missing_chunk_of_another_actor_does_not_end_its_strand);
     suite_add(suite, with_peers_a_hole_ends_the_strand_and_the_node_starts);
+    suite_add(suite, the_index_forgets_a_given_up_chunk_that_is_still_in_memory);
     suite_add(suite, a_strand_goes_on_behind_a_hollow_range);
     suite_add(suite, damage_of_which_no_copy_is_left_becomes_hollow);
     suite_add(suite, damage_in_front_of_a_hollow_range_becomes_hollow);
