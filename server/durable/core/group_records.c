@@ -180,6 +180,12 @@ static bool is_replaced(const struct segment *segment, const struct group_record
     if (segment->state == SEGMENT_IN_FLIGHT && !segment_is_inherited_lease(segment)) {
         return false;
     }
+    // The last tail of the previous coordinator may arrive late. It is older than a lease that this
+    // group has made since, and has recorded for the next coordinator.
+    bool is_own_lease = segment->state == SEGMENT_IN_FLIGHT && !segment->is_claimed;
+    if (is_own_lease && record->attempts < own.attempts) {
+        return false;
+    }
     if (segment->is_inherited || is_behind(record, &own)) {
         return !is_behind(record, &own);
     }

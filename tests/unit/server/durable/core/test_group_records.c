@@ -227,6 +227,25 @@ START_TEST(a_record_takes_no_event_from_an_attached_consumer_and_lowers_no_attem
 }
 END_TEST
 
+START_TEST(a_late_record_of_an_earlier_attempt_does_not_end_a_lease_that_is_handed_over)
+{
+    const struct group_consumer next = {.id = OTHER, .in_flight_max = 1, .is_holder = true};
+    ck_assert(nack(&fixture, HOLDER, 1, 1, 1, 0, ""));
+    ck_assert_uint_eq(record_all(), 1);
+    struct group_record late = records[0];
+    ck_assert_int_eq(group_join(fixture.group, &next, fixture.now), 0);
+    group_credit(fixture.group, OTHER, MIB);
+    ck_assert_str_eq(group_does(&fixture), "2<1.1#2");
+    group_pause(fixture.group, true);
+    record_all();
+    ck_assert_int_eq(group_inherit(fixture.group, &late), 0);
+    ck_assert_uint_eq(group_in_flight(fixture.group, OTHER), 1);
+    late.attempts = 2; // the next coordinator has seen this lease end
+    ck_assert_int_eq(group_inherit(fixture.group, &late), 0);
+    ck_assert_uint_eq(group_in_flight(fixture.group, OTHER), 0);
+}
+END_TEST
+
 START_TEST(a_restored_holder_needs_no_free_place)
 {
     fixture.definition.concurrency = 1;
@@ -252,6 +271,9 @@ int main(void)
                     teardown);
     suite_add_story(suite, another_holder_can_claim_an_inherited_lease_until_it_is_extended, setup,
                     teardown);
+    suite_add_story(suite,
+                    a_late_record_of_an_earlier_attempt_does_not_end_a_lease_that_is_handed_over,
+                    setup, teardown);
     suite_add_story(suite, a_restored_holder_needs_no_free_place, setup, teardown);
     suite_add_story(suite, a_record_takes_no_event_from_an_attached_consumer_and_lowers_no_attempt,
                     setup, teardown);
