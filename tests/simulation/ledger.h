@@ -181,6 +181,8 @@ void ledgers_miss(struct world *world, unsigned machine, uint16_t actor, uint32_
 // soon as another member's copy has taken their place: look after each commit.
 void ledgers_begin_life(struct machine *machine);
 void ledgers_look_for_mended(struct machine *machine);
+// Whether the machine, which must be up, knows that the event lies after the seal of its actor.
+bool ledger_knows_seal_before(const struct machine *machine, struct event_id id);
 // Call after each turn. A node takes back the changes after a seal when it learns of the seal.
 void ledgers_look_for_seals(const struct machine *machine);
 

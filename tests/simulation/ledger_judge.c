@@ -229,6 +229,17 @@ static bool is_overtaken_when_done(const struct ledger *ledger,
     return (was_removed || ledger_may_be_done(item)) && is_late(ledger, delivery, later_ns);
 }
 
+// A coordinator counts an event as done if it is removed, or hidden after a seal.
+static bool may_be_gone(const struct ledger *ledger, unsigned coordinator, struct event_id id)
+{
+    const struct history *history = &ledger->world->history;
+    const struct machine *machine = ledger->world->machines[coordinator];
+    return history_find(history, id)->removed_ns > 0 ||
+           (history->strands[id.actor]->is_retired &&
+            id.counter > history->strands[id.actor]->seal &&
+            (!machine->is_up || ledger_knows_seal_before(machine, id)));
+}
+
 // Of one key nothing is handed out for the first time to one consumer while another has something
 // of it, or something of it is to come again; but for what was done at another coordinator.
 static void judge_owner(struct ledger *ledger, const struct ledger_delivery *delivery,
@@ -243,10 +254,9 @@ static void judge_owner(struct ledger *ledger, const struct ledger_delivery *del
     for (uint32_t i = 0; i < ledger->open_count; i++) {
         struct ledger_item *other = ledger_item(ledger, ledger->open[i]);
         bool may_be_parked = attempts > 0 && other->attempt >= attempts;
-        bool is_removed =
-            history_find(&ledger->world->history, ledger_id(ledger, ledger->open[i]))->removed_ns >
-            0;
-        if (other != item && !is_removed && other->given_ns <= until_ns && !may_be_parked &&
+        bool is_gone =
+            may_be_gone(ledger, delivery->coordinator, ledger_id(ledger, ledger->open[i]));
+        if (other != item && !is_gone && other->given_ns <= until_ns && !may_be_parked &&
             other->key == item->key && other->epoch == epoch &&
             other->attachment != delivery->attachment && !ledger_may_be_done(other) &&
             !is_overtaken_when_done(ledger, delivery, item, other->given_ns) &&

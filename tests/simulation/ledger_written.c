@@ -183,7 +183,7 @@ void ledgers_miss(struct world *world, unsigned machine, uint16_t actor, uint32_
 
 // --- Seals -------------------------------------------------------------------------------------
 
-static bool knows_seal_before(const struct machine *machine, struct event_id id)
+bool ledger_knows_seal_before(const struct machine *machine, struct event_id id)
 {
     const struct replica *replica = machine->service->cluster->replica;
     for (uint32_t i = 0; i < replica_members_count(replica); i++) {
@@ -205,8 +205,8 @@ void ledgers_look_for_seals(const struct machine *machine)
             struct ledger_record *record = &ledger->changes.items[k];
             int64_t *held_ns = &record->held_ns[machine->index];
             if (*held_ns > 0 && *held_ns != SEALED_NS &&
-                world->history.strands[record->id.actor]->is_sealed &&
-                knows_seal_before(machine, record->id)) {
+                world->history.strands[record->id.actor]->is_retired &&
+                ledger_knows_seal_before(machine, record->id)) {
                 *held_ns = SEALED_NS;
                 ledger->views[machine->index].changed_ns = world->schedule.now.ns;
                 ledger->views[machine->index].epoch = ++ledger->epoch;
