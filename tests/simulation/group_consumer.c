@@ -243,19 +243,26 @@ static unsigned coordinator_of(const struct group_consumer *consumer, struct byt
                                                                             : found;
 }
 
+// The consumer's own node answers in the life in which it was asked, also when that is over.
+// Another node that has started since may have answered in either life.
+static bool is_life_known(const struct group_consumer *consumer, unsigned coordinator)
+{
+    return coordinator != COORDINATOR_UNKNOWN &&
+           (coordinator == consumer->client.machine ||
+            world_of(consumer)->machines[coordinator]->life == consumer->asked_lives[coordinator]);
+}
+
 static void take_attached(struct group_consumer *consumer, const struct reply *reply)
 {
+    unsigned coordinator = coordinator_of(consumer, reply->attached.coordinator);
     consumer->is_attached = true;
-    consumer->coordinator = coordinator_of(consumer, reply->attached.coordinator);
+    consumer->coordinator =
+        is_life_known(consumer, coordinator) ? coordinator : COORDINATOR_UNKNOWN;
+    consumer->route = ledger_route(consumer->ledger, consumer->client.machine);
     consumer->attachment = ledger_attached(consumer->ledger, consumer->coordinator);
     consumer->attached_at = world_of(consumer)->schedule.now;
     if (consumer->coordinator != COORDINATOR_UNKNOWN) {
-        // What it is connected to answers in the life in which it was asked, also when that is
-        // over.
-        bool is_direct = consumer->coordinator == consumer->client.machine;
-        consumer->coordinator_life =
-            is_direct ? consumer->asked_life
-                      : world_of(consumer)->machines[consumer->coordinator]->life;
+        consumer->coordinator_life = consumer->asked_lives[consumer->coordinator];
     }
     world_trace(world_of(consumer), "attached", consumer->ledger->index * 10 + consumer->index,
                 consumer->client.machine, reply->attached.is_created);
@@ -363,7 +370,9 @@ static void say_attach(struct group_consumer *consumer)
     attach->definition = consumer->ledger->definition;
     consumer->attach = request.id;
     consumer->asked_at = world_of(consumer)->schedule.now;
-    consumer->asked_life = world_of(consumer)->machines[consumer->client.machine]->life;
+    for (unsigned i = 0; i < world_of(consumer)->machines_count; i++) {
+        consumer->asked_lives[i] = world_of(consumer)->machines[i]->life;
+    }
     plain_client_send(&consumer->client, &request);
 }
 

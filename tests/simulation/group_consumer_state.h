@@ -63,9 +63,10 @@ struct group_consumer {
     struct instant heard_at;
     struct instant asked_at; // to be attached
     struct instant attached_at;
-    uint32_t asked_life;       // of the machine that it is connected to, when it asked
-    uint32_t coordinator_life; // then
-    struct held *held;         // in the order in which it came
+    uint32_t asked_lives[HOSTS_WITH_PATHS_MAX]; // by machine, when it asked
+    uint32_t coordinator_life;                  // in which it answered
+    struct ledger_route route;                  // of its node, when it heard that it is attached
+    struct held *held;                          // in the order in which it came
     uint32_t held_count;
     uint32_t held_capacity;
     struct said said[SAID_MAX];

@@ -267,6 +267,9 @@ static void take_extended(struct group_consumer *consumer, const struct reply *r
     bool was_held_up = consumer->coordinator != COORDINATOR_UNKNOWN &&
                        ledger_was_held_up(world_of(consumer), consumer->coordinator,
                                           consumer->client.machine, extension->at_ns);
+    // The next coordinator answers the open requests of a consumer that its node has moved.
+    bool is_moved =
+        !ledger_keeps_route(consumer->ledger, consumer->client.machine, consumer->route);
     // No mark follows a STOP, so only the other clients can show that the group has moved.
     bool may_miss_mark =
         consumer->is_stopping &&
@@ -276,7 +279,7 @@ static void take_extended(struct group_consumer *consumer, const struct reply *r
         if (!words_holds(consumer, extension->places[i])) {
             continue; // something else was said of it since
         }
-        if (was_held_up || may_miss_mark) {
+        if (was_held_up || is_moved || may_miss_mark) {
             ledger_ceased_by(consumer->ledger, extension->places[i], consumer->attachment);
         } else if (!ledger_worked(consumer->ledger, extension->places[i], consumer->coordinator,
                                   consumer->attachment, extension->at_ns, counts)) {

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "server/cluster/cluster_state.h"
-#include "server/durable/attachments_state.h"
 #include "server/durable/holders.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -34,12 +33,6 @@ struct sighting {
     bool has_answered; // false: the answer may be from another holder, which is gone already
 };
 
-// The node to which a node sends the requests of a subscription.
-struct route {
-    uint16_t actor; // 0: the node is down
-    link_id link;   // 0: the node is the coordinator itself
-};
-
 struct lease_worker {
     struct plain_client client;
     struct ledger *ledger;
@@ -50,7 +43,7 @@ struct lease_worker {
     enum request_kind open; // 0: no request is open
     enum settle_kind settling;
     struct instant asked_at;
-    struct route asked_route;
+    struct ledger_route asked_route;
     uint64_t takes; // names the holder
     uint32_t events_max;
     bool should_repeat;
@@ -117,25 +110,12 @@ static void on_closed(struct plain_client *client)
 
 // --- Events that come --------------------------------------------------------------------------
 
-static struct route current_route(const struct lease_worker *worker)
-{
-    const struct machine *machine = worker->client.world->machines[worker->client.machine];
-    if (!machine->is_up) {
-        return (struct route){0};
-    }
-    const struct peer_forwards *peer = attachments_coordinator(
-        machine->service->cluster->attachments, bytes_of_text(worker->ledger->name));
-    return peer ? (struct route){peer->actor, peer->id}
-                : (struct route){machine->identity.actor, 0};
-}
-
 // A node whose link to the coordinator is renewed coordinates meanwhile. It may answer a TAKE, and
 // drop its holder before the answer arrives.
 static bool was_routed_to(const struct lease_worker *worker, const struct machine *coordinator)
 {
-    struct route route = current_route(worker);
-    return route.actor == coordinator->identity.actor && route.actor == worker->asked_route.actor &&
-           route.link == worker->asked_route.link;
+    return worker->asked_route.actor == coordinator->identity.actor &&
+           ledger_keeps_route(worker->ledger, worker->client.machine, worker->asked_route);
 }
 
 static struct sighting find_holder(const struct lease_worker *worker,
@@ -179,7 +159,8 @@ static bool has_leased(const struct lease_worker *worker, const struct ledger_de
     return false;
 }
 
-// The coordinator reads the events of a repeated TAKE from its log again.
+// The coordinator reads the events of a repeated TAKE from its log again. A node that has only
+// inherited the holder is not judged for the answer of another node.
 static void check_not_removed(const struct lease_worker *worker, struct event_id id)
 {
     struct world *world = worker->client.world;
@@ -188,7 +169,7 @@ static void check_not_removed(const struct lease_worker *worker, struct event_id
                                     .host = worker->client.machine,
                                     .asked_ns = worker->asked_at.ns,
                                     .who = worker->ledger->name};
-    if (event && serving.machine != COORDINATOR_UNKNOWN) {
+    if (event && worker->sighting.has_answered) {
         removal_book_check_served(world, &serving, id.actor, event);
     }
 }
@@ -338,7 +319,7 @@ static void send_request(struct lease_worker *worker, const struct request *requ
 {
     worker->open = request->kind;
     worker->asked_at = worker->client.world->schedule.now;
-    worker->asked_route = current_route(worker);
+    worker->asked_route = ledger_route(worker->ledger, worker->client.machine);
     plain_client_send(&worker->client, request);
 }
 

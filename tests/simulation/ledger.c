@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "server/cluster/cluster_state.h"
+#include "server/durable/attachments_state.h"
 #include "tests/simulation/group_consumer.h"
 #include "tests/simulation/group_operator.h"
 #include "tests/simulation/lease_worker.h"
@@ -248,4 +250,22 @@ bool ledger_was_held_up(struct world *world, unsigned coordinator, unsigned mach
     const struct path *path = network_path(&world->network, coordinator, machine);
     return ledger_is_disturbed(world, coordinator, since_ns) ||
            ledger_is_disturbed(world, machine, since_ns) || path->blocked_until.ns > since_ns;
+}
+
+struct ledger_route ledger_route(const struct ledger *ledger, unsigned machine)
+{
+    const struct machine *asked = ledger->world->machines[machine];
+    if (!asked->is_up) {
+        return (struct ledger_route){0};
+    }
+    const struct peer_forwards *peer =
+        attachments_coordinator(asked->service->cluster->attachments, bytes_of_text(ledger->name));
+    return peer ? (struct ledger_route){peer->actor, peer->id}
+                : (struct ledger_route){asked->identity.actor, 0};
+}
+
+bool ledger_keeps_route(const struct ledger *ledger, unsigned machine, struct ledger_route route)
+{
+    const struct ledger_route now = ledger_route(ledger, machine);
+    return now.actor == route.actor && now.link == route.link;
 }

@@ -106,6 +106,12 @@ struct ledger_view {
     int64_t first_by_actor_ns[LEDGER_KEYS_MAX][LEDGER_ACTORS_MAX];
 };
 
+// The node to which a node sends the requests of a subscription.
+struct ledger_route {
+    uint16_t actor; // 0: the node is down
+    uint64_t link;  // 0: the node is the coordinator itself
+};
+
 struct ledger {
     struct world *world;
     unsigned index;
@@ -163,6 +169,9 @@ bool ledger_is_disturbed(const struct world *world, unsigned machine, int64_t si
 // consumer, or on the way, where a path that is blocked holds what is on it.
 bool ledger_was_held_up(struct world *world, unsigned coordinator, unsigned machine,
                         int64_t since_ns);
+struct ledger_route ledger_route(const struct ledger *ledger, unsigned machine);
+// Whether the machine still has this route, over the same link.
+bool ledger_keeps_route(const struct ledger *ledger, unsigned machine, struct ledger_route route);
 
 // --- ledger_written.c
 // -----------------------------------------------------------------------------

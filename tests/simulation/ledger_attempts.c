@@ -219,14 +219,18 @@ void ledger_judge_attempt(struct ledger *ledger, const struct ledger_delivery *d
 
 // --- What is parked ----------------------------------------------------------------------------
 
+// A machine that runs on a copy of another one's disk has the same actor.
 static unsigned machine_of(const struct world *world, uint16_t actor)
 {
+    unsigned found = COORDINATOR_UNKNOWN;
+    unsigned count = 0;
     for (unsigned i = 0; i < world->machines_count; i++) {
         if (world->machines[i]->identity.actor == actor) {
-            return i;
+            found = i;
+            count++;
         }
     }
-    return COORDINATOR_UNKNOWN;
+    return count == 1 ? found : COORDINATOR_UNKNOWN;
 }
 
 // Whether its consumers have failed so often as it is said. What was no refusal may have been any
