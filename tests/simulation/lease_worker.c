@@ -149,11 +149,16 @@ static bool is_same_holder(struct sighting a, struct sighting b)
            a.id == b.id;
 }
 
+// A repetition counts no attempt, but the lease inherits the attempts of a failure elsewhere.
 static bool has_leased(const struct lease_worker *worker, const struct ledger_delivery *delivery)
 {
     for (uint32_t i = 0; i < worker->leased_count; i++) {
-        if (event_id_compare(worker->leased[i].lease.event, delivery->id) == 0) {
-            return worker->leased[i].attempt == delivery->attempt;
+        const struct leased *leased = &worker->leased[i];
+        if (event_id_compare(leased->lease.event, delivery->id) == 0) {
+            return delivery->attempt == leased->attempt ||
+                   (delivery->attempt > leased->attempt &&
+                    delivery->attempt <=
+                        ledger_item(worker->ledger, leased->place)->recorded_attempts);
         }
     }
     return false;

@@ -18,6 +18,7 @@ struct group_consumer;
 struct group_operator;
 struct lease_worker;
 
+#define LEDGER_KNOWN_NS ((int64_t)50000000)   // a node reads the news of its log within this time
 #define LEDGER_GRACE_NS ((int64_t)1500000000) // what was said has come, if nothing held it up
 
 enum {
@@ -60,8 +61,9 @@ struct ledger_item {
     uint64_t attachment;      // of who got it last
     struct ledger_attempts attempts;
     uint32_t attempt;
-    uint32_t place;      // in `open`, from 1; 0: it is not
-    uint16_t unknown;    // acknowledgements that are not answered
+    uint32_t recorded_attempts; // the most that a tail has, together with a failure
+    uint32_t place;             // in `open`, from 1; 0: it is not
+    uint16_t unknown;           // acknowledgements that are not answered
     bool was_unread;     // its consumer said that it has not read it, and it has not come since
     bool was_given_back; // that was so once: somebody may give it for the first time again
     uint8_t holder;      // the consumer that got it last
@@ -98,6 +100,9 @@ struct ledger_view {
     uint32_t attached;  // consumers that know to be coordinated by it
     int64_t idle_ns;    // since when nobody is attached
     int64_t closes_ns;  // it has handed the group over, and may close it then; 0: it has not
+    bool has_closed;    // it has closed the group that it handed over
+    int64_t unread_ns;  // since when it has not read all news of its log; 0: it has
+    int64_t lagged_ns;  // when that last lasted longer than LEDGER_KNOWN_NS
     int64_t changed_ns; // when it came to hold another creation, reset or deletion
     uint64_t first_epoch;
     struct event_id first_last[LEDGER_KEYS_MAX]; // by key: what was handed out first, last
@@ -192,8 +197,9 @@ void ledgers_begin_life(struct machine *machine);
 void ledgers_look_for_mended(struct machine *machine);
 // Whether the machine, which must be up, knows that the event lies after the seal of its actor.
 bool ledger_knows_seal_before(const struct machine *machine, struct event_id id);
-// Call after each turn. A node takes back the changes after a seal when it learns of the seal.
-void ledgers_look_for_seals(const struct machine *machine);
+// Call after each turn. A node takes back the changes after a seal when it learns of the seal. It
+// may also lag with the news of its log, or close a group that it has handed over.
+void ledgers_observe_turn(const struct machine *machine);
 
 // The record that made the generation; NULL: there is no subscription. Of what this machine holds
 // since before `before_ns`; UINT32_MAX: of everything that is not lost.

@@ -10,7 +10,7 @@
 #include "tests/simulation/narration.h"
 
 #define GRACE_NS LEDGER_GRACE_NS
-#define KNOWN_NS ((int64_t)50000000)         // what the log holds its node knows so much later
+#define KNOWN_NS LEDGER_KNOWN_NS
 #define SOUND_NS ((int64_t)1000000)          // a sound path takes less time
 #define FORWARDED_NS ((int64_t)3000000000)   // a link is dead before what it carries is so late
 #define IDLE_NS ((int64_t)9000000000)        // a group without consumers is let go a little later
@@ -53,8 +53,10 @@ uint64_t ledger_attached(struct ledger *ledger, unsigned coordinator)
         (void)ledger_epoch(ledger, i);
         bool is_new = ledger->definition.is_transient || now_of(ledger) - view->idle_ns > IDLE_NS ||
                       (view->closes_ns > 0 && now_of(ledger) >= view->closes_ns);
-        if (view->attached == 0 && is_new) {
+        // A consumer that was moved gets its mark only when another node has a place for it.
+        if ((view->attached == 0 && is_new) || view->has_closed) {
             view->epoch = ++ledger->epoch;
+            view->has_closed &= !is_known;
             view->closes_ns = is_known ? 0 : view->closes_ns;
         }
         view->attached += is_known;
@@ -164,7 +166,9 @@ static void judge_again(struct ledger *ledger, const struct ledger_delivery *del
                         const struct ledger_item *item, uint64_t epoch)
 {
     int64_t before_ns = now_of(ledger) - GRACE_NS;
-    if (before_ns < delivery->asked_ns - KNOWN_NS) {
+    bool has_lagged = delivery->coordinator != COORDINATOR_UNKNOWN &&
+                      ledger->views[delivery->coordinator].lagged_ns >= delivery->asked_ns;
+    if (before_ns < delivery->asked_ns - KNOWN_NS && !has_lagged) {
         before_ns = delivery->asked_ns - KNOWN_NS; // all it gets was handed out later
     }
     if (epoch != 0 && item->acked_epoch == epoch && !is_late(ledger, delivery, item->acked_ns)) {

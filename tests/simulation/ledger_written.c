@@ -3,8 +3,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "proto/model/checkpoint_tail.h"
 #include "proto/model/event.h"
 #include "server/cluster/cluster_state.h"
+#include "server/durable/groups_state.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
@@ -72,6 +74,26 @@ static void judge_start(struct ledger *ledger, const struct ledger_record *creat
     }
 }
 
+static void take_tail(struct ledger *ledger, struct bytes tail)
+{
+    struct tail_head head;
+    struct bytes runs;
+    struct recorded_run run;
+    if (!tail_open(tail, &head, &runs)) {
+        return;
+    }
+    while (tail_next(&runs, &run)) {
+        for (uint16_t i = 0; i < run.count && run.failures > 0; i++) {
+            struct ledger_place place;
+            if (ledger_find(ledger, (struct event_id){run.first.counter + i, run.first.actor},
+                            &place)) {
+                uint32_t *most = &ledger_item(ledger, place)->recorded_attempts;
+                *most = run.attempts > *most ? run.attempts : *most;
+            }
+        }
+    }
+}
+
 static void take_record(struct ledger *ledger, struct event_id id, uint32_t chunk,
                         struct bytes data)
 {
@@ -97,6 +119,7 @@ static void take_record(struct ledger *ledger, struct event_id id, uint32_t chun
     read_position(record, &event);
     world_trace(world, "about a group", ledger->index, event.kind, id.counter);
     if (is_checkpoint) {
+        take_tail(ledger, event.tail);
         ledger_judge_checkpoint(ledger, record);
     } else if (event.kind == SUBSCRIPTION_CREATED) {
         judge_start(ledger, record);
@@ -196,22 +219,54 @@ bool ledger_knows_seal_before(const struct machine *machine, struct event_id id)
     return false;
 }
 
-void ledgers_look_for_seals(const struct machine *machine)
+static void look_for_seals(struct ledger *ledger, const struct machine *machine)
 {
     struct world *world = machine->world;
-    for (unsigned i = 0; i < world->ledgers_count && !machine->is_trial; i++) {
-        struct ledger *ledger = world->ledgers[i];
-        for (uint32_t k = 0; k < ledger->changes.count; k++) {
-            struct ledger_record *record = &ledger->changes.items[k];
-            int64_t *held_ns = &record->held_ns[machine->index];
-            if (*held_ns > 0 && *held_ns != SEALED_NS &&
-                world->history.strands[record->id.actor]->is_retired &&
-                ledger_knows_seal_before(machine, record->id)) {
-                *held_ns = SEALED_NS;
-                ledger->views[machine->index].changed_ns = world->schedule.now.ns;
-                ledger->views[machine->index].epoch = ++ledger->epoch;
-            }
+    for (uint32_t k = 0; k < ledger->changes.count; k++) {
+        struct ledger_record *record = &ledger->changes.items[k];
+        int64_t *held_ns = &record->held_ns[machine->index];
+        if (*held_ns > 0 && *held_ns != SEALED_NS &&
+            world->history.strands[record->id.actor]->is_retired &&
+            ledger_knows_seal_before(machine, record->id)) {
+            *held_ns = SEALED_NS;
+            ledger->views[machine->index].changed_ns = world->schedule.now.ns;
+            ledger->views[machine->index].epoch = ++ledger->epoch;
         }
+    }
+}
+
+// --- Turns -------------------------------------------------------------------------------------
+
+static void look_for_lag(struct ledger_view *view, const struct machine *machine)
+{
+    int64_t now_ns = machine->world->schedule.now.ns;
+    if (view->unread_ns > 0 && now_ns > view->unread_ns + LEDGER_KNOWN_NS) {
+        view->lagged_ns = now_ns;
+    }
+    if (cluster_has_all_news(machine->service->cluster)) {
+        view->unread_ns = 0;
+    } else if (view->unread_ns == 0) {
+        view->unread_ns = now_ns;
+    }
+}
+
+static void look_for_closing(struct ledger *ledger, const struct machine *machine)
+{
+    struct ledger_view *view = &ledger->views[machine->index];
+    if (view->closes_ns > 0 && machine->world->schedule.now.ns >= view->closes_ns) {
+        const struct durable *durable =
+            durable_find(machine->service->cluster->groups, bytes_of_text(ledger->name));
+        view->has_closed |= durable && !durable->hosting;
+    }
+}
+
+void ledgers_observe_turn(const struct machine *machine)
+{
+    for (unsigned i = 0; i < machine->world->ledgers_count && !machine->is_trial; i++) {
+        struct ledger *ledger = machine->world->ledgers[i];
+        look_for_seals(ledger, machine);
+        look_for_lag(&ledger->views[machine->index], machine);
+        look_for_closing(ledger, machine);
     }
 }
 
