@@ -63,15 +63,17 @@ static void check_bounds(const struct machine *machine, const struct hosting *ho
     uint64_t in_flight_max = 0;
     LIST_FOR_EACH(&hosting->recipients, link)
     {
-        in_flight_max += container_of(link, struct recipient, link)->in_flight_max;
-        in_flight_max += HELD_BEFORE_MAX;
+        // A named holder collects the events of many TAKEs, until they are acknowledged.
+        const struct recipient *recipient = container_of(link, struct recipient, link);
+        in_flight_max += recipient->is_passive ? group_in_flight(hosting->group, recipient->id)
+                                               : recipient->in_flight_max + HELD_BEFORE_MAX;
     }
     const struct held *offered = hosting->offering.held; // a block may be larger than all the room
     size_t held_bytes = hosting->held_bytes - (offered ? offered->bytes : 0);
     const char *what = NULL;
     if (counts.waiting > hosting->definition.queue) {
         what = "more events wait than its queue has room for";
-    } else if (counts.in_flight > in_flight_max) {
+    } else if (counts.in_flight > in_flight_max || counts.in_flight > GROUP_OPEN_MAX) {
         what = "more events are in flight than its consumers asked for";
     } else if (held_bytes > HELD_BYTES_MAX + HELD_BYTES_SLACK) {
         what = "it holds more blocks than it may";

@@ -10,6 +10,7 @@ enum { SAID_MAX = 8 }; // acknowledgements that are not answered
 struct held {
     struct ledger_place place;
     uint64_t attachment;
+    uint64_t extended_for; // the attachment over which it was last extended
     int64_t at_ns;
     int64_t work_until_ns; // it is worked on for so long, and nothing else is said of it
     uint32_t attempt;

@@ -227,6 +227,7 @@ static void say_extend(struct group_consumer *consumer)
     for (uint32_t i = 0; i < consumer->held_count; i++) {
         if (is_worked_on(consumer, &consumer->held[i])) {
             ledger_claimed(consumer->ledger, consumer->held[i].place, consumer->attachment);
+            consumer->held[i].extended_for = consumer->attachment;
             worked[extension->count] = consumer->held[i];
             extension->places[extension->count++] = consumer->held[i].place;
         }
@@ -316,6 +317,13 @@ void words_stop(struct group_consumer *consumer)
         consumer->has_named_read = true;
     } else { // what is on its way to it counts, and may be parked before the end comes
         consumer->ledger->silences += consumer->in_flight_max;
+        for (uint32_t i = 0; i < consumer->held_count; i++) {
+            const struct held *held = &consumer->held[i];
+            if (held->attachment != consumer->attachment &&
+                held->extended_for == consumer->attachment) {
+                ledger_left(consumer->ledger, held->place); // claimed, beyond in_flight_max
+            }
+        }
     }
     plain_client_send(&consumer->client, &stop);
 }
