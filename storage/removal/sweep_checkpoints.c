@@ -1,6 +1,8 @@
 // Drops superseded events of durable subscriptions. A pass reads the system chunks from the newest
 // to the oldest. The fold keeps only the last checkpoint of each writer for each generation, so
-// every checkpoint but the first that the pass meets for these three is superseded.
+// every checkpoint but the first that the pass meets for these three is superseded. A checkpoint
+// that may be on a branch supersedes none from before the fork, because a rescue cuts the branch
+// off.
 //
 // A reset or deletion is a barrier: it supersedes the earlier creations, resets and deletions of
 // its name, and their checkpoints. The last deletion of a name stays, because a member that comes
@@ -12,6 +14,7 @@
 #include "proto/model/format.h"
 #include "proto/model/removal.h"
 #include "proto/model/subscription_event.h"
+#include "storage/removal/gone.h"
 #include "storage/removal/sweep_state.h"
 
 enum {
@@ -95,12 +98,27 @@ static int note_newest(struct newest_ids *ids, const struct hash128 *hash, struc
 
 // --- Events --------------------------------------------------------------------------------------
 
-static struct hash128 hash_of(struct hash128 name, struct event_id generation, uint16_t writer)
+static bool is_after(struct event_id id, struct event_id last)
 {
-    uint8_t key[sizeof name.bytes + EVENT_ID_KEY_LENGTH + 2];
+    return id.actor == last.actor && id.counter > last.counter;
+}
+
+static bool may_be_on_branch(struct gone *gone, struct event_id id)
+{
+    pthread_rwlock_rdlock(&gone->lock);
+    bool may_be = is_after(id, gone->branches.spared) || is_after(id, gone->branches.rescued);
+    pthread_rwlock_unlock(&gone->lock);
+    return may_be;
+}
+
+static struct hash128 hash_of(struct hash128 name, struct event_id generation, uint16_t writer,
+                              bool is_branch)
+{
+    uint8_t key[sizeof name.bytes + EVENT_ID_KEY_LENGTH + 3];
     memcpy(key, name.bytes, sizeof name.bytes);
     event_id_encode_key(generation, key + sizeof name.bytes);
-    store_be16(key + sizeof key - 2, writer);
+    store_be16(key + sizeof key - 3, writer);
+    key[sizeof key - 1] = is_branch;
     return hash128(bytes_of(key, sizeof key));
 }
 
@@ -132,12 +150,14 @@ static int judge_change(struct sweep *sweep, struct hash128 name,
     return is_new_barrier ? note_newest(barriers, &name, change->id) : 0;
 }
 
-static int judge_checkpoint(struct sweep *sweep, struct hash128 name,
+static int judge_checkpoint(struct store *store, struct hash128 name,
                             const struct subscription_event *checkpoint,
                             struct sweep_targets *targets)
 {
+    struct sweep *sweep = store->sweep;
     struct newest_ids *seen = &sweep->checkpoints.seen;
-    struct hash128 hash = hash_of(name, checkpoint->generation, checkpoint->id.actor);
+    struct hash128 hash = hash_of(name, checkpoint->generation, checkpoint->id.actor,
+                                  may_be_on_branch(store->gone, checkpoint->id));
     if (has_newer(seen, &hash, checkpoint->id) ||
         is_before_barrier(sweep, name, checkpoint->generation) ||
         IS_PLANTED(PLANTED_SWEEP_TAKES_CHECKPOINT)) {
@@ -147,7 +167,7 @@ static int judge_checkpoint(struct sweep *sweep, struct hash128 name,
     return note_newest(seen, &hash, checkpoint->id);
 }
 
-static int judge_event(struct sweep *sweep, const struct event *event, struct event_id id,
+static int judge_event(struct store *store, const struct event *event, struct event_id id,
                        struct sweep_targets *targets)
 {
     struct subscription_event decoded;
@@ -157,8 +177,8 @@ static int judge_event(struct sweep *sweep, const struct event *event, struct ev
     }
     decoded.id = id;
     return decoded.kind == SUBSCRIPTION_CHECKPOINT
-               ? judge_checkpoint(sweep, hash128(event->name), &decoded, targets)
-               : judge_change(sweep, hash128(event->name), &decoded, targets);
+               ? judge_checkpoint(store, hash128(event->name), &decoded, targets)
+               : judge_change(store->sweep, hash128(event->name), &decoded, targets);
 }
 
 // --- Passes --------------------------------------------------------------------------------------
@@ -212,7 +232,7 @@ static int judge_chunk(struct store *store, struct event_id first, struct sweep_
     }
     for (unsigned i = header.count; i-- > 0 && err == 0;) {
         struct event_id id = {.counter = header.first + i, .actor = header.actor};
-        err = judge_event(store->sweep, &events[i], id, targets);
+        err = judge_event(store, &events[i], id, targets);
     }
     return err;
 }

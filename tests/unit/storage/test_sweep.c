@@ -5,6 +5,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/model/cut_record.h"
+#include "proto/model/spare_record.h"
 #include "proto/model/subscription_event.h"
 #include "proto/model/thin_chunk.h"
 #include "storage/row_lookup.h"
@@ -366,6 +367,19 @@ START_TEST(only_the_last_checkpoint_of_each_generation_stays)
                      0);
     ck_assert_uint_eq(sum, last + last - 1 + last - 2);
     ck_assert_uint_eq(count_disk().totals.chunks, 1 + 3 + 1);
+    // A rescue would cut the spared checkpoints off, so the last one before them stays too.
+    uint8_t id[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key((struct event_id){last + 1, fixture.config.actor}, id);
+    const struct append_record spare = {bytes_of_text(SPARE_RECORD_KEY), bytes_of(id, sizeof id)};
+    struct append append = {.kind = APPEND_RECORDS, .records = &spare, .records_count = 1};
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    for (unsigned i = 0; i < 100; i++) {
+        append_checkpoint(SUBSCRIPTIONS_NAMESPACE "b", 1);
+    }
+    uint64_t missing = -sum - (fixture_remove_held(&fixture, "/another") - 1);
+    sweep_all();
+    ck_assert(!store_system_events(fixture.store, SUBSCRIPTIONS_NAMESPACE, add_counter, &missing));
+    ck_assert_uint_eq(missing, 0);
     teardown();
 }
 END_TEST
