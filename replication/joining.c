@@ -314,6 +314,7 @@ static void lose_actor(struct replica *replica)
         return;
     }
     if (join_again(replica, false)) {
+        fork_forget(replica, replica->actor); // the events of the other node are the only history
         push_report(replica, SEVERITY_WARNING,
                     "the admission of this node as actor %u is not valid: asking for another actor",
                     (unsigned)replica->actor);

@@ -131,6 +131,10 @@ static void look_ahead(struct replica *replica)
             forking_noted_own(replica, link, &noted);
             continue;
         }
+        if (own == 0 && !joining_owns_strand(replica)) {
+            state->ahead_since = replica->now; // the actor may be another node's: see lose_actor
+            return;
+        }
         forking_suspect(replica, link, replica->actor, theirs);
         return;
     }

@@ -599,6 +599,32 @@ static bool has_identity(struct network *network)
     return network->nodes[2].actor != 0;
 }
 
+START_TEST(strand_of_a_lost_actor_is_not_quarantined)
+{
+    struct network *network = network_new(3, test_seed(), false);
+    network->nodes[0].bootstrap = true;
+    network_start(network, 0);
+    network_start(network, 2);
+    ck_assert(network_run_until(network, has_identity, JOIN_MS));
+    network_block(network, 2, 0, true);
+    network_block(network, 2, 1, true);
+    network_stop(network, 0);
+    while (network->nodes[0].records_count > 0) { // it forgets its consent
+        free(network->nodes[0].records[--network->nodes[0].records_count].value);
+    }
+    network_start(network, 0);
+    network_start(network, 1);
+    network_run(network, 10000);
+    ck_assert_uint_eq(network->nodes[1].actor, network->nodes[2].actor);
+    network_produce(network, 1, NULL);
+    network_stop(network, 0); // without its consent the newcomer gets no other actor
+    network_block(network, 2, 1, false);
+    network_run(network, 5000);
+    ck_assert(is_given_up(network) && replica_alarms(network->nodes[2].replica)->count == 0);
+    network_free(network);
+}
+END_TEST
+
 // A newcomer's directory goes back to when it had its identity and was no member yet. What it had
 // been given then is no other actor: it is not given to it again.
 START_TEST(newcomer_that_is_a_copy_gets_another_actor)
@@ -765,6 +791,7 @@ int main(void)
     suite_add(suite, newcomer_and_rescued_node_do_not_wait_for_each_other);
     suite_add(suite, actor_given_away_by_a_lost_member_is_replaced);
     suite_add(suite, strand_of_a_lost_actor_is_not_taken_for_the_own);
+    suite_add(suite, strand_of_a_lost_actor_is_not_quarantined);
     suite_add(suite, newcomer_that_is_a_copy_gets_another_actor);
     suite_add(suite, promises_of_a_founder_that_gave_way_bind_nobody);
     suite_add(suite, new_member_catches_up_once_even_across_restarts);
