@@ -69,6 +69,9 @@ bool clean_stop_end(struct machine *machine)
     if (machine_is_frozen(machine) || !service_is_idle(machine->service)) {
         return false;
     }
+    if (machine->store->published.fatal != 0) {
+        return false; // a write has failed, so the process ends as in a crash
+    }
     dials_drop(machine);
     sockets_close(machine, true);
     for (enum disk_fault fault = 0; fault < DISK_FAULTS; fault++) {
