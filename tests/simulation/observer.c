@@ -189,7 +189,7 @@ static void take_chunk(struct machine *machine, const struct chunk_header *heade
     if (*held == strand->chunks_count) {
         check_new(machine, strand, header);
         history_add_chunk(&world->history, machine, strand, header, chunk);
-        strand->chunks[*held].format = identity_format(&machine->identity);
+        strand->chunks[*held].format = upgrade_format_of_new(machine, strand);
     } else if (!hash128_equal(&hash, &strand->chunks[*held].hash)) {
         world_violation(world, "identity",
                         "m%u (actor %u) holds other events as %" PRIu64

@@ -37,6 +37,17 @@ void upgrade_end(struct world *world)
     }
 }
 
+uint32_t upgrade_format_of_new(const struct machine *machine, const struct history_strand *strand)
+{
+    const struct history_chunk *chunk = &strand->chunks[strand->chunks_count - 1];
+    if (strand->is_series && strand->chunks_count > 1 && !chunk[-1].is_complete) {
+        return chunk[-1].format; // the same slot
+    }
+    uint32_t own = identity_format(&machine->identity);
+    uint32_t proposed = voting_watch_format(&machine->world->voting, &chunk->hash);
+    return proposed < own ? proposed : own;
+}
+
 void upgrade_check_chunk(const struct machine *machine, const struct history_chunk *chunk,
                          uint16_t actor)
 {

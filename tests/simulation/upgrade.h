@@ -12,6 +12,11 @@ void upgrade_start(struct world *world);
 // Repeats it if it may have been lost with the only disk that had it.
 void upgrade_end(struct world *world);
 
+// Returns the format that the strand's last chunk may need, which this machine is the first to
+// store. A chunk of a series was made when its slot was proposed, and the format may have risen
+// since.
+uint32_t upgrade_format_of_new(const struct machine *machine, const struct history_strand *strand);
+
 // A machine has stored this chunk: its format must be at least that of the chunk's owner back then.
 void upgrade_check_chunk(const struct machine *machine, const struct history_chunk *chunk,
                          uint16_t actor);

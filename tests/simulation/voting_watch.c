@@ -12,12 +12,14 @@
 
 enum { RIGHT_AFTER_NS = 100000 };
 
-static void take_slot(struct voting_watch *watch, const struct peer_voting *accept)
+static void take_slot(struct voting_watch *watch, unsigned from, const struct peer_voting *accept)
 {
     const struct watched_slot slot = {.series = accept->series,
                                       .head = accept->head,
                                       .hash = chunk_hash(accept->slot.data),
-                                      .ballot = accept->ballot};
+                                      .ballot = accept->ballot,
+                                      .format =
+                                          identity_format(&watch->world->machines[from]->identity)};
     for (uint32_t i = 0; i < WATCHED_SLOTS; i++) {
         const struct watched_slot *old = &watch->slots[i];
         if (old->series != slot.series || old->head != slot.head) {
@@ -34,6 +36,18 @@ static void take_slot(struct voting_watch *watch, const struct peer_voting *acce
         world_note(watch->world, is_same ? RARE_SLOT_PROPOSED_AGAIN : RARE_RIVAL_SLOTS);
     }
     watch->slots[watch->slots_count++ % WATCHED_SLOTS] = slot;
+}
+
+uint32_t voting_watch_format(const struct voting_watch *watch, const struct hash128 *hash)
+{
+    uint32_t format = UINT32_MAX;
+    for (uint32_t i = 0; i < WATCHED_SLOTS; i++) {
+        const struct watched_slot *slot = &watch->slots[i];
+        if (hash128_equal(&slot->hash, hash) && slot->format < format) {
+            format = slot->format;
+        }
+    }
+    return format;
 }
 
 static void take_vote(struct watched_vote *highest, const struct peer_voting *vote)
@@ -58,7 +72,7 @@ static void take_voting(struct voting_watch *watch, unsigned from, unsigned to,
             (struct watched_round){.ballot = voting->ballot, .serial = voting->serial};
     }
     if (voting->step == VOTING_ACCEPT && voting->slot.length > 0) {
-        take_slot(watch, voting);
+        take_slot(watch, from, voting);
     } else if (voting->step == VOTING_VOTE && (voting->flags & VOTING_GRANTED)) {
         watch->voted_at[from] = world->schedule.now;
         take_vote(&watch->votes[from], voting);

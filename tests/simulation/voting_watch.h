@@ -16,6 +16,7 @@ struct watched_slot {
     uint64_t head;
     struct hash128 hash; // of its first chunk
     struct ballot ballot;
+    uint32_t format; // of the leader, when it proposed the slot
 };
 
 // The highest ballot that a machine has voted for.
@@ -53,6 +54,9 @@ void voting_watch_arrival(struct voting_watch *watch, unsigned from, unsigned to
                           struct bytes message);
 // A machine has written a chunk of a series.
 void voting_watch_write(struct voting_watch *watch, const struct machine *machine);
+// Returns the lowest format with which a leader has proposed the slot that begins with the chunk of
+// this hash, or UINT32_MAX if no recent slot does.
+uint32_t voting_watch_format(const struct voting_watch *watch, const struct hash128 *hash);
 // A client has got the leader's verdict.
 void voting_watch_answer(struct voting_watch *watch, const struct operation *operation);
 void voting_watch_crash(struct voting_watch *watch, unsigned machine);
