@@ -306,6 +306,16 @@ bool admin_is_retiring(const struct admin *admin, uint16_t actor)
     return is_retiring;
 }
 
+bool admin_is_retiring_any(const struct admin *admin)
+{
+    for (uint32_t i = 0; i < admin->orders_count; i++) {
+        if (admin->orders[i].which == CLUSTER_RETIRE) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool admin_is_idle(const struct admin *admin)
 {
     return admin->orders_count == 0;

@@ -28,6 +28,7 @@ void admin_repeat_lost_retirements(struct admin *admin);
 // Everything that was ordered is done.
 // Whether it is ordered, and not known to be done: members may be fenced, each where it was.
 bool admin_is_retiring(const struct admin *admin, uint16_t actor);
+bool admin_is_retiring_any(const struct admin *admin);
 
 bool admin_is_idle(const struct admin *admin);
 // For a violation: what is not done, and what was answered last.

@@ -1,6 +1,8 @@
 // After healing everybody holds the same: equal vectors, and equal hashes of the chains' ends.
 #include <inttypes.h>
 
+#include "replication/replica_state.h"
+#include "server/cluster/cluster_state.h"
 #include "server/session/cluster_view.h"
 #include "storage/commit/commit.h"
 #include "tests/simulation/admin.h"
@@ -55,14 +57,25 @@ static bool is_same(const struct machine *machine, const struct machine *other)
     return holds_all(machine, other) && holds_all(other, machine);
 }
 
+// A member whose disk is lost blocks admissions until the operator has retired it. A newcomer that
+// has its actor by then waits too, because it pulls no strand from the member that issues it.
+static bool waits_for_operator(const struct machine *machine)
+{
+    if (!machine->store || admin_is_idle(machine->world->admin)) {
+        return false;
+    }
+    return machine->store->config.actor == 0 ||
+           (machine->is_up && admin_is_retiring_any(machine->world->admin) &&
+            machine->service->cluster->replica->joining.phase == JOINING_TELLING);
+}
+
 bool check_is_converged(struct world *world)
 {
     const struct machine *first = NULL;
     bool is_converged = true;
     for (unsigned i = 0; i < world->machines_count && is_converged; i++) {
         struct machine *machine = world->machines[i];
-        // Where a member's disk is lost, nobody new is admitted before the operator retires it.
-        if (machine->store && machine->store->config.actor == 0 && !admin_is_idle(world->admin)) {
+        if (waits_for_operator(machine)) {
             continue;
         }
         first = first ? first : machine;
