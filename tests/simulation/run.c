@@ -143,9 +143,11 @@ static void give_up_tails(struct world *world)
         struct replica_member member;
         replica_member_at(replica, i, &member);
         const struct history_strand *strand = history_strand(&world->history, member.actor);
-        if (member.state == MEMBER_GONE && member.held < member.seal && strand->is_lossy) {
-            world_trace(world, "lost", member.actor, member.held + 1, member.seal);
-            admin_order_lost(world->admin, member.actor, member.held + 1, member.seal, UINT32_MAX);
+        // The replica learns of a commit only in its next turn.
+        uint64_t held = version_vector_get(&machine->store->published.vector, member.actor);
+        if (member.state == MEMBER_GONE && held < member.seal && strand->is_lossy) {
+            world_trace(world, "lost", member.actor, held + 1, member.seal);
+            admin_order_lost(world->admin, member.actor, held + 1, member.seal, UINT32_MAX);
         }
     }
 }
