@@ -186,6 +186,19 @@ static bool is_only_member(const struct world *world)
     return members <= 1;
 }
 
+// Before a member stores events again, it reads all that came after the seal. With short reads
+// that takes a step of up to a millisecond for every few events.
+static bool is_reissuing_slowly(const struct world *world)
+{
+    for (unsigned i = 0; world->options.short_reads && i < world->machines_count; i++) {
+        const struct machine *machine = world->machines[i];
+        if (machine->is_up && machine->service->cluster->reissue.is_running) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Everybody must come to hold the same.
 static bool converge(struct world *world, int64_t *converged_ms_out)
 {
@@ -194,6 +207,12 @@ static bool converge(struct world *world, int64_t *converged_ms_out)
                        (waits ? world->options.start_wait_ms : 0) +
                        (world->options.damage ? MENDED_MS : 0); // what is damaged is not sent on
     *converged_ms_out = world_pass_until(world, check_is_converged, bound_ms, POLL_MS);
+    if (*converged_ms_out < 0 && is_reissuing_slowly(world)) {
+        int64_t more_ms = (int64_t)world->history.events / 2;
+        int64_t ms = world_pass_until(world, check_is_converged, more_ms, POLL_MS);
+        *converged_ms_out = ms < 0 ? ms : bound_ms + ms;
+        bound_ms += more_ms;
+    }
     if (*converged_ms_out < 0) {
         check_convergence_failed(world, bound_ms);
     }
