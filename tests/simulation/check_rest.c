@@ -9,6 +9,9 @@
 #include "tests/simulation/branch.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
+#include "tests/simulation/world_run.h"
+
+enum { POLL_MS = 20 };
 
 // The first chunk that cannot be read; false: all can.
 static bool find_damage(struct machine *machine, struct event_id *chunk_out)
@@ -74,7 +77,7 @@ void check_mending_failed(struct world *world, int64_t waited_ms)
     }
 }
 
-bool check_is_all_stable(struct world *world)
+static bool is_all_stable(struct world *world)
 {
     struct event_id ignored;
     bool is_stable = true;
@@ -84,7 +87,7 @@ bool check_is_all_stable(struct world *world)
     return is_stable;
 }
 
-void check_stability_failed(struct world *world, int64_t waited_ms)
+static void report_unstable(struct world *world, int64_t waited_ms)
 {
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
@@ -98,4 +101,49 @@ void check_stability_failed(struct world *world, int64_t waited_ms)
                             event.counter, event.actor);
         }
     }
+}
+
+static uint64_t highest_counter(const struct world *world)
+{
+    uint64_t highest = 0;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        const struct machine *machine = world->machines[i];
+        if (!machine->is_up || machine->branch) {
+            continue;
+        }
+        const struct version_vector *vector = &machine->store->published.vector;
+        for (uint32_t k = 0; k < vector->count; k++) {
+            highest = vector->entries[k].counter > highest ? vector->entries[k].counter : highest;
+        }
+    }
+    return highest;
+}
+
+static bool have_frontiers_reached(const struct world *world, uint64_t counter)
+{
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        const struct machine *machine = world->machines[i];
+        struct event_id ignored;
+        if (find_unstable(machine, &ignored) &&
+            atomic_load(&machine->node->view.frontier) < counter) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// A frontier that moves can make subscriptions write checkpoints. So the events that exist now must
+// be stable within the bound, and those that are written meanwhile within a second one.
+bool check_becomes_stable(struct world *world, int64_t bound_ms)
+{
+    uint64_t highest = highest_counter(world);
+    if (world_pass_until(world, is_all_stable, bound_ms, POLL_MS) >= 0) {
+        return true;
+    }
+    if (!have_frontiers_reached(world, highest)) {
+        report_unstable(world, bound_ms);
+    } else if (world_pass_until(world, is_all_stable, bound_ms, POLL_MS) < 0) {
+        report_unstable(world, 2 * bound_ms);
+    }
+    return !world->violation.check;
 }

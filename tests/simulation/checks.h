@@ -60,9 +60,9 @@ void check_numbered_is_available_at(const struct machine *machine, int ms, const
 bool check_are_mended(struct world *world);
 void check_mending_failed(struct world *world, int64_t waited_ms);
 
-// Stable order: every frontier has passed all that its machine holds.
-bool check_is_all_stable(struct world *world);
-void check_stability_failed(struct world *world, int64_t waited_ms);
+// Stable order: waits until every frontier has passed all that its machine holds. Returns false
+// after a violation.
+bool check_becomes_stable(struct world *world, int64_t bound_ms);
 
 // With the disk of the only member a cluster is gone, also for those that it had begun to admit.
 bool check_is_only_member(const struct world *world, const struct machine *machine);

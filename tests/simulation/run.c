@@ -285,8 +285,7 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
     int64_t stable_ms =
         STABLE_MS + (world->machines_count > LINKS_FULL_MESH ? world->options.start_wait_ms : 0) +
         (world->options.forgets ? expiry_bound_ms(world) : 0);
-    if (world_pass_until(world, check_is_all_stable, stable_ms, POLL_MS) < 0) {
-        check_stability_failed(world, stable_ms);
+    if (!check_becomes_stable(world, stable_ms)) {
         return false;
     }
     if (world_pass_until(world, check_are_mended, MENDED_MS, MENDED_POLL_MS) < 0) {
