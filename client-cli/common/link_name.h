@@ -1,0 +1,20 @@
+// The name of a link between two clusters, and the names that are made from it.
+#pragma once
+
+#include <stdbool.h>
+#include <string.h>
+
+#define LINK_FOLDER "/.links"        // a link's position is in LINK_FOLDER/NAME at its target
+#define LINK_BOOKMARK_PREFIX "link." // and NAME: its durable subscription at its source
+#define LINK_NAME_RULE "use 1 to 64 letters, digits, - and _, beginning with a letter or digit"
+
+enum { LINK_NAME_BYTES_MAX = 64 };
+
+// Whether the name follows LINK_NAME_RULE. Letters and digits are those of ASCII.
+static inline bool link_name_is_valid(const char *name)
+{
+    size_t length =
+        strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_");
+    return length > 0 && length <= LINK_NAME_BYTES_MAX && name[length] == '\0' && name[0] != '-' &&
+           name[0] != '_';
+}
