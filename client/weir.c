@@ -314,6 +314,7 @@ static void tell_lost(struct weir *weir, int err, uint64_t repeated)
         .address = roster_address(&weir->roster),
         .cluster = "",
         .node = "",
+        .former_cluster = "",
         .err = err,
         .text = lost->reason.text[0] ? lost->reason.text : err_text(err),
         .repeated = untold + repeated,

@@ -26,6 +26,8 @@ struct connection_news {
     struct weir_connection news;
     char cluster[UUID_TEXT_LENGTH + 1];
     char node[UUID_TEXT_LENGTH + 1];
+    char formers[FORMER_CLUSTERS_MAX][UUID_TEXT_LENGTH + 1];
+    const char *former_texts[FORMER_CLUSTERS_MAX];
     struct reason reason;
 };
 

@@ -137,6 +137,7 @@ static void retire_former(struct replica *replica, uint16_t actor)
         .by = replica->config.node,
         .seal = version_vector_get(&replica->held, actor),
         .seal_hash = head_hash(replica, actor),
+        .former = replica->config.former,
     };
 }
 

@@ -48,9 +48,10 @@ struct replica_config {
     struct uuid node;
     struct uuid cluster; // zero: none yet
     char cluster_name[NAME_BYTES_MAX + 1];
-    uint16_t actor;   // 0: none yet
-    struct uuid home; // without an actor: the only cluster to join (the log's); zero: any
-    uint16_t wanted;  // the actor that the operator named, 0: any; only without an actor
+    uint16_t actor;     // 0: none yet
+    struct uuid home;   // without an actor: the only cluster to join (the log's); zero: any
+    struct uuid former; // of the backup over which it founds or has founded a cluster; or zero
+    uint16_t wanted;    // the actor that the operator named, 0: any; only without an actor
     struct run run;
     uint64_t run_randoms[RUNS_REMEMBERED_MAX]; // as in peer_hello
     uint32_t run_randoms_count;

@@ -315,3 +315,10 @@ struct identity backup_intake_identity(const struct backup_intake *intake, bool 
     }
     return identity;
 }
+
+// An export may lack any events, and a node without events may join any cluster.
+struct uuid backup_intake_former(const struct backup_intake *intake, bool joins)
+{
+    bool is_successor = !joins && !uuid_is_zero(&intake->list.node) && intake->list.held_count > 0;
+    return is_successor ? intake->list.cluster : (struct uuid){{0}};
+}

@@ -39,3 +39,6 @@ uint64_t backup_intake_clock(const struct backup_intake *intake);
 // Of a new node without an actor, which founds a cluster, or joins the one that the backup is from.
 // What is random in it is up to the caller: the node, and the first run.
 struct identity backup_intake_identity(const struct backup_intake *intake, bool joins);
+
+// The cluster that the new cluster will descend from. Zero if the node joins, and for an import.
+struct uuid backup_intake_former(const struct backup_intake *intake, bool joins);

@@ -200,43 +200,65 @@ int node_storage_save(void *context, const struct identity *identity)
     return err;
 }
 
-int node_storage_save_access(void *context, const struct uuid *on)
+// Replaces the file atomically. A zero uuid removes it. ERR_IO.
+static int save_uuid(const struct node_storage *storage, const char *name, const struct uuid *uuid)
 {
-    const struct node_storage *storage = context;
     char text[UUID_TEXT_LENGTH + 1];
+    char draft[NAME_MAX];
     int directory = data_dir_fd(storage->dir);
-    if (uuid_is_zero(on)) {
-        bool is_gone = unlinkat(directory, "access-on", 0) == 0 || errno == ENOENT;
+    if (uuid_is_zero(uuid)) {
+        bool is_gone = unlinkat(directory, name, 0) == 0 || errno == ENOENT;
         return is_gone && fsync(directory) == 0 ? 0 : ERR_IO;
     }
-    uuid_format(on, text);
-    int fd = openat(directory, "access-on.new", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    uuid_format(uuid, text);
+    (void)snprintf(draft, sizeof draft, "%s.new", name);
+    int fd = openat(directory, draft, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     bool is_written =
         fd >= 0 && write(fd, text, UUID_TEXT_LENGTH) == UUID_TEXT_LENGTH && fsync(fd) == 0;
     is_written = fd >= 0 && close(fd) == 0 && is_written;
-    return is_written && renameat(directory, "access-on.new", directory, "access-on") == 0 &&
-                   fsync(directory) == 0
+    return is_written && renameat(directory, draft, directory, name) == 0 && fsync(directory) == 0
                ? 0
                : ERR_IO;
+}
+
+// A missing file gives a zero uuid. False: the file is unreadable.
+static bool load_uuid(const struct node_storage *storage, const char *name, struct uuid *uuid_out)
+{
+    char text[UUID_TEXT_LENGTH + 1] = "";
+    *uuid_out = (struct uuid){{0}};
+    int fd = openat(data_dir_fd(storage->dir), name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return errno == ENOENT;
+    }
+    bool is_read = read(fd, text, UUID_TEXT_LENGTH) > 0;
+    close(fd);
+    return is_read && uuid_parse(text, uuid_out) == 0 && !uuid_is_zero(uuid_out);
+}
+
+int node_storage_save_access(void *context, const struct uuid *on)
+{
+    return save_uuid(context, "access-on", on);
 }
 
 // One that cannot be read names an ON that never comes: whatever it said, access was on.
 struct uuid node_storage_access(const struct node_storage *storage)
 {
-    struct uuid on = {{0}};
-    char text[UUID_TEXT_LENGTH + 1] = "";
-    int fd = openat(data_dir_fd(storage->dir), "access-on", O_RDONLY | O_CLOEXEC);
-    if (fd < 0 && errno == ENOENT) {
-        return on;
-    }
-    bool is_read = fd >= 0 && read(fd, text, UUID_TEXT_LENGTH) > 0;
-    if (!is_read || uuid_parse(text, &on) != 0 || uuid_is_zero(&on)) {
+    struct uuid on;
+    if (!load_uuid(storage, "access-on", &on)) {
         memset(on.bytes, 0xff, sizeof on.bytes);
     }
-    if (fd >= 0) {
-        close(fd);
-    }
     return on;
+}
+
+int node_storage_save_former(const struct node_storage *storage, const struct uuid *former)
+{
+    return save_uuid(storage, "former-cluster", former);
+}
+
+struct uuid node_storage_former(const struct node_storage *storage)
+{
+    struct uuid former;
+    return load_uuid(storage, "former-cluster", &former) ? former : (struct uuid){{0}};
 }
 
 static void *renew_stamp(void *context)

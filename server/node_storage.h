@@ -52,6 +52,13 @@ int node_storage_open(struct node_storage *storage, const struct config *config,
 // Writes the identity and syncs it; `context` is the storage. ERR_INVALID, ERR_DENIED, ERR_IO.
 int node_storage_save(void *context, const struct identity *identity) MUST_CHECK;
 
+// Writes the file `former-cluster`, and syncs it; zero removes it. It names the cluster of the
+// backup over which this node founds a new cluster. ERR_IO.
+int node_storage_save_former(const struct node_storage *storage,
+                             const struct uuid *former) MUST_CHECK;
+// Zero if the file is missing or unreadable.
+struct uuid node_storage_former(const struct node_storage *storage);
+
 // Writes the file `access-on`, and syncs it; none removes it. `context` is the storage. ERR_IO.
 int node_storage_save_access(void *context, const struct uuid *on) MUST_CHECK;
 // What it says; none: it is not there.

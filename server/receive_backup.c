@@ -121,6 +121,10 @@ static int write_identity(struct receiver *receiver, bool joins, struct reason *
         getrandom(identity.run_randoms, sizeof identity.run_randoms[0], 0) < 0) {
         return reason_set(reason, ERR_IO, TEXT_NO_RANDOM);
     }
+    struct uuid former = backup_intake_former(&receiver->intake, joins);
+    if (node_storage_save_former(&receiver->storage, &former)) {
+        return reason_set(reason, ERR_IO, "cannot write %s/former-cluster", receiver->path);
+    }
     return identity_write(receiver->storage.dir, &identity, reason);
 }
 

@@ -326,6 +326,7 @@ static int open_cluster(struct server *server, struct reason *reason)
     struct cluster_config cluster = {
         .identity = server->storage.identity,
         .home = server->storage.home,
+        .former = node_storage_former(&server->storage),
         .wanted_actor = config->actor_id == CONFIG_AUTO ? 0 : (uint16_t)config->actor_id,
         .bootstrap = config->bootstrap != 0,
         .was_clean = server->storage.was_clean,

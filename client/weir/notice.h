@@ -10,6 +10,7 @@
 #include "values.h"
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #ifdef __cplusplus
@@ -78,6 +79,13 @@ struct weir_connection {
     int err;             // DISCONNECTED: CONNECT, CLOSED, IO, TIMEOUT, VERSION, FOREIGN, ...
     const char *text;    // DISCONNECTED: why, for people
     uint64_t repeated;   // DISCONNECTED: events that are sent again and may already be stored
+    // CONNECTED: if the cluster was restored from a backup, the uuid of the backup's cluster.
+    // Otherwise "", and also from a node of version 0.3.0 or older.
+    const char *former_cluster;
+    // That uuid, and those of earlier restores, newest first; at most 16.
+    const char *const *former_clusters;
+    size_t former_clusters_count;
+    bool may_lack_former; // the node is a new member that is catching up, and cannot tell yet
 };
 
 // Only the members for its kind are set. Everything in it is valid until the next call of

@@ -57,6 +57,7 @@
 #define PEER_ENTRIES_MAX 4096        // of one note, of promises, of members
 #define PEER_TEXT_BYTES_MAX 1024     // of a refusal or answer
 #define RUNS_REMEMBERED_MAX 16       // randoms of earlier runs
+#define FORMER_CLUSTERS_MAX 16       // of a restored cluster, in HELLO
 #define REPLICAS_MAX 16              // what a produce can wait for
 #define COUNTERS_PER_MS_MAX 16778    // of one node: 2^24 a second
 #define COUNTER_JUMP_ALARM ((uint64_t)1 << 40)

@@ -10,6 +10,7 @@ enum {
     FIXED_LENGTH = 80, // what stands before the address
     FLAG_FORCED = 1 << 0,
     FLAG_SERIES = 1 << 1,
+    FLAG_FORMER = 1 << 2,
 };
 
 int member_event_encode(const struct member_event *event, struct buffer *out)
@@ -19,11 +20,13 @@ int member_event_encode(const struct member_event *event, struct buffer *out)
     if (err) {
         return err;
     }
+    bool has_former = event->kind == MEMBER_RETIRED && !uuid_is_zero(&event->former);
     uint8_t *at = out->data + out->length;
     at[0] = LAYOUT_VERSION;
     at[1] = (uint8_t)event->kind;
     store_be16(at + 2, event->actor);
-    store_be16(at + 4, (event->is_forced ? FLAG_FORCED : 0) | (event->is_series ? FLAG_SERIES : 0));
+    store_be16(at + 4, (event->is_forced ? FLAG_FORCED : 0) | (event->is_series ? FLAG_SERIES : 0) |
+                           (has_former ? FLAG_FORMER : 0));
     memcpy(at + 6, event->node.bytes, sizeof event->node.bytes);
     memcpy(at + 22, event->by.bytes, sizeof event->by.bytes);
     store_be64(at + 38, event->seal);
@@ -36,6 +39,9 @@ int member_event_encode(const struct member_event *event, struct buffer *out)
     err = buffer_append(out, event->address);
     if (err == 0 && event->is_series) {
         err = term_event_encode(&event->term, out);
+    }
+    if (err == 0 && has_former) {
+        err = buffer_append(out, bytes_of(event->former.bytes, sizeof event->former.bytes));
     }
     if (err) {
         out->length = before;
@@ -93,8 +99,13 @@ int member_event_decode(struct bytes data, struct member_event *event_out)
         return ERR_INVALID;
     }
     event.is_series = event.kind == MEMBER_ADMITTED && (load_be16(at + 4) & FLAG_SERIES) != 0;
+    size_t length = FIXED_LENGTH + address_length;
+    // Older versions accept the event without the uuid, so this one must too.
+    if (event.kind == MEMBER_RETIRED && (load_be16(at + 4) & FLAG_FORMER) != 0 &&
+        data.length - length >= sizeof event.former.bytes) {
+        memcpy(event.former.bytes, at + length, sizeof event.former.bytes);
+    }
     if (event.is_series) {
-        size_t length = FIXED_LENGTH + address_length;
         int err = term_event_decode(bytes_of(at + length, data.length - length), &event.term);
         if (err) {
             return err;

@@ -1,7 +1,8 @@
 // Events of the namespace `/$weir/members`: who is a member is decided by them alone. Their data
 // has a fixed layout (docs/internals/peer-protocol.md, "Members"): version 1, kind 1, actor 2,
 // flags 2, node 16, by 16, seal 8, seal hash 16, first 8, last 8, length of the address 2, the
-// address; big-endian. The admission of a series ends with a TERM. Any further bytes are ignored.
+// address; big-endian. The admission of a series ends with a TERM, and a retirement after a restore
+// with the uuid of the former cluster. Any further bytes are ignored.
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -34,6 +35,7 @@ struct member_event {
     uint64_t last;            // LOST
     bool is_series;           // ADMITTED: a series, whose `node` is random
     struct term_event term;   // of a series: its first voters and its predecessor
+    struct uuid former;       // RETIRED by a restore: the cluster of the backup; otherwise zero
 };
 
 // ERR_MEMORY leaves `out` as it was. The address may be at most PEER_ADDRESS_BYTES_MAX bytes.

@@ -85,6 +85,8 @@ struct reply_hello {
     struct bytes cluster; // uuid, 16 bytes
     struct bytes node;    // uuid, 16 bytes
     uint64_t data_bytes_max;
+    struct bytes formers;  // uuids of the clusters that it was restored from, newest first
+    bool may_lack_formers; // a new member that is catching up cannot tell; `formers` is empty
 };
 
 // Bits of reply_produced.remarks.

@@ -38,6 +38,19 @@ static void unpack_hello(struct unpack *unpack, struct reply_hello *hello)
     hello->cluster = unpack_uuid(unpack, "cluster's uuid");
     hello->node = unpack_uuid(unpack, "node's uuid");
     hello->data_bytes_max = unpack_u64(unpack, "largest data");
+    hello->formers = bytes_of(NULL, 0);
+    hello->may_lack_formers = false;
+}
+
+static void unpack_formers(struct unpack *unpack, struct reply_hello *hello)
+{
+    hello->may_lack_formers = unpack_take_nil(unpack);
+    if (!hello->may_lack_formers) {
+        hello->formers = unpack_bin(unpack, "former clusters");
+    }
+    if (hello->formers.length % UUID_LENGTH != 0) {
+        unpack_fail(unpack, ERR_INVALID, "former clusters", "is not a list of uuids");
+    }
 }
 
 static void unpack_produced(struct unpack *unpack, struct reply_produced *produced)
@@ -406,6 +419,8 @@ static uint32_t unpack_tail(struct unpack *unpack, struct reply *reply)
     }
     if (reply->kind == DELIVERY_MARK) {
         reply->mark.at = envelope_unpack_event_id(unpack, "the mark's id");
+    } else if (reply->kind == REPLY_HELLO) {
+        unpack_formers(unpack, &reply->hello);
     } else if (reply->kind == REPLY_SUBSCRIPTIONS) {
         reply->subscriptions.consumers = unpack_bin(unpack, "consumers");
     } else if (reply->kind == REPLY_NAMESPACES) {

@@ -28,8 +28,11 @@ static void pack_uuid(struct pack *pack, struct bytes uuid)
     pack_bin(pack, uuid);
 }
 
-static void pack_hello(struct pack *pack, const struct reply_hello *hello)
+static void pack_hello(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
+    const struct reply_hello *hello = &reply->hello;
+    assert(hello->formers.length % UUID_LENGTH == 0);
+    pack_front(pack, reply, 8 + (hello->may_lack_formers || hello->formers.length > 0), out);
     pack_uint(pack, hello->version);
     pack_text(pack, hello->server_version);
     pack_uint(pack, hello->features);
@@ -38,6 +41,11 @@ static void pack_hello(struct pack *pack, const struct reply_hello *hello)
     pack_uuid(pack, hello->cluster);
     pack_uuid(pack, hello->node);
     pack_uint(pack, hello->data_bytes_max);
+    if (hello->may_lack_formers) {
+        pack_nil(pack);
+    } else if (hello->formers.length > 0) {
+        pack_bin(pack, hello->formers);
+    }
 }
 
 static void pack_produced(struct pack *pack, const struct reply_produced *produced)
@@ -417,8 +425,7 @@ int reply_encode(const struct reply *reply, struct buffer *out)
     struct pack pack;
     switch ((enum reply_kind)reply->kind) {
     case REPLY_HELLO:
-        pack_front(&pack, reply, 8, out);
-        pack_hello(&pack, &reply->hello);
+        pack_hello(&pack, reply, out);
         break;
     case REPLY_PRODUCED:
         pack_front(&pack, reply, 4, out);

@@ -438,6 +438,7 @@ static void fill_replica_config(const struct cluster *cluster, const struct clus
         .cluster = identity->cluster,
         .actor = identity->actor,
         .home = from->home,
+        .former = from->former,
         .wanted = from->wanted_actor,
         .run = {.number = identity->run, .random = identity->run_randoms[0]},
         .run_randoms_count = identity->run_randoms_count,
@@ -478,7 +479,9 @@ static int make_replica(struct cluster *cluster, const struct cluster_config *fr
     fill_replica_config(cluster, from, &config);
     config.heads = heads;
     config.heads_count = count;
-    int err = replica_new(&config, &cluster->replica);
+    // The founder must name the former cluster even before it has stored the events that do.
+    int err = node_add_former(cluster->node, &from->former, UINT64_MAX);
+    err = err ? err : replica_new(&config, &cluster->replica);
     free(heads);
     return err;
 }

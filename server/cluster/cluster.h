@@ -21,6 +21,7 @@ struct store;
 struct cluster_config {
     struct identity identity; // as read at the start, run raised; actor 0: joins or founds
     struct uuid home;         // actor 0: the only cluster that it may join; zero: any
+    struct uuid former; // of the backup over which it founds or has founded a cluster; or zero
     uint16_t wanted_actor;
     bool bootstrap;
     uint32_t founds_format; // for tests of the upgrade; 0: the newest

@@ -52,15 +52,10 @@ static int tell_event(void *context, struct bytes space, struct event_id id, str
     if (!bytes_equal(space, bytes_of_text(MEMBERS_NAMESPACE))) {
         return cluster_fold_event(cluster, space, id, data);
     }
-    int err = member_event_decode(data, &event.member);
-    if (err == ERR_INVALID || err == ERR_VERSION) {
-        char text[EVENT_ID_SHORT_LENGTH_MAX + 1];
-        event_id_format_short(id, text);
-        service_log(cluster->service, LOG_WARNING,
-                    "ignoring event %s about a member: a newer version of weir wrote it", text);
+    int err = cluster_read_member_event(cluster, id, data, &event.member);
+    if (err == MEMBER_EVENT_IGNORED) {
         return 0;
     }
-    event.member.id = id;
     // The store must get a new seal before the frontier moves past the events after it.
     cluster->members_due = cluster->service->now;
     return err ? err : cluster_tell(cluster, &event);

@@ -437,6 +437,13 @@ int cluster_list_member_alarms(const struct cluster *cluster, struct bytes own,
 // Raises an alarm if this node's clock differs from those of most linked members.
 void cluster_check_clock(const struct cluster *cluster, struct alarm_set *set);
 
+// --- member_events.c ---------------------------------------------------------------------------
+
+enum { MEMBER_EVENT_IGNORED = 1 }; // a newer version wrote it; a warning is logged
+// Decodes an event of MEMBERS_NAMESPACE, and notes the former cluster that it names. ERR_MEMORY.
+int cluster_read_member_event(struct cluster *cluster, struct event_id id, struct bytes data,
+                              struct member_event *event_out) MUST_CHECK;
+
 // --- member_names.c ----------------------------------------------------------------------------
 
 // Zero-initialised is empty. The caller frees the text.

@@ -106,7 +106,8 @@ static size_t views_length(const struct reply *reply)
 {
     switch ((enum reply_kind)reply->kind) {
     case REPLY_HELLO:
-        return reply->hello.server_version.length + reply->hello.cluster_name.length;
+        return reply->hello.server_version.length + reply->hello.cluster_name.length +
+               reply->hello.formers.length;
     case REPLY_NAMESPACES:
         return reply->namespaces.rows.length + reply->namespaces.versions.length +
                reply->namespaces.flags.length;

@@ -68,9 +68,27 @@ int node_become(struct node *node, const struct identity *identity)
     }
     fresh->identity = *identity;
     fresh->previous = atomic_load(&node->identity);
+    fresh->formers = fresh->previous ? fresh->previous->formers : (struct former_clusters){0};
     atomic_store_explicit(&node->identity, fresh, memory_order_release);
     atomic_store(&node->view.format, identity_format(identity));
     store_set_format(node->store, identity_format(identity));
+    return 0;
+}
+
+int node_add_former(struct node *node, const struct uuid *cluster, uint64_t counter)
+{
+    struct node_identity *current = atomic_load(&node->identity);
+    struct node_identity changed = *current;
+    if (!former_clusters_add(&changed.formers, cluster, counter)) {
+        return 0;
+    }
+    struct node_identity *fresh = malloc(sizeof *fresh);
+    if (!fresh) {
+        return ERR_MEMORY;
+    }
+    *fresh = changed;
+    fresh->previous = current;
+    atomic_store_explicit(&node->identity, fresh, memory_order_release);
     return 0;
 }
 

@@ -9,6 +9,7 @@
 #include "proto/base/instant.h"
 #include "proto/model/alarm.h"
 #include "server/session/cluster_view.h"
+#include "server/session/former_clusters.h"
 #include "server/session/metrics.h"
 #include "server/session/produce_pace.h"
 #include "server/session/refusals.h"
@@ -31,6 +32,7 @@ struct node_counters {
 // Who the node is, as of some moment. Never changed once it is published.
 struct node_identity {
     struct identity identity;
+    struct former_clusters formers;
     struct node_identity *previous; // freed with the node: a loop may still read it
 };
 
@@ -84,6 +86,15 @@ static inline bool node_is_loaded(const struct node *node, bool is_waiting, size
 
 // The node is somebody else from now on. The first loop's thread. ERR_MEMORY.
 int node_become(struct node *node, const struct identity *identity) MUST_CHECK;
+
+// Any thread. Stays valid until node_free.
+static inline const struct former_clusters *node_formers(const struct node *node)
+{
+    return &atomic_load_explicit(&node->identity, memory_order_acquire)->formers;
+}
+
+// See former_clusters_add; a zero uuid is ignored. The first loop's thread. ERR_MEMORY.
+int node_add_former(struct node *node, const struct uuid *cluster, uint64_t counter) MUST_CHECK;
 
 // A service is there, or goes; while no loop runs.
 void node_add_service(struct node *node, struct service *service);

@@ -116,6 +116,11 @@ bool service_members_read_accounted(const struct service *service)
 void service_describe(struct service *service, struct reply *hello_out)
 {
     const struct identity *identity = node_identity(service->node);
+    // Read before the list, which is complete by the time that the node has caught up.
+    bool may_lack_formers =
+        atomic_load(&service->node->view.is_catching_up) && !uuid_is_zero(&identity->cluster);
+    const struct former_clusters *formers = node_formers(service->node);
+    size_t formers_length = may_lack_formers ? 0 : formers->count * sizeof formers->clusters[0];
     *hello_out = (struct reply){.kind = REPLY_HELLO};
     hello_out->hello = (struct reply_hello){
         .server_version = bytes_of_text("weir " WEIR_VERSION),
@@ -124,6 +129,8 @@ void service_describe(struct service *service, struct reply *hello_out)
         .cluster = bytes_of(identity->cluster.bytes, sizeof identity->cluster.bytes),
         .node = bytes_of(identity->node.bytes, sizeof identity->node.bytes),
         .data_bytes_max = service->node->data_bytes_max,
+        .formers = bytes_of(formers->clusters, formers_length),
+        .may_lack_formers = may_lack_formers,
     };
 }
 

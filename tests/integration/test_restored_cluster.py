@@ -9,7 +9,9 @@ import re
 import shutil
 import socket
 import time
+import uuid
 
+import wire
 from cluster import Cluster, Member, damage_tables, produce_is_refused, wait_for_one_cluster
 from data_files import copy_data, revert
 from weir_test import (
@@ -61,6 +63,48 @@ def nobody_connects(port):
 def read_stable(node, count):
     arguments = ("consume", "--order", "stable", "--tail", "--limit", str(count))
     return node.weir(*arguments, "--output", "json", seconds=20).json_lines()
+
+
+def lineage(node):
+    """From HELLO: the uuid of the cluster, then the former ones. None if it cannot tell yet."""
+    with wire.Connection(node, hello=False) as connection:
+        reply = connection.ask(wire.HELLO, 1, 1, "test", 0)
+    formers = reply[11] if len(reply) > 11 else b""
+    if formers is None or not any(reply[8]):
+        return None
+    uuids = reply[8] + formers
+    return [str(uuid.UUID(bytes=uuids[at : at + 16])) for at in range(0, len(uuids), 16)]
+
+
+@test
+def all_members_name_the_former_clusters_after_two_restores(folder):
+    first = member(folder, "first")
+    first.start_with()
+    first.produce("/a", "one")
+    expected = lineage(first)
+    expect_equal(expected, [first.cluster_status()["cluster"]["uuid"]])
+    source, old = first, [first]
+    for name in ("second", "third"):
+        founder = restore(folder, source, name)
+        shutil.rmtree(os.path.join(folder, "backup"))
+        for node in old:
+            node.stop()
+        founder.start_with()
+        at_once = wait_until(lambda: lineage(founder), "it has founded a cluster")
+        expected.insert(0, founder.cluster_status()["cluster"]["uuid"])
+        expect_equal(at_once, expected, "the founder's first answer")
+        source = member(folder, name + "-joined")
+        source.start_with(founder)
+        expect_equal(wait_until(lambda: lineage(source), "it has joined", 30), expected)
+        wait_for_one_cluster(founder, source)
+        for node in (founder, source):
+            node.restart()
+            expect_equal(wait_until(lambda: lineage(node), "it has restarted"), expected)
+        wait_for_one_cluster(founder, source)
+        old = [founder, source]
+    joined = restore(folder, source, "joined", "--join")
+    joined.start_with(source)
+    expect_equal(wait_until(lambda: lineage(joined), "it has joined", 30), expected)
 
 
 @test

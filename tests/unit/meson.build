@@ -114,6 +114,7 @@ unit_tests += {
       'session/service_stable',
       'session/service_tails',
       'session/service_subscribe',
+      'session/former_clusters',
       'session/timer',
     ],
     'sources': files(

@@ -66,7 +66,9 @@ void cluster_say_hello(struct scripted_cluster *cluster)
                                          .cluster_name = bytes_of_text("test"),
                                          .cluster = bytes_of(uuid, sizeof uuid),
                                          .node = bytes_of(node, sizeof node),
-                                         .data_bytes_max = 12345},
+                                         .data_bytes_max = 12345,
+                                         .formers = cluster->formers,
+                                         .may_lack_formers = cluster->may_lack_formers},
                            });
 }
 

@@ -12,6 +12,8 @@ struct scripted_cluster {
     struct buffer received; // over this connection, not read yet
     char cluster;           // the uuid is sixteen of it
     char node;              // so is that of the node that answers
+    struct bytes formers;   // in its hello
+    bool may_lack_formers;
 };
 
 // A client of "a:1" and "b:2", in this order; `options` may be NULL. Not connected.

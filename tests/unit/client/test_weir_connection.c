@@ -21,6 +21,32 @@ START_TEST(it_connects_greets_and_says_so)
 }
 END_TEST
 
+START_TEST(it_names_the_clusters_that_a_restored_one_descends_from)
+{
+    struct scripted_cluster cluster;
+    cluster_init(&cluster, NULL);
+    cluster.may_lack_formers = true;
+    const struct weir_connection *made = cluster_greet(&cluster, "a:1");
+    ck_assert(made->may_lack_former);
+    ck_assert_str_eq(made->former_cluster, "");
+    ck_assert_uint_eq(made->former_clusters_count, 0);
+    cluster.now += 2000 * (int64_t)MS;
+    cluster_lose(&cluster);
+    ck_assert_str_eq(cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED)->connection->former_cluster,
+                     "");
+    cluster.may_lack_formers = false;
+    cluster.formers = bytes_of_text("2222222222222222"
+                                    "1111111111111111");
+    made = cluster_greet(&cluster, "b:2");
+    ck_assert(!made->may_lack_former);
+    ck_assert_str_eq(made->former_cluster, "32323232-3232-3232-3232-323232323232");
+    ck_assert_uint_eq(made->former_clusters_count, 2);
+    ck_assert_str_eq(made->former_clusters[0], made->former_cluster);
+    ck_assert_str_eq(made->former_clusters[1], "31313131-3131-3131-3131-313131313131");
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 START_TEST(a_lost_node_is_followed_by_the_next_at_once)
 {
     struct scripted_cluster cluster;
@@ -335,6 +361,7 @@ int main(void)
 {
     Suite *suite = suite_create("client/weir_connection");
     suite_add(suite, it_connects_greets_and_says_so);
+    suite_add(suite, it_names_the_clusters_that_a_restored_one_descends_from);
     suite_add(suite, a_lost_node_is_followed_by_the_next_at_once);
     suite_add(suite, after_a_round_in_vain_it_pauses_longer_and_longer);
     suite_add(suite, connecting_and_hello_take_no_longer_than_allowed);

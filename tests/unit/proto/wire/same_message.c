@@ -447,6 +447,8 @@ static void assert_same_hello(const struct reply_hello *a, const struct reply_he
     assert_same_bytes(a->cluster, b->cluster);
     assert_same_bytes(a->node, b->node);
     ck_assert_uint_eq(a->data_bytes_max, b->data_bytes_max);
+    assert_same_bytes(a->formers, b->formers);
+    ck_assert(a->may_lack_formers == b->may_lack_formers);
 }
 
 static void assert_same_status(const struct reply_status *a, const struct reply_status *b)
