@@ -1,9 +1,11 @@
 // Tokens and their rights.
 
+#include <stdio.h>
 #include <string.h>
 
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/command.h"
+#include "client-cli/common/link_name.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
@@ -19,7 +21,8 @@ enum {
     OPTION_MONITOR,
     OPTION_ADMIN,
     OPTION_EXPIRES,
-    OPTION_URL
+    OPTION_URL,
+    OPTION_LINK,
 };
 enum { RIGHTS_MAX = 32 }; // what libweir takes
 
@@ -29,6 +32,8 @@ struct options {
     const char *produce[RIGHTS_MAX];
     const char *consume[RIGHTS_MAX];
     const char *trim[RIGHTS_MAX];
+    char positions[RIGHTS_MAX][sizeof LINK_FOLDER "/" + LINK_NAME_BYTES_MAX]; // of --link
+    size_t positions_count;
     enum format format;
     const char *word;  // the action's; NULL: not given
     const char *given; // an option that only add and change take; NULL: none
@@ -46,6 +51,10 @@ static const struct argp_option option_table[] = {
     {"consume", OPTION_CONSUME, "NAMES", 0, "It may read the events there; repeatable", 1},
     {"trim", OPTION_TRIM, "NAMES", 0,
      "The events that it produces there may have a time to live (--ttl); repeatable", 1},
+    {"link", OPTION_LINK, "LINK", 0,
+     "The link of this name may keep its position here: it may produce, consume and "
+     "trim " LINK_FOLDER "/LINK; repeatable",
+     1},
     {"monitor", OPTION_MONITOR, NULL, 0, "It may read metrics and status, but no events", 1},
     {"admin", OPTION_ADMIN, NULL, 0, "It may do everything, also change the cluster and tokens", 1},
     {"expires", OPTION_EXPIRES, "WHEN", 0,
@@ -97,6 +106,22 @@ static void add_right(const char **rights, size_t *count, const char *text, cons
         argp_error(state, "%s: too many with '%s', at most %d", option, text, RIGHTS_MAX);
     } else {
         rights[(*count)++] = text;
+    }
+}
+
+static void add_link(struct options *options, const char *name, struct argp_state *state)
+{
+    struct weir_access_action *action = &options->action;
+    if (!link_name_is_valid(name)) {
+        argp_error(state, "--link: '%s' is not the name of a link: " LINK_NAME_RULE, name);
+    } else if (options->positions_count == RIGHTS_MAX) {
+        argp_error(state, "--link: too many with '%s', at most %d", name, RIGHTS_MAX);
+    } else {
+        char *position = options->positions[options->positions_count++];
+        (void)snprintf(position, sizeof options->positions[0], LINK_FOLDER "/%s", name);
+        add_right(options->produce, &action->produce_count, position, "--produce", state);
+        add_right(options->consume, &action->consume_count, position, "--consume", state);
+        add_right(options->trim, &action->trim_count, position, "--trim", state);
     }
 }
 
@@ -159,6 +184,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_TRIM:
         options->given = "--trim";
         add_right(options->trim, &action->trim_count, argument, options->given, state);
+        return 0;
+    case OPTION_LINK:
+        options->given = "--link";
+        add_link(options, argument, state);
         return 0;
     case OPTION_MONITOR:
         options->given = "--monitor";
