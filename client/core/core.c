@@ -62,7 +62,7 @@ int core_new(const struct core_config *config, struct instant now, struct core *
                   .version_max = PROTOCOL_VERSION_MAX,
                   .client_name = bytes_of_text(config->name ? config->name : "libweir"),
                   .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
-                              FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS |
+                              FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS |
                               (config->continues_on_gone ? FEATURE_GONE : 0),
                   .token = config->token},
     };

@@ -281,6 +281,12 @@ static bool is_late(const struct core *core, const struct reply *reply)
             reply->kind == DELIVERY_MARK || is_assigned(reply));
 }
 
+// The node is receiving a large frame. Its bytes have ended the silence, which is all it is for.
+static bool is_progress(const struct reply *reply)
+{
+    return reply->kind == REPLY_PONG && reply->id == 0;
+}
+
 static int on_message(struct core *core, struct bytes message, struct notice *notice)
 {
     int outcome = reply_decode(message, &notice->reply, &core->reason);
@@ -312,7 +318,7 @@ static int on_message(struct core *core, struct bytes message, struct notice *no
         return reason_set(&core->reason, refusal_err(reply->error.code), "the node says: %.*s",
                           (int)reply->error.text.length, (const char *)reply->error.text.data);
     }
-    if (is_late(core, reply)) {
+    if (is_progress(reply) || is_late(core, reply)) {
         return QUIET;
     }
     return protocol_error(core, "a reply without a request");
@@ -401,8 +407,8 @@ static size_t stash_bytes_max(const struct core *core)
 
 static bool is_urgent(struct core *core, const struct reply *reply)
 {
-    if (!core->is_ready || reply->kind == REPLY_HELLO || pending_find(&core->produces, reply->id) ||
-        pending_find(&core->others, reply->id)) {
+    if (!core->is_ready || reply->kind == REPLY_HELLO || is_progress(reply) ||
+        pending_find(&core->produces, reply->id) || pending_find(&core->others, reply->id)) {
         return true;
     }
     const struct client_subscription *subscription = core_subscription(core, reply->id);

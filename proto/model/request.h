@@ -56,6 +56,7 @@ enum feature {
     FEATURE_GONE = 1 << 4,      // reads MARK_GONE; without it WIRE_GONE ends the subscription
     FEATURE_ACCOUNTED = 1 << 5, // gets `accounted` and `replayed` in a subscription's messages
     FEATURE_TRANSACTIONS = 1 << 6, // a node that announces it knows the parts of step.h
+    FEATURE_PROGRESS = 1 << 7,     // gets a PONG with id 0 while one of its frames arrives slowly
 };
 
 enum { TOKEN_LENGTH = 32 };

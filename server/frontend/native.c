@@ -24,14 +24,14 @@
 enum {
     TLS_FIRST_BYTE = 0x16,
     HELLO_DEADLINE_MS = 10000,
-    FRAME_DEADLINE_MS = 30000, // for a frame of no bytes; each of these many adds a second
-    FRAME_BYTES_PER_SECOND = 64 * 1024,
+    FRAME_DEADLINE_MS = 30000, // without a further byte
+    PROGRESS_EVERY_MS = 1000,
     ANSWERS_DEADLINE_MS = 10000,  // for the requests before a frame that was refused
     ENVELOPE_BYTES_MAX = 32,      // of a message up to its id
     HEAD_BYTES_MAX = 512,         // of a message without its views: numbers, names, uuids
     OUTPUT_BYTES_LOW = 64 * 1024, // less than this waits: more is asked for
     SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
-                      FEATURE_GONE | FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS,
+                      FEATURE_GONE | FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS,
 };
 
 static const char NOT_WEIR[] = "not the weir protocol";
@@ -51,7 +51,9 @@ struct native {
     bool is_half;          // a frame is begun, the rest has not come
     struct instant opened; // or when the client lost its access
     bool had_access;       // at its hello, and native_tick has not yet seen it denied
-    struct instant half_since;
+    struct instant half_grew_at;
+    bool wants_progress; // FEATURE_PROGRESS
+    struct instant progress_due;
     size_t half_length; // of what is here
     bool is_ending;     // a frame was refused: nothing more is taken
     struct instant ends_by;
@@ -295,6 +297,7 @@ static int take_hello(struct native *native, const struct request *request)
         hello->version_max < PROTOCOL_VERSION_MAX ? hello->version_max : PROTOCOL_VERSION_MAX;
     item.head.hello.features = hello->features & SERVER_FEATURES;
     native->had_access = session_denial(native->session) == NULL;
+    native->wants_progress = (hello->features & FEATURE_PROGRESS) != 0;
     native->has_hello = true;
     native->failure = send_item(native, &item);
     return native->failure;
@@ -378,14 +381,36 @@ static int end_at_frame(struct native *native, int err, size_t length, size_t le
     return end_with(native, 0, WIRE_MALFORMED, err, "an empty frame is not a message");
 }
 
-// Notes that a frame has begun and its rest has not come, or that there is none.
-static void note_half(struct native *native, size_t length, struct instant now)
+// A client cannot tell a slow line from a dead node: its ping waits behind the frame, and buffers
+// on the way hide how much has arrived. Other output does as well, so none piles up.
+static int tell_progress(struct native *native, struct instant now)
 {
-    if (length > 0 && !native->is_half) {
-        native->half_since = now;
+    if (!native->wants_progress || native->output.bytes > 0 ||
+        !instant_reached(native->progress_due, now)) {
+        return 0;
     }
+    native->progress_due = instant_add(now, duration_ms(PROGRESS_EVERY_MS));
+    const struct session_item pong = {
+        .head = {.kind = REPLY_PONG, .cursor = session_cursor(native->session)}};
+    return send_item(native, &pong);
+}
+
+// Notes that a frame has begun and its rest has not come, or that there is none. A frame may take
+// any time while it grows: server/net/uploads.c refuses slow ones when memory is short, and a
+// client without access is closed after HELLO_DEADLINE_MS anyway.
+static int note_half(struct native *native, size_t length, struct instant now)
+{
+    bool is_new = length > 0 && !native->is_half;
+    bool has_grown = native->is_half && length > native->half_length;
     native->is_half = length > 0;
     native->half_length = length;
+    if (is_new || has_grown) {
+        native->half_grew_at = now;
+    }
+    if (is_new) {
+        native->progress_due = instant_add(now, duration_ms(PROGRESS_EVERY_MS));
+    }
+    return has_grown ? tell_progress(native, now) : 0;
 }
 
 static int native_feed(struct frontend *frontend, struct bytes bytes, struct instant now,
@@ -419,11 +444,13 @@ static int native_feed(struct frontend *frontend, struct bytes bytes, struct ins
             rest = behind;
         }
     }
+    if (outcome >= 0) {
+        outcome = note_half(native, outcome == SESSION_SATURATED ? 0 : rest.length, now);
+    }
     if (outcome < 0) {
         native->failure = outcome;
         return outcome;
     }
-    note_half(native, outcome == SESSION_SATURATED ? 0 : rest.length, now);
     *taken_out = bytes.length - rest.length;
     *wanted_out = wanted;
     return 0;
@@ -472,8 +499,7 @@ static int native_refuse(struct frontend *frontend, struct bytes begun, const ch
 
 static struct instant half_deadline(const struct native *native)
 {
-    int64_t extra_ms = (int64_t)(native->half_length / FRAME_BYTES_PER_SECOND) * 1000;
-    return instant_add(native->half_since, duration_ms(FRAME_DEADLINE_MS + extra_ms));
+    return instant_add(native->half_grew_at, duration_ms(FRAME_DEADLINE_MS));
 }
 
 static bool has_just_lost_access(const struct native *native)
@@ -535,7 +561,7 @@ static int native_tick(struct frontend *frontend, struct instant now)
     }
     if (native->is_half && instant_reached(half_deadline(native), now)) {
         return end_with(native, 0, WIRE_MALFORMED, ERR_TIMEOUT,
-                        "the rest of a frame did not arrive within 30 seconds");
+                        "no more of a frame has arrived for 30 seconds");
     }
     return 0;
 }
@@ -545,7 +571,7 @@ const struct frontend_ops FRONTEND_NATIVE = {
     .protocol = PROTOCOL_NATIVE,
     .open = native_open,
     .feed = native_feed,
-    .sees_progress = true, // a large frame has more time, the more of it has come
+    .sees_progress = true, // a frame has time as long as it grows
     .refuse = native_refuse,
     .input_ended = native_input_ended,
     .waits_for_cluster = native_waits_for_cluster,

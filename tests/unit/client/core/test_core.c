@@ -247,6 +247,24 @@ START_TEST(hello_has_a_time_limit)
 }
 END_TEST
 
+START_TEST(a_node_that_tells_its_progress_is_not_silent)
+{
+    struct scripted_node node;
+    node_init(&node, true);
+    produce(&node, 1, 0);
+    uint64_t produce_id = node_take(&node).id;
+    for (unsigned i = 0; i < 30; i++) {
+        node.now.ns += 9 * SECOND_NS;
+        node_reply(&node, &(struct reply){.kind = REPLY_PONG, .cursor = bytes_of("\x80", 1)});
+        core_tick(node.core, node.now);
+        expect_nothing(&node);
+    }
+    node_produced(&node, produce_id, 1, 1);
+    expect_notice(&node, NOTICE_PRODUCED);
+    node_deinit(&node);
+}
+END_TEST
+
 START_TEST(silence_is_met_with_a_ping_and_then_with_an_error)
 {
     struct scripted_node node;
@@ -333,6 +351,7 @@ int main(void)
     suite_add(suite, an_error_about_the_connection_ends_it_with_its_text);
     suite_add(suite, what_came_before_the_end_is_still_handed_out);
     suite_add(suite, hello_has_a_time_limit);
+    suite_add(suite, a_node_that_tells_its_progress_is_not_silent);
     suite_add(suite, silence_is_met_with_a_ping_and_then_with_an_error);
     suite_add(suite, too_many_requests_are_refused_and_leave_nothing);
     suite_add(suite, output_survives_any_way_of_sending_it);

@@ -239,7 +239,19 @@ START_TEST(hello_must_come_within_ten_seconds)
 }
 END_TEST
 
-START_TEST(rest_of_a_frame_must_come_within_thirty_seconds)
+// Shows the front end an incomplete frame, as net does. Returns how many bytes it wants.
+static size_t feed_again(void)
+{
+    size_t taken;
+    size_t wanted;
+    ck_assert_int_eq(client.frontend->ops->feed(client.frontend, buffer_bytes(&client.unfed),
+                                                fixture.now, &taken, &wanted),
+                     0);
+    ck_assert_uint_eq(taken, 0);
+    return wanted;
+}
+
+START_TEST(frame_is_dropped_after_thirty_seconds_without_progress)
 {
     begin(NULL);
     native_hello(&client);
@@ -248,7 +260,12 @@ START_TEST(rest_of_a_frame_must_come_within_thirty_seconds)
     struct instant due = client.frontend->ops->deadline(client.frontend);
     ck_assert_int_eq(due.ns, instant_add(fixture.now, duration_ms(30000)).ns);
     fixture.now = instant_add(fixture.now, duration_ms(20000));
-    native_feed(&client, bytes_of("\x02", 1)); // a byte more does not postpone it
+    native_feed(&client, bytes_of("\x02", 1)); // a byte more postpones it
+    (void)feed_again();
+    due = instant_add(fixture.now, duration_ms(30000));
+    ck_assert_int_eq(client.frontend->ops->deadline(client.frontend).ns, due.ns);
+    fixture.now = instant_add(fixture.now, duration_ms(5000));
+    (void)feed_again(); // the same bytes do not
     ck_assert_int_eq(client.frontend->ops->deadline(client.frontend).ns, due.ns);
     native_feed(&client, bytes_of("\x02", 1));
     native_expect(&client, REPLY_PONG, 2);
@@ -260,24 +277,39 @@ START_TEST(rest_of_a_frame_must_come_within_thirty_seconds)
 }
 END_TEST
 
+// Feeds most of a frame of 1 MiB at 64 kbit/s. Returns how often the node has told its progress.
+static unsigned trickle(uint32_t features)
+{
+    static const uint8_t part[4000];
+    struct reply reply;
+    unsigned pongs = 0;
+    begin(NULL);
+    native_request(
+        &client,
+        &(struct request){.kind = REQUEST_HELLO,
+                          .id = 1,
+                          .hello = {.version_min = 1, .version_max = 1, .features = features}});
+    ck_assert_uint_eq(native_expect(&client, REPLY_HELLO, 1).hello.features, features);
+    ck_assert_int_eq(buffer_append(&client.unfed, bytes_of("\0\x10\0\0", 4)), 0);
+    client.wanted = feed_again();
+    for (unsigned i = 0; i < 260; i++) {
+        fixture.now = instant_add(fixture.now, duration_ms(500));
+        ck_assert_int_eq(buffer_append(&client.unfed, bytes_of(part, sizeof part)), 0);
+        ck_assert_uint_eq(feed_again(), MIB + 4);
+        ck_assert_int_eq(client.frontend->ops->tick(client.frontend, fixture.now), 0);
+        native_pull(&client);
+        for (; native_reply(&client, &reply); pongs++) {
+            ck_assert(reply.kind == REPLY_PONG && reply.id == 0);
+        }
+    }
+    end();
+    return pongs;
+}
+
 START_TEST(large_frame_may_take_its_time)
 {
-    static uint8_t part[256 * KIB];
-    begin(NULL);
-    native_hello(&client);
-    client.wanted = 5;
-    memcpy(part, "\0\x20\0\0", 4); // 2 MiB
-    ck_assert_int_eq(buffer_append(&client.unfed, bytes_of(part, sizeof part)), 0);
-    size_t taken;
-    size_t wanted;
-    ck_assert_int_eq(client.frontend->ops->feed(client.frontend, buffer_bytes(&client.unfed),
-                                                fixture.now, &taken, &wanted),
-                     0);
-    ck_assert_uint_eq(taken, 0);
-    ck_assert_uint_eq(wanted, 2 * MIB + 4);
-    ck_assert_int_eq(client.frontend->ops->deadline(client.frontend).ns,
-                     instant_add(fixture.now, duration_ms(30000 + 4 * 1000)).ns);
-    end();
+    ck_assert_uint_eq(trickle(0), 0);
+    ck_assert_uint_eq(trickle(FEATURE_PROGRESS), 130);
 }
 END_TEST
 
@@ -431,7 +463,7 @@ int main(void)
     suite_add(suite, clients_without_features_get_slices);
     suite_add(suite, output_of_a_client_that_does_not_read_is_bounded);
     suite_add(suite, hello_must_come_within_ten_seconds);
-    suite_add(suite, rest_of_a_frame_must_come_within_thirty_seconds);
+    suite_add(suite, frame_is_dropped_after_thirty_seconds_without_progress);
     suite_add(suite, large_frame_may_take_its_time);
     suite_add(suite, closing_at_any_moment_frees_everything);
     suite_add(suite, a_new_connection_needs_a_token_at_once);
