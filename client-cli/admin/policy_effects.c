@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "client-cli/common/link_name.h"
 #include "client-cli/common/program_namespace.h"
 #include "client-cli/common/views.h"
 #include "proto/model/glob.h"
@@ -229,7 +230,7 @@ static int compare_policies(struct comparison *comparison, const struct weir_res
     return err == WEIR_NOTHING ? 0 : err;
 }
 
-// --- Blobs and programs --------------------------------------------------------------------------
+// --- Blobs, programs and links -------------------------------------------------------------------
 
 // Namespaces in which weir's own commands keep data that must stay whole.
 struct folder {
@@ -242,6 +243,8 @@ static const struct folder FOLDERS[] = {
     {"blobs", BLOB_PREFIX "*", "a blob that loses a part cannot be read"},
     {"programs", PROGRAM_NAMESPACE_PREFIX "*",
      "a program that loses its newest version cannot start"},
+    {"links", LINK_FOLDER "/*",
+     "a link that loses its position in " LINK_FOLDER " may copy events twice"},
 };
 
 // Counts one page of names. A node that cannot list them must not keep an administrator from
@@ -264,6 +267,14 @@ static bool count_matches(struct weir *weir, const char *pattern, const struct g
     return result->has_more || outcome != WEIR_NOTHING;
 }
 
+// Wildcards skip a name part that begins with a dot, so the pattern must spell that dot out.
+static bool skips_folder(const struct comparison *comparison, const struct folder *folder)
+{
+    struct bytes pattern = comparison->rule.limits.glob;
+    return folder->pattern[1] == '.' && !glob_is_everything(comparison->rule.glob) &&
+           !memchr(pattern.data, '.', pattern.length);
+}
+
 static int compare_folder(struct comparison *comparison, struct weir *weir,
                           const struct folder *folder, struct json_writer *json)
 {
@@ -272,7 +283,8 @@ static int compare_folder(struct comparison *comparison, struct weir *weir,
     if (err != 0) {
         return err;
     }
-    bool overlaps = glob_may_overlap(comparison->rule.glob, glob);
+    bool overlaps =
+        glob_may_overlap(comparison->rule.glob, glob) && !skips_folder(comparison, folder);
     glob_free(glob);
     if (!overlaps) {
         json_write_format(json, ",\"%s\":null", folder->kind);

@@ -1,5 +1,5 @@
-// Describes the side effects of a new policy: the policy that it replaces, and the policies, blobs
-// and programs whose events it would remove early.
+// Describes the side effects of a new policy: the policy that it replaces, and the policies, blobs,
+// programs and links whose events it would remove early.
 #pragma once
 
 #include "client-cli/common/command.h"

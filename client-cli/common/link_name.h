@@ -18,3 +18,9 @@ static inline bool link_name_is_valid(const char *name)
     return length > 0 && length <= LINK_NAME_BYTES_MAX && name[length] == '\0' && name[0] != '-' &&
            name[0] != '_';
 }
+
+// Whether the namespace or pattern, which need not end with a NUL, lies in LINK_FOLDER.
+static inline bool link_folder_has(const void *name, size_t length)
+{
+    return length >= sizeof LINK_FOLDER && memcmp(name, LINK_FOLDER "/", sizeof LINK_FOLDER) == 0;
+}

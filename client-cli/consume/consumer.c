@@ -17,6 +17,7 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/gone_notices.h"
+#include "client-cli/common/link_name.h"
 #include "client-cli/common/losses.h"
 #include "client-cli/common/progress.h"
 #include "client-cli/common/wakes.h"
@@ -212,9 +213,17 @@ static bool is_time_to_flush(struct consumer *consumer)
     return length >= PIPE_SMALL_BYTES && length >= consumer->pipe_room;
 }
 
+static bool is_left_out(const struct consumer *consumer, struct weir_bytes names)
+{
+    return consumer->options->skips_links && link_folder_has(names.data, names.length);
+}
+
 static enum step print(struct consumer *consumer, const struct weir_event *event)
 {
     consumer->waits_for = 0;
+    if (is_left_out(consumer, event->name)) {
+        return STEP_ON;
+    }
     int err = print_event(&consumer->output, consumer->options->format, event);
     if (err != 0) {
         char id[WEIR_ID_TEXT_SIZE];
@@ -341,7 +350,8 @@ static enum step on_mark(struct consumer *consumer, const struct weir_mark *mark
         return print_frontier(consumer, mark->at);
     } else if (mark->kind == WEIR_MARK_WAITING) {
         say_waiting(consumer, mark->at.actor);
-    } else if (mark->kind == WEIR_MARK_GONE) {
+    } else if (mark->kind == WEIR_MARK_GONE &&
+               (mark->gone->has_others || !is_left_out(consumer, mark->gone->names))) {
         progress_clear(&consumer->progress);
         gone_say(mark->gone, &consumer->gone_said);
     }

@@ -14,6 +14,7 @@ struct consumer_options {
     bool says_heartbeats;
     bool prints_all_marks; // as JSON lines between the events
     bool is_export;        // cursors stand between the events, see export_marks.h
+    bool skips_links;      // events in LINK_FOLDER are not printed
     const char *cluster;   // uuid of the only one that will do; NULL: any, or that of the file
     uint64_t expected;     // events, for the progress; 0: not known
     uint64_t *printed_out; // events; NULL: not asked

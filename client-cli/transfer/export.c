@@ -15,6 +15,7 @@
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/format_options.h"
 #include "client-cli/common/gone_notices.h"
+#include "client-cli/common/link_name.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/whole_file.h"
 #include "client-cli/consume/consumer.h"
@@ -67,6 +68,8 @@ static const struct argp export_argp = {
            "Each event is a line of JSON with its id, time, parent and attributes. If FILE exists, "
            "the export continues where the last one ended or was interrupted, with the same -n. "
            "Without -n, it has what the token may read, and continues only with the same rights. "
+           "The positions of links in " LINK_FOLDER
+           " are left out, unless a pattern begins with that folder. "
            "Exit status 9: the events of the node are exported, but another member cannot be "
            "reached or is ahead, so newer events may be missing.\n"
            "\n"
@@ -248,6 +251,17 @@ static int check_complete(const struct freshness *freshness)
     return STATUS_NOT_CURRENT;
 }
 
+// Positions mean nothing in another cluster, and `import` refuses their trimmed namespaces.
+static bool names_link_folder(const struct patterns *patterns)
+{
+    for (size_t i = 0; i < patterns->count; i++) {
+        if (link_folder_has(patterns->texts[i], strlen(patterns->texts[i]))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int export_events(const struct cli *cli, const struct options *options, struct place *place)
 {
     uint64_t events = 0;
@@ -278,6 +292,7 @@ static int export_events(const struct cli *cli, const struct options *options, s
         .cluster = place->cluster,
         .expected = options->patterns.count == 0 && !place->cursor ? events : 0,
         .is_export = true,
+        .skips_links = !names_link_folder(&options->patterns),
         .printed_out = &printed,
         .check_reads = options->patterns.count == 0 ? check_reads : NULL,
         .context = place,
