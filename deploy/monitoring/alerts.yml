@@ -75,7 +75,8 @@ groups:
   - name: weir-subscriptions
     rules:
       - alert: WeirSubscriptionLagging
-        expr: max by (job, subscription) (weir_subscription_lag_seconds) > 900
+        expr: >-
+          max by (job, subscription) (weir_subscription_lag_seconds{subscription!~"link[.].+"}) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -83,6 +84,19 @@ groups:
           description: >-
             `weir subscriptions show` lists its consumers. Start more of them, or delete the
             subscription if nobody needs it.
+
+      # A link moves its bookmark once a minute, so a healthy one is up to a minute behind.
+      - alert: WeirLinkBehind
+        expr: >-
+          max by (job, subscription) (weir_subscription_lag_seconds{subscription=~"link[.].+"}) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the bookmark {{ $labels.subscription }} of a link is over 15 minutes behind"
+          description: >-
+            The link is stopped, cut off, too slow, or waits at an event that does not fit. Its log
+            says why, and `weir link list` at its target shows how far it has got. Delete the
+            bookmark only if the link has ended for good, and take it out of --done-by first.
 
       - alert: WeirEventsParked
         expr: sum by (job, subscription) (increase(weir_subscription_parked_events_total[1h])) > 0
@@ -97,11 +111,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has removed jobs that a subscription had not finished"
           description: >-
-            The node's log names the subscription. Start more consumers, raise the policy's limit,
-            or use `weir retention set --done-by`.
+            The node's log names the subscription. Start more consumers, or for a bookmark link.NAME
+            mend its link. Or raise the policy's limit, or use `weir retention set --done-by`.
 
       - alert: WeirSubscriptionStopped
-        expr: max by (job, subscription) (weir_subscription_at_open_limit) == 1
+        expr: >-
+          max by (job, subscription) (weir_subscription_at_open_limit{subscription!~"link[.].+"}) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -116,4 +131,6 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.instance }} has no metrics for {{ $value }} subscriptions"
-          description: A node reports at most 1,000 subscriptions. Delete those that nobody needs.
+          description: >-
+            A node reports at most 1,000 subscriptions. Delete those that nobody needs, but keep the
+            bookmarks (link.NAME) of links that are in use.

@@ -82,6 +82,36 @@ def the_rules_are_valid_and_only_existing_metrics_are_used(folder):
     expect_equal(listed, re.findall(r"alert: (\w+)", read(RULES)), "the alerts of the page")
 
 
+@test
+def bookmarks_of_links_have_their_own_alert(folder):
+    lags = {"link.cut": "0+60x30", "link.well": "0 60 " * 15, "linked": "0+60x30"}
+    series = [
+        {"series": f'{metric}{{job="weir",subscription="{name}"}}', "values": values}
+        for name, lag in lags.items()
+        for metric, values in (
+            ("weir_subscription_lag_seconds", lag.strip()),
+            ("weir_subscription_at_open_limit", "1x30"),
+        )
+    ]
+    firing = [
+        {"labels": f'{{alertname="{alert}",subscription="{name}"}}', "value": 1}
+        for alert, name in (
+            ("WeirLinkBehind", "link.cut"),
+            ("WeirSubscriptionLagging", "linked"),
+            ("WeirSubscriptionStopped", "linked"),
+        )
+    ]
+    expression = 'sum by (alertname, subscription) (ALERTS{alertstate="firing"})'
+    check = {"expr": expression, "eval_time": "25m", "exp_samples": firing}
+    case = {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
+    path = os.path.join(folder, "test.json")
+    with open(path, "w", encoding="utf-8") as file:
+        json.dump({"rule_files": [RULES], "tests": [case]}, file)
+    command = ["promtool", "test", "rules", path]
+    result = subprocess.run(command, text=True, capture_output=True, timeout=60)
+    expect(result.returncode == 0, "other alerts fire", result.stdout, result.stderr)
+
+
 @slow_test
 def prometheus_fills_the_dashboard_and_alerts_when_a_node_is_killed(folder):
     with Cluster(folder, 3, env=secret_env(folder)) as cluster:
