@@ -1,12 +1,15 @@
 # What is installed besides programs, libraries and their man pages.
 prefix = get_option('prefix')
 etc = prefix / get_option('sysconfdir')
-foreach unit : ['weir-server.service', 'weir-server@.service']
+foreach unit : ['weir-server.service', 'weir-server@.service', 'weir-link@.service']
   configure_file(
     input: 'systemd' / unit,
     output: unit,
     command: [
       'sed',
+      '-e',
+      's|/usr/share/weir|' + prefix / get_option('datadir') / 'weir|',
+      '-e',
       's|/usr/bin/weir|' + prefix / get_option('bindir') / 'weir|; s|/etc/weir|' + etc / 'weir|',
       '@INPUT@',
     ],
@@ -19,6 +22,7 @@ endforeach
 
 install_data(
   'systemd/keep-instance-directories',
+  'systemd/run-link',
   install_dir: get_option('datadir') / 'weir',
   install_mode: 'rwxr-xr-x',
   install_tag: 'runtime',

@@ -269,6 +269,10 @@ def what_a_machine_needs_is_in_its_place(folder):
             f"ExecStart={options['prefix']}/bin/weir-server --config {etc}/weir.yaml",
         "lib/systemd/system/weir-server@.service":
             f"ExecStart={options['prefix']}/bin/weir-server --config {etc}/%i.yaml",
+        "lib/systemd/system/weir-link@.service":
+            f"ExecStart={options['prefix']}/share/weir/run-link {options['prefix']}/bin/weir %i"
+            " $OPTIONS",
+        "share/weir/run-link": "set -eu",
         "share/bash-completion/completions/weir": "complete -F _weir weir",
         "share/zsh/site-functions/_weir": "#compdef weir",
         "share/fish/vendor_completions.d/weir.fish": "complete -c weir -f",

@@ -62,18 +62,26 @@ rm -f /usr/sbin/policy-rc.d
 cat > /usr/bin/systemctl <<'END'
 #!/bin/sh
 echo "$*" >> /run/calls
-test "$1" != list-units || printf 'weir-server@%s.service loaded active running weir\\n' a b
+case "$*" in
+    list-units*weir-server@*) printf 'weir-server@%s.service loaded active running weir\\n' a b ;;
+    list-units*weir-link@*) echo 'weir-link@shop.service loaded active running weir' ;;
+esac
 END
 dpkg --install /run/packages/weir-server_*.deb
 test "$(grep try-restart /run/calls | xargs)" = \\
     "try-restart weir-server@a.service try-restart weir-server@b.service"
 test "$(ls -d /etc/systemd/system/weir-server@*)" = /etc/systemd/system/weir-server@a.service.d
+dpkg --install /run/packages/weir_*.deb
+grep -qxF "try-restart weir-link@shop.service" /run/calls
+test -f /lib/systemd/system/weir-link@.service
+test -x /usr/share/weir/run-link
 dpkg-query -W -f '${Depends}' weir-server | grep -qw procps # for ExecReload
 dpkg-query -W -f '${Depends}' weir | grep -qw ca-certificates
 
 dpkg --purge weir-server weir libweir-dev libweir-json0 libweir0
 test -z "$(ls -d /etc/weir /usr/bin/weir* /etc/systemd/system/weir-server@* 2>/dev/null)"
 grep -qxF "stop weir-server@*.service" /run/calls
+grep -qxF "stop weir-link@*.service" /run/calls
 
 dpkg --install /run/packages/*.deb
 serve
