@@ -28,10 +28,7 @@ static int ask_for_counter(const struct cli *cli, struct weir *weir, uint64_t *c
     if (err >= 0) {
         err = version_vector_parse(bytes_of_text(cursor), &held, &reason);
     }
-    uint64_t counter = 0;
-    for (uint32_t i = 0; i < held.count; i++) {
-        counter = held.entries[i].counter > counter ? held.entries[i].counter : counter;
-    }
+    uint64_t counter = version_vector_highest(&held);
     version_vector_deinit(&held);
     if (err != 0) {
         cli_say("cannot read the node's cursor: %s", err_text(err));

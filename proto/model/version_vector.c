@@ -186,6 +186,15 @@ int version_vector_merge_before(struct version_vector *to, const struct version_
     return 0;
 }
 
+uint64_t version_vector_highest(const struct version_vector *vector)
+{
+    uint64_t highest = 0;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        highest = vector->entries[i].counter > highest ? vector->entries[i].counter : highest;
+    }
+    return highest;
+}
+
 bool version_vector_includes(const struct version_vector *a, const struct version_vector *b)
 {
     uint32_t at = 0;

@@ -59,6 +59,9 @@ static inline bool version_vector_covers(const struct version_vector *vector, st
     return version_vector_get(vector, id.actor) >= id.counter;
 }
 
+// Returns the highest counter of all actors, or 0.
+uint64_t version_vector_highest(const struct version_vector *vector);
+
 // Whether a holds everything that b holds.
 bool version_vector_includes(const struct version_vector *a, const struct version_vector *b);
 bool version_vector_equal(const struct version_vector *a, const struct version_vector *b);

@@ -297,12 +297,7 @@ static struct router_link *leader_link(const struct router *router, const struct
 // earlier plain produces, because the session's loop saw those before it sent the request.
 static uint64_t highest_counter(const struct service *service)
 {
-    const struct version_vector *vector = store_port_vector(service->port);
-    uint64_t highest = 0;
-    for (uint32_t i = 0; i < vector->count; i++) {
-        highest = vector->entries[i].counter > highest ? vector->entries[i].counter : highest;
-    }
-    return highest;
+    return version_vector_highest(store_port_vector(service->port));
 }
 
 static bool has_room(const struct router_link *link, const struct numbered_request *request)

@@ -29,6 +29,9 @@ enum {
 
 static const char TEXT_STUCK[] = "this node's disk is full, so it does not receive the new events "
                                  "of other nodes: use another node, or free disk space";
+static const char TEXT_START_AHEAD[] =
+    "from: this node has not reached the id in time. Check the id, use another node, or wait "
+    "longer with timeout=1m; for new events, use from=end";
 
 // --- Life --------------------------------------------------------------------------------------
 
@@ -378,6 +381,45 @@ void subscription_advance(struct subscription *subscription)
 
 // --- Requests ----------------------------------------------------------------------------------
 
+// Every later arrival is delivered, so a tail that began now would get events before its start. A
+// native client prevents that with `after`. An HTTP client cannot make a cursor of an id.
+static bool starts_ahead(const struct subscription *subscription)
+{
+    const struct session *session = subscription->session;
+    return session->protocol == PROTOCOL_HTTP && subscription->start == START_AT_ID &&
+           subscription->end == END_NEVER &&
+           subscription->start_id.counter - 1 >
+               version_vector_highest(store_port_vector(session->service->port));
+}
+
+// The id need not exist, so at the deadline it is enough that any actor has reached its counter.
+static void start_resolved(struct waiter *waiter, int result)
+{
+    struct subscription *subscription = container_of(waiter, struct subscription, waiter);
+    if (result == ERR_CLOSED) {
+        subscription_fail(subscription, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+    } else if (starts_ahead(subscription)) {
+        subscription_fail(subscription, WIRE_TIMEOUT, TEXT_START_AHEAD);
+    } else {
+        subscription_begin(subscription);
+    }
+}
+
+// `after` is covered. The wait for the start has the same deadline.
+static void begin_or_await_start(struct subscription *subscription)
+{
+    if (!starts_ahead(subscription)) {
+        subscription_begin(subscription);
+        return;
+    }
+    struct waiter *waiter = &subscription->waiter;
+    const struct event_id id = subscription->start_id;
+    waiter->resolve = start_resolved;
+    if (version_vector_raise(&waiter->need, id.actor, id.counter - 1) || waiter_begin(waiter)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    }
+}
+
 static void subscription_resolved(struct waiter *waiter, int result)
 {
     struct subscription *subscription = container_of(waiter, struct subscription, waiter);
@@ -394,7 +436,7 @@ static void subscription_resolved(struct waiter *waiter, int result)
                                 "outdated: use another node, or start without the cursor"
                               : session_late_text(subscription->session, TEXT_AFTER_LATE));
     } else {
-        subscription_begin(subscription);
+        begin_or_await_start(subscription);
     }
 }
 
@@ -551,7 +593,7 @@ void subscription_submit(struct session *session, const struct request *request)
     if (subscription_would_only_wait(subscription)) {
         subscription_fail(subscription, WIRE_BUSY, TEXT_STUCK);
     } else if (waiter_is_covered(&subscription->waiter)) {
-        subscription_begin(subscription);
+        begin_or_await_start(subscription);
     } else if (waiter_begin(&subscription->waiter)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     }

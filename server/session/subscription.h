@@ -19,7 +19,7 @@ struct session_item;
 enum { PROGRESS_EVENTS = 65536 }; // a mark is sent after so many events without a match
 
 enum subscription_state {
-    SUBSCRIPTION_WAITING,  // for `after`
+    SUBSCRIPTION_WAITING,  // for `after`, or for the id of its start
     SUBSCRIPTION_STARTING, // the store looks for the start
     SUBSCRIPTION_REPLAY,   // canonical order, up to what was here at the start
     SUBSCRIPTION_LIVE,     // order of arrival

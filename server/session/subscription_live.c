@@ -48,19 +48,10 @@ static void pass_block(struct subscription *subscription, uint64_t ordinal_last,
     }
 }
 
-static uint64_t highest(const struct version_vector *vector)
-{
-    uint64_t highest = 0;
-    for (uint32_t i = 0; i < vector->count; i++) {
-        highest = vector->entries[i].counter > highest ? vector->entries[i].counter : highest;
-    }
-    return highest;
-}
-
 // Whether the block comes late: below what the subscription has passed. Only a planted bug asks.
 static bool is_low(const struct subscription *subscription, const struct live_block *next)
 {
-    return highest(&next->last) < highest(&subscription->cursor);
+    return version_vector_highest(&next->last) < version_vector_highest(&subscription->cursor);
 }
 
 // Passes blocks in which nothing matches, up to one that may hold something.

@@ -183,6 +183,31 @@ def a_cursor_continues_after_a_restart_and_in_its_own_cluster_alone(folder):
 
 
 @test
+def following_from_an_id_that_is_ahead_gives_no_earlier_events(folder):
+    server = Server(folder)
+    server.produce("/a", "1")
+    follow = "/events?follow&limit=1&from="
+    answer = Answer(server, follow + "99999.1&timeout=50ms")
+    expect_equal(answer.status, 503, "status")
+    problem = json.loads(answer.text())
+    expect("from" in problem["detail"] and "timeout" in problem["type"], "no cause", problem)
+    expect_equal(read_lines(server, "/events?from=99999.1")[0], [], "events without follow")
+
+    # The id need not exist: actor 9 does not, and neither does the next id.
+    waits = {"2.1&timeout=1ms": "2", "4.1&timeout=1m": "4", "4.9&timeout=2s": "5"}
+    connections = {start: server.connect() for start in waits}
+    for start, connection in connections.items():
+        connection.sendall(f"GET {follow}{start} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+    ask(server, "GET", "/status")
+    server.produce("/a", "2", "3", "4", "5")
+    for start, connection in connections.items():
+        with connection, http.client.HTTPResponse(connection) as response:
+            response.begin()
+            found = [json.loads(line).get("data") for line in response]
+        expect_equal([data for data in found if data], [waits[start]], f"events from {start}")
+
+
+@test
 def a_backlog_has_a_cursor_line_every_100_events_or_64_kib(folder):
     server = Server(folder)
     ids = server.produce_lines("/a", ["x"] * 350 + ["y" * 30_000] * 10 + ["z" * 200_000, "x"])
