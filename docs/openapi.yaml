@@ -830,7 +830,7 @@ components:
     timeout:
       name: timeout
       in: query
-      description: The longest wait for wait-for, replicas and reply.
+      description: The longest wait for wait-for, replicas, reply, and with follow for the id of from.
       schema: {$ref: "#/components/schemas/Duration"}
     now:
       name: now
@@ -981,6 +981,7 @@ components:
         number: {type: [integer, "null"]}
         timestamp: *timestamp
         repeated: {type: boolean, description: An earlier request has stored the transaction.}
+        remark: {type: string, description: "The transaction is stored, but something may be wrong."}
         cursor: *cursor
         parts:
           description: The result of each part; null for a repeat.

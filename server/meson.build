@@ -282,6 +282,7 @@ frontend_sources = files(
   'frontend/http/metrics.c',
   'frontend/http/next.c',
   'frontend/http/next_request.c',
+  'frontend/http/notes.c',
   'frontend/http/parameter.c',
   'frontend/http/parser.c',
   'frontend/http/produce.c',

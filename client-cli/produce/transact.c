@@ -10,6 +10,7 @@
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/text_decoder.h"
 #include "client-cli/common/views.h"
+#include "client-cli/produce/name_slips.h"
 #include "client-cli/produce/produce_file.h"
 #include "client-cli/produce/transaction_parts.h"
 
@@ -18,6 +19,7 @@ enum {
     OPTION_TIMEOUT,
     OPTION_ENCODING,
     LEADER_TIMEOUT_MS = 6000, // lets it hear "no leader" from two nodes
+    SLIPS_ASKED_MAX = 3,      // each question may take a second
 };
 
 struct options {
@@ -249,9 +251,29 @@ static void advise_on_repeating(const struct options *options,
 
 // --- The command -------------------------------------------------------------------------------
 
-static int transact(const struct cli *cli, const struct options *options, struct weir *weir,
-                    const struct transaction_json *transaction, const struct weir_part *parts)
+// Returns whether a namespace looks like a mistake. Only the first such namespace is named.
+static bool find_slip(struct weir *weir, const struct weir_draft *drafts, size_t count,
+                      struct reason *text_out)
 {
+    struct name_slips slips = {0};
+    bool is_found = false;
+    uint32_t asked = 0;
+    for (size_t i = 0; !is_found && i < count && asked < SLIPS_ASKED_MAX; i++) {
+        size_t told = slips.told.length;
+        is_found = name_slips_find(&slips, weir, drafts[i].name, text_out);
+        asked += slips.told.length > told;
+    }
+    name_slips_deinit(&slips);
+    return is_found;
+}
+
+static int transact(const struct cli *cli, const struct options *options, struct weir *weir,
+                    const struct transaction_json *transaction,
+                    const struct transaction_parts *parts)
+{
+    struct reason slip;
+    bool has_slip = !cli->connection.is_quiet &&
+                    find_slip(weir, parts->drafts, transaction->events_count, &slip);
     uint64_t default_ms = LEADER_TIMEOUT_MS + (uint64_t)options->after.timeout_ms;
     const struct weir_produce_options how = {
         .size = sizeof how,
@@ -263,7 +285,7 @@ static int transact(const struct cli *cli, const struct options *options, struct
                                                 : WEIR_TIMEOUT_NEVER,
     };
     uint64_t ticket;
-    int outcome = weir_transact(weir, parts, transaction->parts_count, &how, &ticket);
+    int outcome = weir_transact(weir, parts->parts, transaction->parts_count, &how, &ticket);
     if (outcome != 0) {
         return cli_failed(weir, outcome);
     }
@@ -276,6 +298,12 @@ static int transact(const struct cli *cli, const struct options *options, struct
         return status;
     }
     if (produced.err == 0) {
+        if (has_slip) {
+            cli_say("%s", slip.text);
+        }
+        if (produced.is_not_after_parent) {
+            cli_say("an event is not ordered after its parent, which did not arrive here in time");
+        }
         return print_result(cli, options, transaction, &produced);
     }
     cli_say("%s", produced.text);
@@ -297,7 +325,7 @@ static int connect_and_transact(const struct cli *cli, const struct options *opt
         status = cli_open(cli, WEIR_RECONNECT_LATER, 0, &weir);
     }
     if (status == 0) {
-        status = transact(cli, options, weir, transaction, parts.parts);
+        status = transact(cli, options, weir, transaction, &parts);
     }
     weir_free(weir);
     transaction_parts_deinit(&parts);

@@ -117,7 +117,11 @@ void transaction_explain_conflict(struct bytes steps, struct bytes results, stru
     uint32_t index = transaction_failed_part(results);
     const struct step_result result = step_result_at(results, index);
     const struct step part = transaction_part_at(steps, index);
-    if (result.outcome == STEP_PLAIN_ONLY) {
+    if (result.outcome == STEP_PLAIN_ONLY && part_kind_is_trim(part.kind)) {
+        part_reason(reason, 0, index, count, part.name,
+                    "the namespace has only plain events, which cannot be trimmed; nothing was "
+                    "stored. Remove them with a policy or `weir rm`");
+    } else if (result.outcome == STEP_PLAIN_ONLY) {
         part_reason(reason, 0, index, count, part.name,
                     "the namespace " TEXT_HAS_PLAIN_ONLY "; nothing was stored. Use a new "
                     "namespace for numbered events, or a part without an expectation");

@@ -154,6 +154,29 @@ def a_failed_part_is_named_and_nothing_is_stored(folder):
 
 
 @test
+def a_trim_of_plain_events_is_refused_with_advice_that_fits(folder):
+    server = Server(folder)
+    server.produce("/plain", "x")
+    detail = send(server, [{"namespace": "/plain", "trim": {"keep": 0}}], 409)["detail"]
+    expect_words(detail, "only plain events", "weir rm")
+
+
+@test
+def the_remarks_of_a_produce_are_made_too(folder):
+    server = Server(folder)
+    expect("remark" not in send(server, [plain("/a", "x")]), "a needless remark")
+    expect_equal(transact(server, [plain("/a", "x")]).stderr, "")
+    orphan = {"namespace": "/a", "events": [{"parent": "99999.7"}]}
+    for way, say in (
+        ("http", lambda parts: send(server, parts).get("remark", "")),
+        ("command", lambda parts: transact(server, parts).stderr),
+    ):
+        expect_words(say([orphan]), "not ordered after its parent")
+        expect_words(say([plain("/a", "x"), append(f"/{way}/.env", 0, "x")]), "wildcards", "dot")
+        expect(say([plain("/a", "x"), plain(way, "x")]), f"{way} is silent about the missing /")
+
+
+@test
 def mistakes_in_the_text_are_explained(folder):
     server = Server(folder)
     good = lines(append("/a", 0, "x"))

@@ -8,52 +8,29 @@
 #include "server/frontend/http/body.h"
 #include "server/frontend/http/conditions.h"
 #include "server/frontend/http/cursor.h"
+#include "server/frontend/http/notes.h"
 #include "server/frontend/http/reply_wait.h"
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/sender_check.h"
 
-enum note {
-    NOTE_COUNT = 1 << 0,
-    NOTE_REPLICAS = 1 << 1,
-    NOTE_NO_SLASH = 1 << 2,
-    NOTE_ORPHAN = 1 << 3,
-    NOTE_LINES = 1 << 4,
-    NOTE_ARRAY = 1 << 5,
-    NOTE_CLOUD = 1 << 6,
-    NOTE_DOT = 1 << 7,
-};
-
 // --- The request -------------------------------------------------------------------------------
 
-static bool has_leading_dot(struct bytes name)
+static unsigned notes_of_names(const struct produce_options *options, const struct http_body *body)
 {
-    return name.length > 0 && (name.data[0] == '.' || memmem(name.data, name.length, "/.", 2));
-}
-
-static bool has_name_with_dot(const struct produce_options *options, const struct http_body *body)
-{
+    unsigned notes = http_notes_of_name(buffer_bytes(&options->name));
     if (options->format != BODY_EVENT_LINES) {
-        return has_leading_dot(buffer_bytes(&options->name));
+        return notes;
     }
-    struct bytes rest = buffer_bytes(&body->events);
-    struct event event;
-    while (rest.length > 0 && event_next(&rest, &event) == 0) {
-        if (has_leading_dot(event.name)) {
-            return true;
-        }
-    }
-    return false;
+    return (notes & NOTE_NO_SLASH) | (http_notes_of_events(buffer_bytes(&body->events)) & NOTE_DOT);
 }
 
 static unsigned notes_of(const struct produce_options *options, const struct http_body *body)
 {
     bool has_count = options->has_split || options->format != BODY_EVENT;
-    bool has_slash = options->name.length == 0 || options->name.data[0] == '/';
     return (has_count ? NOTE_COUNT : 0u) | (options->replicas > 0 ? NOTE_REPLICAS : 0u) |
-           (has_slash ? 0u : NOTE_NO_SLASH) | (body->resembles == BODY_LINES ? NOTE_LINES : 0u) |
+           (body->resembles == BODY_LINES ? NOTE_LINES : 0u) |
            (body->resembles == BODY_ARRAY ? NOTE_ARRAY : 0u) |
-           (body->resembles == BODY_CLOUD_EVENTS ? NOTE_CLOUD : 0u) |
-           (has_name_with_dot(options, body) ? NOTE_DOT : 0u);
+           (body->resembles == BODY_CLOUD_EVENTS ? NOTE_CLOUD : 0u) | notes_of_names(options, body);
 }
 
 static struct request request_of(const struct http *http, const struct produce_options *options,
@@ -197,32 +174,6 @@ static void put_verdict(const struct produce_verdict *verdict, struct json_write
                       verdict->outcome == OUTCOME_REPEATED ? "true" : "false");
 }
 
-// An answer has one key `remark`, however many remarks apply.
-static void put_remarks(unsigned notes, struct json_writer *to)
-{
-    static const struct {
-        enum note note;
-        const char *text;
-    } remarks[] = {
-        {NOTE_NO_SLASH, "the namespace does not begin with /: is that meant?"},
-        {NOTE_DOT, "wildcards skip a name part that begins with a dot: read this namespace by its "
-                   "name, or without a pattern"},
-        {NOTE_ORPHAN, "not ordered after its parent, which did not arrive here in time"},
-        {NOTE_LINES, "the body was stored as one event: for one per line, add ?split=lines"},
-        {NOTE_ARRAY, "the body was stored as one event: for one per element, use ?split=array"},
-        {NOTE_CLOUD, "the body was stored as it is: to unpack CloudEvents, add ?split=cloudevents"},
-    };
-    bool has_remark = false;
-    for (size_t i = 0; i < sizeof remarks / sizeof *remarks; i++) {
-        if (notes & remarks[i].note) {
-            json_write(to, has_remark ? "; " : ",\"remark\":\"");
-            json_write(to, remarks[i].text);
-            has_remark = true;
-        }
-    }
-    json_write(to, has_remark ? "\"" : "");
-}
-
 // `verdict` is NULL for a plain produce. The id is unknown only for the repeat of an old sequence.
 static void answer_stored(struct http *http, const struct reply_produced *produced,
                           const struct produce_verdict *verdict, struct bytes cursor)
@@ -256,7 +207,7 @@ static void answer_stored(struct http *http, const struct reply_produced *produc
     if (http->note & NOTE_REPLICAS) {
         json_write_format(&to, ",\"nodes\":%u", produced->nodes_durable);
     }
-    put_remarks(http->note | (produced->remarks & REMARK_NOT_AFTER_PARENT ? NOTE_ORPHAN : 0u), &to);
+    http_notes_write(http->note, produced->remarks, &to);
     json_write(&to, ",\"cursor\":\"");
     to.err = to.err != 0 ? to.err : http_cursor_append(http, cursor, &body);
     json_write(&to, "\"}\n");

@@ -9,6 +9,7 @@
 #include "server/frontend/http/body.h"
 #include "server/frontend/http/conditions.h"
 #include "server/frontend/http/cursor.h"
+#include "server/frontend/http/notes.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
 
@@ -76,6 +77,7 @@ static int submit(struct http *http, const struct produce_options *options,
         return err;
     }
     request = request_of(http, options);
+    http->note = http_notes_of_events(request.numbered.events);
     err = session_submit(http->session, &request, asked->now);
     http->is_unsubmitted_produce = err != 0;
     if (err == SESSION_SATURATED) {
@@ -183,6 +185,7 @@ static void answer_stored(struct http *http, const struct reply *reply)
     struct json_writer to = {.out = &body};
     json_write(&to, "{");
     transaction_json_write_result(&to, verdict, next_result, &walk);
+    http_notes_write(http->note, reply->numbered.remarks, &to);
     json_write(&to, ",\"cursor\":\"");
     to.err = to.err != 0 ? to.err : http_cursor_append(http, reply->cursor, &body);
     json_write(&to, "\"}\n");

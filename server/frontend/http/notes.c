@@ -1,0 +1,50 @@
+#include "server/frontend/http/notes.h"
+
+#include "proto/model/event.h"
+#include "proto/model/reply.h"
+
+unsigned http_notes_of_name(struct bytes name)
+{
+    if (name.length == 0) {
+        return 0;
+    }
+    bool has_dot = name.data[0] == '.' || memmem(name.data, name.length, "/.", 2);
+    return (name.data[0] == '/' ? 0u : NOTE_NO_SLASH) | (has_dot ? NOTE_DOT : 0u);
+}
+
+unsigned http_notes_of_events(struct bytes events)
+{
+    unsigned notes = 0;
+    struct event event;
+    while (events.length > 0 && event_next(&events, &event) == 0) {
+        notes |= http_notes_of_name(event.name);
+    }
+    return notes;
+}
+
+// An answer has one key `remark`, however many remarks apply.
+void http_notes_write(unsigned notes, uint32_t remarks, struct json_writer *to)
+{
+    static const struct {
+        enum note note;
+        const char *text;
+    } texts[] = {
+        {NOTE_NO_SLASH, "the namespace does not begin with /: is that meant?"},
+        {NOTE_DOT, "wildcards skip a name part that begins with a dot: read this namespace by its "
+                   "name, or without a pattern"},
+        {NOTE_ORPHAN, "not ordered after its parent, which did not arrive here in time"},
+        {NOTE_LINES, "the body was stored as one event: for one per line, add ?split=lines"},
+        {NOTE_ARRAY, "the body was stored as one event: for one per element, use ?split=array"},
+        {NOTE_CLOUD, "the body was stored as it is: to unpack CloudEvents, add ?split=cloudevents"},
+    };
+    notes |= remarks & REMARK_NOT_AFTER_PARENT ? NOTE_ORPHAN : 0u;
+    bool has_remark = false;
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+        if (notes & texts[i].note) {
+            json_write(to, has_remark ? "; " : ",\"remark\":\"");
+            json_write(to, texts[i].text);
+            has_remark = true;
+        }
+    }
+    json_write(to, has_remark ? "\"" : "");
+}

@@ -1,0 +1,25 @@
+// What the answer to a produce or a transaction must know of its request, and its remarks.
+#pragma once
+
+#include "proto/text/json_writer.h"
+
+enum note {
+    NOTE_COUNT = 1 << 0,
+    NOTE_REPLICAS = 1 << 1,
+    NOTE_NO_SLASH = 1 << 2,
+    NOTE_ORPHAN = 1 << 3,
+    NOTE_LINES = 1 << 4,
+    NOTE_ARRAY = 1 << 5,
+    NOTE_CLOUD = 1 << 6,
+    NOTE_DOT = 1 << 7,
+};
+
+// Returns NOTE_NO_SLASH and NOTE_DOT as they apply to a namespace, which may be empty.
+unsigned http_notes_of_name(struct bytes name);
+
+// The same for the namespaces of encoded events, up to the first malformed one.
+unsigned http_notes_of_events(struct bytes events);
+
+// Writes a comma and the key `remark`, unless neither the notes nor the `remarks` of the reply
+// call for it.
+void http_notes_write(unsigned notes, uint32_t remarks, struct json_writer *to);
