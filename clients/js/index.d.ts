@@ -84,6 +84,8 @@ export interface Committed {
   /** An earlier attempt, or an earlier call with this key, has stored it. `parts` is then empty. */
   repeated: boolean;
   parts: PartResult[];
+  /** The transaction is stored, but something may be wrong. */
+  remark?: string;
 }
 
 /** A notice of removed or lost events, with the keys of the HTTP interface. */

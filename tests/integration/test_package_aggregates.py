@@ -7,6 +7,7 @@ number of events that it has applied.
 
 from cluster import Cluster
 from package_client import PACKAGES, Client, remove, scenario, texts
+from small_disk import fill_until_refused, small_disk
 from weir_test import Server, expect, expect_equal, main, test
 
 NAME = "/accounts/[7]"
@@ -143,6 +144,17 @@ def warns_once_if_it_cannot_store_or_trim_snapshots(folder, package):
     expect_equal(load(admin, folder="/taken"), [120, 12, 12])
     expect_equal(texts(node, "/taken/**"), ["a", "b", "c"], "events that are not snapshots")
     expect_equal(warnings(admin, "another folder"), 1, "warnings")
+
+
+@scenario
+def a_snapshot_that_a_full_disk_refuses_does_not_hold_up_the_load(folder, package):
+    with small_disk(folder, 64) as disk:
+        node = Server(disk, memory=512)
+        client = Client(package, node, timeout=3600)
+        deposit(client, 3)
+        fill_until_refused(node, 64)
+        expect_equal(load(client), [30, 3, 3])
+        expect_equal(warnings(client, "no snapshot"), 1, "warnings")
 
 
 @scenario

@@ -103,6 +103,27 @@ def writes_nothing_while_it_is_idle_and_keeps_its_start(folder, package):
 
 
 @scenario
+def skips_the_events_before_a_start_that_is_ahead_of_the_node(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    client.ask("process", **ONCE, start="50.1")
+    ids = node.produce_lines("/in/a", numbers(60))
+    client.ask("process", **ONCE)
+    wanted = [event["data"] for event in node.events("-n", "/in/a", "--from", "50.1")]
+    expect(0 < len(wanted) < len(ids), "the start is not among the events", ids)
+    expect_equal(texts(node, "/out"), wanted, "results")
+
+
+@scenario
+def an_append_without_events_stores_nothing(folder, package):
+    node = Server(folder)
+    produce_parts(node, {"namespace": "/out", "events": []})
+    produce_parts(node, *({"namespace": "/out", "events": events} for events in ([], ["1"])))
+    Client(package, node).ask("process", **ONCE)
+    expect_equal(texts(node, "/out"), ["1"], "results")
+
+
+@scenario
 def refuses_to_feed_itself(folder, package):
     node = Server(folder)
     client = Client(package, node)

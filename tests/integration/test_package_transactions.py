@@ -68,14 +68,26 @@ def repeats_a_transaction_whose_answer_is_lost(folder, package):
         for parts in (
             [part("/mail", "plain"), part("/a", "numbered", expect=0)],
             [part("/a", expect=1)],
-            [part("/a", keep=1)],
+            [part("/mail", "trimmed"), part("/a", keep=1)],
         ):
             Client(package, cutter, node).ask("transact", parts=parts)
         client = Client(package, cutter, timeout=1)
         client.fails("UnknownOutcome", "transact", parts=[part("/mail", "unanswered")])
         client.fails("UnknownOutcome", "transact", parts=[part("/a", keep=1)])
         client.fails("Unavailable", "transact", parts=[part("/a", expect=1)])
-    expect_equal(texts(node, "/*"), ["plain", "numbered", "unanswered"], "events")
+    expect_equal(texts(node, "/*"), ["plain", "numbered", "trimmed", "unanswered"], "events")
+
+
+@scenario
+def sends_a_trim_without_events_only_once(folder, package):
+    """After a successful repeat, the late first attempt would remove the caller's next events."""
+    node = Server(folder)
+    node.produce("/a", "1", "2", options=("--expect", "0"))
+    with AnswerCutter(node, 0) as cutter:
+        client = Client(package, cutter, node)
+        error = client.fails("UnknownOutcome", "transact", parts=[part("/a", keep=0)])
+    expect("trim" in error["detail"] and "key" not in error["detail"], "wrong advice", error)
+    expect_equal(client.ask("transact", parts=[part("/a", keep=0)])["parts"][0]["removed"], 0)
 
 
 @scenario

@@ -127,7 +127,7 @@ class Shelf {
       }
       const text = JSON.stringify(encode ? encode(state) : state) ?? "null";
       // The expectation keeps a slow client from replacing a newer snapshot.
-      await produce(nodes, name, [text], { attributes, expect, signal });
+      await produce(nodes, name, [text], { attributes, expect, signal }, true);
     } catch (/** @type {any} */ error) {
       signal?.throwIfAborted();
       if (!(error instanceof VersionConflict)) {

@@ -17,7 +17,8 @@ const REFUSALS = ["no_leader", "busy", "shutting_down", "not_member", "disk_full
  * @property {string} [type] The content type of the body.
  * @property {string} [accept]
  * @property {boolean} [stores] The request stores events, so only a key makes a retry safe.
- * @property {boolean} [isIdempotent] A retry is safe even without a key.
+ * @property {boolean} [onlyTrims] It `stores`, but has no events, so it cannot have a key.
+ * @property {boolean} [isOptional] It gets one attempt, because the caller has better things to do.
  * @property {string} [key]
  * @property {number} [timeout] Replaces the client's timeout.
  * @property {number} [patience] Replaces the time for which one node may be silent.
@@ -180,11 +181,11 @@ export class Nodes {
   async call(target, call) {
     const { method, body, signal, key, timeout = this.timeout } = call;
     const init = { method, body, headers: this.headers(call) };
-    const isRepeatable = !call.stores || call.isIdempotent || key !== undefined;
+    const isRepeatable = !call.stores || key !== undefined;
     const shortPatience = call.patience ?? Math.min(this.patience, timeout);
     const upload = (body?.length ?? 0) / UPLOAD_BYTES_PER_MS;
     const patience = (isRepeatable ? shortPatience : timeout) + upload;
-    const retries = new Retries(this, timeout, signal);
+    const retries = new Retries(this, call.isOptional ? 0 : timeout, signal);
     let mayBeStored = false;
     try {
       while (true) {
@@ -215,8 +216,8 @@ export class Nodes {
         throw error;
       }
       const remedy = key ? "repeat it with this error's key" : "a key makes a retry safe";
-      const message = call.isIdempotent && !key
-        ? `the request may have had its effect (${error.message}); it is safe to repeat it`
+      const message = call.onlyTrims
+        ? `the trim may have had its effect, or may still have it (${error.message})`
         : `the events may have been stored (${error.message}); ${remedy}`;
       throw new UnknownOutcome(message, { ...error, cause: error, key });
     }

@@ -53,6 +53,10 @@ const expectOf = (part) => ("expect" in part ? part.expect : undefined);
 const isConditional = (part) => (expectOf(part) ?? "any") !== "any";
 
 /** @param {Part} part */
+const isEmpty = (part) =>
+  part instanceof Append && part.events.length === 0 && part.expect === undefined;
+
+/** @param {Part} part */
 function destinations(part) {
   const events = part instanceof Append ? part.events : [];
   const own = events.map((item) => (item instanceof NewEvent ? item.options.namespace : undefined));
@@ -217,13 +221,24 @@ export class Processor {
     return new Reader(this.nodes, target, { start, onGone: this.onGone && note, ...options });
   }
 
+  /**
+   * Takes the cursor at the end of a read. A start at an id stays until an event or a notice comes:
+   * if the id is ahead of the node, the node's cursor lies before it.
+   * @param {string} [cursor]
+   */
+  #pass(cursor) {
+    if (cursor && (this.#batch.hasNotice || !/^\d/.test(this.#batch.cursor))) {
+      this.#batch.cursor = cursor;
+    }
+  }
+
   /** Handles the events that the node has. */
   async #catchUp() {
     const reader = this.#read({ signal: this.signal });
     for await (const item of reader) {
       await this.#add(item);
     }
-    this.#batch.cursor = reader.cursor ?? this.#batch.cursor;
+    this.#pass(reader.cursor);
   }
 
   /**
@@ -254,15 +269,16 @@ export class Processor {
     for (const item of found) {
       await this.#add(item);
     }
-    this.#batch.cursor = reader.cursor ?? this.#batch.cursor;
+    this.#pass(reader.cursor);
   }
 
   /** @param {WeirEvent} item */
   async #add(item) {
-    const parts = await this.handler(item);
-    if (!Array.isArray(parts)) {
+    const results = await this.handler(item);
+    if (!Array.isArray(results)) {
       throw new TypeError("the handler must return an array of parts, which may be empty");
     }
+    const parts = results.filter((part) => !isEmpty(part));
     const lines = parts.map(encodePart);
     parts.forEach((part) => this.#checkResult(part));
     const batch = this.#batch, now = performance.now();

@@ -99,9 +99,10 @@ function encodeBatch(events, shared) {
  * @param {import("./nodes.js").Nodes} nodes @param {string} namespace
  * @param {Iterable<Data | undefined>} events
  * @param {import("../index.js").ProduceOptions} options
+ * @param {boolean} [isOptional] As in a Call.
  * @returns {Promise<import("../index.js").Produced>}
  */
-export async function produce(nodes, namespace, events, options) {
+export async function produce(nodes, namespace, events, options, isOptional) {
   checkOptions(options, "attributes parent ttl expect key replicas signal");
   checkText(namespace, "the namespace");
   const { expect, replicas, signal } = options;
@@ -112,7 +113,7 @@ export async function produce(nodes, namespace, events, options) {
   const version = expect === undefined ? undefined : String(expect);
   const target = withParameters("/events", { namespace, expect: version, replicas });
   const { status, json } = await nodes.call(target, {
-    method: "POST", type: JSON_LINES, body, stores: true, key, signal,
+    method: "POST", type: JSON_LINES, body, stores: true, isOptional, key, signal,
   });
   const produced = { count: 1, repeated: false, ...json };
   if (status === 202) {

@@ -93,14 +93,14 @@ function committedOf(json) {
 }
 
 /**
- * Sends the encoded parts until a node answers, so a repeat must be harmless. With `stores`, an
- * error that follows a lost answer becomes UnknownOutcome.
+ * Sends the encoded parts until a node answers, so a repeat must be harmless. With `stores`, only a
+ * key lets it repeat, and an error that follows a lost answer becomes UnknownOutcome.
  * @param {Nodes} nodes @param {string[]} lines
- * @param {{stores?: boolean, key?: string, signal?: AbortSignal}} options
+ * @param {import("./nodes.js").Call} options
  */
 export async function commit(nodes, lines, options) {
   const body = bytesOfText(lines.join(""));
-  const call = { method: "POST", type: JSON_LINES, body, isIdempotent: true, ...options };
+  const call = { method: "POST", type: JSON_LINES, body, ...options };
   try {
     return committedOf((await nodes.call("/transactions", call)).json);
   } catch (error) {
@@ -125,8 +125,9 @@ export async function transact(nodes, parts, options) {
   const hasEvents = parts.some((part) => part instanceof Append && part.events.length > 0);
   // Without a key, a retry would store the events twice.
   const key = options.key ?? (hasEvents ? await randomKey() : undefined);
+  // Trims alone cannot have a key. A second attempt could remove the caller's later events.
   const stores = hasEvents || parts.some((part) => part instanceof Trim);
-  return commit(nodes, lines, { stores, key, signal: options.signal });
+  return commit(nodes, lines, { stores, onlyTrims: !hasEvents, key, signal: options.signal });
 }
 
 /**
@@ -136,7 +137,7 @@ export async function transact(nodes, parts, options) {
  */
 export async function dropOld(nodes, namespace, keep, topic, signal) {
   try {
-    await commit(nodes, [encodePart(new Trim(namespace, { keep }))], { signal });
+    await commit(nodes, [encodePart(new Trim(namespace, { keep }))], { isOptional: true, signal });
   } catch (error) {
     if (!(error instanceof WeirError)) {
       throw error;

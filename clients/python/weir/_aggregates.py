@@ -201,7 +201,14 @@ class _Shelf:
             value = snapshots.encode(folded.state) if snapshots.encode else folded.state
             body = to_json(value).encode()
             # The expectation keeps a slow client from replacing a newer snapshot.
-            await store(self._cluster, self._name, body, attributes=attributes, expect=version)
+            await store(
+                self._cluster,
+                self._name,
+                body,
+                attributes=attributes,
+                expect=version,
+                is_optional=True,
+            )
         except VersionConflict:
             return
         except (WeirError, TypeError, ValueError, RecursionError) as error:

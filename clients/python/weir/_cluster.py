@@ -48,9 +48,15 @@ class Cluster:
 class Attempts:
     """The attempts at one request. They end `timeout` after the start or the last `reset`."""
 
-    def __init__(self, cluster: Cluster, timeout: float, wait: float = 0.0) -> None:
-        """The node may hold its answer back for `wait` seconds on purpose."""
+    def __init__(
+        self, cluster: Cluster, timeout: float, wait: float = 0.0, is_optional: bool = False
+    ) -> None:
+        """The node may hold its answer back for `wait` seconds on purpose.
+
+        An optional request gets one attempt, because the caller has better things to do.
+        """
         self._cluster = cluster
+        self._is_optional = is_optional
         self._timeout = timeout
         self._wait = wait
         self.silence = wait + min(SILENCE_SECONDS_MAX, cluster.timeout / 2, timeout / 2)
@@ -73,7 +79,8 @@ class Attempts:
         rounds, rest = divmod(self._count, len(cluster.nodes))
         left = self._deadline - time.monotonic()
         # An invalid certificate stays invalid, so one round over the nodes is enough.
-        if left <= 0 or (rest == 0 and isinstance(error, ssl.SSLCertVerificationError)):
+        is_hopeless = rest == 0 and isinstance(error, ssl.SSLCertVerificationError)
+        if left <= 0 or is_hopeless or self._is_optional:
             causes = "; ".join(f"{url}: {cause}" for url, cause in self._failures.items())
             raise Unavailable(f"no node has served the request ({causes})") from error
         if rest == 0:
@@ -88,11 +95,11 @@ class Attempts:
         return (await self._send(request))[1]
 
     async def produce(
-        self, request: Request, key: str | None, is_idempotent: bool = False
+        self, request: Request, key: str | None, only_trims: bool = False
     ) -> tuple[int, Any]:
-        """Returns status and JSON. Only a key or `is_idempotent` lets it send the request twice."""
+        """Returns status and JSON. Only a key lets it send the request twice."""
         doubts: list[Exception] = []
-        once = key is None and not is_idempotent
+        once = key is None
         if once:
             self.silence = self._wait + self._timeout  # there is no second attempt to save time for
         try:
@@ -106,8 +113,8 @@ class Attempts:
             detail = f"the events may have been stored: {error}; a key makes a retry safe"
             if key is not None:
                 detail = f"the events may have been stored: {error}; try again with key={key!r}"
-            elif is_idempotent:
-                detail = f"the request may have had its effect: {error}; it is safe to repeat it"
+            elif only_trims:
+                detail = f"the trim may have had its effect, or may still have it: {error}"
             unknown = UnknownOutcome(detail, error.status, error.type)
             unknown.key = key
             raise unknown from error

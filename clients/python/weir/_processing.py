@@ -53,6 +53,10 @@ def _is_conditional(part: Part) -> bool:
     return not isinstance(part, Trim) and part.expect not in (None, "any")
 
 
+def _is_empty(part: Part) -> bool:
+    return isinstance(part, Append) and not part.events and part.expect is None
+
+
 def _destinations(part: Append) -> set[str]:
     return {isinstance(new, NewEvent) and new.namespace or part.namespace for new in part.events}
 
@@ -165,12 +169,21 @@ class Processor:
         self._on_gone(removal)
         self._batch.has_notice = True
 
+    def _pass(self, cursor: str | None) -> None:
+        """Takes the cursor at the end of a read.
+
+        A start at an id stays until an event or a notice comes: if the id is ahead of the node, the
+        node's cursor lies before it.
+        """
+        if cursor and (self._batch.has_notice or not self._batch.cursor[:1].isdigit()):
+            self._batch.cursor = cursor
+
     async def _catch_up(self) -> None:
         """Handles the events that the node has."""
         async with self._read() as events:
             async for event in events:
                 await self._add(event)
-        self._batch.cursor = events.cursor or self._batch.cursor
+        self._pass(events.cursor)
 
     async def _wait(self, deadline: float) -> None:
         """Handles the next event, if it comes in time."""
@@ -181,7 +194,7 @@ class Processor:
                     found.append(event)
         for event in found:
             await self._add(event)
-        self._batch.cursor = events.cursor or self._batch.cursor
+        self._pass(events.cursor)
 
     async def _add(self, event: Event) -> None:
         results = self._handle(event)
@@ -189,7 +202,7 @@ class Processor:
             results = await results
         if not isinstance(results, Iterable):
             raise TypeError("the handler must return a list of parts, which may be empty")
-        parts = list(results)
+        parts = [part for part in results if not _is_empty(part)]
         lines = [encode_part(part) for part in parts]
         for part in parts:
             self._check_result(part)
@@ -227,7 +240,7 @@ class Processor:
         content = {"cursor": batch.cursor, "patterns": self._patterns, "run": self._run}
         position = encode_part(Append(self._position, [content], expect=self._version))
         try:
-            await commit(self._cluster, [position, *batch.lines], reports_doubt=False)
+            await commit(self._cluster, [position, *batch.lines])
         except (BadRequest, Conflict, Denied) as error:
             if self._prepare_retry(batch, error):
                 raise _Refused from error

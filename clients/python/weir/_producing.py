@@ -58,6 +58,7 @@ async def store(
     key: str | None = None,
     ttl: Duration | None = None,
     replicas: int | None = None,
+    is_optional: bool = False,
 ) -> Produced:
     if key is None and expect is not None:
         key = uuid.uuid4().hex  # otherwise a retry would conflict with its own events
@@ -70,7 +71,7 @@ async def store(
         "ttl": duration_text(ttl),
         "replicas": replicas,
     }
-    attempts = Attempts(cluster, cluster.timeout, REPLICAS_SECONDS if replicas else 0)
+    attempts = Attempts(cluster, cluster.timeout, REPLICAS_SECONDS if replicas else 0, is_optional)
     status, answer = await attempts.produce(Request("POST", "/events", query, body, headers), key)
     if "remark" in answer:
         log.info("%s: %s", namespace, answer["remark"])

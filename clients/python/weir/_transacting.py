@@ -106,19 +106,24 @@ def _committed_of(answer: dict[str, Any]) -> Committed:
 
 
 async def commit(
-    cluster: Cluster, lines: Iterable[bytes], key: str | None = None, reports_doubt: bool = True
+    cluster: Cluster,
+    lines: Iterable[bytes],
+    key: str | None = None,
+    *,
+    stores: bool = False,
+    is_optional: bool = False,
 ) -> Committed:
     """Sends the encoded parts until a node answers, so a repeat must be harmless.
 
-    With `reports_doubt`, an error that follows a lost answer becomes UnknownOutcome.
+    With `stores`, only a key lets it repeat, and an error after a lost answer is UnknownOutcome.
     """
     request = Request("POST", "/transactions", {}, b"".join(lines), JSON_LINES | key_header(key))
+    attempts = Attempts(cluster, cluster.timeout, is_optional=is_optional)
     try:
-        if reports_doubt:
-            attempts = Attempts(cluster, cluster.timeout)
-            _, answer = await attempts.produce(request, key, is_idempotent=True)
+        if stores:
+            _, answer = await attempts.produce(request, key, only_trims=key is None)
         else:
-            answer = await cluster.call(request)
+            answer = await attempts.call(request)
     except NotFound as error:
         detail = "this node is too old for transactions: upgrade weir on all nodes"
         raise WeirError(detail, error.status, "needs_upgrade") from error
@@ -129,16 +134,18 @@ async def commit(
 
 async def transact(cluster: Cluster, parts: Sequence[Part], key: str | None) -> Committed:
     lines = [encode_part(part) for part in parts]
-    stores = any(map(_has_events, parts))
-    if key is None and stores:
+    has_events = any(map(_has_events, parts))
+    if key is None and has_events:
         key = uuid.uuid4().hex  # otherwise a retry would store the events twice
-    return await commit(cluster, lines, key, stores or any(isinstance(p, Trim) for p in parts))
+    # Trims alone cannot have a key. A second attempt could remove the caller's later events.
+    stores = has_events or any(isinstance(part, Trim) for part in parts)
+    return await commit(cluster, lines, key, stores=stores)
 
 
 async def drop_old(cluster: Cluster, namespace: str, keep: int, topic: str) -> None:
     """Trims snapshots or positions. If that fails they only take space, so it is a warning."""
     try:
-        await commit(cluster, [encode_part(Trim(namespace, keep=keep))])
+        await commit(cluster, [encode_part(Trim(namespace, keep=keep))], is_optional=True)
     except WeirError as error:
         remedy = f"give the token the right to trim, or set a policy with --last {keep}"
         cluster.warn_once(f"old events stay in {topic}", f"{error}; {remedy}")
