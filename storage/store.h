@@ -202,6 +202,9 @@ struct append {
     bool needs_space;                    // VOTE: refused below the disk reserve
     const struct append_record *records; // RECORDS, VOTE
     uint32_t records_count;
+    // Shared by appends that must not overtake each other; may be NULL. The store sets it with
+    // ERR_FULL, and refuses while it is set. The submitter clears it when all have returned.
+    bool *is_pipeline_refused;
     // CHUNKS, REPAIR: includes the removals that explain the holes in thin chunks; may be NULL
     const struct version_vector *removals;
     bool has_ttl;   // PRODUCE, CHUNKS: some events may have a time to live

@@ -79,6 +79,8 @@ static struct produce *produce_new(struct session *session, const struct request
                 .runs = (const struct append_run *)(const void *)runs,
                 .runs_count = runs_count,
                 .events = request->produce.events_count,
+                .is_pipeline_refused =
+                    session->is_unpipelined ? NULL : &session->is_pipeline_refused,
                 .has_ttl = draft->has_ttl,
                 .owner = APPEND_OF_PRODUCE,
             },
@@ -205,7 +207,8 @@ static void answer_refused(struct produce *produce)
 // The store has returned a produce. May free the session.
 static void produce_landed(struct session *session)
 {
-    if (--session->plain_launched == 0 && !list_is_empty(&session->produces)) {
+    if (--session->plain_launched == 0) {
+        session->is_pipeline_refused = false;
         produces_advance(session);
     }
     session_landed(session);

@@ -105,6 +105,7 @@ struct session {
     size_t append_bytes;            // of produces that are not answered
     uint32_t waiters_count;
     uint32_t plain_launched;           // produces in the store
+    bool is_pipeline_refused;          // belongs to the store while it has any of them
     uint32_t numbered_launched;        // numbered produces that the router has, or is about to get
     bool has_numbered_failed;          // as "not stored" or "unknown": no further one is accepted
     struct event_id numbered_head;     // of the last numbered produce or barrier that succeeded

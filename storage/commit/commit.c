@@ -154,7 +154,8 @@ static bool append_needs_space(const struct append *append)
 }
 
 // Looking costs some microseconds, as much as the rest of a small commit: it is done every few
-// milliseconds, and after so many bytes that they matter to the reserve.
+// milliseconds, and after so many bytes that they matter to the reserve. A refusal is never reused:
+// store_refusal may have told a client since then that there is space again.
 static void commit_look(struct store *store, uint64_t now_ms)
 {
     enum { LOOK_MS = 10, LOOK_BYTES = 1 << 20 };
@@ -166,7 +167,7 @@ static void commit_look(struct store *store, uint64_t now_ms)
             append->needs_space && append->records_count > 0 ? append->records[0].value.length : 0;
     }
     store->commit->unlooked_bytes += bytes;
-    if (now_ms < looked_ms || now_ms - looked_ms >= LOOK_MS ||
+    if (store->commit->is_refused || now_ms < looked_ms || now_ms - looked_ms >= LOOK_MS ||
         store->commit->unlooked_bytes >= LOOK_BYTES) {
         // It is written twice: into the write-ahead log, then into a table.
         store->commit->is_refused =
@@ -176,6 +177,18 @@ static void commit_look(struct store *store, uint64_t now_ms)
         store->commit->looked_ms = now_ms;
         store->commit->unlooked_bytes = 0;
     }
+}
+
+// Decides whether the append is refused, and if so marks its pipeline.
+static bool commit_refuse(const struct store *store, const struct append *append)
+{
+    bool is_refused =
+        store->config.is_read_only || (store->commit->is_refused && append_needs_space(append));
+    if (append->is_pipeline_refused) {
+        *append->is_pipeline_refused |= is_refused;
+        return *append->is_pipeline_refused;
+    }
+    return is_refused;
 }
 
 static int commit_build(struct store *store, uint64_t now_ms)
@@ -189,8 +202,7 @@ static int commit_build(struct store *store, uint64_t now_ms)
     }
     for (struct append *append = store->commit->appends.first; append != NULL && result == 0;
          append = append->next) {
-        if (store->config.is_read_only ||
-            (store->commit->is_refused && append_needs_space(append))) {
+        if (commit_refuse(store, append)) {
             result = IS_PLANTED(PLANTED_FULL_DISK_STORES) ? builder_add(&builder, append) : 0;
             append->result = ERR_FULL;
         } else {

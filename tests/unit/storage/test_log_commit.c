@@ -239,8 +239,8 @@ START_TEST(below_the_disk_reserve_produce_is_refused_and_resumes_by_itself)
     store_status(fixture.store, &status);
     ck_assert_uint_eq(status.events, 1);
     disk_medium_set_free(fixture.log_medium, 1000);
-    ck_assert_int_eq(try_produce(&fixture, 30), 0);
     ck_assert_int_eq(store_refusal(fixture.store, NULL), 0);
+    ck_assert_int_eq(try_produce(&fixture, 20), 0); // in the millisecond of the refusal
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }

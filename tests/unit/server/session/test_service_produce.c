@@ -484,6 +484,40 @@ START_TEST(full_disk_refuses_produce_and_recovers_by_itself)
 }
 END_TEST
 
+// The second produce goes to the store before the session knows that the first was refused.
+START_TEST(space_that_returns_lets_no_produce_overtake_a_refused_one)
+{
+    node_fixture_begin(&fixture, 1);
+    fixture.log.config.reserve_bytes = 1000;
+    node_fixture_open(&fixture);
+    client_open(&client, &fixture);
+    struct client other;
+    client_open(&other, &fixture);
+    disk_medium_set_free(fixture.log.log_medium, 10);
+    node_pass_ms(&fixture, 1000);
+    add("/a", "1");
+    struct request request = produce_request(1);
+    client_submit(&client, &request);
+    node_turn(&fixture);
+    ck_assert(store_step_commit(fixture.log.store, fixture.log.now_ms));
+
+    disk_medium_set_free(fixture.log.log_medium, 1 << 30);
+    fixture.log.now_ms += 100;
+    request.id = 2;
+    client_submit(&client, &request);
+    client_submit(&other, &request);
+    client_run(&client);
+    client_run(&other);
+    ck_assert_uint_eq(client_answer(&client, 1)->code, WIRE_DISK_FULL);
+    ck_assert_uint_eq(client_answer(&client, 2)->code, WIRE_DISK_FULL);
+    ck_assert_uint_eq(client_answer(&other, 2)->kind, REPLY_PRODUCED);
+    client_close(&other);
+    node_pass_ms(&fixture, 1000);
+    produce_one(3);
+    end();
+}
+END_TEST
+
 START_TEST(failed_sync_is_an_unknown_outcome_and_fatal)
 {
     begin();
@@ -526,6 +560,7 @@ int main(void)
     suite_add(suite, produce_that_waited_is_refused_where_the_node_may_not_any_more);
     suite_add(suite, what_was_sent_behind_a_refused_produce_is_refused_too);
     suite_add(suite, full_disk_refuses_produce_and_recovers_by_itself);
+    suite_add(suite, space_that_returns_lets_no_produce_overtake_a_refused_one);
     suite_add(suite, failed_sync_is_an_unknown_outcome_and_fatal);
     return check_main(suite);
 }
