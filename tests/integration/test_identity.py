@@ -96,6 +96,13 @@ def cloned_directory_does_not_produce(folder):
         expect_equal(len(cluster.check_same_events()), 2, "events")
 
 
+def is_rescued(node):
+    """False while the node awaits the answer of a member that has just linked."""
+    result = node.weir("cluster", "rescue", "--yes", seconds=30, status=None)
+    expect(result.status == 0 or "still comparing" in result.stderr, "the rescue fails", result)
+    return result.status == 0
+
+
 @test
 def restored_backup_does_not_issue_ids_again(folder):
     with Cluster(folder, 3) as cluster:
@@ -115,7 +122,7 @@ def restored_backup_does_not_issue_ids_again(folder):
         wait_until(lambda: cluster[2].alarms(), "an alarm on the restored node")
         produce_is_refused(cluster[2])
         wait_until(lambda: len(cluster[2].events()) == 11, "what the backup lacks comes back")
-        cluster[2].weir("cluster", "rescue", "--yes", seconds=30)
+        wait_until(lambda: is_rescued(cluster[2]), "the rescue", 30)
         cluster.wait_ready()
         ids = cluster[2].produce("/a", "under a new actor")
         expect(event_key(ids[0])[1] not in (1, 2, 3), "the rescued node has a new actor", ids)

@@ -351,6 +351,7 @@ def hidden_events_are_reported_until_they_are_stored_again(folder):
         expect("hidden_events" in result.stderr, "the cause is not named", result)
         advice = r"weir cluster lost (\d+) (\d+\.\.\d+)"
         wait_until(lambda: re.search(advice, str(holder.alarms())), "the damage is found", 30)
+        wait_until(holder.may_produce, "node 2 has compared its events")  # alarms come earlier
         holder.weir("cluster", "lost", *re.search(advice, str(holder.alarms())).groups(), "--yes")
         wait_until(lambda: holder.has_alarm("stored_again"), "the event is stored again", 30)
         expect(not holder.has_alarm("hidden_events"), "the alarm stays", holder.alarms())
