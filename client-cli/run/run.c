@@ -69,7 +69,8 @@ static const struct argp_option option_table[] = {
     {"since", OPTION_SINCE, "TIME", 0,
      "Start at a time: now, 10m (ago), yesterday or 2026-11-21T10:00:00Z", GROUP_EVENTS},
     {"group-key", OPTION_GROUP_KEY, "KEY", 0,
-     "Events with the same key go to one copy of the program at a time, in order. KEY is "
+     "With --on: events with the same key go to one copy of the program at a time, in order. KEY "
+     "is "
      "namespace, N (the first N components of the namespace), attribute:NAME, or none (default: "
      "none)",
      GROUP_EVENTS},
@@ -124,6 +125,7 @@ static error_t parse_subscription_option(int key, const char *argument, struct r
                                          struct argp_state *state)
 {
     char time[TIMESTAMP_TEXT_LENGTH + 1];
+    uint64_t since_ms;
     switch (key) {
     case OPTION_FROM:
         if (strcmp(argument, "beginning") != 0 && strcmp(argument, "end") != 0) {
@@ -133,7 +135,14 @@ static error_t parse_subscription_option(int key, const char *argument, struct r
         set_field(options, MANIFEST_FROM, argument, "--from", state);
         return 0;
     case OPTION_SINCE:
-        timestamp_format(moment_of_option(argument, "--since", state), time);
+        since_ms = moment_of_option(argument, "--since", state);
+        if (since_ms > moment_now_ms()) {
+            argp_error(state,
+                       "--since: '%s' is in the future, but the program would get every event "
+                       "from now on; add it at that time",
+                       argument);
+        }
+        timestamp_format(since_ms, time);
         set_field(options, MANIFEST_SINCE, time, "--since", state);
         return 0;
     case OPTION_GROUP_KEY:
@@ -276,6 +285,10 @@ static void check_add(const struct run_options *options, struct argp_state *stat
     if (given[GROUP_EVENTS] && !manifest_get(manifest, MANIFEST_ON) &&
         !manifest_get(manifest, MANIFEST_INPUT)) {
         argp_error(state, "--%s needs --on PATTERN or --input PATTERN", given[GROUP_EVENTS]);
+    }
+    if (manifest_get(manifest, MANIFEST_GROUP_KEY) && !manifest_get(manifest, MANIFEST_ON)) {
+        argp_error(state, "--group-key needs --on PATTERN: with --input, an event is done once it "
+                          "is in the pipe, so the key would keep nothing in order");
     }
     if (manifest_get(manifest, MANIFEST_FROM) && manifest_get(manifest, MANIFEST_SINCE)) {
         argp_error(state, "--from and --since cannot be combined: both say where to start");

@@ -180,7 +180,7 @@ def a_program_starts_at_the_end_or_at_a_time_and_has_a_group_key(folder):
     site.server.produce("/in", "before add")
     handler = ("--on", "/in", "--reply=/since", "--since", "now", "--group-key", "1")
     site.add("since", "cat\n", *handler)
-    lines = ("--input", "/in", "--output", "/end", "--from", "end", "--group-key", "namespace")
+    lines = ("--input", "/in", "--output", "/end", "--from", "end")
     site.add("end", "exec cat\n", *lines)
     site.server.produce("/in", "before serve")
     serve = site.serve("since", "end")
@@ -189,7 +189,7 @@ def a_program_starts_at_the_end_or_at_a_time_and_has_a_group_key(folder):
         return site.server.weir("subscriptions", "list", "--output", "json").json_lines()
 
     wait_until(lambda: len(subscriptions()) == 2, "both subscriptions")
-    expect_equal([str(row["group_key"]) for row in subscriptions()], ["namespace", "1"])
+    expect_equal(str(subscriptions()[1]["group_key"]), "1")
     site.server.produce("/in", "new")
     expect_equal(site.wait_data("/since", 2), ["before serve", "new"])
     expect_equal(site.wait_data("/end", 1), ["new"])
@@ -545,6 +545,8 @@ def wrong_options_are_usage_errors(folder):
         ((*add, "--input", "/a", "--from", "1h"), "for a time, use --since"),
         ((*add, "--input", "/a", "--from", "end", "--since", "1h"), "cannot be combined"),
         ((*add, "--input", "/a", "--group-key", "user"), "attribute:NAME"),
+        ((*add, "--input", "/a", "--group-key", "namespace"), "--group-key needs --on"),
+        ((*add, "--on", "/a", "--since", "2200-01-01T00:00:00Z"), "in the future"),
         (("add", "job", "--si", "key"), "missing FILE"),
     ):
         result = run_weir("--socket", os.path.join(folder, "none"), "run", *arguments, status=2)
