@@ -361,11 +361,13 @@ static void settle(struct produces *produces, struct outgoing *outgoing, int err
     }
     produces->pending_bytes -= CONDITIONAL_BYTES + outgoing->conditional->parts.steps.length;
     if (outgoing->conditional->is_unknown) {
-        struct reason cause = outgoing->reason;
+        static const char REFUSAL[] = "nothing was stored: "; // it is true only of that attempt
+        const struct reason cause = outgoing->reason;
+        bool is_refusal = strncmp(cause.text, REFUSAL, sizeof REFUSAL - 1) == 0;
         outgoing->err = reason_set(&outgoing->reason, ERR_UNKNOWN,
                                    "an attempt got no answer, so the events may or may not be "
                                    "stored. The last attempt: %s",
-                                   cause.text);
+                                   cause.text + (is_refusal ? sizeof REFUSAL - 1 : 0));
     }
 }
 

@@ -357,6 +357,7 @@ def a_transaction_that_a_silent_leader_may_have_is_unknown(folder):
         problem = send(node, parts, 520, {"Idempotency-Key": "k"})
         expect_equal((problem["type"], command.wait()), ("urn:weir:unknown_outcome", FAILED))
         expect_words(command.stderr.text(), "can be repeated safely")
+        expect("nothing was stored" not in command.stderr.text(), "it says both", command.stderr)
         for each in silent:
             each.thaw()
         transact(node, parts, "--key", "k", "--timeout", "30s", seconds=40)
