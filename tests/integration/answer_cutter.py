@@ -15,6 +15,7 @@ class AnswerCutter:
     def __init__(self, node, budget=None, stalls=False):
         self.node, self.budget, self.stalls = node, budget, stalls
         self.cuts = 0
+        self.refused = None  # a request with these bytes ends its connection
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -51,10 +52,11 @@ class AnswerCutter:
                     break
             client.shutdown(socket.SHUT_RDWR)
 
-    @staticmethod
-    def _forward(client, server, probing):
+    def _forward(self, client, server, probing):
         with contextlib.suppress(OSError):
             while piece := client.recv(65536):
+                if self.refused and self.refused in piece:
+                    break
                 if piece.startswith(b"GET /livez "):
                     probing.set()
                 else:

@@ -93,11 +93,38 @@ def a_snapshot_counts_only_while_its_last_event_exists(folder, package):
     client.fails("Gone", "execute", namespace=NAME, amount=1)
     last, _, newest = (event["id"] for event in events_of(node, NAME))
     remove(node, newest)
-    expect("from number 6" in load_is_gone(client), "the error does not name the gap")
+    expect("at number 6" in load_is_gone(client), "the error does not name the gap")
     remove(node, last)
     load_is_gone(client)
     node.weir("rm", "--yes", "--namespace", NAME)
-    load_is_gone(client)
+    expect("new namespace" in load_is_gone(client), "the error has no remedy")
+
+
+@scenario
+def ignores_a_snapshot_that_it_cannot_decode_and_names_one_that_it_may_not_read(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    deposit(client, 2)
+    attributes = {"revision": "1", "last-number": "2", "last-id": events_of(node, NAME)[1]["id"]}
+    client.ask("produce", namespace=SHELF, data="garbage", expect=0, attributes=attributes)
+    expect_equal(load(client), [20, 2, 2])
+    expect_equal(warnings(client, SHELF), 1, "warnings")
+    token = node.weir("access", "add", "few", "--consume", "/accounts/**").lines[0]
+    error = Client(package, node, token=token).fails(
+        "Denied", "load", namespace=NAME, snapshots=SNAPSHOTS
+    )
+    expect(SHELF in error["detail"], "the snapshots are not named", error)
+
+
+@scenario
+def refuses_functions_of_the_wrong_form(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    deposit(client, 1)
+    for mistake, words in (("part", "Append"), ("nothing", "decide must"), ("async", "async")):
+        error = client.fails("Mistake", "misuse", namespace=NAME, mistake=mistake)
+        expect(words in error["detail"], "the error does not name its cause", error)
+    expect_equal(len(events_of(node, NAME)), 1, "events")
 
 
 @scenario

@@ -89,7 +89,7 @@ def stores_results_once_although_answers_are_lost(folder, package):
 
 
 @scenario
-def writes_nothing_while_it_is_idle_and_keeps_its_start(folder, package):
+def writes_one_position_for_an_idle_run_and_keeps_its_start(folder, package):
     node = Server(folder)
     client = Client(package, node)
     node.produce("/in/a", "before the start")
@@ -99,7 +99,7 @@ def writes_nothing_while_it_is_idle_and_keeps_its_start(folder, package):
     client.ask("process", **ONCE, start="end")
     node.produce("/other", "x")
     client.ask("process", **COPY, idle=0.5)
-    expect_equal((texts(node, "/out"), len(positions(node))), (["1"], 2), "results and positions")
+    expect_equal((texts(node, "/out"), len(positions(node))), (["1"], 3), "results and positions")
 
 
 @scenario
@@ -161,7 +161,8 @@ def reports_removed_events_and_a_lost_position(folder, package):
     node.produce("/in/a", "1")
     client.ask("process", **ONCE)
     remove(node, node.produce("/in/a", "removed")[0])
-    client.fails("Gone", "process", **ONCE)
+    detail = client.fails("Gone", "process", **ONCE)["detail"]
+    expect("on_gone" in detail or "onGone" in detail, "the remedy is not the package's", detail)
     expect_equal(client.send("process", **ONCE, gone=True).items(), [{"gone": True}], "notices")
     node.produce("/in/a", "2")
     client.ask("process", **ONCE)
@@ -200,7 +201,7 @@ def stops_right_before_an_event_that_fails(folder, package):
         ids = node.produce(f"/in/{number}", *numbers(5), text, "later")
         places = {"position": f"/positions/{number}", "into": f"/out/{number}"}
         error = client.fails(kind, "process", **COPY | places | {"patterns": [f"/in/{number}"]})
-        expect(text == "fail" or ids[5] in error["detail"], "the event is not named", error)
+        expect(ids[5] in error["detail"], "the event is not named", error)
         expect_equal(texts(node, f"/out/{number}"), numbers(5), f"the results before {text}")
 
 
@@ -239,6 +240,40 @@ def a_handler_may_load_a_state_that_others_change(folder, package):
     for client in clients:
         client.take("ok")
     expect_equal(texts(node, "/out"), numbers(40), "counts")
+
+
+@scenario
+def a_load_in_the_handler_sees_the_results_of_all_earlier_events(folder, package):
+    node = Server(folder)
+    node.produce("/in/a", "100", "-30", "-80", "10", "-80", "-1")
+    Client(package, node).ask("keep_account", **ONCE)
+    expect_equal(texts(node, "/out"), ["100", "-30", "10", "-80"], "results")
+
+
+@scenario
+def a_load_in_the_handler_is_tried_for_ever(folder, package):
+    node = Server(folder)
+    with AnswerCutter(node) as cutter:
+        cutter.refused = b"from-number=1&"
+        node.produce("/in/a", "5", "-1")
+        client = Client(package, cutter, timeout=1).send("keep_account", **COPY)
+        wait_for_results(node, 1)
+        cutter.refused = None
+        wait_for_results(node, 2)
+        client.process.kill()
+
+
+@scenario
+def a_run_that_has_lost_nothing_leaves_a_position_after_wider_removals(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    node.produce("/in/a", "1")
+    client.ask("process", **ONCE)
+    node.produce("/in/a/log", "x")
+    client.ask("process", **ONCE)
+    node.weir("retention", "set", "/in/**", "--age", "1s", "--yes")
+    wait_until(lambda: not texts(node, "/in/**"), "the removal", 60)
+    client.ask("process", **ONCE)
 
 
 main()

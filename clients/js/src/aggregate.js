@@ -5,7 +5,7 @@
 // number, so one read both proves that the snapshot belongs to this history and delivers the later
 // events.
 
-import { Gone, VersionConflict, goneInAggregate } from "./errors.js";
+import { BadRequest, Denied, Gone, VersionConflict, goneInAggregate, withNote } from "./errors.js";
 import { checkOptions, checkText, namespaceTarget } from "./options.js";
 import { produce } from "./produce.js";
 import { Reader, readNewest } from "./reader.js";
@@ -17,8 +17,11 @@ import { dropOld } from "./transact.js";
 /** @typedef {{state: any, version: number, id?: string}} Folded The state after this event. */
 /** @typedef {{version: number, item?: WeirEvent}} Newest */
 
-const SNAPSHOTS_KEPT = 2; // so that two revisions can run side by side during a deployment
+const SNAPSHOTS_KEPT = 2; // so that two revisions that load in turn both find theirs
 const EVERY = 100;
+
+/** Tells a processor whether its handler may have loaded a state. Other loads only cost it time. */
+export const loads = { count: 0 };
 
 /** @template State */
 export class Aggregate {
@@ -84,8 +87,15 @@ class Shelf {
   }
 
   /** @param {number} [last] */
-  newest(last) {
-    return readNewest(this.nodes, this.name, { linearizable: true, signal: this.signal }, last);
+  async newest(last) {
+    const { nodes, name, signal } = this;
+    try {
+      return await readNewest(nodes, name, { linearizable: true, signal }, last);
+    } catch (error) {
+      throw error instanceof BadRequest || error instanceof Denied
+        ? withNote(error, `the load has tried to read the snapshots in ${name}`)
+        : error;
+    }
   }
 
   /** @param {WeirEvent} [snapshot] */
@@ -104,8 +114,13 @@ class Shelf {
     if (!snapshot || !isValid || revision !== String(this.snapshots.revision)) {
       return undefined;
     }
-    const { decode = (value) => value } = this.snapshots;
-    return { state: decode(snapshot.json()), version: Number(number), id };
+    const { decode = (value) => value, folder } = this.snapshots;
+    try {
+      return { state: decode(snapshot.json()), version: Number(number), id };
+    } catch (error) { // the events can replace it
+      this.nodes.warnOnce(`a snapshot in ${folder} cannot be decoded`, `${this.name}: ${error}`);
+      return undefined;
+    }
   }
 
   /**
@@ -163,6 +178,7 @@ export class Loader {
 
   /** Returns the current state and version. */
   async read() {
+    loads.count++;
     let folded;
     try {
       folded = this.#folded && await this.#fold(this.#folded);
@@ -234,6 +250,9 @@ export class Loader {
         isProven = true;
         for (const item of events) {
           state = aggregate.apply(state, item);
+          if (state instanceof Promise) {
+            throw new TypeError("apply must return the state at once, so it cannot be async");
+          }
           ({ id, number: version = 0 } = item);
         }
       }

@@ -168,11 +168,31 @@ export function goneInUpdate(namespace, cause, fromNumber) {
 export function goneInAggregate(namespace, cause) {
   const { maybe, firstNumber, firstRemainingNumber, status, type } = cause;
   const message = `events of ${namespace} ${maybe ? "may be" : "are"} gone` +
-    (firstNumber ? ` from number ${firstNumber} on` : "") +
-    ", and no snapshot of this revision covers them, so its state is unknown: keep the events " +
-    "from the last snapshot's own event on";
+    (firstNumber ? `, with a gap at number ${firstNumber}` : "") +
+    ", and no snapshot of this revision covers them, so its state is unknown: go on in a new " +
+    "namespace, and keep removals and times to live away from it";
   const numbers = { first_number: firstNumber, first_remaining_number: firstRemainingNumber };
   return new Gone(message, { maybe, ...numbers, status, type });
+}
+
+/** @param {Gone} cause */
+export function goneInProcessor({ maybe, message: said, status, type }) {
+  const message = `events that the processor has not read ${maybe ? "may be" : "are"} gone: pass ` +
+    `onGone to go on without them. The node says: ${said.split(": ")[0]}`;
+  return new Gone(message, { maybe, status, type });
+}
+
+/**
+ * Adds a note to the message of an error, which may be any thrown value, and returns the error.
+ * @param {unknown} error @param {string} note
+ */
+export function withNote(error, note) {
+  if (error instanceof Error) {
+    const { message, stack = "" } = error, noted = `${message}; ${note}`;
+    Reflect.set(error, "message", noted);
+    Reflect.set(error, "stack", stack.replace(message, () => noted));
+  }
+  return error;
 }
 
 /**

@@ -5,8 +5,11 @@
 // Only one transaction is under way, and after any refusal the position is read again: the
 // processor never guesses which cursor belongs to a version.
 
+import { loads } from "./aggregate.js";
 import { randomKey } from "./crypto.js";
-import { BadRequest, Conflict, Denied, Gone, VersionConflict } from "./errors.js";
+import {
+  BadRequest, Conflict, Denied, Gone, Unavailable, VersionConflict, goneInProcessor, withNote,
+} from "./errors.js";
 import { pause } from "./nodes.js";
 import { checkOptions, checkText, textList, withParameters } from "./options.js";
 import { compilePattern } from "./pattern.js";
@@ -22,6 +25,7 @@ const BATCH_EVENTS_MAX = 1000;
 const BATCH_LENGTH = 512 * 1024; // too short for the most parts or events of a transaction
 const BATCH_MS = 1000;
 const STANDBY_MS = 3000;
+const RETRY_MS = 1000;
 const REFRESH_MS = 300000; // an old cursor makes a restart slow, and notices of removals vague
 const POSITIONS_PER_TRIM = 100;
 
@@ -75,6 +79,11 @@ export class Processor {
   #storedAt = 0;
   #handledAt = 0;
   #lastConflict = "";
+  #hasStored = false;
+  /** An aggregate was loaded during the last call of the handler. */
+  #hasLoaded = false;
+  /** @type {unknown} Of the handler. */
+  #failure;
   /** @type {RegExp[] | undefined} */
   #expressions;
 
@@ -106,7 +115,10 @@ export class Processor {
   async run() {
     this.#run = await randomKey();
     try {
-      await this.#readPosition();
+      await this.#readPosition().catch((error) => {
+        const note = `the processor has tried to read its position in ${this.position}`;
+        throw error instanceof Denied ? withNote(error, note) : error;
+      });
       while (!(await this.#takeTurn())) {
         do {
           await pause(STANDBY_MS, this.signal);
@@ -129,6 +141,9 @@ export class Processor {
         // After Gone, another copy may have processed the events before they were removed.
         if ((error instanceof Refused || error instanceof Gone) && await this.#readPosition()) {
           return false;
+        }
+        if (error instanceof Gone && !this.onGone && error !== this.#failure) {
+          throw goneInProcessor(error);
         }
         if (!(error instanceof Refused)) {
           throw error;
@@ -197,7 +212,7 @@ export class Processor {
         }
         const end = this.#handledAt + this.idle;
         if (performance.now() >= end) {
-          return;
+          return await this.#finish();
         }
         await this.#wait(Math.min(end, this.#storedAt + REFRESH_MS));
       }
@@ -206,6 +221,19 @@ export class Processor {
         await this.#commit(); // the events before the failure have their effect
       }
       throw error;
+    }
+  }
+
+  /** Stores a fresh position, so that the next run is not told of harmless removals. */
+  async #finish() {
+    try {
+      if (this.idle > 0 || !this.#hasStored) {
+        await this.#commit(true);
+      }
+    } catch (error) {
+      if (!(error instanceof Refused || error instanceof Unavailable)) {
+        throw error;
+      }
     }
   }
 
@@ -273,12 +301,54 @@ export class Processor {
   }
 
   /** @param {WeirEvent} item */
-  async #add(item) {
-    const results = await this.handler(item);
-    if (!Array.isArray(results)) {
-      throw new TypeError("the handler must return an array of parts, which may be empty");
+  async #call(item) {
+    const before = loads.count;
+    try {
+      const results = await this.handler(item);
+      if (!Array.isArray(results)) {
+        throw new TypeError("the handler must return an array of parts, which may be empty");
+      }
+      return results.filter((part) => !isEmpty(part));
+    } finally {
+      this.#hasLoaded = loads.count !== before;
     }
-    const parts = results.filter((part) => !isEmpty(part));
+  }
+
+  /** Returns true if the handler loads states, which would lack the results in the batch. */
+  #isBehind() {
+    return this.#hasLoaded && this.#batch.parts.length > 0;
+  }
+
+  /**
+   * Calls the handler until it has seen the results of all earlier events.
+   * @param {WeirEvent} item
+   */
+  async #resultsOf(item) {
+    while (true) {
+      this.signal?.throwIfAborted();
+      if (this.#isBehind()) {
+        await this.#commit();
+      }
+      try {
+        const parts = await this.#call(item);
+        if (!this.#isBehind()) {
+          return parts;
+        }
+      } catch (error) {
+        this.signal?.throwIfAborted();
+        if (error instanceof Unavailable && this.#hasLoaded && this.idle === Infinity) {
+          await pause(RETRY_MS, this.signal);
+        } else if (!this.#isBehind()) {
+          this.#failure = error;
+          throw withNote(error, `the processor stops before the event ${item.id}`);
+        }
+      }
+    }
+  }
+
+  /** @param {WeirEvent} item */
+  async #add(item) {
+    const parts = await this.#resultsOf(item);
     const lines = parts.map(encodePart);
     parts.forEach((part) => this.#checkResult(part));
     const batch = this.#batch, now = performance.now();
@@ -318,26 +388,28 @@ export class Processor {
     }
   }
 
-  async #commit() {
+  async #commit(isOptional = false) {
     const { signal } = this, batch = this.#batch;
     this.#batch = new Batch(batch.cursor);
     this.#refuseLoop(this.position); // only now a node has found the patterns valid
     const content = { cursor: batch.cursor, patterns: this.patterns, run: this.#run };
     const position = encodePart(new Append(this.position, [content], { expect: this.#version }));
     try {
-      await commit(this.nodes, [position, ...batch.lines], { signal });
+      await commit(this.nodes, [position, ...batch.lines], { isOptional, signal });
     } catch (error) {
       if (error instanceof BadRequest || error instanceof Conflict || error instanceof Denied) {
         if (this.#prepareRetry(batch, error)) {
           throw new Refused();
         }
         if (error.part !== 0 && batch.events > 0) {
-          error.message += `; the processor stops before the event ${batch.lastId}`;
+          const place = `the processor stops before the event ${batch.lastId}`;
+          throw withNote(error, `${place}; part 1 is its position`);
         }
       }
       throw error;
     }
     this.#version++;
+    this.#hasStored = true;
     this.#cursor = batch.cursor;
     this.#eventsMax = Math.min(2 * this.#eventsMax, BATCH_EVENTS_MAX);
     this.#storedAt = performance.now();

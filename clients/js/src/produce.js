@@ -10,6 +10,9 @@ import { checkOptions, checkText, withParameters } from "./options.js";
 
 export const JSON_LINES = "application/x-ndjson";
 
+/** The base of a transaction's parts, which must not be mistaken for data. */
+export class BasePart {}
+
 export class NewEvent {
   /** @param {Data} [data] @param {EventOptions} [options] */
   constructor(data, options = {}) {
@@ -26,6 +29,9 @@ export class NewEvent {
 function dataMember(data) {
   if (typeof data === "string" || data === undefined) {
     return `"data":${JSON.stringify(data ?? "")}`;
+  }
+  if (data instanceof BasePart) {
+    throw new TypeError("an Append, a Check or a Trim is not an event; pass data or a NewEvent");
   }
   if (data instanceof ArrayBuffer) {
     return `"data_base64":"${base64OfBytes(new Uint8Array(data))}"`;

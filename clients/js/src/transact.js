@@ -4,7 +4,7 @@ import { bytesOfText } from "./bytes.js";
 import { randomKey } from "./crypto.js";
 import { NotFound, WeirError } from "./errors.js";
 import { checkOptions, checkText } from "./options.js";
-import { JSON_LINES, checkBatch, encodeEvents } from "./produce.js";
+import { BasePart, JSON_LINES, checkBatch, encodeEvents } from "./produce.js";
 
 /** @typedef {import("./nodes.js").Nodes} Nodes */
 /** @typedef {import("../index.js").Expect} Expect */
@@ -20,12 +20,13 @@ function checkExpect(expect) {
   }
 }
 
-export class Append {
+export class Append extends BasePart {
   /**
    * @param {string} namespace @param {Iterable<import("../index.js").Data>} events
    * @param {{expect?: Expect}} [options]
    */
   constructor(namespace, events, options = {}) {
+    super();
     checkText(namespace, "the namespace");
     checkBatch(events);
     checkOptions(options, "expect");
@@ -38,9 +39,10 @@ export class Append {
   }
 }
 
-export class Check {
+export class Check extends BasePart {
   /** @param {string} namespace @param {{expect: Expect}} options */
   constructor(namespace, options) {
+    super();
     checkText(namespace, "the namespace");
     checkOptions(options, "expect");
     checkExpect(options.expect);
@@ -49,9 +51,10 @@ export class Check {
   }
 }
 
-export class Trim {
+export class Trim extends BasePart {
   /** @param {string} namespace @param {{keep?: number, before?: number}} options */
   constructor(namespace, options) {
+    super();
     checkText(namespace, "the namespace");
     checkOptions(options, "keep before");
     const { keep, before } = options;

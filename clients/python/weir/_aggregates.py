@@ -6,12 +6,14 @@ so one read both proves that the snapshot belongs to this history and delivers t
 """
 
 import contextlib
+import inspect
 from collections.abc import Callable
+from contextvars import ContextVar
 from dataclasses import KW_ONLY, dataclass
 from typing import Any, Generic, TypeVar
 
 from ._cluster import Cluster
-from ._errors import Gone, VersionConflict, WeirError, gone_in_aggregate
+from ._errors import BadRequest, Denied, Gone, VersionConflict, WeirError, gone_in_aggregate
 from ._events import Event, pattern_of, to_json
 from ._producing import store
 from ._reading import AsyncEvents, Newest, read_newest
@@ -19,7 +21,10 @@ from ._transacting import drop_old
 
 State = TypeVar("State")
 
-SNAPSHOTS_KEPT = 2  # so that two revisions can run side by side during a deployment
+SNAPSHOTS_KEPT = 2  # so that two revisions that load in turn both find theirs
+
+# A processor sets this around its handler, to learn which namespaces the handler has loaded.
+loaded_names: ContextVar[set[str] | None] = ContextVar("loaded_names", default=None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +60,8 @@ class Aggregate(Generic[State]):
     def __post_init__(self) -> None:
         if not callable(self.initial):
             raise TypeError("initial is a function that makes a new state, such as lambda: 0")
+        if inspect.iscoroutinefunction(self.apply):
+            raise TypeError("apply must return the state at once, so it cannot be async")
 
 
 @dataclass(frozen=True)
@@ -99,6 +106,8 @@ class Loader(Generic[State]):
 
     async def read(self, _reported: int = 0) -> tuple[State, int]:
         """Returns the current state and version."""
+        if (names := loaded_names.get()) is not None:
+            names.add(self._namespace)
         folded = None
         if self._folded:
             with contextlib.suppress(Gone):  # a newer snapshot may cover the gap
@@ -166,7 +175,11 @@ class _Shelf:
         self._name = f"{snapshots.folder.rstrip('/')}/{namespace.removeprefix('/')}"
 
     async def newest(self) -> Newest:
-        return await read_newest(self._cluster, self._name)
+        try:
+            return await read_newest(self._cluster, self._name)
+        except (BadRequest, Denied) as error:
+            error.add_note(f"the load has tried to read the snapshots in {self._name}")
+            raise
 
     async def before(self, snapshot: Event | None) -> Event | None:
         if not snapshot or (number := snapshot.number or 0) < 2:
@@ -180,8 +193,14 @@ class _Shelf:
         number, id = (snapshot.attributes.get(key) for key in ("last-number", "last-id"))
         if not (isinstance(number, str) and number.isdecimal() and id and isinstance(id, str)):
             return None
-        decode, value = self._snapshots.decode, snapshot.json()
-        return _Folded(decode(value) if decode else value, int(number), id)
+        decode = self._snapshots.decode
+        try:
+            value = snapshot.json()
+            return _Folded(decode(value) if decode else value, int(number), id)
+        except Exception as error:  # the events can replace it
+            subject = f"a snapshot in {self._snapshots.folder} cannot be decoded"
+            self._cluster.warn_once(subject, f"{self._name}: {error!r}")
+            return None
 
     async def save(self, folded: _Folded[Any], new_events: int, newest: Newest) -> None:
         """Stores a snapshot if it is due. The load has succeeded, so a failure is a warning."""

@@ -138,11 +138,20 @@ def gone_in_aggregate(namespace: str, cause: Gone) -> Gone:
     first = cause.first_number
     detail = (
         f"events of {namespace} {'may be' if cause.maybe else 'are'} gone"
-        f"{f' from number {first} on' if first else ''}, and no snapshot of this revision covers "
-        "them, so its state is unknown: keep the events from the last snapshot's own event on"
+        f"{f', with a gap at number {first}' if first else ''}, and no snapshot of this revision "
+        "covers them, so its state is unknown: go on in a new namespace, and keep removals and "
+        "times to live away from it"
     )
     numbers = {"first_number": first, "first_remaining_number": cause.first_remaining_number}
     return gone_of({"detail": detail, "maybe": cause.maybe, **numbers})
+
+
+def gone_in_processor(cause: Gone) -> Gone:
+    detail = (
+        f"events that the processor has not read {'may be' if cause.maybe else 'are'} gone: pass "
+        f"on_gone to go on without them. The node says: {cause.detail.partition(': ')[0]}"
+    )
+    return gone_of({"detail": detail, "maybe": cause.maybe})
 
 
 def error_of_answer(status: int, body: bytes) -> WeirError:

@@ -14,8 +14,18 @@ import uuid
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
+from ._aggregates import loaded_names
 from ._cluster import Cluster
-from ._errors import BadRequest, Conflict, Denied, Gone, Unavailable, VersionConflict, WeirError
+from ._errors import (
+    BadRequest,
+    Conflict,
+    Denied,
+    Gone,
+    Unavailable,
+    VersionConflict,
+    WeirError,
+    gone_in_processor,
+)
 from ._events import Duration, Event, NewEvent, Removal, seconds_of
 from ._patterns import matches
 from ._reading import AsyncEvents, OnGone, read_newest
@@ -27,6 +37,7 @@ BATCH_EVENTS_MAX = 1000
 BATCH_BYTES = 512 * 1024  # too few for the most parts or events that a transaction may have
 BATCH_SECONDS = 1.0
 STANDBY_SECONDS = 3.0
+RETRY_SECONDS = 1.0
 REFRESH_SECONDS = 300.0  # an old cursor makes a restart slow, and notices of removals vague
 POSITIONS_PER_TRIM = 100
 
@@ -92,17 +103,26 @@ class Processor:
         self._events_max = BATCH_EVENTS_MAX
         self._stored_at = self._handled_at = time.monotonic()
         self._last_conflict: object = None
+        self._has_stored = False
+        self._has_loaded = False  # the last call of the handler has loaded an aggregate
+        self._failure: Exception | None = None  # of the handler
 
     async def run(self) -> None:
-        await self._read_position()
+        try:
+            await self._read_position()
+        except Denied as error:
+            error.add_note(f"the processor has tried to read its position in {self._position}")
+            raise
         while True:
             try:
                 return await self._process()
             except _Refused:
                 has_rival = await self._read_position()
-            except Gone:  # another copy may have processed the events before they were removed
+            except Gone as gone:  # another copy may have processed the events before their removal
                 if not (has_rival := await self._read_position()):
-                    raise
+                    if self._on_gone or gone is self._failure:
+                        raise
+                    raise gone_in_processor(gone) from None
             while has_rival:
                 await self._cluster.runtime.sleep(STANDBY_SECONDS)
                 has_rival = await self._read_position()
@@ -152,12 +172,18 @@ class Processor:
                 if self._batch.events or self._batch.has_notice or is_old or not self._version:
                     await self._commit()
                 if time.monotonic() >= (end := self._handled_at + self._idle):
-                    return
+                    return await self._finish()
                 await self._wait(min(end, self._stored_at + REFRESH_SECONDS))
         except Exception:
             if self._batch.events:  # the events before the failure have their effect
                 await self._commit()
             raise
+
+    async def _finish(self) -> None:
+        """Stores a fresh position, so that the next run is not told of harmless removals."""
+        if self._idle > 0 or not self._has_stored:
+            with contextlib.suppress(_Refused, Unavailable):
+                await self._commit(is_optional=True)
 
     def _read(self, limit: int | None = None, deadline: float = math.inf) -> AsyncEvents:
         query = {"namespace": self._patterns, "from": self._batch.cursor, "follow": bool(limit)}
@@ -196,13 +222,45 @@ class Processor:
             await self._add(event)
         self._pass(events.cursor)
 
+    async def _call(self, event: Event) -> list[Part]:
+        names: set[str] = set()
+        token = loaded_names.set(names)
+        try:
+            results = self._handle(event)
+            if inspect.isawaitable(results):
+                results = await results
+            if not isinstance(results, Iterable):
+                raise TypeError("the handler must return a list of parts, which may be empty")
+            return [part for part in results if not _is_empty(part)]
+        finally:
+            loaded_names.reset(token)
+            self._has_loaded = bool(names)
+
+    def _is_behind(self) -> bool:
+        """Whether the handler loads states, which would lack the results in the batch."""
+        return self._has_loaded and bool(self._batch.parts)
+
+    async def _results_of(self, event: Event) -> list[Part]:
+        """Calls the handler until it has seen the results of all earlier events."""
+        while True:
+            if self._is_behind():
+                await self._commit()
+            try:
+                parts = await self._call(event)
+            except Exception as error:
+                if self._is_behind():
+                    continue
+                if isinstance(error, Unavailable) and self._has_loaded and self._idle == math.inf:
+                    await self._cluster.runtime.sleep(RETRY_SECONDS)
+                    continue
+                error.add_note(f"the processor stops before the event {event.id}")
+                self._failure = error
+                raise
+            if not self._is_behind():
+                return parts
+
     async def _add(self, event: Event) -> None:
-        results = self._handle(event)
-        if inspect.isawaitable(results):
-            results = await results
-        if not isinstance(results, Iterable):
-            raise TypeError("the handler must return a list of parts, which may be empty")
-        parts = [part for part in results if not _is_empty(part)]
+        parts = await self._results_of(event)
         lines = [encode_part(part) for part in parts]
         for part in parts:
             self._check_result(part)
@@ -234,22 +292,24 @@ class Processor:
                     "itself for ever: narrow its patterns, or store these events elsewhere"
                 )
 
-    async def _commit(self) -> None:
+    async def _commit(self, is_optional: bool = False) -> None:
         batch, self._batch = self._batch, _Batch(self._batch.cursor)
         self._refuse_loop(self._position)  # only now a node has found the patterns valid
         content = {"cursor": batch.cursor, "patterns": self._patterns, "run": self._run}
         position = encode_part(Append(self._position, [content], expect=self._version))
         try:
-            await commit(self._cluster, [position, *batch.lines])
+            await commit(self._cluster, [position, *batch.lines], is_optional=is_optional)
         except (BadRequest, Conflict, Denied) as error:
             if self._prepare_retry(batch, error):
                 raise _Refused from error
             if error.part != 0 and batch.events:
-                error.add_note(f"the processor stops before the event {batch.last_id}")
+                error.add_note(
+                    f"the processor stops before the event {batch.last_id}; part 1 is its position"
+                )
             raise
         self._version, self._cursor = self._version + 1, batch.cursor
         self._events_max = min(2 * self._events_max, BATCH_EVENTS_MAX)
-        self._stored_at = time.monotonic()
+        self._stored_at, self._has_stored = time.monotonic(), True
         if batch.events:
             self._handled_at = self._stored_at
         if self._version % POSITIONS_PER_TRIM == 0:

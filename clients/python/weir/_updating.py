@@ -35,7 +35,10 @@ async def append_decided(
     while True:
         try:
             state, version = await read(reported)
-            body = encode_batch(decide(state))
+            decided = decide(state)
+            if not isinstance(decided, Iterable):
+                raise TypeError("decide must return a list of new events, which may be empty")
+            body = encode_batch(decided)
         except Unavailable:
             raise
         except Exception:

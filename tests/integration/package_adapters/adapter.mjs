@@ -152,6 +152,21 @@ const commands = {
     return weir.process(position, patterns, handler, { idle: milliseconds(idle) });
   },
 
+  // A deposit needs no state. A withdrawal that the balance does not cover has no result.
+  keep_account({ position, patterns, into, idle }) {
+    const handler = async (item) => {
+      const balance = item.json() < 0 ? (await weir.load(into, account())).state : 0;
+      return balance + item.json() >= 0 ? [new Append(into, [item.json()], { expect: "any" })] : [];
+    };
+    return weir.process(position, patterns, handler, { idle: milliseconds(idle) });
+  },
+
+  misuse({ namespace, mistake }) {
+    const decided = { part: [new Append("/other", [1])], nothing: undefined, async: [1] }[mistake];
+    const later = new Aggregate({ initial: () => 0, apply: async (state) => state });
+    return weir.execute(namespace, mistake === "async" ? later : account(), () => decided);
+  },
+
   matching: ({ pattern, names }) => names.filter((name) => compilePattern(pattern).test(name)),
   pattern_of: ({ namespace }) => patternOf(namespace),
   put_blob: ({ path }) => weir.putBlob(() => createReadStream(path)),

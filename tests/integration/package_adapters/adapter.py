@@ -170,6 +170,32 @@ async def add_up(client, position, patterns, into, idle=None):
     await result(client.process(position, patterns, handler, idle=idle))
 
 
+async def keep_account(client, position, patterns, into, idle=None):
+    """A deposit needs no state. A withdrawal that the balance does not cover has no result."""
+
+    def decide(event, balance):
+        is_covered = balance + event.json() >= 0
+        return [weir.Append(into, [event.json()], expect="any")] if is_covered else []
+
+    def handle(event):
+        return decide(event, client.load(into, account()).state if event.json() < 0 else 0)
+
+    async def handle_async(event):
+        return decide(event, (await client.load(into, account())).state if event.json() < 0 else 0)
+
+    handler = handle_async if isinstance(client, weir.AsyncWeir) else handle
+    await result(client.process(position, patterns, handler, idle=idle))
+
+
+async def misuse(client, namespace, mistake):
+    async def apply_later(state, _):
+        return state
+
+    decided = {"part": [weir.Append("/other", [1])], "nothing": None}.get(mistake, [1])
+    aggregate = weir.Aggregate(int, apply_later) if mistake == "async" else account()
+    await result(client.execute(namespace, aggregate, lambda _: decided))
+
+
 async def matching(_, pattern, names):
     return [name for name in names if matches(pattern, name)]
 
