@@ -108,6 +108,25 @@ def all_members_name_the_former_clusters_after_two_restores(folder):
 
 
 @test
+def a_cursor_beyond_the_backup_misses_nothing_of_the_restored_cluster(folder):
+    """A link goes on with it, and moves its bookmark there."""
+    old = member(folder, "old")
+    old.start_with()
+    old.produce("/a", "saved")
+    new = restore(folder, old, "new")
+    old.produce("/a", "lost")
+    cursor = old.cursor()
+    old.stop()
+    new.start_with()
+    wait_until(new.may_produce, "the restored node accepts events")
+    new.produce("/a", "new")
+    read = new.events("-n", "/a", "--start-after", cursor)
+    expect_equal([event["data"] for event in read], ["new"])
+    new.weir("subscriptions", "create", "link.a", "-n", "/a")
+    new.weir("subscriptions", "reset", "link.a", "--from", cursor)
+
+
+@test
 def backup_becomes_a_cluster_that_the_old_one_does_not_notice(folder):
     old, other = cluster_of_two(folder)
     subscription = ("consume", "--subscription", "s", "--namespace", "/a", "--limit")
