@@ -41,6 +41,7 @@ static const struct command *const commands[] = {
     &command_status,
     &command_cluster,
     &command_access,
+    &command_link,
     &command_backup,
     &command_restore,
     &command_export,

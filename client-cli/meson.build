@@ -60,6 +60,16 @@ cli_library = static_library(
     'consume/read_options.c',
     'consume/read_start.c',
     'consume/trace.c',
+    'link/copier.c',
+    'link/copier_start.c',
+    'link/direction.c',
+    'link/link.c',
+    'link/link_batch.c',
+    'link/link_copy.c',
+    'link/link_end.c',
+    'link/link_list.c',
+    'link/link_pace.c',
+    'link/link_position.c',
     'produce/copies.c',
     'produce/event_identity.c',
     'produce/identity_table.c',
@@ -115,11 +125,11 @@ cli_library = static_library(
     'transfer/import_target.c',
     'transfer/restore.c',
   ),
-  dependencies: [libweir_static, text],
+  dependencies: [libweir_static, text, threads],
 )
 cli = declare_dependency(
   link_with: cli_library,
-  dependencies: [libweir_static, text],
+  dependencies: [libweir_static, text, threads],
 )
 
 weir = executable('weir', files('main.c'), dependencies: [cli], install: true)

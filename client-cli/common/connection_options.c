@@ -128,11 +128,11 @@ static void check_count(struct argp_state *state, size_t count, const char *wher
     }
 }
 
-static void add_hosts(struct connection_options *connection, const char *list,
-                      struct argp_state *state)
+void connection_options_add_hosts(struct connection_options *connection, const char *list,
+                                  const char *option, struct argp_state *state)
 {
-    connection->addresses_count += check_hosts(state, list, "-H");
-    check_count(state, connection->addresses_count, "-H");
+    connection->addresses_count += check_hosts(state, list, option);
+    check_count(state, connection->addresses_count, option);
     if (connection->addresses_count <= CONNECTION_ADDRESSES_MAX) {
         connection->hosts[connection->hosts_count++] = list;
     }
@@ -167,7 +167,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     struct connection_options *connection = state->input;
     switch (key) {
     case 'H':
-        add_hosts(connection, argument, state);
+        connection_options_add_hosts(connection, argument, "-H", state);
         return 0;
     case 'p':
         check_port(state, argument, "-p");
@@ -218,7 +218,8 @@ static const char *first_of(const char *given, const char *variable, const char 
 
 bool connection_options_has_token(const struct connection_options *connection)
 {
-    return first_of(connection->token_file, "WEIR_TOKEN", NULL) != NULL;
+    return connection->is_remote ? connection->token_file != NULL
+                                 : first_of(connection->token_file, "WEIR_TOKEN", NULL) != NULL;
 }
 
 // The first word, behind the byte order mark that some editors write. `path` NULL: of WEIR_TOKEN.
@@ -247,8 +248,10 @@ static int read_token(const char *path, char out[CONNECTION_TOKEN_SIZE], struct 
 int connection_options_secure(const struct connection_options *connection, struct weir_options *out,
                               char token[CONNECTION_TOKEN_SIZE], struct reason *reason)
 {
-    const char *ca_file = first_of(connection->ca_file, "WEIR_CA", NULL);
-    const char *wish = first_of(NULL, "WEIR_TLS", ca_file ? "1" : "0");
+    bool is_remote = connection->is_remote;
+    const char *ca_file =
+        is_remote ? connection->ca_file : first_of(connection->ca_file, "WEIR_CA", NULL);
+    const char *wish = is_remote ? "0" : first_of(NULL, "WEIR_TLS", ca_file ? "1" : "0");
     out->tls = connection->has_tls || connection->ca_file || strcmp(wish, "0") != 0;
     out->tls_ca_file = out->tls ? ca_file : NULL;
     out->insecure = connection->is_insecure;
@@ -310,7 +313,8 @@ void connection_options_addresses(const struct connection_options *connection,
     const char *path = is_tcp && !connection->socket_path
                            ? NULL
                            : first_of(connection->socket_path, "WEIR_SOCKET", NULL);
-    const char *port = connection->port ? connection->port : port_of_environment();
+    const char *port =
+        connection->port || connection->is_remote ? connection->port : port_of_environment();
     port = port ? port : "3000";
     addresses->count = 0;
     if (path) {

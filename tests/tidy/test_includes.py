@@ -111,6 +111,9 @@ TABLE = {
     "client-cli/common": PROGRAM + ["proto/model/number_range.h"],  # notices name numbers
     "client-cli/bench": COMMAND,
     "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
+    "client-cli/link": COPYING_COMMAND
+    + ["client-cli/produce/event_identity.h"]  # the attributes of a copy
+    + ["proto/model/resume_cursor.h"],  # a transaction may end inside a batch
     "client-cli/produce": COPYING_COMMAND + ["proto/model/import_record.h"],
     "client-cli/subscriptions": COPYING_COMMAND
     + ["proto/model/parked_event.h"]  # a replay names its progress as the node does

@@ -570,6 +570,7 @@ unit_tests += {
       'common/print_event',
       'common/text_decoder',
       'consume/cursor_file',
+      'link/copier',
       'produce/copies',
       'subscriptions/ack_line',
       'subscriptions/command_environment',

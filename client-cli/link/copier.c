@@ -1,0 +1,463 @@
+// Each transaction expects the version of the position from which its copies were read, and only
+// one is under way. So the target stores each event once, whatever rivals or late requests do.
+// After any doubt the copier forgets its batch and reads the position again.
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "client-cli/common/command.h"
+#include "client-cli/common/gone_notices.h"
+#include "client-cli/link/copier_state.h"
+#include "proto/base/hash.h"
+#include "proto/base/message.h"
+#include "proto/base/utf8.h"
+
+enum {
+    PAUSE_MAX_MS = 60000,
+    BOOKMARK_MS = 60000,
+    TRIM_EVERY = 100, // positions
+    TEXT_SIZE = 768,
+    NAME_SHOWN_SIZE = 96,
+};
+
+int copier_init(struct copier *copier, const struct copier_config *config, struct instant now)
+{
+    assert(link_name_is_valid(config->rules.name) && config->heartbeat.ns > 0);
+    *copier = (struct copier){
+        .until = now,
+        .config = *config,
+        .subscribed_at = INSTANT_NEVER,
+        .still_since = INSTANT_NEVER,
+        .bookmark_at = now,
+    };
+    snprintf(copier->name, sizeof copier->name, LINK_FOLDER "/%s", config->rules.name);
+    link_pace_init(&copier->pace, config->seed);
+    if (!config->is_reset) {
+        snprintf(copier->next.run, sizeof copier->next.run, "%016" PRIx64,
+                 random_u64(&copier->pace.random));
+    }
+    snprintf(copier->next.into, sizeof copier->next.into, "%s", config->rules.into);
+    copier->next.patterns = link_position_join_patterns(config->patterns, config->patterns_count);
+    return copier->next.patterns ? 0 : ERR_MEMORY;
+}
+
+void copier_deinit(struct copier *copier)
+{
+    buffer_deinit(&copier->parts);
+    link_position_deinit(&copier->stored);
+    link_position_deinit(&copier->next);
+    link_batch_deinit(&copier->batch);
+    free(copier->batch_end);
+    free(copier->sent_cursor);
+    buffer_deinit(&copier->sent_json);
+    free(copier->bookmark);
+}
+
+int copier_set_text(char **text, const char *value)
+{
+    char *copy = value ? strdup(value) : NULL;
+    if (value && !copy) {
+        return ERR_MEMORY;
+    }
+    free(*text);
+    *text = copy;
+    return 0;
+}
+
+struct duration copier_interval(const struct copier *copier, int64_t usual_ms)
+{
+    struct duration usual = duration_ms(usual_ms);
+    return usual.ns < copier->config.heartbeat.ns ? usual : copier->config.heartbeat;
+}
+
+// --- Messages and failures ---------------------------------------------------------------------
+
+static PRINTF_LIKE(3, 0) void say_list(const struct copier *copier, enum copier_tone tone,
+                                       const char *format, va_list arguments)
+{
+    char text[TEXT_SIZE];
+    message_format_list(text, sizeof text, format, arguments);
+    copier->config.say(copier->config.context, tone, text);
+}
+
+void copier_say(const struct copier *copier, enum copier_tone tone, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    say_list(copier, tone, format, arguments);
+    va_end(arguments);
+}
+
+void copier_stop(struct copier *copier, int status, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    say_list(copier, COPIER_WARNING, format, arguments);
+    va_end(arguments);
+    copier->step = COPIER_STOP;
+    copier->status = status;
+}
+
+// Whether the text differs from the last one that was passed with this memory.
+static bool is_news(uint64_t *last, const char *text)
+{
+    uint64_t hash = hash64(bytes_of_text(text)) | 1;
+    bool differs = hash != *last;
+    *last = hash;
+    return differs;
+}
+
+void copier_start_over(struct copier *copier, struct instant at)
+{
+    link_batch_clear(&copier->batch);
+    copier->obstacle = (struct copier_obstacle){0};
+    copier->subscribed_at = INSTANT_NEVER;
+    copier->step = COPIER_CONNECT;
+    copier->until = at;
+}
+
+void copier_fail(struct copier *copier, int status, const char *text, struct instant now)
+{
+    assert(copier->step != COPIER_STOP && status != 0);
+    if (copier->config.is_reset) {
+        copier_stop(copier, status, "%s", text);
+        return;
+    }
+    if (is_news(&copier->warned, text)) {
+        copier_say(copier, COPIER_WARNING, "%s (will retry)", text);
+    }
+    struct duration max = copier_interval(copier, PAUSE_MAX_MS);
+    if (!copier->next.stuck[0] && instant_reached(instant_add(copier->subscribed_at, max), now)) {
+        copier->pace.failures = 0;
+    }
+    copier_start_over(copier, instant_add(now, link_pace_next_pause(&copier->pace, max)));
+}
+
+// --- The next step -----------------------------------------------------------------------------
+
+static size_t position_parts_count(const struct copier *copier)
+{
+    return copier->version % TRIM_EVERY == 0 ? 2 : 1;
+}
+
+static int append_position_parts(struct copier *copier)
+{
+    const struct weir_part parts[] = {
+        {.size = sizeof *parts,
+         .expect = WEIR_EXPECT_VERSION,
+         .version = copier->version,
+         .drafts = &copier->sent_draft,
+         .drafts_count = 1},
+        {.size = sizeof *parts, .kind = WEIR_PART_TRIM_KEEP, .name = copier->name, .number = 1},
+    };
+    size_t length = position_parts_count(copier) * sizeof *parts;
+    return buffer_append(&copier->parts, bytes_of(parts, length));
+}
+
+// Returns the cursor after the chosen copies, or NULL without memory. The caller frees it.
+static char *cursor_after_chosen(const struct copier *copier)
+{
+    const struct link_batch *batch = &copier->batch;
+    return copier->batch_end && batch->count > 0 && batch->chosen == batch->count
+               ? strdup(copier->batch_end)
+               : link_batch_raise_cursor(batch, copier->next.cursor);
+}
+
+static int prepare_transaction(struct copier *copier, struct instant now)
+{
+    buffer_clear(&copier->parts);
+    if (append_position_parts(copier) != 0 ||
+        link_batch_choose(&copier->batch, copier->pace.bytes_max, &copier->parts) != 0) {
+        return ERR_MEMORY;
+    }
+    free(copier->sent_cursor);
+    copier->sent_cursor = cursor_after_chosen(copier);
+    if (!copier->sent_cursor) {
+        return ERR_MEMORY;
+    }
+    struct link_position position = copier->next;
+    position.cursor = copier->sent_cursor;
+    if (copier->batch.chosen > 0) {
+        position.stuck[0] = '\0';
+    }
+    buffer_clear(&copier->sent_json);
+    struct json_writer to = {.out = &copier->sent_json};
+    json_write(&to, "{");
+    link_position_write(&position, &to);
+    json_write(&to, "}");
+    assert(to.err == 0 || to.err == ERR_MEMORY);
+    copier->sent_draft = (struct weir_draft){
+        .size = sizeof copier->sent_draft,
+        .name = copier->name,
+        .data = {.data = copier->sent_json.data, .length = copier->sent_json.length},
+    };
+    copier->timeout_ms = link_pace_timeout_ms(&copier->pace, copier->batch.chosen_bytes);
+    copier->sent_at = now;
+    copier->step = COPIER_SEND;
+    return to.err;
+}
+
+// The bookmark only ever follows a position that the target has confirmed.
+static bool is_bookmark_behind(const struct copier *copier)
+{
+    return copier->stored.cursor &&
+           (!copier->bookmark || strcmp(copier->bookmark, copier->stored.cursor) != 0);
+}
+
+static int choose_step(struct copier *copier, struct instant now)
+{
+    const struct copier_obstacle obstacle = copier->obstacle;
+    if (copier->batch.count == 0 && obstacle.text[0]) {
+        memcpy(copier->next.stuck, obstacle.text, sizeof copier->next.stuck);
+    }
+    if (copier->batch.count > 0 || instant_reached(copier->write_at, now) ||
+        strcmp(copier->next.stuck, copier->stored.stuck) != 0) {
+        return prepare_transaction(copier, now);
+    }
+    struct instant bookmark_at = is_bookmark_behind(copier) ? copier->bookmark_at : INSTANT_NEVER;
+    if (instant_reached(bookmark_at, now)) {
+        copier->step = COPIER_MOVE_BOOKMARK;
+    } else if (copier->config.is_reset) {
+        copier_say(copier, COPIER_REMARK, "the position is reset");
+        copier->step = COPIER_STOP;
+    } else if (obstacle.status != 0) {
+        copier_stop(copier, obstacle.status, "%s", obstacle.text);
+    } else if (obstacle.text[0]) {
+        copier_fail(copier, STATUS_FAILURE, obstacle.text, now);
+    } else {
+        copier->step = COPIER_COLLECT;
+        copier->until = instant_earlier(copier->write_at, bookmark_at);
+    }
+    return 0;
+}
+
+// --- The source --------------------------------------------------------------------------------
+
+int copier_on_subscribed(struct copier *copier, const char *cursor, struct instant now)
+{
+    assert(copier->step == COPIER_SUBSCRIBE);
+    copier->subscribed_at = now;
+    int err = copier_set_text(&copier->next.cursor, cursor);
+    return err != 0 ? err : choose_step(copier, now);
+}
+
+bool copier_has_room(const struct copier *copier)
+{
+    assert(copier->step == COPIER_COLLECT);
+    return !copier->obstacle.text[0] && copier->batch.bytes < copier->pace.bytes_max &&
+           copier->batch.count < LINK_BATCH_COPIES_MAX;
+}
+
+static void meet_misfit(struct copier *copier, struct weir_id id, struct weir_bytes name,
+                        const char *why)
+{
+    char shown[NAME_SHOWN_SIZE];
+    message_format(shown, sizeof shown, "%.*s", (int)name.length, (const char *)name.data);
+    if (copier->config.skips_misfits) {
+        copier_say(copier, COPIER_WARNING, "skipped event %" PRIu64 ".%u of %s: %s", id.counter,
+                   id.actor, shown, why);
+        copier->next.stuck[0] = '\0';
+        return;
+    }
+    copier->obstacle.status = 0;
+    message_format(copier->obstacle.text, sizeof copier->obstacle.text,
+                   "cannot copy event %" PRIu64 ".%u of %s: %s. Mend the cause, remove the event "
+                   "at the source, or use --on-misfit skip",
+                   id.counter, id.actor, shown, why);
+    utf8_clean(copier->obstacle.text);
+}
+
+int copier_on_event(struct copier *copier, const struct weir_event *event, uint64_t utc_ms)
+{
+    assert(copier_has_room(copier));
+    struct link_copy copy;
+    struct reason reason;
+    int outcome = link_copy_init(&copy, &copier->config.rules, event, utc_ms, &reason);
+    if (outcome == LINK_COPY_MISFIT) {
+        meet_misfit(copier, event->id, event->name, reason.text);
+    }
+    return outcome == 0 ? link_batch_take(&copier->batch, &copy) : outcome < 0 ? outcome : 0;
+}
+
+int copier_on_gone(struct copier *copier, const struct weir_gone *gone)
+{
+    assert(copier_has_room(copier));
+    if (!gone->has_others && link_folder_has(gone->names.data, gone->names.length)) {
+        return 0;
+    }
+    struct buffer notice = {0};
+    if (gone_append_text(&notice, gone) != 0 || buffer_append(&notice, bytes_of("", 1)) != 0) {
+        buffer_deinit(&notice);
+        return ERR_MEMORY;
+    }
+    const char *text = (const char *)notice.data;
+    if (copier->config.fails_on_gone) {
+        copier->obstacle.status = STATUS_GONE;
+        message_format(copier->obstacle.text, sizeof copier->obstacle.text,
+                       "%s at the source, perhaps before they were copied. To go on without them, "
+                       "use --on-gone continue",
+                       text);
+    } else if (is_news(&copier->remarked, text)) {
+        copier_say(copier, COPIER_WARNING,
+                   "%s at the source, perhaps before they were copied; going on. A policy with "
+                   "--done-by " LINK_BOOKMARK_PREFIX "%s removes only what is copied",
+                   text, copier->config.rules.name);
+    }
+    buffer_deinit(&notice);
+    return 0;
+}
+
+static void note_working(struct copier *copier)
+{
+    if (copier->warned != 0) {
+        copier_say(copier, COPIER_REMARK, "the link works again");
+    }
+    copier->warned = 0;
+}
+
+int copier_on_collected(struct copier *copier, const char *cursor, bool has_caught_up,
+                        struct instant now)
+{
+    assert(copier->step == COPIER_COLLECT);
+    int err;
+    if (copier->obstacle.text[0]) {
+        err = copier_set_text(&copier->batch_end, NULL);
+    } else if (copier->batch.count > 0) {
+        err = copier_set_text(&copier->batch_end, cursor);
+    } else {
+        // Events that are left out cause no transaction, or two directions would wake each other.
+        err = copier_set_text(&copier->next.cursor, cursor);
+        if (has_caught_up) {
+            copier->next.stuck[0] = '\0';
+            note_working(copier);
+        }
+    }
+    return err != 0 ? err : choose_step(copier, now);
+}
+
+int copier_on_bookmark_moved(struct copier *copier, const char *failure, struct instant now)
+{
+    assert(copier->step == COPIER_MOVE_BOOKMARK);
+    copier->bookmark_at = instant_add(now, copier_interval(copier, BOOKMARK_MS));
+    if (failure && copier->config.is_reset) {
+        copier_stop(copier, STATUS_FAILURE,
+                    "the position is reset, but the bookmark has not moved: %s", failure);
+        return 0;
+    }
+    if (failure && is_news(&copier->remarked, failure)) {
+        copier_say(copier, COPIER_WARNING, "cannot move the bookmark, but copying goes on: %s",
+                   failure);
+    }
+    int err = copier_set_text(&copier->bookmark, failure ? NULL : copier->stored.cursor);
+    return err != 0 ? err : choose_step(copier, now);
+}
+
+// --- The target --------------------------------------------------------------------------------
+
+static int on_stored(struct copier *copier, uint64_t version, struct instant now)
+{
+    if (copier->batch.chosen > 0) {
+        copier->next.stuck[0] = '\0';
+        copier->pace.failures = 0;
+        note_working(copier);
+    }
+    link_pace_note_stored(&copier->pace, copier->batch.chosen_bytes,
+                          (struct duration){now.ns - copier->sent_at.ns});
+    link_batch_drop_chosen(&copier->batch);
+    copier->version = version;
+    copier->write_at = instant_add(now, copier->config.heartbeat);
+    link_position_deinit(&copier->stored);
+    copier->stored = copier->next;
+    copier->stored.cursor = copier->sent_cursor;
+    copier->stored.patterns = strdup(copier->next.patterns);
+    copier->sent_cursor = NULL;
+    if (!copier->stored.patterns ||
+        copier_set_text(&copier->next.cursor, copier->stored.cursor) != 0) {
+        return ERR_MEMORY;
+    }
+    return choose_step(copier, now);
+}
+
+// A node's text begins with the number of the part, which means nothing to the link's operator.
+static const char *without_part(const char *text)
+{
+    const char *end = strncmp(text, "part ", strlen("part ")) == 0 ? strstr(text, ": ") : NULL;
+    return end ? end + strlen(": ") : text;
+}
+
+static int on_copies_refused(struct copier *copier, const char *text, struct instant now)
+{
+    const struct link_copy *misfit = link_batch_blame_chosen(&copier->batch);
+    if (!misfit) {
+        return choose_step(copier, now);
+    }
+    const char *name = link_copy_original_name(misfit, &copier->config.rules);
+    meet_misfit(copier, misfit->original, weir_text(name), without_part(text));
+    if (!copier->config.skips_misfits) {
+        link_batch_clear(&copier->batch);
+        return choose_step(copier, now);
+    }
+    link_batch_drop_chosen(&copier->batch);
+    int err = copier_set_text(&copier->next.cursor, copier->sent_cursor);
+    return err != 0 ? err : choose_step(copier, now);
+}
+
+// libweir has checked the part, so a node finds it invalid only in a namespace of plain events.
+static int on_plain_only(struct copier *copier, uint32_t part, struct instant now)
+{
+    const struct weir_part *parts = (const void *)copier->parts.data;
+    const char *name = parts[part].drafts[0].name;
+    if (is_news(&copier->remarked, name)) {
+        copier_say(copier, COPIER_WARNING,
+                   "%s has only plain events at the target, so its copies get no numbers", name);
+    }
+    link_batch_make_plain(&copier->batch, name);
+    return choose_step(copier, now);
+}
+
+static void on_failed(struct copier *copier, const struct weir_produced *answer, struct instant now)
+{
+    char text[TEXT_SIZE];
+    if (answer->err == WEIR_ERR_DENIED && answer->has_failed_part) {
+        message_format(text, sizeof text,
+                       "cannot write the position to %s at the target: the token needs --link %s",
+                       copier->name, copier->config.rules.name);
+    } else {
+        message_format(text, sizeof text, "cannot store at the target: %s", answer->text);
+    }
+    copier_fail(copier, cli_status(answer->err), text, now);
+}
+
+int copier_on_answer(struct copier *copier, const struct weir_produced *answer, bool is_local,
+                     struct instant now)
+{
+    assert(copier->step == COPIER_SEND);
+    if (answer->err == 0) {
+        return on_stored(copier, copier->version + 1, now);
+    }
+    link_pace_note_failed(&copier->pace, copier->batch.chosen_bytes,
+                          (struct duration){now.ns - copier->sent_at.ns});
+    const struct weir_part *parts = (const void *)copier->parts.data;
+    bool blames_copies = is_local ? copier->batch.chosen > 0
+                                  : answer->has_failed_part &&
+                                        answer->failed_part >= position_parts_count(copier) &&
+                                        answer->failed_part < copier->parts.length / sizeof *parts;
+    if (answer->err == WEIR_ERR_INVALID && !is_local && blames_copies &&
+        parts[answer->failed_part].expect == WEIR_EXPECT_ANY) {
+        return on_plain_only(copier, answer->failed_part, now);
+    }
+    if (answer->err == WEIR_ERR_CONFLICT && answer->version != copier->version) {
+        copier->conflicts++;
+        copier_start_over(copier, now);
+        return 0;
+    }
+    if (blames_copies && (answer->err == WEIR_ERR_INVALID || answer->err == WEIR_ERR_LIMIT ||
+                          answer->err == WEIR_ERR_DENIED)) {
+        return on_copies_refused(copier, answer->text, now);
+    }
+    on_failed(copier, answer, now);
+    return 0;
+}

@@ -1,0 +1,141 @@
+// The decisions of one direction of a link, without I/O or a clock (docs/links.md).
+//
+// `step` says what the caller must do next. The caller reports the result through the function that
+// the step names, or through copier_fail. Each of them sets the next step.
+#pragma once
+
+#include "client-cli/common/link_name.h"
+#include "client-cli/link/link_batch.h"
+#include "client-cli/link/link_pace.h"
+#include "client-cli/link/link_position.h"
+
+enum copier_step {
+    COPIER_CONNECT,       // close both connections; at `until`, open them: copier_on_connected
+    COPIER_READ_POSITION, // at `until`, read it linearizably at the target: copier_on_position
+    COPIER_READ_BOOKMARK, // at the source: copier_on_bookmark
+    COPIER_SUBSCRIBE,     // from `next.cursor`, or if that is NULL from the start that the user
+                          // has chosen: copier_on_subscribed
+    COPIER_COLLECT,       // wait for notices, but not beyond `until`: copier_on_event and
+                          // copier_on_gone, and then copier_on_collected
+    COPIER_SEND,          // `parts` as a transaction, within `timeout_ms`: copier_on_answer
+    COPIER_MOVE_BOOKMARK, // to `stored.cursor`: copier_on_bookmark_moved
+    COPIER_STOP,          // with the exit status `status`
+};
+
+enum copier_tone { COPIER_REMARK, COPIER_WARNING };
+
+struct copier_config {
+    struct link_copy_rules rules;
+    const char *const *patterns;
+    size_t patterns_count;
+    const char *start; // for messages: "the beginning"
+    bool is_reset;     // write one position with the present options, and stop
+    bool has_start;    // a reset replaces the cursor
+    bool skips_misfits;
+    bool fails_on_gone;
+    struct duration heartbeat;
+    uint64_t seed;
+    void (*say)(void *context, enum copier_tone tone, const char *text);
+    void *context;
+};
+
+enum { COPIER_FORMER_MAX = 16 };
+
+// The uuids of a cluster, and of those from whose backups it was restored.
+struct copier_cluster {
+    char id[WEIR_UUID_TEXT_SIZE];
+    char former[COPIER_FORMER_MAX][WEIR_UUID_TEXT_SIZE];
+    size_t former_count;
+    bool may_lack_former; // the node is catching up, and cannot tell yet
+};
+
+struct copier_time {
+    struct instant now;
+    uint64_t utc_ms;
+};
+
+// Something at the source that the link cannot pass. The copies before it are stored first.
+struct copier_obstacle {
+    char text[LINK_STUCK_SIZE]; // empty: there is none
+    int status;                 // 0: try again later; otherwise stop with this exit status
+};
+
+struct copier {
+    enum copier_step step;
+    struct instant until;
+    struct buffer parts; // struct weir_part
+    uint32_t timeout_ms;
+    int status;
+
+    struct copier_config config;
+    char name[sizeof LINK_FOLDER "/" + LINK_NAME_BYTES_MAX]; // of the position's namespace
+    struct copier_cluster source;
+    char target[WEIR_UUID_TEXT_SIZE];
+    struct link_pace pace;
+    struct instant subscribed_at; // INSTANT_NEVER: there is no subscription
+    uint64_t warned;              // hash of the last failure's text; 0: the link works
+    uint64_t remarked;            // hash of the last text that may recur while it works
+
+    // What the target has.
+    uint64_t version;            // of the position's namespace
+    struct link_position stored; // at that version; without a cursor if it is unknown
+    struct instant write_at;     // when a position is due although nothing was copied
+
+    // What goes there next.
+    struct link_position next; // its cursor is the place where the batch begins
+    struct link_batch batch;
+    char *batch_end; // the cursor after the batch; NULL if an obstacle follows it
+    struct copier_obstacle obstacle;
+    char *sent_cursor;
+    struct buffer sent_json;
+    struct weir_draft sent_draft;
+    struct instant sent_at;
+
+    // Rivals.
+    uint32_t conflicts;         // since this process last knew that it had no rival
+    struct instant still_since; // the version has not changed since; INSTANT_NEVER: no standby
+
+    char *bookmark; // the cursor to which it was last moved; NULL: unknown
+    struct instant bookmark_at;
+};
+
+// The texts of the config must outlive the copier. All functions that return int return 0 or
+// ERR_MEMORY, after which the copier can only be deinitialised.
+int copier_init(struct copier *copier, const struct copier_config *config,
+                struct instant now) MUST_CHECK;
+void copier_deinit(struct copier *copier);
+
+// The step has failed. A link tries again, and a reset stops with this exit status.
+void copier_fail(struct copier *copier, int status, const char *text, struct instant now);
+
+void copier_on_connected(struct copier *copier, const struct copier_cluster *source,
+                         const char *target, struct instant now);
+
+// `newest` is the newest event of the position's namespace, or NULL. It must be read after
+// `version`.
+int copier_on_position(struct copier *copier, uint64_t version, const struct weir_event *newest,
+                       struct copier_time time) MUST_CHECK;
+
+// `cursor` is NULL if there is no bookmark.
+int copier_on_bookmark(struct copier *copier, const char *cursor) MUST_CHECK;
+
+// `cursor` is the place where the subscription begins.
+int copier_on_subscribed(struct copier *copier, const char *cursor, struct instant now) MUST_CHECK;
+
+// Whether COPIER_COLLECT takes another notice.
+bool copier_has_room(const struct copier *copier);
+int copier_on_event(struct copier *copier, const struct weir_event *event,
+                    uint64_t utc_ms) MUST_CHECK;
+int copier_on_gone(struct copier *copier, const struct weir_gone *gone) MUST_CHECK;
+
+// `cursor` covers exactly the notices so far. `has_caught_up`: one of them said so.
+int copier_on_collected(struct copier *copier, const char *cursor, bool has_caught_up,
+                        struct instant now) MUST_CHECK;
+
+// If libweir has refused the parts, the answer has only `err` and `text`, and `is_local` is set.
+int copier_on_answer(struct copier *copier, const struct weir_produced *answer, bool is_local,
+                     struct instant now) MUST_CHECK;
+
+// `failure` is NULL if the bookmark has moved.
+int copier_on_bookmark_moved(struct copier *copier, const char *failure,
+                             struct instant now) MUST_CHECK;

@@ -1,0 +1,234 @@
+// Decides where a link goes on, from the position that it has read at the target. A position
+// belongs to one source, one set of patterns and one prefix; with others, its cursor would skip
+// events in silence.
+
+#include <assert.h>
+#include <stdio.h>
+
+#include "client-cli/common/command.h"
+#include "client-cli/common/views.h"
+#include "client-cli/link/copier_state.h"
+
+enum { STANDBY_MS = 30000, STANDBY_READS = 3, RESET_CONFLICTS_MAX = 10 };
+
+#define ADVICE_FROM                                                                                \
+    "run `weir link reset' with the options of this direction, and with --from or --since"
+
+void copier_on_connected(struct copier *copier, const struct copier_cluster *source,
+                         const char *target, struct instant now)
+{
+    assert(copier->step == COPIER_CONNECT);
+    if (strcmp(source->id, target) == 0) {
+        copier_stop(copier, STATUS_FAILURE,
+                    "both ends are in the same cluster, %s: check --remote and --host", target);
+        return;
+    }
+    if (strcmp(copier->target, target) != 0 || strcmp(copier->source.id, source->id) != 0) {
+        link_position_deinit(&copier->stored);
+        (void)!copier_set_text(&copier->next.cursor, NULL);
+        (void)!copier_set_text(&copier->bookmark, NULL);
+    }
+    copier->source = *source;
+    snprintf(copier->next.source, sizeof copier->next.source, "%s", source->id);
+    snprintf(copier->target, sizeof copier->target, "%s", target);
+    copier->step = COPIER_READ_POSITION;
+    copier->until = now;
+}
+
+// Waits until a rival's position has stood still for a while. The connections may be old by then,
+// so a takeover begins with new ones.
+static void stand_by(struct copier *copier, bool has_moved, struct instant now)
+{
+    struct duration wait = copier_interval(copier, STANDBY_MS / STANDBY_READS);
+    if (copier->still_since.ns == INSTANT_NEVER.ns) {
+        copier_say(copier, COPIER_REMARK, "another process runs this link; standing by");
+        has_moved = true;
+    }
+    copier->still_since = has_moved ? now : copier->still_since;
+    if (now.ns - copier->still_since.ns < STANDBY_READS * wait.ns) {
+        copier->until = instant_add(now, wait);
+        return;
+    }
+    copier_say(copier, COPIER_REMARK, "the position has stood still; taking over");
+    copier->conflicts = 0;
+    copier->still_since = INSTANT_NEVER;
+    copier_start_over(copier, now);
+}
+
+static bool is_or_was(const struct copier_cluster *cluster, const char *id)
+{
+    for (size_t i = 0; i < cluster->former_count; i++) {
+        if (strcmp(cluster->former[i], id) == 0) {
+            return true;
+        }
+    }
+    return strcmp(cluster->id, id) == 0;
+}
+
+// Whether the stored position was made with this source and these options. If not, it sets the
+// step.
+static bool check_stored(struct copier *copier, struct instant now)
+{
+    const struct link_position *stored = &copier->stored;
+    const struct link_position *own = &copier->next;
+    bool is_foreign = !is_or_was(&copier->source, stored->source);
+    if (is_foreign && copier->source.may_lack_former) {
+        copier_fail(copier, STATUS_FAILURE,
+                    "the source's node is catching up, and cannot tell yet whether its cluster was "
+                    "restored",
+                    now);
+        return false;
+    }
+    if (is_foreign) {
+        copier_stop(copier, STATUS_FAILURE,
+                    "the position at the target belongs to the cluster %s, but the source is %s. "
+                    "Check the addresses and the link's name. If the source was wiped or "
+                    "replaced, " ADVICE_FROM,
+                    stored->source, own->source);
+        return false;
+    }
+    if (copier->config.is_reset ||
+        (strcmp(stored->patterns, own->patterns) == 0 && strcmp(stored->into, own->into) == 0)) {
+        return true;
+    }
+    char patterns[LINK_PATTERNS_SHOWN_SIZE];
+    link_position_show_patterns(stored->patterns, patterns);
+    copier_stop(copier, STATUS_FAILURE,
+                "the options have changed: so far the link has copied %s%s%s. Use those again, or "
+                "run `weir link reset' with the new options; added patterns then get no older "
+                "events",
+                patterns, stored->into[0] ? " into " : " without a prefix", stored->into);
+    return false;
+}
+
+static int go_on_from_stored(struct copier *copier, uint64_t age_ms, struct instant now)
+{
+    if (!check_stored(copier, now)) {
+        return 0;
+    }
+    struct duration left = copier->config.heartbeat;
+    left.ns = age_ms < (uint64_t)left.ns / 1000000 ? left.ns - duration_ms((int64_t)age_ms).ns : 0;
+    bool is_restored = strcmp(copier->stored.source, copier->source.id) != 0;
+    if (is_restored) {
+        copier_say(copier, COPIER_REMARK, "the source was restored from a backup; going on");
+    }
+    copier->write_at = is_restored || copier->config.is_reset ? now : instant_add(now, left);
+    if (!copier->config.is_reset) {
+        memcpy(copier->next.stuck, copier->stored.stuck, sizeof copier->next.stuck);
+    }
+    copier->step = COPIER_SUBSCRIBE;
+    return copier_set_text(&copier->next.cursor, copier->stored.cursor);
+}
+
+static int take_position(struct copier *copier, const struct weir_event *event,
+                         struct copier_time time)
+{
+    bool has_moved = event->number != copier->version;
+    struct reason reason = {0};
+    link_position_deinit(&copier->stored);
+    copier->version = event->number;
+    int err = link_position_parse(bytes_from(event->data), &copier->stored, &reason);
+    if (err == ERR_MEMORY) {
+        return err;
+    }
+    if (err != 0) {
+        copier_stop(copier, STATUS_FAILURE,
+                    "the newest event of %s at the target is not a position (%s): " ADVICE_FROM,
+                    copier->name, reason.text);
+        return 0;
+    }
+    const char *run = copier->stored.run;
+    if (copier->conflicts > 0 && !copier->config.is_reset && run[0] &&
+        strcmp(run, copier->next.run) != 0) {
+        stand_by(copier, has_moved, time.now);
+        return 0;
+    }
+    uint64_t age_ms = time.utc_ms > event->timestamp_ms ? time.utc_ms - event->timestamp_ms : 0;
+    return go_on_from_stored(copier, age_ms, time.now);
+}
+
+// An unconfirmed first position may have been lost. Its cursor is kept, because "the end" has moved
+// since.
+static int begin_at_start(struct copier *copier)
+{
+    if (copier->config.is_reset && !copier->config.has_start) {
+        copier_say(copier, COPIER_REMARK,
+                   "the target has no position, so there is nothing to reset");
+        copier->step = COPIER_STOP;
+        return 0;
+    }
+    bool keeps_cursor = copier->next.cursor && copier->version == 0;
+    if (!keeps_cursor && !copier->config.is_reset) {
+        copier_say(copier, COPIER_REMARK, "the target has no position; starting at %s",
+                   copier->config.start);
+    }
+    copier->step = COPIER_SUBSCRIBE;
+    return keeps_cursor ? 0 : copier_set_text(&copier->next.cursor, NULL);
+}
+
+static int replace_removed(struct copier *copier, uint64_t version, struct instant now)
+{
+    if (version == copier->version && copier->stored.cursor) {
+        copier_say(copier, COPIER_WARNING,
+                   "the position at the target was removed; this process still knows it. Keep "
+                   "policies and `weir rm' away from " LINK_FOLDER);
+        copier->step = COPIER_SUBSCRIBE;
+        return check_stored(copier, now)
+                   ? copier_set_text(&copier->next.cursor, copier->stored.cursor)
+                   : 0;
+    }
+    link_position_deinit(&copier->stored);
+    if (copier->config.fails_on_gone) {
+        copier_stop(copier, STATUS_GONE,
+                    "the position at the target was removed. To go on from the bookmark, which "
+                    "may copy the last minute twice, use --on-gone continue; or " ADVICE_FROM);
+        return 0;
+    }
+    copier->step = COPIER_READ_BOOKMARK;
+    return 0;
+}
+
+int copier_on_position(struct copier *copier, uint64_t version, const struct weir_event *newest,
+                       struct copier_time time)
+{
+    assert(copier->step == COPIER_READ_POSITION);
+    if (copier->config.is_reset && copier->conflicts >= RESET_CONFLICTS_MAX) {
+        copier_stop(copier, STATUS_CONFLICT, "the link is running and busy: stop it first");
+        return 0;
+    }
+    bool has_event = newest && newest->number > 0 && newest->number >= version;
+    version = has_event ? newest->number : version;
+    bool starts_anew = version == 0 || (copier->config.is_reset && copier->config.has_start);
+    copier->write_at = time.now;
+    int err;
+    if (starts_anew) {
+        link_position_deinit(&copier->stored);
+        err = begin_at_start(copier);
+    } else {
+        err = has_event ? take_position(copier, newest, time)
+                        : replace_removed(copier, version, time.now);
+    }
+    copier->version = version;
+    if (copier->step != COPIER_READ_POSITION && !copier->config.is_reset) {
+        copier->conflicts = 0;
+        copier->still_since = INSTANT_NEVER;
+    }
+    return err;
+}
+
+int copier_on_bookmark(struct copier *copier, const char *cursor)
+{
+    assert(copier->step == COPIER_READ_BOOKMARK);
+    if (!cursor) {
+        copier_stop(
+            copier, STATUS_FAILURE,
+            "the position at the target was removed, and the source has no bookmark: " ADVICE_FROM);
+        return 0;
+    }
+    copier_say(copier, COPIER_WARNING,
+               "the position at the target was removed; going on from the bookmark, so the events "
+               "of the last minute may be copied twice. Keep policies and `weir rm' away "
+               "from " LINK_FOLDER);
+    copier->step = COPIER_SUBSCRIBE;
+    return copier_set_text(&copier->next.cursor, cursor);
+}

@@ -1,0 +1,311 @@
+// The source is not read while a transaction is under way. Its credit lets the next events travel
+// meanwhile, and bounds their memory.
+
+#include "client-cli/link/direction.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <sys/random.h>
+
+#include "client-cli/common/clock.h"
+#include "client-cli/common/option_values.h"
+#include "client-cli/link/link_end.h"
+
+enum {
+    SILENCE_MIN_MS = 20000,
+    PINGS_PER_HEARTBEAT = 5,
+    SUBSCRIBE_TIMEOUT_MS = 30000,
+};
+
+struct direction {
+    const struct direction_config *config;
+    struct copier copier;
+    struct link_end source;
+    struct link_end target;
+    uint64_t subscription;
+    char bookmark[sizeof LINK_BOOKMARK_PREFIX + LINK_NAME_BYTES_MAX];
+};
+
+// The steps below return 0, WEIR_WOKEN or ERR_MEMORY.
+
+static void say(void *context, enum copier_tone tone, const char *text)
+{
+    const struct direction_config *config = ((const struct direction *)context)->config;
+    if (tone == COPIER_WARNING || !config->cli->connection.is_quiet) {
+        cli_say("link %s, %s: %s", config->copier.rules.name, config->word, text);
+    }
+}
+
+// Reports an outcome of the end that is not 0.
+static int fail(struct direction *direction, const struct link_end *end, int outcome)
+{
+    if (outcome == WEIR_WOKEN) {
+        return outcome;
+    }
+    copier_fail(&direction->copier, cli_status(outcome), end->failure, clock_now());
+    return 0;
+}
+
+static int sleep_until(const struct direction *direction, struct instant until)
+{
+    struct pollfd wake = {.fd = direction->config->wake_fd, .events = POLLIN};
+    do {
+        if (poll(&wake, 1, (int)clock_timeout_ms(until)) > 0) {
+            return WEIR_WOKEN;
+        }
+    } while (!instant_reached(until, clock_now()));
+    return 0;
+}
+
+static int connect_ends(struct direction *direction)
+{
+    link_end_close(&direction->source);
+    link_end_close(&direction->target);
+    if (sleep_until(direction, direction->copier.until) != 0) {
+        return WEIR_WOKEN;
+    }
+    struct link_end *ends[] = {&direction->source, &direction->target};
+    for (size_t i = 0; i < 2; i++) {
+        int outcome = link_end_open(ends[i]);
+        if (outcome != 0) {
+            return fail(direction, ends[i], outcome);
+        }
+    }
+    copier_on_connected(&direction->copier, &direction->source.cluster,
+                        direction->target.cluster.id, clock_now());
+    return 0;
+}
+
+static int read_position(struct direction *direction)
+{
+    struct copier *copier = &direction->copier;
+    if (sleep_until(direction, copier->until) != 0) {
+        return WEIR_WOKEN;
+    }
+    uint64_t version = 0;
+    const struct weir_event *newest = NULL;
+    int outcome = link_end_read_newest(&direction->target, copier->name, &version, &newest);
+    if (outcome != 0) {
+        return fail(direction, &direction->target, outcome);
+    }
+    const struct copier_time time = {.now = clock_now(), .utc_ms = moment_now_ms()};
+    return copier_on_position(copier, version, newest, time);
+}
+
+static int read_bookmark(struct direction *direction)
+{
+    const struct weir_subscription_row *row;
+    int outcome = link_end_show(&direction->source, direction->bookmark, &row);
+    return outcome != 0 ? fail(direction, &direction->source, outcome)
+                        : copier_on_bookmark(&direction->copier, row ? row->cursor : NULL);
+}
+
+static int move_bookmark(struct direction *direction)
+{
+    struct copier *copier = &direction->copier;
+    const struct weir_definition definition = {
+        .size = sizeof definition,
+        .patterns = copier->config.patterns,
+        .patterns_count = copier->config.patterns_count,
+        .start = WEIR_START_CURSOR,
+        .start_cursor = copier->stored.cursor,
+    };
+    int outcome = link_end_move_bookmark(&direction->source, direction->bookmark, &definition,
+                                         copier->bookmark == NULL);
+    if (outcome == WEIR_WOKEN) {
+        return outcome;
+    }
+    const char *failure = outcome != 0 ? direction->source.failure : NULL;
+    return copier_on_bookmark_moved(copier, failure, clock_now());
+}
+
+// Takes the source's next notice. WEIR_LATE, or the outcomes of an end. The end of the subscription
+// is an error.
+static int next_notice(struct link_end *source, struct instant until,
+                       const struct weir_notice **notice_out)
+{
+    int outcome = weir_next(source->weir, notice_out);
+    if (outcome == WEIR_NOTHING) {
+        outcome = weir_wait_next(source->weir, clock_timeout_ms(until), notice_out);
+    }
+    if (outcome != 0) {
+        return outcome > 0 ? outcome
+                           : link_end_fail(source, outcome, weir_reason_text(source->weir));
+    }
+    if ((*notice_out)->kind != WEIR_NOTICE_END) {
+        return 0;
+    }
+    const struct weir_end *end = (*notice_out)->end;
+    return end->err < 0 ? link_end_fail(source, end->err, end->text)
+                        : link_end_fail(source, ERR_CLOSED, "the node has ended the subscription");
+}
+
+static int read_cursor(struct direction *direction, const char **cursor_out)
+{
+    int outcome = weir_resume_cursor(direction->source.weir, direction->subscription, cursor_out);
+    return outcome == 0
+               ? 0
+               : link_end_fail(&direction->source, ERR_CORRUPT, "the subscription has no cursor");
+}
+
+static int subscribe(struct direction *direction)
+{
+    struct copier *copier = &direction->copier;
+    struct link_end *source = &direction->source;
+    struct weir_subscribe_options options = direction->config->subscribe;
+    options.size = sizeof options;
+    options.patterns = copier->config.patterns;
+    options.patterns_count = copier->config.patterns_count;
+    if (copier->next.cursor) {
+        options.start = WEIR_START_CURSOR;
+        options.start_cursor = copier->next.cursor;
+        options.start_time_ms = 0;
+    }
+    int outcome = weir_subscribe(source->weir, &options, &direction->subscription);
+    if (outcome != 0) {
+        link_end_fail(source, outcome, weir_reason_text(source->weir));
+    }
+    struct instant until = instant_add(clock_now(), duration_ms(SUBSCRIBE_TIMEOUT_MS));
+    const struct weir_notice *notice = NULL;
+    while (outcome == 0 && (!notice || notice->kind != WEIR_NOTICE_SUBSCRIBED)) {
+        outcome = next_notice(source, until, &notice);
+    }
+    if (outcome == WEIR_LATE) {
+        outcome = link_end_fail(source, ERR_TIMEOUT, "the node has not answered in time");
+    }
+    const char *cursor = NULL;
+    if (outcome == 0) {
+        outcome = read_cursor(direction, &cursor);
+    }
+    return outcome != 0 ? fail(direction, source, outcome)
+                        : copier_on_subscribed(copier, cursor, clock_now());
+}
+
+static int take_mark(struct direction *direction, const struct weir_mark *mark)
+{
+    if (mark->kind == WEIR_MARK_WAITING) {
+        char text[80];
+        snprintf(text, sizeof text, "stable order waits for actor %u of the source",
+                 mark->at.actor);
+        say(direction, COPIER_WARNING, text);
+    }
+    return mark->kind == WEIR_MARK_GONE ? copier_on_gone(&direction->copier, mark->gone) : 0;
+}
+
+// Waits for the first notice, and then takes only those that have arrived.
+static int collect(struct direction *direction)
+{
+    struct copier *copier = &direction->copier;
+    bool has_caught_up = false;
+    uint64_t utc_ms = 0;
+    int outcome = 0;
+    for (size_t taken = 0; taken < LINK_BATCH_COPIES_MAX && copier_has_room(copier); taken++) {
+        const struct weir_notice *notice;
+        struct instant until = taken == 0 ? copier->until : (struct instant){0};
+        outcome = next_notice(&direction->source, until, &notice);
+        if (outcome != 0) {
+            break;
+        }
+        utc_ms = taken == 0 ? moment_now_ms() : utc_ms;
+        int err = 0;
+        if (notice->kind == WEIR_NOTICE_EVENT) {
+            err = copier_on_event(copier, notice->event, utc_ms);
+        } else if (notice->kind == WEIR_NOTICE_MARK) {
+            has_caught_up |= notice->mark->kind == WEIR_MARK_CAUGHT_UP;
+            err = take_mark(direction, notice->mark);
+        }
+        if (err != 0) {
+            return err;
+        }
+    }
+    const char *cursor = NULL;
+    if (outcome == 0 || outcome == WEIR_LATE) {
+        outcome = read_cursor(direction, &cursor);
+    }
+    return outcome != 0 ? fail(direction, &direction->source, outcome)
+                        : copier_on_collected(copier, cursor, has_caught_up, clock_now());
+}
+
+static int send_parts(struct direction *direction)
+{
+    struct copier *copier = &direction->copier;
+    struct weir *weir = direction->target.weir;
+    const struct weir_produce_options options = {.size = sizeof options,
+                                                 .timeout_ms = copier->timeout_ms};
+    const struct weir_part *parts = (const void *)copier->parts.data;
+    struct weir_produced answer = {0};
+    uint64_t ticket = 0;
+    int err = weir_transact(weir, parts, copier->parts.length / sizeof *parts, &options, &ticket);
+    int outcome = err != 0 ? err : weir_wait_produced(weir, ticket, -1, &answer);
+    if (outcome == WEIR_WOKEN) {
+        return outcome;
+    }
+    if (outcome != 0) {
+        answer = (struct weir_produced){.err = outcome < 0 ? outcome : WEIR_ERR_UNKNOWN,
+                                        .text = weir_reason_text(weir)};
+    }
+    return copier_on_answer(copier, &answer, err != 0, clock_now());
+}
+
+static int do_step(struct direction *direction)
+{
+    switch (direction->copier.step) {
+    case COPIER_CONNECT:
+        return connect_ends(direction);
+    case COPIER_READ_POSITION:
+        return read_position(direction);
+    case COPIER_READ_BOOKMARK:
+        return read_bookmark(direction);
+    case COPIER_SUBSCRIBE:
+        return subscribe(direction);
+    case COPIER_COLLECT:
+        return collect(direction);
+    case COPIER_SEND:
+        return send_parts(direction);
+    case COPIER_MOVE_BOOKMARK:
+        return move_bookmark(direction);
+    case COPIER_STOP:
+        break;
+    }
+    return 0;
+}
+
+// libweir pings a silent source after half of this time. Over the line, that must be rare.
+static uint32_t source_silence_ms(const struct direction_config *config)
+{
+    int64_t ms = 2 * (config->copier.heartbeat.ns / 1000000) / PINGS_PER_HEARTBEAT;
+    return config->source->is_remote && ms > SILENCE_MIN_MS ? (uint32_t)ms : SILENCE_MIN_MS;
+}
+
+int direction_run(const struct direction_config *config)
+{
+    uint64_t seed = 0;
+    if (getrandom(&seed, sizeof seed, 0) != sizeof seed) {
+        cli_say("the system gives no random numbers");
+        return STATUS_FAILURE;
+    }
+    const struct link_end end = {.wake_fd = config->wake_fd, .first = seed % UINT32_MAX};
+    struct direction direction = {.config = config, .source = end, .target = end};
+    direction.source.options = config->source;
+    direction.source.silence_ms = source_silence_ms(config);
+    direction.target.options = config->target;
+    direction.target.silence_ms = INT32_MAX; // each request has its own time limit
+    snprintf(direction.bookmark, sizeof direction.bookmark, LINK_BOOKMARK_PREFIX "%s",
+             config->copier.rules.name);
+    struct copier_config copier = config->copier;
+    copier.seed = seed;
+    copier.say = say;
+    copier.context = &direction;
+    int outcome = copier_init(&direction.copier, &copier, clock_now());
+    while (outcome == 0 && direction.copier.step != COPIER_STOP) {
+        outcome = do_step(&direction);
+    }
+    if (outcome < 0) {
+        say(&direction, COPIER_WARNING, err_text(outcome));
+    }
+    int status = outcome < 0 ? STATUS_FAILURE : direction.copier.status;
+    link_end_close(&direction.source);
+    link_end_close(&direction.target);
+    copier_deinit(&direction.copier);
+    return status;
+}

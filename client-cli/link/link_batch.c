@@ -1,0 +1,145 @@
+// A source delivers the events of each actor in the order of their counters. So a cursor that is
+// raised by the ids of the first copies is the exact place to go on after them.
+
+#include "client-cli/link/link_batch.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "proto/model/resume_cursor.h"
+
+static_assert(LINK_BATCH_COPIES_MAX + 2 <= WEIR_PARTS_MAX, "a position and a trim also fit");
+
+void link_batch_clear(struct link_batch *batch)
+{
+    batch->chosen = batch->count;
+    link_batch_drop_chosen(batch);
+}
+
+void link_batch_deinit(struct link_batch *batch)
+{
+    link_batch_clear(batch);
+    free(batch->copies);
+    free(batch->drafts);
+}
+
+static int grow(struct link_batch *batch)
+{
+    size_t capacity = batch->capacity > 0 ? 2 * batch->capacity : 16;
+    struct link_copy *copies = realloc(batch->copies, capacity * sizeof *copies);
+    if (!copies) {
+        return ERR_MEMORY;
+    }
+    batch->copies = copies;
+    struct weir_draft *drafts = realloc(batch->drafts, capacity * sizeof *drafts);
+    if (!drafts) {
+        return ERR_MEMORY;
+    }
+    batch->drafts = drafts;
+    batch->capacity = capacity;
+    return 0;
+}
+
+int link_batch_take(struct link_batch *batch, struct link_copy *copy)
+{
+    assert(batch->first == 0 && batch->chosen == 0 && batch->count < LINK_BATCH_COPIES_MAX);
+    if (batch->count == batch->capacity && grow(batch) != 0) {
+        link_copy_deinit(copy);
+        return ERR_MEMORY;
+    }
+    batch->copies[batch->count++] = *copy;
+    batch->bytes += copy->bytes;
+    return 0;
+}
+
+// Plain copies share a part whatever their namespaces; numbered ones need one namespace.
+static bool share_part(const struct link_copy *a, const struct link_copy *b)
+{
+    return a->is_numbered == b->is_numbered &&
+           (!a->is_numbered || strcmp(a->draft.name, b->draft.name) == 0);
+}
+
+static int append_parts(const struct link_batch *batch, struct buffer *parts)
+{
+    for (size_t start = 0, end = 0; start < batch->chosen; start = end) {
+        const struct link_copy *copies = batch->copies + batch->first;
+        while (end < batch->chosen && share_part(&copies[start], &copies[end])) {
+            end++;
+        }
+        const struct weir_part part = {
+            .size = sizeof part,
+            .expect = copies[start].is_numbered ? WEIR_EXPECT_ANY : WEIR_EXPECT_NO_NUMBER,
+            .drafts = batch->drafts + start,
+            .drafts_count = end - start,
+        };
+        if (buffer_append(parts, bytes_of(&part, sizeof part)) != 0) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+int link_batch_choose(struct link_batch *batch, size_t bytes_max, struct buffer *parts)
+{
+    assert(bytes_max > 0 && batch->suspects <= batch->count);
+    size_t count_max = batch->suspects > 0 ? (batch->suspects + 1) / 2 : batch->count;
+    batch->chosen = 0;
+    batch->chosen_bytes = 0;
+    while (batch->chosen < count_max && batch->chosen_bytes < bytes_max) {
+        const struct link_copy *copy = &batch->copies[batch->first + batch->chosen];
+        batch->drafts[batch->chosen++] = copy->draft;
+        batch->chosen_bytes += copy->bytes;
+    }
+    return append_parts(batch, parts);
+}
+
+char *link_batch_raise_cursor(const struct link_batch *batch, const char *cursor)
+{
+    struct version_vector vector = {0};
+    struct buffer accounted = {0};
+    struct buffer text = {0};
+    int err = resume_cursor_parse(bytes_of_text(cursor), &vector, &accounted, NULL);
+    assert(err == 0 || err == ERR_MEMORY);
+    for (size_t i = 0; err == 0 && i < batch->chosen; i++) {
+        struct weir_id id = batch->copies[batch->first + i].original;
+        err = version_vector_raise(&vector, id.actor, id.counter);
+    }
+    if (err != 0 || resume_cursor_format(&vector, buffer_bytes(&accounted), &text) != 0 ||
+        buffer_append(&text, bytes_of("", 1)) != 0) {
+        buffer_deinit(&text);
+        text.data = NULL;
+    }
+    version_vector_deinit(&vector);
+    buffer_deinit(&accounted);
+    return (char *)text.data;
+}
+
+void link_batch_drop_chosen(struct link_batch *batch)
+{
+    assert(batch->chosen <= batch->count);
+    for (size_t i = 0; i < batch->chosen; i++) {
+        struct link_copy *copy = &batch->copies[batch->first + i];
+        batch->bytes -= copy->bytes;
+        link_copy_deinit(copy);
+    }
+    batch->count -= batch->chosen;
+    batch->first = batch->count > 0 ? batch->first + batch->chosen : 0;
+    batch->suspects = batch->suspects > batch->chosen ? batch->suspects - batch->chosen : 0;
+    batch->chosen = 0;
+    batch->chosen_bytes = 0;
+}
+
+const struct link_copy *link_batch_blame_chosen(struct link_batch *batch)
+{
+    assert(batch->chosen > 0);
+    batch->suspects = batch->chosen;
+    return batch->chosen == 1 ? &batch->copies[batch->first] : NULL;
+}
+
+void link_batch_make_plain(struct link_batch *batch, const char *name)
+{
+    for (size_t i = 0; i < batch->count; i++) {
+        struct link_copy *copy = &batch->copies[batch->first + i];
+        copy->is_numbered &= strcmp(copy->draft.name, name) != 0;
+    }
+}

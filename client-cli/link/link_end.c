@@ -1,0 +1,215 @@
+// Every wait has a time limit, because a line that is cut need not close the connection.
+
+#include "client-cli/link/link_end.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "proto/base/message.h"
+
+enum { CONNECT_TIMEOUT_MS = 10000, REQUEST_TIMEOUT_MS = 30000 };
+
+int link_end_fail(struct link_end *end, int err, const char *text)
+{
+    assert(err < 0);
+    bool is_remote = end->options->is_remote;
+    bool names_option = is_remote && (strstr(text, "--tls") || strstr(text, "--ca") ||
+                                      strstr(text, "--token-file"));
+    message_format(end->failure, sizeof end->failure, "%s cluster: %s%s",
+                   is_remote ? "remote" : "local", text,
+                   names_option ? " (for this cluster, the options begin with --remote-)" : "");
+    return err;
+}
+
+static int take_cluster(struct link_end *end)
+{
+    const struct weir_notice *notice;
+    int outcome;
+    while ((outcome = weir_next(end->weir, &notice)) == 0 &&
+           notice->kind != WEIR_NOTICE_CONNECTED) {
+    }
+    if (outcome != 0) {
+        return link_end_fail(end, ERR_CLOSED, "the node has closed the connection");
+    }
+    const struct weir_connection *connection = notice->connection;
+    if (strspn(connection->cluster, "0-") == strlen(connection->cluster)) {
+        return link_end_fail(end, ERR_BUSY, "the node has not founded or joined a cluster yet");
+    }
+    struct copier_cluster *cluster = &end->cluster;
+    *cluster = (struct copier_cluster){.may_lack_former = connection->may_lack_former};
+    snprintf(cluster->id, sizeof cluster->id, "%s", connection->cluster);
+    for (size_t i = 0; i < connection->former_clusters_count && i < COPIER_FORMER_MAX; i++) {
+        snprintf(cluster->former[cluster->former_count++], WEIR_UUID_TEXT_SIZE, "%s",
+                 connection->former_clusters[i]);
+    }
+    return 0;
+}
+
+int link_end_open(struct link_end *end)
+{
+    assert(!end->weir);
+    struct connection_addresses addresses;
+    const char *rotated[CONNECTION_ADDRESSES_MAX];
+    connection_options_addresses(end->options, &addresses);
+    end->first = (end->first + 1) % addresses.count;
+    for (size_t i = 0; i < addresses.count; i++) {
+        rotated[i] = addresses.list[(end->first + i) % addresses.count];
+    }
+    struct weir_options options = {
+        .size = sizeof options,
+        .addresses = rotated,
+        .addresses_count = addresses.count,
+        .begins_with_first = true,
+        .name = "weir link " WEIR_VERSION,
+        .connect_timeout_ms = CONNECT_TIMEOUT_MS,
+        .silence_ms = end->silence_ms,
+        .wake_fd = end->wake_fd,
+        .reconnect = WEIR_RECONNECT_NEVER,
+        .on_gone = WEIR_ON_GONE_CONTINUE,
+    };
+    char token[CONNECTION_TOKEN_SIZE];
+    struct reason why;
+    int outcome = connection_options_secure(end->options, &options, token, &why);
+    if (outcome != 0) {
+        return link_end_fail(end, outcome, why.text);
+    }
+    struct weir_reason reason = {0};
+    outcome = weir_open(&options, -1, &end->weir, &reason);
+    if (outcome != 0) {
+        const char *text = reason.text[0] ? reason.text : weir_err_text(outcome);
+        return outcome < 0 ? link_end_fail(end, outcome, text) : outcome;
+    }
+    connection_options_follow_token(end->options, end->weir);
+    return take_cluster(end);
+}
+
+void link_end_close(struct link_end *end)
+{
+    weir_free(end->weir);
+    end->weir = NULL;
+}
+
+int link_end_result(struct link_end *end, int err, uint64_t ticket,
+                    const struct weir_result **result_out)
+{
+    int outcome =
+        err != 0 ? err : weir_wait_result(end->weir, ticket, REQUEST_TIMEOUT_MS, result_out);
+    if (outcome == WEIR_WOKEN) {
+        return outcome;
+    }
+    if (outcome > 0) {
+        return link_end_fail(end, ERR_TIMEOUT, "the node has not answered in time");
+    }
+    if (outcome < 0) {
+        return link_end_fail(end, outcome, weir_reason_text(end->weir));
+    }
+    const struct weir_result *result = *result_out;
+    return result->err != 0 ? link_end_fail(end, result->err, result->text) : 0;
+}
+
+static int read_newest_after(struct link_end *end, const char *name, const char *cursor,
+                             uint64_t *version_out, const struct weir_event **event_out)
+{
+    const struct weir_request_options options = {.size = sizeof options, .after = cursor};
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_namespace_version(end->weir, name, NULL, &options, &ticket);
+    int outcome = link_end_result(end, err, ticket, &result);
+    if (outcome != 0) {
+        return outcome;
+    }
+    *version_out = result->version;
+    err = weir_page(end->weir, name, 0, 1, &options, &ticket);
+    outcome = link_end_result(end, err, ticket, &result);
+    if (outcome != 0) {
+        return outcome;
+    }
+    *event_out = NULL;
+    err = weir_result_event(result, event_out);
+    return err < 0 ? link_end_fail(end, err, weir_err_text(err)) : 0;
+}
+
+int link_end_read_newest(struct link_end *end, const char *name, uint64_t *version_out,
+                         const struct weir_event **event_out)
+{
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_barrier(end->weir, NULL, &ticket);
+    int outcome = link_end_result(end, err, ticket, &result);
+    if (outcome != 0) {
+        return outcome;
+    }
+    const char *view = "@";
+    err = weir_result_cursor(result, &view);
+    char *cursor = err < 0 ? NULL : strdup(view);
+    if (!cursor) {
+        err = err < 0 ? err : ERR_MEMORY;
+        return link_end_fail(end, err, weir_err_text(err));
+    }
+    outcome = read_newest_after(end, name, cursor, version_out, event_out);
+    free(cursor);
+    return outcome;
+}
+
+int link_end_show(struct link_end *end, const char *name,
+                  const struct weir_subscription_row **row_out)
+{
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_subscriptions_show(end->weir, name, NULL, &ticket);
+    int outcome = link_end_result(end, err, ticket, &result);
+    *row_out = NULL;
+    if (outcome != 0) {
+        return outcome == WEIR_ERR_NOT_FOUND ? 0 : outcome;
+    }
+    err = weir_result_subscription(result, row_out);
+    return err < 0 ? link_end_fail(end, err, weir_err_text(err)) : 0;
+}
+
+static bool has_patterns_of(const struct weir_definition *a, const struct weir_definition *b)
+{
+    for (size_t i = 0; i < b->patterns_count; i++) {
+        size_t j = 0;
+        while (j < a->patterns_count && strcmp(a->patterns[j], b->patterns[i]) != 0) {
+            j++;
+        }
+        if (j == a->patterns_count) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static int delete_if_different(struct link_end *end, const char *name,
+                               const struct weir_definition *wanted)
+{
+    const struct weir_subscription_row *row;
+    int outcome = link_end_show(end, name, &row);
+    if (outcome != 0 || !row ||
+        (has_patterns_of(row->definition, wanted) && has_patterns_of(wanted, row->definition))) {
+        return outcome;
+    }
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_subscriptions_delete(end->weir, name, NULL, &ticket);
+    return link_end_result(end, err, ticket, &result);
+}
+
+int link_end_move_bookmark(struct link_end *end, const char *name,
+                           const struct weir_definition *definition, bool checks)
+{
+    int outcome = checks ? delete_if_different(end, name, definition) : 0;
+    if (outcome != 0) {
+        return outcome;
+    }
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_subscriptions_reset(end->weir, name, definition, NULL, &ticket);
+    outcome = link_end_result(end, err, ticket, &result);
+    if (outcome != WEIR_ERR_NOT_FOUND) {
+        return outcome;
+    }
+    err = weir_subscriptions_create(end->weir, name, definition, NULL, &ticket);
+    return link_end_result(end, err, ticket, &result);
+}

@@ -1,0 +1,42 @@
+// The connection of a link to one of its clusters. It is never resumed: after a failure the link
+// opens a new one, to the next node.
+#pragma once
+
+#include "client-cli/common/connection_options.h"
+#include "client-cli/link/copier.h"
+
+struct link_end {
+    const struct connection_options *options;
+    uint32_t silence_ms; // as in struct weir_options
+    int wake_fd;
+    size_t first; // the address that is tried first, modulo their number
+
+    struct weir *weir; // NULL: closed
+    struct copier_cluster cluster;
+    char failure[LINK_STUCK_SIZE]; // why the last call has failed
+};
+
+// All functions that return int return 0, WEIR_WOKEN, or a negative error with `failure` set.
+int link_end_open(struct link_end *end) MUST_CHECK;
+void link_end_close(struct link_end *end);
+
+// Sets `failure`, and returns `err`.
+int link_end_fail(struct link_end *end, int err, const char *text);
+
+// Waits for the result of a request whose call has returned `err`. A refusal is an error too.
+int link_end_result(struct link_end *end, int err, uint64_t ticket,
+                    const struct weir_result **result_out) MUST_CHECK;
+
+// Reads the version of a namespace linearizably, and then its newest event, or NULL. The event is
+// valid until the next request.
+int link_end_read_newest(struct link_end *end, const char *name, uint64_t *version_out,
+                         const struct weir_event **event_out) MUST_CHECK;
+
+// Reads a durable subscription, which is valid until the next request. NULL: it does not exist.
+int link_end_show(struct link_end *end, const char *name,
+                  const struct weir_subscription_row **row_out) MUST_CHECK;
+
+// Resets a durable subscription to the start of the definition, or creates it. With `checks`, one
+// that selects other events is replaced.
+int link_end_move_bookmark(struct link_end *end, const char *name,
+                           const struct weir_definition *definition, bool checks) MUST_CHECK;

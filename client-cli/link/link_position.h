@@ -1,0 +1,37 @@
+// The position of a link: how far the source has been copied. It is stored at the target as a JSON
+// event in /.links/NAME, in the same transaction as the copies.
+#pragma once
+
+#include "client/weir.h"
+#include "proto/base/bytes.h"
+#include "proto/base/limits.h"
+#include "proto/text/json_writer.h"
+
+enum { LINK_RUN_SIZE = 17, LINK_STUCK_SIZE = 480 };
+
+// Zero-initialised is empty. All texts are C strings.
+struct link_position {
+    char source[WEIR_UUID_TEXT_SIZE];   // the cluster to which the cursor belongs
+    char *cursor;                       // all events up to it are copied
+    char *patterns;                     // sorted, and each followed by a line feed
+    char into[NAMESPACE_BYTES_MAX + 1]; // the prefix of the copies' namespaces
+    char run[LINK_RUN_SIZE];            // the process that wrote it; empty after a reset
+    char stuck[LINK_STUCK_SIZE];        // why the link cannot go on; empty if it can
+};
+
+void link_position_deinit(struct link_position *position);
+
+// Reads the data of an event into an empty position, which must be deinitialised in any case.
+// Unknown members are ignored. ERR_INVALID or ERR_LIMIT with a reason, ERR_MEMORY.
+int link_position_parse(struct bytes data, struct link_position *position,
+                        struct reason *reason) MUST_CHECK;
+
+// Writes the members of the JSON object, without its braces.
+void link_position_write(const struct link_position *position, struct json_writer *to);
+
+// Returns the patterns in the form of a position, or NULL without memory. The caller frees it.
+char *link_position_join_patterns(const char *const *patterns, size_t count);
+
+// Writes such patterns for people: '/a/**' '/b'. A long list is shortened.
+enum { LINK_PATTERNS_SHOWN_SIZE = 160 };
+void link_position_show_patterns(const char *patterns, char out[LINK_PATTERNS_SHOWN_SIZE]);

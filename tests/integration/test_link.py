@@ -1,0 +1,263 @@
+#!/usr/bin/env python3
+"""`weir link`: copies between two clusters, and each case in which it waits or stops."""
+
+import json
+import os
+import shutil
+import signal
+
+from cluster import Member
+from weir_test import SERVER, expect, expect_equal, main, run_weir, test, wait_until
+
+FAILURE, USAGE, NOT_FOUND, GONE = 1, 2, 5, 12
+SALES = ("--send", "/sales/**", "--send-into", "/shop")
+SECONDS = 30
+
+
+def start(folder, name):
+    node = Member(os.path.join(folder, name))
+    node.start_with()
+    wait_until(node.may_produce, f"{name} has founded its cluster", SECONDS)
+    return node
+
+
+def arguments(action, hub, *options):
+    remote = ("--remote", f"127.0.0.1:{hub.port}")
+    return ("link", action, "shop", *remote, "--heartbeat", "500ms", *options)
+
+
+def link(site, hub, *options, **more):
+    return site.weir_start(*arguments("run", hub, *options), **more)
+
+
+def data(node, pattern, **more):
+    return node.weir("consume", "-n", pattern, "--output", "raw", **more).lines
+
+
+def wait_for(node, pattern, expected, **more):
+    wait_until(lambda: len(data(node, pattern, **more)) >= len(expected), "the copies", SECONDS)
+    expect_equal(data(node, pattern, **more), expected)
+
+
+def position(node):
+    rows = node.weir("link", "list", "--output", "json").json_lines()
+    return rows[0] if rows else {}
+
+
+def bookmark(node):
+    shown = node.weir("subscriptions", "show", "link.shop", "--output", "json", status=None)
+    return json.loads(shown.stdout) if shown.status == 0 else None
+
+
+def end(process):
+    process.signal(signal.SIGTERM)
+    expect_equal(process.wait(SECONDS), 128 + signal.SIGTERM, "exit status")
+
+
+def expect_stop(process, status, words):
+    expect_equal(process.wait(SECONDS), status, process.stderr.text())
+    expect(words in process.stderr.text(), "another message", process.stderr.text())
+
+
+@test
+def a_copy_has_its_origin_its_number_and_the_end_of_its_life(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    (first,) = site.produce("/sales/a", "one", options=("--attr", "k=v", "--ttl", "1h"))
+    site.produce("/sales/a", "two", options=("--parent", first))
+    site.weir("produce", "-n", "/sales/n", "-d", "three", "--expect", "0")
+    hub.weir("produce", "-n", "/shop/sales/n", "-d", "own", "--expect", "0")
+    site.produce("/other", "stays")
+    link(site, hub, *SALES)
+    wait_for(hub, "/shop/**", ["own", "one", "two", "three"])
+    _, one, two, three = hub.events("-n", "/shop/**")
+    time = site.events("-n", "/sales/a")[0]["timestamp"]
+    expected = {"k": "v", "copied-via": "shop", "original-time": time, "original-id": first}
+    expect_equal(one["attributes"], expected)
+    expect(0 < one["ttl_ms"] < 3600000, "the time to live", one)
+    expect_equal(two["attributes"]["original-parent"], first)
+    expect_equal((three["number"], three["attributes"]["original-number"]), (2, "1"))
+
+
+@test
+def both_directions_copy_everything_without_an_echo(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    process = link(site, hub, "--send", "**", "--receive", "**", "--bare", "--on-gone", "fail")
+    site.produce("/x", "a")
+    wait_for(hub, "/x", ["a"])
+    hub.produce("/x", "b")
+    wait_for(site, "/x", ["a", "b"])
+    site.produce("/x", "c")
+    wait_for(hub, "/x", ["a", "b", "c"])
+    hub.produce("/x", "d")
+    wait_for(site, "/x", ["a", "b", "c", "d"])
+    expect_equal(hub.events("-n", "/x")[0]["attributes"], {"copied-via": "shop"})
+    end(process)
+
+
+@test
+def kills_and_a_rival_lose_and_double_nothing(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    lines = []
+    processes = [link(site, hub, *SALES), link(site, hub, *SALES)]
+    for turn in range(6):
+        new = [f"{turn}-{n}" for n in range(5000)]
+        site.produce_lines("/sales/a", new)
+        lines += new
+        processes.pop(0).kill()
+        processes.append(link(site, hub, *SALES))
+    wait_for(hub, "/shop/**", lines)
+    site.produce("/sales/a", "last")
+    wait_for(hub, "/shop/**", [*lines, "last"])
+
+
+@test
+def a_policy_removes_what_is_copied_and_a_silent_link_is_stale(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    hub.weir("link", "list", "--stale", "1h", status=NOT_FOUND)
+    site.weir("retention", "set", "/sales/**", "--done-by", "link.shop", "--yes")
+    site.produce("/sales/a", "one")
+    process = link(site, hub, *SALES)
+    wait_until(lambda: not data(site, "/sales/**"), "the original is removed", SECONDS)
+    expect_equal(data(hub, "/shop/**"), ["one"])
+    expect("'/sales/**' into /shop" in hub.weir("link", "list", "--stale", "1h").stdout, "no row")
+    end(process)
+    expect("gone" not in process.stderr.text(), "a needless notice", process.stderr.text())
+    expect("stale" in hub.weir("link", "list", "--stale", "1ms", status=FAILURE).stdout, "state")
+
+
+@test
+def a_link_waits_at_an_event_that_its_token_may_not_store(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    admin = {"WEIR_TOKEN": hub.weir("access", "add", "admin", "--admin").lines[0]}
+    token = os.path.join(folder, "token")
+    with open(token, "w", encoding="ascii") as file:
+        rights = ("--link", "shop", "--produce", "/shop/sales/a")
+        file.write(hub.weir("access", "add", "shop", *rights).stdout)
+    hub.weir("access", "on", env=admin)
+    before = [str(n) for n in range(100)]
+    site.produce_lines("/sales/a", before)
+    site.produce("/sales/b", "denied")
+    site.produce("/sales/a", "after")
+    options = (*SALES, "--remote-token-file", token)
+    process = link(site, hub, *options)
+    process.stderr.wait_line(r"cannot copy event \d+\.1 of /sales/b: .*--on-misfit skip", SECONDS)
+    expect_equal(data(hub, "/shop/**", env=admin), before)
+    listed = hub.weir("link", "list", "--stale", "1h", env=admin, status=FAILURE).stdout
+    expect("stuck" in listed and "/sales/b" in listed, "the hub is not told", listed)
+    end(process)
+    process = link(site, hub, *options, "--on-misfit", "skip")
+    process.stderr.wait_line(r"skipped event \d+\.1 of /sales/b", SECONDS)
+    wait_for(hub, "/shop/**", [*before, "after"], env=admin)
+    hub.weir("link", "list", "--stale", "1h", env=admin)
+
+
+@test
+def a_link_waits_at_a_circle_until_the_event_is_removed(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    (circle,) = site.produce("/sales/a", "round", options=("--attr", "copied-via=shop,other"))
+    site.produce("/sales/a", "next")
+    process = link(site, hub, *SALES)
+    process.stderr.wait_line("circle", SECONDS)
+    site.weir("rm", circle, "--yes")
+    wait_for(hub, "/shop/**", ["next"])
+    expect_equal(position(hub)["state"], "ok")
+
+
+@test
+def a_removal_before_the_copy_is_logged_or_stops_the_link(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    process = link(site, hub, *SALES)
+    wait_until(lambda: position(hub), "the first position", SECONDS)
+    end(process)
+    _, lost, _ = site.produce("/sales/a", "one", "lost", "three")
+    site.weir("rm", lost, "--yes")
+    expect_stop(link(site, hub, *SALES, "--on-gone", "fail"), GONE, "--on-gone continue")
+    expect("three" not in data(hub, "/shop/**"), "it has passed the removal")
+    link(site, hub, *SALES).stderr.wait_line("gone at the source", SECONDS)
+    wait_for(hub, "/shop/**", ["one", "three"])
+
+
+@test
+def other_options_or_a_wiped_source_need_a_reset(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    site.produce("/sales/a", "one")
+    process = link(site, hub, *SALES)
+    wait_for(hub, "/shop/**", ["one"])
+    end(process)
+    wider = (*SALES, "--send", "/stock/**")
+    expect_stop(link(site, hub, *wider), FAILURE, "weir link reset")
+    site.weir(*arguments("reset", hub, *wider))
+    expect("/stock/**" in json.dumps(bookmark(site)), "the bookmark has the old patterns")
+    site.produce("/stock/a", "two")
+    process = link(site, hub, *wider)
+    wait_for(hub, "/shop/**", ["one", "two"])
+    end(process)
+    wiped = start(folder, "wiped")
+    wiped.produce("/sales/a", "three")
+    expect_stop(link(wiped, hub, *wider), FAILURE, "belongs to the cluster")
+    wiped.weir(*arguments("reset", hub, *wider), status=FAILURE)
+    wiped.weir(*arguments("reset", hub, *wider, "--from", "beginning"))
+    link(wiped, hub, *wider)
+    wait_for(hub, "/shop/**", ["one", "two", "three"])
+
+
+@test
+def a_link_goes_on_after_a_restore_of_its_source(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    backup = os.path.join(folder, "backup")
+    site.produce("/sales/a", "one")
+    site.weir("backup", backup)
+    site.produce("/sales/a", "two")
+    process = link(site, hub, *SALES)
+    wait_for(hub, "/shop/**", ["one", "two"])
+    end(process)
+    site.stop()
+    shutil.rmtree(site.data)
+    path = os.path.dirname(SERVER) + ":" + os.environ["PATH"]
+    run_weir("restore", backup, "--data-dir", site.data, env={"PATH": path})
+    site.start_with()
+    wait_until(site.may_produce, "the restored site", SECONDS)
+    site.produce("/sales/a", "three")
+    link(site, hub, *SALES)
+    wait_for(hub, "/shop/**", ["one", "two", "three"])
+
+
+@test
+def the_bookmark_replaces_a_removed_position(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    site.produce("/sales/a", "old")
+    process = link(site, hub, *SALES, "--from", "end")
+    wait_until(lambda: bookmark(site), "the bookmark", SECONDS)
+    end(process)
+    hub.weir("rm", "-n", "/.links/shop", "--yes")
+    site.produce("/sales/a", "new")
+    expect_stop(link(site, hub, *SALES, "--on-gone", "fail"), GONE, "position")
+    link(site, hub, *SALES, "--from", "end").stderr.wait_line("from the bookmark", SECONDS)
+    wait_for(hub, "/shop/**", ["new"])
+
+
+@test
+def numbered_events_become_plain_in_a_namespace_of_plain_events(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    hub.produce("/shop/sales/n", "plain")
+    hub.restart()  # the leader looks at its index, which is complete after this
+    site.weir("produce", "-n", "/sales/n", "-d", "numbered", "--expect", "0")
+    link(site, hub, *SALES)
+    wait_for(hub, "/shop/**", ["plain", "numbered"])
+
+
+@test
+def mistakes_are_refused(folder):
+    site = start(folder, "site")
+    expect_stop(link(site, site, *SALES), FAILURE, "same cluster")
+    expect_stop(link(site, site, *SALES, "--remote-token-file", folder + "/no"), FAILURE, "token")
+    both = ("--send", "/a", "--receive", "/b")
+    for options in ((), ("--send", "/$weir/**"), (*both, "--send-into", "x/"), ("--stale", "1m")):
+        site.weir(*arguments("run", site, *options), status=USAGE)
+    site.weir(*arguments("reset", site, *both, "--from", "end"), status=USAGE)
+    site.weir("produce", "-n", "/.links/odd", "-d", "\x1b[2J", "--expect", "0")
+    expect_equal(position(site)["state"], "invalid")
+
+
+if __name__ == "__main__":
+    main()

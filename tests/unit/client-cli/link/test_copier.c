@@ -1,0 +1,277 @@
+// Three processes run one link against a model of two clusters. They crash and lose connections,
+// and their requests arrive late or never. The model checks each transaction as it stores it.
+
+#include "client-cli/link/copier.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "proto/model/version_vector.h"
+#include "tests/unit/check_main.h"
+
+enum {
+    SCHEDULES = 2000,
+    TURNS = 600,
+    TURNS_TO_FINISH = 100000,
+    PROCESSES = 3,
+    ACTORS = 2,
+    EVENTS_MAX = 40, // of each actor
+    MISFIT_EVERY = 13,
+    REQUESTS_MAX = 8,
+    TEXT_SIZE = 512,
+};
+
+struct process {
+    struct copier copier;
+    uint64_t read[ACTORS]; // its subscription's cursor
+    uint64_t awaited;      // the serial of its request; 0: none
+};
+
+struct request {
+    uint64_t serial; // 0: the slot is free
+    uint64_t version;
+    char position[TEXT_SIZE];
+    struct weir_id copies[ACTORS * EVENTS_MAX];
+    size_t copies_count;
+    uint32_t misfit_part; // 0: none
+};
+
+struct world {
+    uint64_t seed;
+    struct random random;
+    struct instant now;
+    struct process processes[PROCESSES];
+    struct request requests[REQUESTS_MAX];
+    uint64_t serial;
+    uint64_t produced[ACTORS];
+    uint64_t copied[ACTORS];
+    uint64_t version;
+    char position[TEXT_SIZE];
+};
+
+static void require(const struct world *world, bool condition, const char *what)
+{
+    if (!condition) {
+        ck_abort_msg("seed %" PRIu64 ": %s", world->seed, what);
+    }
+}
+
+static bool happens(struct world *world, uint64_t percent)
+{
+    return random_below(&world->random, 100) < percent;
+}
+
+static void say_nothing(void *context, enum copier_tone tone, const char *text)
+{
+}
+
+static void start(struct world *world, struct process *process)
+{
+    static const char *const PATTERNS[] = {"/a"};
+    const struct copier_config config = {
+        .rules = {.name = "test", .into = "", .is_bare = true},
+        .patterns = PATTERNS,
+        .patterns_count = 1,
+        .start = "the beginning",
+        .skips_misfits = true,
+        .heartbeat = duration_ms(300000),
+        .seed = random_u64(&world->random),
+        .say = say_nothing,
+    };
+    process->awaited = 0;
+    require(world, copier_init(&process->copier, &config, world->now) == 0, "no memory");
+}
+
+static void format_cursor(const uint64_t counters[ACTORS], char out[TEXT_SIZE])
+{
+    int length = snprintf(out, TEXT_SIZE, "@");
+    for (int i = 0; i < ACTORS; i++) {
+        if (counters[i] > 0) {
+            length += snprintf(out + length, TEXT_SIZE - (size_t)length, "%s%" PRIu64 ".%d",
+                               length > 1 ? "," : "", counters[i], i + 1);
+        }
+    }
+}
+
+static void parse_cursor(const struct world *world, const char *text, uint64_t out[ACTORS])
+{
+    struct version_vector vector = {0};
+    require(world, version_vector_parse(bytes_of_text(text), &vector, NULL) == 0, "a bad cursor");
+    for (int i = 0; i < ACTORS; i++) {
+        out[i] = version_vector_get(&vector, (uint16_t)(i + 1));
+    }
+    version_vector_deinit(&vector);
+}
+
+// The target refuses every MISFIT_EVERY-th event of an actor.
+static uint64_t next_wanted(uint64_t counter)
+{
+    return (counter + 1) % MISFIT_EVERY == 0 ? counter + 2 : counter + 1;
+}
+
+static int collect(struct world *world, struct process *process)
+{
+    struct copier *copier = &process->copier;
+    for (uint64_t i = random_below(&world->random, 12); i > 0 && copier_has_room(copier); i--) {
+        uint64_t actor = random_below(&world->random, ACTORS);
+        if (process->read[actor] < world->produced[actor]) {
+            const struct weir_id id = {++process->read[actor], (uint16_t)(actor + 1)};
+            const struct weir_event event = {.id = id,
+                                             .name = weir_text("/a"),
+                                             .data = {&id, sizeof id},
+                                             .number = actor == 0 ? id.counter : 0};
+            require(world, copier_on_event(copier, &event, 0) == 0, "no memory");
+        }
+    }
+    char cursor[TEXT_SIZE];
+    format_cursor(process->read, cursor);
+    return copier_on_collected(copier, cursor, false, world->now);
+}
+
+static void send_request(struct world *world, struct process *process)
+{
+    struct request *request = &world->requests[random_below(&world->random, REQUESTS_MAX)];
+    if (process->awaited != 0 || request->serial != 0) {
+        return;
+    }
+    const struct weir_part *parts = (const void *)process->copier.parts.data;
+    *request = (struct request){.serial = ++world->serial, .version = parts[0].version};
+    require(world, parts[0].expect == WEIR_EXPECT_VERSION, "no expectation");
+    snprintf(request->position, TEXT_SIZE, "%.*s", (int)parts[0].drafts->data.length,
+             (const char *)parts[0].drafts->data.data);
+    for (uint32_t i = 1; i < process->copier.parts.length / sizeof *parts; i++) {
+        for (size_t j = 0; j < parts[i].drafts_count; j++) {
+            struct weir_id *id = &request->copies[request->copies_count++];
+            memcpy(id, parts[i].drafts[j].data.data, sizeof *id);
+            request->misfit_part = id->counter % MISFIT_EVERY == 0 ? i : request->misfit_part;
+        }
+    }
+    process->awaited = request->serial;
+}
+
+static void deliver(struct world *world, struct request *request)
+{
+    struct weir_produced answer = {.text = "refused", .version = world->version};
+    if (request->misfit_part > 0 || request->version != world->version) {
+        answer.err = request->misfit_part > 0 ? WEIR_ERR_DENIED : WEIR_ERR_CONFLICT;
+        answer.has_failed_part = true;
+        answer.failed_part = request->misfit_part;
+    } else {
+        world->version++;
+        memcpy(world->position, request->position, TEXT_SIZE);
+        for (size_t i = 0; i < request->copies_count; i++) {
+            uint64_t *copied = &world->copied[request->copies[i].actor - 1];
+            *copied = next_wanted(*copied);
+            require(world, request->copies[i].counter == *copied, "an event is lost or doubled");
+        }
+    }
+    for (struct process *at = world->processes; at < world->processes + PROCESSES; at++) {
+        if (at->awaited == request->serial) {
+            at->awaited = 0;
+            require(world, copier_on_answer(&at->copier, &answer, false, world->now) == 0,
+                    "memory");
+        }
+    }
+    request->serial = 0;
+}
+
+static int move_bookmark(struct world *world, struct copier *copier)
+{
+    uint64_t bookmark[ACTORS];
+    parse_cursor(world, copier->stored.cursor, bookmark);
+    for (int i = 0; i < ACTORS; i++) {
+        require(world, bookmark[i] < next_wanted(world->copied[i]), "the bookmark is ahead");
+    }
+    return copier_on_bookmark_moved(copier, NULL, world->now);
+}
+
+static int do_step(struct world *world, struct process *process)
+{
+    struct copier *copier = &process->copier;
+    const struct weir_event position = {.data = weir_text(world->position),
+                                        .number = world->version};
+    char cursor[TEXT_SIZE];
+    bool is_due = instant_reached(copier->until, world->now);
+    switch (copier->step) {
+    case COPIER_CONNECT:
+        if (is_due) {
+            copier_on_connected(copier, &(struct copier_cluster){.id = "site"}, "hub", world->now);
+        }
+        return 0;
+    case COPIER_READ_POSITION:
+        return is_due
+                   ? copier_on_position(copier, world->version, world->version ? &position : NULL,
+                                        (struct copier_time){.now = world->now})
+                   : 0;
+    case COPIER_SUBSCRIBE:
+        parse_cursor(world, copier->next.cursor ? copier->next.cursor : "@", process->read);
+        format_cursor(process->read, cursor);
+        return copier_on_subscribed(copier, cursor, world->now);
+    case COPIER_COLLECT:
+        return collect(world, process);
+    case COPIER_SEND:
+        send_request(world, process);
+        return 0;
+    case COPIER_MOVE_BOOKMARK:
+        return move_bookmark(world, copier);
+    case COPIER_READ_BOOKMARK:
+    case COPIER_STOP:
+        break;
+    }
+    return ERR_INVALID;
+}
+
+static void turn(struct world *world, bool has_faults)
+{
+    struct process *process = &world->processes[random_below(&world->random, PROCESSES)];
+    struct request *request = &world->requests[random_below(&world->random, REQUESTS_MAX)];
+    uint64_t *produced = &world->produced[random_below(&world->random, ACTORS)];
+    world->now.ns += duration_ms((int64_t)random_below(&world->random, 2000)).ns;
+    *produced += has_faults && *produced < EVENTS_MAX && happens(world, 15);
+    if (has_faults && happens(world, 1)) {
+        copier_deinit(&process->copier);
+        start(world, process);
+    } else if (has_faults && happens(world, 4)) {
+        process->awaited = 0; // its request may still arrive
+        copier_fail(&process->copier, 1, "the line is cut", world->now);
+    } else {
+        require(world, do_step(world, process) == 0, "the link has stopped");
+    }
+    if (request->serial != 0) {
+        deliver(world, request);
+    }
+}
+
+static bool is_finished(const struct world *world)
+{
+    return next_wanted(world->copied[0]) > world->produced[0] &&
+           next_wanted(world->copied[1]) > world->produced[1];
+}
+
+START_TEST(each_event_is_copied_once_despite_rivals_and_late_requests)
+{
+    for (uint64_t seed = 1; seed <= SCHEDULES; seed++) {
+        struct world world = {.seed = seed};
+        random_init(&world.random, seed);
+        for (int i = 0; i < PROCESSES; i++) {
+            start(&world, &world.processes[i]);
+        }
+        for (int i = 0; i < TURNS || !is_finished(&world); i++) {
+            require(&world, i < TURNS_TO_FINISH, "the link does not finish");
+            turn(&world, i < TURNS);
+        }
+        require(&world, world.copied[0] > 0, "nothing was copied");
+        for (int i = 0; i < PROCESSES; i++) {
+            copier_deinit(&world.processes[i].copier);
+        }
+    }
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("client-cli/copier");
+    suite_add(suite, each_event_is_copied_once_despite_rivals_and_late_requests);
+    return check_main(suite);
+}
