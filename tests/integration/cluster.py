@@ -21,7 +21,8 @@ def secret_env(folder):
 
 
 def free_base():
-    """A port with free ones behind it: for nodes, and 200 above for the links between them.
+    """A port with free ones behind it: for nodes, 200 above for the links between them, and 100
+    and 300 above for a site and its line.
 
     Below those that connections take for themselves (32,768 and up), so that they stay free.
     """
@@ -29,7 +30,7 @@ def free_base():
         base = random.randrange(12000, 32000)
         with contextlib.ExitStack() as stack:
             try:
-                for port in (*range(base, base + 4), *range(base + 200, base + 204)):
+                for port in (base + above + n for above in (0, 100, 200, 300) for n in range(4)):
                     stack.enter_context(socket.create_server(("127.0.0.1", port)))
                 return base
             except (OSError, OverflowError):

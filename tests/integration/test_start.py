@@ -31,7 +31,7 @@ def paste(folder, blocks):
     make_checkout(folder)
     base = free_base()
     script = "printf '\\0'\n".join(blocks)
-    script = re.sub(r"\b300([012])\b", lambda shown: str(base + int(shown[1])), script)
+    script = re.sub(r"\b3(00[012]|100)\b", lambda shown: str(base + int(shown[1])), script)
     script = script.replace("local-cluster up", f"local-cluster up -p {base}")
     Path(folder, "script").write_text(script)
     env = {"WEIR_PORT": str(base), "no_proxy": "*"}
