@@ -199,6 +199,7 @@ int parts_take_reply(struct parts *parts, const struct reply_numbered *reply, st
     enum produce_outcome outcome = reply->verdict.outcome;
     const struct bytes steps = buffer_bytes(&parts->steps);
     parts->has_failed = false;
+    parts->is_plain_only = false;
     if (outcome == OUTCOME_REPEATED) {
         return 0;
     }
@@ -225,6 +226,7 @@ void parts_take_error(struct parts *parts, const struct reply *error)
 {
     parts->has_failed = error->error.has_part && error->error.part < parts->count;
     parts->failed = error->error.part;
+    parts->is_plain_only = error->error.code == WIRE_REFUSED;
 }
 
 void parts_fill(const struct parts *parts, struct weir_produced *produced)
@@ -236,6 +238,7 @@ void parts_fill(const struct parts *parts, struct weir_produced *produced)
         produced->has_failed_part = parts->has_failed && produced->err != ERR_UNKNOWN;
         produced->failed_part = produced->has_failed_part ? parts->failed : 0;
         produced->is_too_low = parts->is_too_low;
+        produced->is_plain_only = produced->has_failed_part && parts->is_plain_only;
         return;
     }
     produced->version = 0; // each part has its own

@@ -17,6 +17,7 @@ struct parts {
     // The answer.
     struct weir_part_result *results; // allocated with the steps, so that an answer needs no memory
     bool has_failed;
+    bool is_plain_only;
     bool is_too_low; // the failed part's expectation, which therefore can never hold again
     uint32_t failed;
 };

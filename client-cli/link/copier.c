@@ -218,6 +218,9 @@ static int choose_step(struct copier *copier, struct instant now)
         return prepare_transaction(copier, now);
     }
     struct instant bookmark_at = is_bookmark_behind(copier) ? copier->bookmark_at : INSTANT_NEVER;
+    if (instant_reached(bookmark_at, now) && copier->has_waited) {
+        return prepare_transaction(copier, now);
+    }
     if (instant_reached(bookmark_at, now)) {
         copier->step = COPIER_MOVE_BOOKMARK;
     } else if (copier->config.is_reset) {
@@ -229,6 +232,7 @@ static int choose_step(struct copier *copier, struct instant now)
         copier_fail(copier, STATUS_FAILURE, obstacle.text, now);
     } else {
         copier->step = COPIER_COLLECT;
+        copier->has_waited = true;
         copier->until = instant_earlier(copier->write_at, bookmark_at);
     }
     return 0;
@@ -240,6 +244,7 @@ int copier_on_subscribed(struct copier *copier, const char *cursor, struct insta
 {
     assert(copier->step == COPIER_SUBSCRIBE);
     copier->subscribed_at = now;
+    copier->has_waited = false;
     int err = copier_set_text(&copier->next.cursor, cursor);
     return err != 0 ? err : choose_step(copier, now);
 }
@@ -368,6 +373,7 @@ static int on_stored(struct copier *copier, uint64_t version, struct instant now
                           (struct duration){now.ns - copier->sent_at.ns});
     link_batch_drop_chosen(&copier->batch);
     copier->version = version;
+    copier->has_waited = false;
     copier->write_at = instant_add(now, copier->config.heartbeat);
     link_position_deinit(&copier->stored);
     copier->stored = copier->next;
@@ -405,7 +411,6 @@ static int on_copies_refused(struct copier *copier, const char *text, struct ins
     return err != 0 ? err : choose_step(copier, now);
 }
 
-// libweir has checked the part, so a node finds it invalid only in a namespace of plain events.
 static int on_plain_only(struct copier *copier, uint32_t part, struct instant now)
 {
     const struct weir_part *parts = (const void *)copier->parts.data;
@@ -421,7 +426,7 @@ static int on_plain_only(struct copier *copier, uint32_t part, struct instant no
 static void on_failed(struct copier *copier, const struct weir_produced *answer, struct instant now)
 {
     char text[TEXT_SIZE];
-    if (answer->err == WEIR_ERR_DENIED && answer->has_failed_part) {
+    if (answer->err == WEIR_ERR_DENIED && answer->has_failed_part && !answer->is_plain_only) {
         message_format(text, sizeof text,
                        "cannot write the position to %s at the target: the token needs --link %s",
                        copier->name, copier->config.rules.name);
@@ -445,7 +450,7 @@ int copier_on_answer(struct copier *copier, const struct weir_produced *answer, 
                                   : answer->has_failed_part &&
                                         answer->failed_part >= position_parts_count(copier) &&
                                         answer->failed_part < copier->parts.length / sizeof *parts;
-    if (answer->err == WEIR_ERR_INVALID && !is_local && blames_copies &&
+    if (answer->is_plain_only && blames_copies &&
         parts[answer->failed_part].expect == WEIR_EXPECT_ANY) {
         return on_plain_only(copier, answer->failed_part, now);
     }

@@ -97,6 +97,7 @@ struct copier {
 
     char *bookmark; // the cursor to which it was last moved; NULL: unknown
     struct instant bookmark_at;
+    bool has_waited; // since the target confirmed `stored`, so a reset may have replaced that
 };
 
 // The texts of the config must outlive the copier. All functions that return int return 0 or

@@ -147,6 +147,12 @@ static int take_position(struct copier *copier, const struct weir_event *event,
     return go_on_from_stored(copier, age_ms, time.now);
 }
 
+static void say_first_run(const struct copier *copier)
+{
+    copier_say(copier, COPIER_REMARK, "the target has no position; starting at %s",
+               copier->config.start);
+}
+
 // An unconfirmed first position may have been lost. Its cursor is kept, because "the end" has moved
 // since.
 static int begin_at_start(struct copier *copier)
@@ -157,13 +163,17 @@ static int begin_at_start(struct copier *copier)
         copier->step = COPIER_STOP;
         return 0;
     }
-    bool keeps_cursor = copier->next.cursor && copier->version == 0;
-    if (!keeps_cursor && !copier->config.is_reset) {
-        copier_say(copier, COPIER_REMARK, "the target has no position; starting at %s",
-                   copier->config.start);
-    }
     copier->step = COPIER_SUBSCRIBE;
-    return keeps_cursor ? 0 : copier_set_text(&copier->next.cursor, NULL);
+    if (!copier->config.is_reset && copier->next.cursor && copier->version == 0) {
+        return 0;
+    }
+    if (!copier->config.is_reset && copier->config.has_start) {
+        copier->step =
+            COPIER_READ_BOOKMARK; // if the target was wiped, that start would skip events
+    } else if (!copier->config.is_reset) {
+        say_first_run(copier);
+    }
+    return copier_set_text(&copier->next.cursor, NULL);
 }
 
 static int replace_removed(struct copier *copier, uint64_t version, struct instant now)
@@ -219,6 +229,17 @@ int copier_on_position(struct copier *copier, uint64_t version, const struct wei
 int copier_on_bookmark(struct copier *copier, const char *cursor)
 {
     assert(copier->step == COPIER_READ_BOOKMARK);
+    if (copier->version == 0) {
+        if (cursor) {
+            copier_say(copier, COPIER_WARNING,
+                       "the target has no position, but this link has run before; going on from "
+                       "the bookmark. For another start, " ADVICE_FROM);
+        } else {
+            say_first_run(copier);
+        }
+        copier->step = COPIER_SUBSCRIBE;
+        return copier_set_text(&copier->next.cursor, cursor);
+    }
     if (!cursor) {
         copier_stop(
             copier, STATUS_FAILURE,

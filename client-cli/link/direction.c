@@ -28,7 +28,7 @@ struct direction {
 
 // The steps below return 0, WEIR_WOKEN or ERR_MEMORY.
 
-static void say(void *context, enum copier_tone tone, const char *text)
+static void print_message(void *context, enum copier_tone tone, const char *text)
 {
     const struct direction_config *config = ((const struct direction *)context)->config;
     if (tone == COPIER_WARNING || !config->cli->connection.is_quiet) {
@@ -37,7 +37,7 @@ static void say(void *context, enum copier_tone tone, const char *text)
 }
 
 // Reports an outcome of the end that is not 0.
-static int fail(struct direction *direction, const struct link_end *end, int outcome)
+static int report_failure(struct direction *direction, const struct link_end *end, int outcome)
 {
     if (outcome == WEIR_WOKEN) {
         return outcome;
@@ -68,7 +68,7 @@ static int connect_ends(struct direction *direction)
     for (size_t i = 0; i < 2; i++) {
         int outcome = link_end_open(ends[i]);
         if (outcome != 0) {
-            return fail(direction, ends[i], outcome);
+            return report_failure(direction, ends[i], outcome);
         }
     }
     copier_on_connected(&direction->copier, &direction->source.cluster,
@@ -86,7 +86,7 @@ static int read_position(struct direction *direction)
     const struct weir_event *newest = NULL;
     int outcome = link_end_read_newest(&direction->target, copier->name, &version, &newest);
     if (outcome != 0) {
-        return fail(direction, &direction->target, outcome);
+        return report_failure(direction, &direction->target, outcome);
     }
     const struct copier_time time = {.now = clock_now(), .utc_ms = moment_now_ms()};
     return copier_on_position(copier, version, newest, time);
@@ -96,7 +96,7 @@ static int read_bookmark(struct direction *direction)
 {
     const struct weir_subscription_row *row;
     int outcome = link_end_show(&direction->source, direction->bookmark, &row);
-    return outcome != 0 ? fail(direction, &direction->source, outcome)
+    return outcome != 0 ? report_failure(direction, &direction->source, outcome)
                         : copier_on_bookmark(&direction->copier, row ? row->cursor : NULL);
 }
 
@@ -148,7 +148,7 @@ static int read_cursor(struct direction *direction, const char **cursor_out)
                : link_end_fail(&direction->source, ERR_CORRUPT, "the subscription has no cursor");
 }
 
-static int subscribe(struct direction *direction)
+static int subscribe_source(struct direction *direction)
 {
     struct copier *copier = &direction->copier;
     struct link_end *source = &direction->source;
@@ -177,7 +177,7 @@ static int subscribe(struct direction *direction)
     if (outcome == 0) {
         outcome = read_cursor(direction, &cursor);
     }
-    return outcome != 0 ? fail(direction, source, outcome)
+    return outcome != 0 ? report_failure(direction, source, outcome)
                         : copier_on_subscribed(copier, cursor, clock_now());
 }
 
@@ -187,13 +187,13 @@ static int take_mark(struct direction *direction, const struct weir_mark *mark)
         char text[80];
         snprintf(text, sizeof text, "stable order waits for actor %u of the source",
                  mark->at.actor);
-        say(direction, COPIER_WARNING, text);
+        print_message(direction, COPIER_WARNING, text);
     }
     return mark->kind == WEIR_MARK_GONE ? copier_on_gone(&direction->copier, mark->gone) : 0;
 }
 
 // Waits for the first notice, and then takes only those that have arrived.
-static int collect(struct direction *direction)
+static int collect_notices(struct direction *direction)
 {
     struct copier *copier = &direction->copier;
     bool has_caught_up = false;
@@ -222,7 +222,7 @@ static int collect(struct direction *direction)
     if (outcome == 0 || outcome == WEIR_LATE) {
         outcome = read_cursor(direction, &cursor);
     }
-    return outcome != 0 ? fail(direction, &direction->source, outcome)
+    return outcome != 0 ? report_failure(direction, &direction->source, outcome)
                         : copier_on_collected(copier, cursor, has_caught_up, clock_now());
 }
 
@@ -257,9 +257,9 @@ static int do_step(struct direction *direction)
     case COPIER_READ_BOOKMARK:
         return read_bookmark(direction);
     case COPIER_SUBSCRIBE:
-        return subscribe(direction);
+        return subscribe_source(direction);
     case COPIER_COLLECT:
-        return collect(direction);
+        return collect_notices(direction);
     case COPIER_SEND:
         return send_parts(direction);
     case COPIER_MOVE_BOOKMARK:
@@ -294,14 +294,14 @@ int direction_run(const struct direction_config *config)
              config->copier.rules.name);
     struct copier_config copier = config->copier;
     copier.seed = seed;
-    copier.say = say;
+    copier.say = print_message;
     copier.context = &direction;
     int outcome = copier_init(&direction.copier, &copier, clock_now());
     while (outcome == 0 && direction.copier.step != COPIER_STOP) {
         outcome = do_step(&direction);
     }
     if (outcome < 0) {
-        say(&direction, COPIER_WARNING, err_text(outcome));
+        print_message(&direction, COPIER_WARNING, err_text(outcome));
     }
     int status = outcome < 0 ? STATUS_FAILURE : direction.copier.status;
     link_end_close(&direction.source);

@@ -229,7 +229,7 @@ static void check_together(const struct options *options, struct argp_state *sta
     }
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static error_t parse_option(int key, char *argument, struct argp_state *state)
 {
     struct options *options = state->input;
     switch (key) {
@@ -268,7 +268,7 @@ static const struct argp_child children[] = {
 
 static const struct argp link_argp = {
     .options = option_table,
-    .parser = parse,
+    .parser = parse_option,
     .args_doc = "run NAME --remote HOST --send|--receive PATTERN\n"
                 "reset NAME --remote HOST --send|--receive PATTERN\n"
                 "list [NAME] [--stale DURATION]",
@@ -319,7 +319,7 @@ static size_t make_workers(const struct cli *cli, const struct options *options,
     return count;
 }
 
-static void *work(void *context)
+static void *run_worker(void *context)
 {
     struct worker *worker = context;
     worker->status = direction_run(&worker->config);
@@ -335,7 +335,7 @@ static int run_link(const struct cli *cli, const struct options *options)
     size_t count = make_workers(cli, options, stop_fd, workers);
     size_t started = 0;
     while (error == 0 && started < count) {
-        error = pthread_create(&workers[started].thread, NULL, work, &workers[started]);
+        error = pthread_create(&workers[started].thread, NULL, run_worker, &workers[started]);
         started += error == 0;
     }
     struct pollfd wakes[] = {{.fd = cli->wake_fd, .events = POLLIN},
@@ -387,7 +387,7 @@ static int check_files(const struct connection_options *connection)
     return 0;
 }
 
-static int run(struct cli *cli, int argc, char **argv)
+static int run_command(struct cli *cli, int argc, char **argv)
 {
     struct options options = {
         .connection = &cli->connection,
@@ -409,5 +409,5 @@ const struct command command_link = {
     .summary = "copy namespaces between this cluster and another one",
     .argp = &link_argp,
     .actions = actions,
-    .run = run,
+    .run = run_command,
 };

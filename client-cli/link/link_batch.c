@@ -23,7 +23,7 @@ void link_batch_deinit(struct link_batch *batch)
     free(batch->drafts);
 }
 
-static int grow(struct link_batch *batch)
+static int grow_arrays(struct link_batch *batch)
 {
     size_t capacity = batch->capacity > 0 ? 2 * batch->capacity : 16;
     struct link_copy *copies = realloc(batch->copies, capacity * sizeof *copies);
@@ -43,7 +43,7 @@ static int grow(struct link_batch *batch)
 int link_batch_take(struct link_batch *batch, struct link_copy *copy)
 {
     assert(batch->first == 0 && batch->chosen == 0 && batch->count < LINK_BATCH_COPIES_MAX);
-    if (batch->count == batch->capacity && grow(batch) != 0) {
+    if (batch->count == batch->capacity && grow_arrays(batch) != 0) {
         link_copy_deinit(copy);
         return ERR_MEMORY;
     }

@@ -72,7 +72,8 @@ static int read_attributes(struct attribute_list *list, const struct weir_event 
 }
 
 // Adds an attribute if there is room, and returns it. The value is not copied.
-static struct weir_attribute *add(struct attribute_list *list, const char *key, const char *value)
+static struct weir_attribute *add_attribute(struct attribute_list *list, const char *key,
+                                            const char *value)
 {
     const struct weir_attribute attribute = {weir_text(key), weir_text(value), .is_text = true};
     size_t bytes = PAIR_HEAD_BYTES + attribute.key.length + attribute.value.length;
@@ -88,7 +89,7 @@ static struct weir_attribute *add(struct attribute_list *list, const char *key, 
 static bool make_room_for_link(struct attribute_list *list, const char *name)
 {
     if (!list->via) {
-        list->via = add(list, ATTRIBUTE_COPIED_VIA, "");
+        list->via = add_attribute(list, ATTRIBUTE_COPIED_VIA, "");
     }
     list->bytes += strlen(",") + strlen(name);
     return list->via && list->count <= list->count_max && list->bytes <= list->bytes_max;
@@ -97,16 +98,16 @@ static bool make_room_for_link(struct attribute_list *list, const char *name)
 static void add_origin(struct attribute_list *list, const struct weir_event *event)
 {
     timestamp_format(event->timestamp_ms, list->time);
-    add(list, ATTRIBUTE_ORIGINAL_TIME, list->time);
+    add_attribute(list, ATTRIBUTE_ORIGINAL_TIME, list->time);
     weir_id_format(event->id, list->id);
-    add(list, ATTRIBUTE_ORIGINAL_ID, list->id);
+    add_attribute(list, ATTRIBUTE_ORIGINAL_ID, list->id);
     if (!id_is_none(event->parent)) {
         weir_id_format(event->parent, list->parent);
-        add(list, ATTRIBUTE_ORIGINAL_PARENT, list->parent);
+        add_attribute(list, ATTRIBUTE_ORIGINAL_PARENT, list->parent);
     }
     if (event->number > 0) {
         snprintf(list->number, sizeof list->number, "%" PRIu64, event->number);
-        add(list, ATTRIBUTE_ORIGINAL_NUMBER, list->number);
+        add_attribute(list, ATTRIBUTE_ORIGINAL_NUMBER, list->number);
     }
 }
 
@@ -126,7 +127,7 @@ static enum passage find_passage(struct bytes path, const char *name)
     return passage;
 }
 
-static struct weir_bytes put(char **at, struct weir_bytes bytes)
+static struct weir_bytes put_bytes(char **at, struct weir_bytes bytes)
 {
     const struct weir_bytes moved = {.data = *at, .length = bytes.length};
     if (bytes.length > 0) {
@@ -141,18 +142,20 @@ static void move_attributes(const struct attribute_list *list, const char *link,
 {
     for (size_t i = 0; i < list->count; i++) {
         const struct weir_attribute *from = &list->items[i];
-        out[i].key = put(at, from->key);
-        out[i].value = put(at, from->value);
+        out[i].key = put_bytes(at, from->key);
+        out[i].value = put_bytes(at, from->value);
         out[i].is_text = from->is_text;
         if (from == list->via) {
-            out[i].value.length += put(at, weir_text(from->value.length > 0 ? "," : "")).length;
-            out[i].value.length += put(at, weir_text(link)).length;
+            out[i].value.length +=
+                put_bytes(at, weir_text(from->value.length > 0 ? "," : "")).length;
+            out[i].value.length += put_bytes(at, weir_text(link)).length;
         }
     }
 }
 
-static int fill(struct link_copy *copy, const struct link_copy_rules *rules,
-                const struct weir_event *event, const struct attribute_list *list, uint64_t now_ms)
+static int fill_copy(struct link_copy *copy, const struct link_copy_rules *rules,
+                     const struct weir_event *event, const struct attribute_list *list,
+                     uint64_t now_ms)
 {
     struct weir_bytes into = weir_text(rules->into);
     bool needs_slash = into.length > 0 && ((const char *)event->name.data)[0] != '/';
@@ -164,11 +167,11 @@ static int fill(struct link_copy *copy, const struct link_copy_rules *rules,
     }
     char *at = (char *)(attributes + list->count);
     const char *name = at;
-    put(&at, into);
-    put(&at, weir_text(needs_slash ? "/" : ""));
-    put(&at, event->name);
+    put_bytes(&at, into);
+    put_bytes(&at, weir_text(needs_slash ? "/" : ""));
+    put_bytes(&at, event->name);
     *at++ = '\0';
-    const struct weir_bytes data = put(&at, event->data);
+    const struct weir_bytes data = put_bytes(&at, event->data);
     move_attributes(list, rules->name, attributes, &at);
     assert(at <= name + bytes);
     *copy = (struct link_copy){
@@ -214,7 +217,7 @@ int link_copy_init(struct link_copy *copy, const struct link_copy_rules *rules,
     if (!rules->is_bare && !list.has_origin) {
         add_origin(&list, event);
     }
-    return fill(copy, rules, event, &list, now_ms);
+    return fill_copy(copy, rules, event, &list, now_ms);
 }
 
 void link_copy_deinit(struct link_copy *copy)

@@ -119,7 +119,7 @@ static int print_links(const struct cli *cli, struct weir *weir, struct listing 
     }
 }
 
-static int judge(const struct listing *listing, const char *name)
+static int judge_listing(const struct listing *listing, const char *name)
 {
     if (listing->count == 0) {
         cli_say("no link%s%s copies into this cluster. A link that only sends from here is listed "
@@ -156,5 +156,5 @@ int link_list(const struct cli *cli, const char *name, uint64_t stale_ms, enum f
     status = err != 0 ? cli_failed(weir, err) : print_links(cli, weir, &listing);
     output_deinit(&listing.output);
     weir_free(weir);
-    return status != 0 ? status : judge(&listing, name);
+    return status != 0 ? status : judge_listing(&listing, name);
 }

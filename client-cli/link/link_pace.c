@@ -30,7 +30,7 @@ uint32_t link_pace_timeout_ms(const struct link_pace *pace, size_t bytes)
     return ms < INT32_MAX ? (uint32_t)ms : INT32_MAX;
 }
 
-static void halve(struct link_pace *pace)
+static void halve_bytes(struct link_pace *pace)
 {
     pace->bytes_max = pace->bytes_max / 2 > BYTES_MIN ? pace->bytes_max / 2 : BYTES_MIN;
 }
@@ -42,7 +42,7 @@ void link_pace_note_stored(struct link_pace *pace, size_t bytes, struct duration
         pace->timeouts = 0;
     }
     if (took.ns > duration_ms(SLOW_MS).ns) {
-        halve(pace);
+        halve_bytes(pace);
     } else if (was_full && took.ns < duration_ms(FAST_MS).ns && pace->bytes_max < BYTES_MAX) {
         pace->bytes_max *= 2;
     }
@@ -50,9 +50,9 @@ void link_pace_note_stored(struct link_pace *pace, size_t bytes, struct duration
 
 void link_pace_note_failed(struct link_pace *pace, size_t bytes, struct duration took)
 {
-    bool is_timeout = took.ns >= duration_ms(link_pace_timeout_ms(pace, bytes)).ns;
+    bool is_timeout = bytes > 0 && took.ns >= duration_ms(link_pace_timeout_ms(pace, bytes)).ns;
     pace->timeouts += is_timeout && pace->timeouts < TIMEOUT_DOUBLINGS_MAX;
-    halve(pace);
+    halve_bytes(pace);
 }
 
 struct duration link_pace_next_pause(struct link_pace *pace, struct duration max)

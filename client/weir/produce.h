@@ -89,6 +89,7 @@ struct weir_produced {
     uint32_t parts_count;                 // 0 if `parts` is NULL
     uint32_t failed_part;                 // if has_failed_part: the index of the part to blame
     bool has_failed_part;
+    bool is_plain_only; // that part is numbered, but its namespace has only plain events
 };
 
 typedef void weir_on_produced(struct weir *weir, const struct weir_produced *produced);

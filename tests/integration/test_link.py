@@ -237,6 +237,19 @@ def the_bookmark_replaces_a_removed_position(folder):
 
 
 @test
+def a_link_that_began_at_the_end_skips_nothing_for_a_wiped_target(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    site.produce("/sales/a", "old")
+    process = link(site, hub, *SALES, "--from", "end")
+    wait_until(lambda: bookmark(site), "the bookmark", SECONDS)
+    end(process)
+    site.produce("/sales/a", "backlog")
+    wiped = start(folder, "wiped")
+    link(site, wiped, *SALES, "--from", "end")
+    wait_for(wiped, "/shop/**", ["backlog"])
+
+
+@test
 def numbered_events_become_plain_in_a_namespace_of_plain_events(folder):
     site, hub = start(folder, "site"), start(folder, "hub")
     hub.produce("/shop/sales/n", "plain")
