@@ -14,6 +14,7 @@
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
 #include "proto/model/chunk.h"
+#include "proto/model/numbered.h"
 #include "server/session/selection.h"
 #include "storage/store.h"
 
@@ -118,6 +119,7 @@ static void add(struct live_blocks *live, struct block *block, bool is_stale)
     added->ordinal_first = block->ordinal_first;
     added->ordinal_last = block->ordinal_first + block->chunks - 1;
     added->block = block;
+    added->ends_slot = block_ends_slot(block);
     added->is_stale = is_stale;
 }
 
@@ -250,6 +252,7 @@ static int join(struct live_joined *joined, struct live_blocks *live,
     struct block *made = blocks->full > 1 ? block_new(BLOCK_SLICES, blocks->length) : NULL;
     int err = blocks->full > 1 && !made ? ERR_MEMORY : 0;
     version_vector_clear(&joined->last);
+    joined->ends_slot = true;
     for (uint64_t at = joined->from; at < joined->from + blocks->count && err == 0; at++) {
         const struct live_block *live_block = &live->ring[at % LIVE_BLOCKS_MAX];
         const struct filter_result *result = shared_filter_result(filter, at);
@@ -263,6 +266,7 @@ static int join(struct live_joined *joined, struct live_blocks *live,
             made->events += block->events;
         }
         joined->ordinal_last = live_block->ordinal_last;
+        joined->ends_slot &= live_block->ends_slot;
         err = version_vector_merge(&joined->last, &live_block->last);
     }
     if (err) {
@@ -293,6 +297,21 @@ int live_blocks_join(struct live_blocks *live, struct live_block *first,
     err = err ? err : join(joined, live, &blocks, filter);
     joined->filter = err ? 0 : filter->serial;
     return err;
+}
+
+bool block_ends_slot(const struct block *block)
+{
+    assert(block->kind == BLOCK_CHUNKS);
+    bool ends_slot = true;
+    for (size_t offset = 0; offset < block->length;) {
+        struct chunk_header header;
+        chunk_header_load(block->data + offset, &header);
+        if (header.actor >= SERIES_ACTOR_MIN) {
+            ends_slot = header.open == 0;
+        }
+        offset += CHUNK_HEADER_LENGTH + (size_t)header.encoded_length;
+    }
+    return ends_slot;
 }
 
 bool block_has_system(const struct block *block, size_t offset)

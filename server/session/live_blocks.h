@@ -14,6 +14,7 @@ struct live_block {
     struct block *block;
     struct version_vector last; // of each actor the highest counter in it
     bool has_system;            // a chunk of it holds events of the system
+    bool ends_slot;             // see block_ends_slot
     bool is_stale;              // it may have removed events, so it only shows whom it concerns
     struct list_node results;   // of filters, those that are not empty
 };
@@ -26,6 +27,7 @@ struct live_joined {
     uint64_t ordinal_last;
     struct block *block;        // slices; NULL: nothing matches
     struct version_vector last; // as of a live_block
+    bool ends_slot;             // each of the blocks does
 };
 
 enum { LIVE_JOINED_KEPT = 16 };
@@ -65,6 +67,9 @@ int live_block_filtered(struct live_block *live_block, struct shared_filter *fil
 int live_blocks_join(struct live_blocks *live, struct live_block *first,
                      struct shared_filter *filter, struct selection_scratch *scratch,
                      const struct live_joined **joined_out) MUST_CHECK;
+
+// Whether the last chunk of a series in a block of chunks completes its slot, or there is none.
+bool block_ends_slot(const struct block *block);
 
 // Whether a chunk of the block, from byte `offset` on, holds events of the system, which nobody
 // sees who did not ask for them.

@@ -171,6 +171,7 @@ static bool take_block(struct subscription *subscription, struct block *block,
     if (selected) {
         offset = selected == block ? start : 0;
         subscription_deliver(subscription, selected, offset, events, item_out);
+        item_out->ends_slot = !is_cut && (next ? next->ends_slot : block_ends_slot(block));
         is_limited = subscription->limit > 0 && subscription->delivered == subscription->limit;
     }
     if (is_limited && is_cut) {
@@ -224,6 +225,7 @@ static bool take_joined(struct subscription *subscription, struct live_block *ne
     }
     subscription_deliver(subscription, block_ref(joined->block), 0, joined->block->events,
                          item_out);
+    item_out->ends_slot = joined->ends_slot;
     pass_block(subscription, joined->ordinal_last, &joined->last);
     return true;
 }

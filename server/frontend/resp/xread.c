@@ -1,7 +1,8 @@
 // XREAD makes one pass over its keys, and reads the entries that each of them has. With BLOCK it
 // first subscribes to every key at the end of the log, so no entry can fall between the pass and
 // the wait. An entry that arrives after an empty pass is answered straight from its delivery. All
-// readers of a key have the same filter, so the service selects a new entry only once for them.
+// readers of a key have the same filter, so the service selects a new entry only once for them. If
+// the delivery may have only a part of a transaction, another pass reads all of it.
 //
 // A pass over several keys leaves out the entries that arrive after its beginning, so it never has
 // a transaction's entry of one key without that of another.
@@ -200,10 +201,17 @@ static int take_delivery(struct resp_call *call, uint32_t key, const struct sess
     struct entry_walk walk = entry_walk_of(item);
     struct entry entry;
     bool is_wanted = find_wanted(&xread->wanted[key], &walk, &entry);
+    struct request credit = {.kind = REQUEST_CREDIT, .credit.bytes = item->length};
     if (!is_wanted || !call->is_blocked) {
         xread->has_missed |= is_wanted;
-        struct request credit = {.kind = REQUEST_CREDIT, .credit.bytes = item->length};
         return resp_submit(call, 1 + key, &credit);
+    }
+    if (!item->ends_slot) {
+        xread->wanted[key].is_last = false;
+        call->is_blocked = false;
+        call->deadline = INSTANT_NEVER;
+        int outcome = resp_submit(call, 1 + key, &credit);
+        return outcome == RESP_WAITING ? begin_pass(call) : outcome;
     }
     uint64_t count = 0;
     begin_key(call, key);
