@@ -94,8 +94,10 @@ static void add_removed(struct reading *reading, const struct machine *machine)
         const struct history_strand *strand =
             machine->world->history.strands[held->entries[k].actor];
         uint64_t last = held->entries[k].counter;
-        uint32_t count = history_event_above(
-            strand, strand->is_sealed && strand->seal < last ? strand->seal : last);
+        // A cluster that goes on from a backup may use the actor of a forgotten series again.
+        uint64_t seal = history_seal_in(&machine->world->history, held->entries[k].actor, held);
+        uint32_t count =
+            history_event_above(strand, strand->is_sealed && seal < last ? seal : last);
         for (uint32_t i = 0; strand->is_series && i < count; i++) {
             if (strand->events[i].removed_ns > 0 && strand->events[i].name != NAME_SYSTEM) {
                 add_event(reading, held->entries[k].actor, strand->events[i]);
