@@ -61,12 +61,15 @@ static void check_bounds(const struct machine *machine, const struct hosting *ho
     struct world *world = machine->world;
     struct group_counts counts = group_counts(hosting->group);
     uint64_t in_flight_max = 0;
+    // An EXTEND puts all the events that it names in flight again, whatever the consumer's limit.
+    uint32_t held_before =
+        world->extended_max > HELD_BEFORE_MAX ? world->extended_max : HELD_BEFORE_MAX;
     LIST_FOR_EACH(&hosting->recipients, link)
     {
         // A named holder collects the events of many TAKEs, until they are acknowledged.
         const struct recipient *recipient = container_of(link, struct recipient, link);
         in_flight_max += recipient->is_passive ? group_in_flight(hosting->group, recipient->id)
-                                               : recipient->in_flight_max + HELD_BEFORE_MAX;
+                                               : recipient->in_flight_max + held_before;
     }
     const struct held *offered = hosting->offering.held; // a block may be larger than all the room
     size_t held_bytes = hosting->held_bytes - (offered ? offered->bytes : 0);
