@@ -246,6 +246,16 @@ static int64_t expiry_bound_ms(const struct world *world)
     return EXPIRED_MS + lead_ms;
 }
 
+static bool is_any_down(const struct world *world)
+{
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        if (!world->machines[i]->is_up) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Everybody must come to hold the same, and every consumer to have it.
 static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
 {
@@ -290,6 +300,9 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
     }
     if (world_pass_until(world, check_are_mended, MENDED_MS, MENDED_POLL_MS) < 0) {
         check_mending_failed(world, MENDED_MS);
+        return false;
+    }
+    if (is_any_down(world) && !converge(world, &again_ms)) {
         return false;
     }
     check_durability(world);
