@@ -184,8 +184,7 @@ struct session_item {
     size_t length;
     uint64_t *end_out; // gets where the item ends, in bytes of the whole output; NULL: need not
     const struct number_page *page; // of the EVENTS that answer a PAGE; otherwise NULL
-    bool
-        ends_slot; // SLICES: no transaction of these events goes on in a later item; false: unknown
+    bool ends_slot;     // SLICES: no transaction goes on in a later item; false: unknown
     bool is_plain_only; // a WIRE_REFUSED to NUMBERED: the namespace has only plain events
 };
 
