@@ -561,6 +561,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
     cluster_access_warn_of_seed(&cluster->access);
     retention_start_clock(cluster->retention);
     cluster_check_series(cluster);
+    service->now = service_now(service); // reading the log does not count towards start_wait
     struct replica_event event = {.kind = REPLICA_START};
     cluster_tell_surely(cluster, &event);
     atomic_store(&cluster->node->view.has_cluster, true);

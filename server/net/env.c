@@ -11,7 +11,12 @@
 static struct instant env_now(void *context)
 {
     const struct loop *loop = context;
-    return loop->now;
+    if (loop->has_run) {
+        return loop->now;
+    }
+    struct timespec now; // there are no turns yet
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (struct instant){.ns = (int64_t)now.tv_sec * 1000000000 + now.tv_nsec};
 }
 
 static uint64_t env_wall_ms(void *context)

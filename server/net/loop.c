@@ -400,6 +400,7 @@ static bool run(void *context)
 {
     struct loop *loop = context;
     while (!loop->has_ended) {
+        loop->has_run = true;
         loop->now = clock_now();
         ev_now_update(loop->ev);
         ev_run(loop->ev, 0);

@@ -35,6 +35,7 @@ struct loop {
     struct node_env env;
     struct standby standby; // its two threads, of which one at a time runs it
     bool has_thread;
+    bool has_run;
     struct instant now; // of this turn
 
     ev_prepare end_of_turn;

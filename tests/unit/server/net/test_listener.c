@@ -2,6 +2,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "tests/unit/check_main.h"
@@ -165,6 +166,18 @@ START_TEST(a_socket_path_that_cannot_be_is_refused)
 }
 END_TEST
 
+// The store is opened in between, which may take longer than start_wait.
+START_TEST(time_passes_between_listening_and_the_start_of_the_loops)
+{
+    struct net *net = make_net();
+    const struct node_env *env = net_env(net, 0);
+    struct timespec later;
+    ck_assert_int_eq(clock_gettime(CLOCK_MONOTONIC, &later), 0);
+    ck_assert_int_ge(env->now(env->context).ns, (int64_t)later.tv_sec * 1000000000 + later.tv_nsec);
+    net_free(net);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("listener");
@@ -176,5 +189,6 @@ int main(void)
     suite_add(suite, a_socket_in_use_is_not_touched);
     suite_add(suite, a_file_that_is_no_socket_is_not_touched);
     suite_add(suite, a_socket_path_that_cannot_be_is_refused);
+    suite_add(suite, time_passes_between_listening_and_the_start_of_the_loops);
     return check_main(suite);
 }
