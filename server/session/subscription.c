@@ -381,24 +381,13 @@ void subscription_advance(struct subscription *subscription)
 
 // --- Requests ----------------------------------------------------------------------------------
 
-// Every later arrival is delivered, so a tail that began now would get events before its start. A
-// native client prevents that with `after`. An HTTP client cannot make a cursor of an id.
-static bool starts_ahead(const struct subscription *subscription)
-{
-    const struct session *session = subscription->session;
-    return session->protocol == PROTOCOL_HTTP && subscription->start == START_AT_ID &&
-           subscription->end == END_NEVER &&
-           subscription->start_id.counter - 1 >
-               version_vector_highest(store_port_vector(session->service->port));
-}
-
 // The id need not exist, so at the deadline it is enough that any actor has reached its counter.
 static void start_resolved(struct waiter *waiter, int result)
 {
     struct subscription *subscription = container_of(waiter, struct subscription, waiter);
     if (result == ERR_CLOSED) {
         subscription_fail(subscription, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
-    } else if (starts_ahead(subscription)) {
+    } else if (subscription_starts_ahead(subscription)) {
         subscription_fail(subscription, WIRE_TIMEOUT, TEXT_START_AHEAD);
     } else {
         subscription_begin(subscription);
@@ -408,7 +397,7 @@ static void start_resolved(struct waiter *waiter, int result)
 // `after` is covered. The wait for the start has the same deadline.
 static void begin_or_await_start(struct subscription *subscription)
 {
-    if (!starts_ahead(subscription)) {
+    if (!subscription_starts_ahead(subscription)) {
         subscription_begin(subscription);
         return;
     }

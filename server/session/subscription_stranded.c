@@ -41,3 +41,14 @@ bool subscription_is_stranded(const struct subscription *subscription)
            (subscription->end == END_CURSOR && has_replayed &&
             !version_vector_includes(store_port_served(service->port), &subscription->end_cursor));
 }
+
+// Every later arrival is delivered, so a tail that began now would get events before its start. A
+// native client prevents that with `after`. An HTTP client cannot make a cursor of an id.
+bool subscription_starts_ahead(const struct subscription *subscription)
+{
+    const struct session *session = subscription->session;
+    return session->protocol == PROTOCOL_HTTP && subscription->start == START_AT_ID &&
+           subscription->end == END_NEVER &&
+           subscription->start_id.counter - 1 >
+               version_vector_highest(store_port_vector(session->service->port));
+}

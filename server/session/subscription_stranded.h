@@ -1,5 +1,6 @@
 // Finds the subscriptions that need events which this node will not get, because its disk is full
-// or it is retired. They must end, so that their clients move to another node.
+// or it is retired. They must end, so that their clients move to another node. Also finds
+// those that start at an event which the node does not have yet.
 #pragma once
 
 #include <stdbool.h>
@@ -16,3 +17,6 @@ bool subscription_waits_in_vain(const struct subscription *subscription);
 
 // Whether the subscription needs events that this node will not get, because it is retired.
 bool subscription_is_stranded(const struct subscription *subscription);
+
+// Whether it is an HTTP tail from an id that this node has not reached.
+bool subscription_starts_ahead(const struct subscription *subscription);
