@@ -56,7 +56,7 @@ struct copier_time {
 
 // Something at the source that the link cannot pass. The copies before it are stored first.
 struct copier_obstacle {
-    char text[LINK_STUCK_SIZE]; // empty: there is none
+    char text[LINK_STUCK_SIZE]; // empty if nothing blocks the link
     int status;                 // 0: try again later; otherwise stop with this exit status
 };
 
@@ -76,12 +76,12 @@ struct copier {
     uint64_t warned;              // hash of the last failure's text; 0: the link works
     uint64_t remarked;            // hash of the last text that may recur while it works
 
-    // What the target has.
+    // The position that the target holds.
     uint64_t version;            // of the position's namespace
     struct link_position stored; // at that version; without a cursor if it is unknown
     struct instant write_at;     // when a position is due although nothing was copied
 
-    // What goes there next.
+    // The next position, and the copies that are stored with it.
     struct link_position next; // its cursor is the place where the batch begins
     struct link_batch batch;
     char *batch_end; // the cursor after the batch; NULL if an obstacle follows it

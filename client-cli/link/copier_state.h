@@ -1,4 +1,4 @@
-// What the files of the copier share.
+// The functions that copier.c and copier_start.c share.
 #pragma once
 
 #include "client-cli/link/copier.h"

@@ -80,7 +80,7 @@ static const struct argp_option option_table[] = {
 
     {NULL, 0, NULL, 0, "For list:", 3},
     {"stale", OPTION_STALE, "DURATION", 0,
-     "Fail if a position is older than this, if a link is stuck, or if there is none", 3},
+     "Fail if a position is older than this, if a link is stuck, or if no link exists", 3},
     {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (one object per line) (default: human)",
      3},
 

@@ -395,7 +395,7 @@ static int tell_progress(struct native *native, struct instant now)
     return send_item(native, &pong);
 }
 
-// Notes that a frame has begun and its rest has not come, or that there is none. A frame may take
+// Records whether the connection is in the middle of receiving a client's frame. A frame may take
 // any time while it grows: server/net/uploads.c refuses slow ones when memory is short, and a
 // client without access is closed after HELLO_DEADLINE_MS anyway.
 static int note_half(struct native *native, size_t length, struct instant now)

@@ -1,4 +1,4 @@
-// What the answer to a produce or a transaction must know of its request, and its remarks.
+// The details of a produce or a transaction that its answer needs, and the remarks of that answer.
 #pragma once
 
 #include "proto/text/json_writer.h"
