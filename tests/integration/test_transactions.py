@@ -4,7 +4,6 @@
 import base64
 import collections
 import concurrent.futures
-import contextlib
 import http.client
 import json
 import os
@@ -298,9 +297,23 @@ def pair(version, *between):
     return [append("/t/a", version, b"x"), plain(*FILLER), *between, append("/t/b", version, b"x")]
 
 
+def numbers_in(answer):
+    lines = map(json.loads, answer.body.splitlines())
+    return [(e["namespace"], e["number"]) for e in lines if "number" in e]
+
+
 def read_http(node, query):
-    lines = http_requests.ask(node, "GET", "/events?namespace=/t/*&" + query).body.splitlines()
-    return [(e["namespace"], e["number"]) for e in map(json.loads, lines) if "number" in e]
+    return numbers_in(http_requests.ask(node, "GET", "/events?namespace=/t/*&" + query))
+
+
+def read_http_unless_gone(node, query):
+    """None if the read reports removed events: with a 410, or by breaking off after its head."""
+    try:
+        answer = http_requests.ask(node, "GET", "/events?namespace=/t/*&" + query, status=None)
+    except http.client.IncompleteRead:
+        return None
+    expect(answer.status in (200, 410), f"the status of {query!r}", answer)
+    return numbers_in(answer) if answer.status == 200 else None
 
 
 def read_native(node, *request):
@@ -415,8 +428,8 @@ def a_read_that_meets_a_trim_also_gets_the_events_of_its_transaction(folder):
         expect_equal(len(redis_newest(server)), 2, "keys of XREAD")
         for query in ("", "latest", "last=2"):
             # A subscription may end with an error when its events go, but not silently.
-            with contextlib.suppress(http.client.IncompleteRead):
-                expect_equal(len(read_http(server, query)), 2, f"events of {query!r}")
+            events = read_http_unless_gone(server, query)
+            expect(events is None or len(events) == 2, f"events of {query!r}", events)
 
     read_while(write, read)
 
