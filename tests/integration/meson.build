@@ -172,3 +172,5 @@ foreach name, seconds : integration_tests
     timeout: seconds,
   )
 endforeach
+
+bucket_tool = executable('bucket_tool', files('bucket_tool.c'), dependencies: [cli])

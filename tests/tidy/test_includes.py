@@ -111,6 +111,7 @@ TABLE = {
     "client-cli/common": PROGRAM + ["proto/model/number_range.h"],  # notices name numbers
     "client-cli/bench": COMMAND,
     "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
+    "client-cli/bucket": COMMAND,
     "client-cli/link": COPYING_COMMAND
     + ["client-cli/produce/event_identity.h"]  # the attributes of a copy
     + ["proto/model/resume_cursor.h"],  # a transaction may end inside a batch
@@ -122,7 +123,7 @@ TABLE = {
     + ["client-cli/subscriptions/"]
     + ["proto/model/glob.h"],  # a program must not read its own output
     "client-cli/consume": COMMAND
-    + ["client-cli/subscriptions/"]
+    + ["client-cli/subscriptions/", "client-cli/bucket/bucket.h"]
     + ["proto/model/glob.h"]  # numbers need a pattern that is one name
     + ["proto/model/number_page.h"]  # --backwards pages as the node's front ends do
     + ["proto/model/event_id.h"]  # --until stops before the next id
@@ -130,6 +131,7 @@ TABLE = {
     + ["proto/model/numbered.h", "proto/model/version_vector.h"],  # the cursor of a barrier
     "client-cli/transfer": COPYING_COMMAND
     + ["client-cli/produce/", "client-cli/consume/", "client-cli/admin/cluster_print.h"]
+    + ["client-cli/bucket/bucket.h"]
     + ["proto/model/chunk.h", "proto/model/version_vector.h"]  # what backups are made of
     + ["proto/model/import_record.h"]
     + ["proto/model/thin_chunk.h"]  # a backup may end inside an empty range
