@@ -134,6 +134,7 @@ const checks = {
     await assert.rejects(weir.produce("/a", "x", { expected: 3 }), /no option "expected"/);
     await assert.rejects(weir.produce("/a", new Map([[1, 2]])), /a Map cannot be stored/);
     await assert.rejects(weir.produce("/a", "x", { expect: null }), client.BadRequest);
+    assert.throws(() => new client.Append("/a", ["x"], { expect: undefined }), /must be a version/);
     await assert.rejects(weir.produce("/a", "x".repeat(2 << 20)), { type: "too_large" });
     await assert.rejects(weir.produceBatch("/a", "abc"), TypeError);
     await assert.rejects(weir.consume("/**a", { follow: true }).toArray(), client.BadRequest);

@@ -30,7 +30,7 @@ export class Append extends BasePart {
     checkText(namespace, "the namespace");
     checkBatch(events);
     checkOptions(options, "expect");
-    if (options.expect !== undefined) {
+    if ("expect" in options) {
       checkExpect(options.expect);
     }
     this.namespace = namespace;

@@ -33,7 +33,8 @@ function partOf({ namespace, events, expect, ...bound }) {
   }
   const eventOf = ({ data, ...options }) => new NewEvent(data, options);
   const list = events?.map((each) => (typeof each === "object" ? eventOf(each) : each));
-  return list ? new Append(namespace, list, { expect }) : new Check(namespace, { expect });
+  const options = expect === undefined ? {} : { expect };
+  return list ? new Append(namespace, list, options) : new Check(namespace, options);
 }
 
 const account = (snapshots, applied = []) => new Aggregate({
