@@ -435,6 +435,20 @@ def a_read_that_meets_a_trim_also_gets_the_events_of_its_transaction(folder):
 
 
 @test
+def a_blocked_xread_gets_all_entries_of_a_large_transaction(folder):
+    rng = random.Random(test_seed(1))
+    server = Server(folder)
+    store(server, append("/t/a", 0, b"x"))
+    with Resp(server.port) as reader:
+        [(first_id, _)] = reader.call("XRANGE", "/t/a", "-", "+")
+        reader.send("XREAD", "BLOCK", "0", "STREAMS", "/t/a", first_id)
+        wait_until(lambda: server.status()["subscriptions"] > 0, "a blocked reader")
+        store(server, append("/t/a", 1, *[rng.randbytes(14000)] * 60))  # several blocks
+        [(_, entries)] = reader.read()
+    expect_equal(len(entries), 60, "entries of the reply")
+
+
+@test
 def crashes_and_new_leaders_leave_whole_transactions_and_their_keys(folder):
     rng = random.Random(test_seed(1))
     with Cluster(folder, 3) as cluster:
