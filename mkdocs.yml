@@ -61,6 +61,7 @@ nav:
       - Installing: install.md
       - Operations: operations.md
       - Backups: backups.md
+      - Buckets: buckets.md
       - Links between clusters: links.md
       - Upgrading: upgrading.md
       - Access: access.md
