@@ -9,6 +9,7 @@
 // The queue of errors is per thread and outlives a call: it is empty before and after each one.
 #include "proto/tls/tls.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -232,6 +233,12 @@ static void count_record(struct tls *tls)
         ERR_clear_error();
     }
     tls->records += tls->records < TLS_RECORDS_PER_KEY;
+}
+
+void tls_set_records_sent(struct tls *tls, uint32_t records)
+{
+    assert(records <= TLS_RECORDS_PER_KEY);
+    tls->records = records;
 }
 
 ssize_t tls_send(struct tls *tls, const struct iovec *pieces, size_t count)

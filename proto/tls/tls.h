@@ -18,7 +18,9 @@ enum {
     TLS_RECORD_BYTES = 16 * 1024,
     TLS_RECEIVE_MIN = 2 * TLS_RECORD_BYTES,
     TLS_BINDING_BYTES = 32,
-    TLS_RECORDS_PER_KEY = 4096, // then the sender updates its key: at most 64 MiB
+    // Then the sender updates its key. RFC 8446 allows about 24 million records, and GnuTLS ends a
+    // connection that has more than eight updates in a second.
+    TLS_RECORDS_PER_KEY = 1 << 20,
 };
 
 // What both sides insist on, for each to add to. NULL: no memory.
@@ -52,6 +54,8 @@ extern const char TLS_NOT_SPOKEN[]; // one reason: the other side speaks somethi
 // As writev. What it counts may still be kept here because the socket is full: then nothing more is
 // taken until it is gone. What it does not count has not left.
 ssize_t tls_send(struct tls *tls, const struct iovec *pieces, size_t count);
+// For tests: sets the number of records that the current key has encrypted.
+void tls_set_records_sent(struct tls *tls, uint32_t records);
 // Whether something waits for the socket to take more.
 bool tls_is_blocked(const struct tls *tls);
 // Sends what waits: 0, or -1, with EAGAIN if something still waits.

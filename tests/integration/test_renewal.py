@@ -20,7 +20,7 @@ from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 
 ORDERS = ("--produce", "/orders/**", "--consume", "/orders/**")
 NAMES = ("DNS:localhost", "IP:127.0.0.1")
-RECORDS_PER_KEY = 4096
+RELEASED_RECORDS_PER_KEY = 4096
 
 
 def recipes(page, title):
@@ -264,19 +264,19 @@ def commands_survive_a_new_cluster_secret(folder):
 
 
 @slow_test
-def released_nodes_and_clients_accept_key_updates(folder):
-    programs = Programs("b3eeece")  # the first version with TLS
-    count = RECORDS_PER_KEY // 61 + 8  # an event of 1 MB takes over 61 records
+def the_key_updates_of_released_nodes_are_accepted(folder):
+    programs = Programs("3ccab51")
+    count = RELEASED_RECORDS_PER_KEY // 61 + 8  # an event of 1 MB takes over 61 records
     authority = Authority(f"{folder}/authority")
     files = authority.sign("node", *NAMES)
     with Cluster(folder, 2, start=False, env=secret_env(folder)) as cluster:
         secure = ("--tls-certificate", files[0], "--tls-key", files[1])
         cluster[1].options = [*cluster[1].options, *secure]
-        cluster[2].program = programs.server
+        cluster[1].program = programs.server
         cluster.start()
         env = {"WEIR_CA": authority.file}
         tail = ("consume", "--tail", "--no-reconnect", "--output", "raw", "-n", "/big")
-        reader = cluster[1].weir_start(*tail, env=env, program=programs.weir)
+        reader = cluster[1].weir_start(*tail, env=env)
         log = cluster[2].process.stderr
         log.wait_line("linked to actor 1")
         before = log.text().count("has ended")

@@ -6,6 +6,7 @@
 #include <openssl/ssl.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -529,6 +530,43 @@ START_TEST(the_first_step_of_a_handshake_leaves_the_answer_in_the_socket)
 }
 END_TEST
 
+// Sends one byte in a record. Returns how many bytes that took on the line.
+static int pass_byte(struct side sides[2], const int fds[2])
+{
+    static uint8_t out[TLS_RECEIVE_MIN];
+    const struct iovec piece = {.iov_base = out, .iov_len = 1};
+    int length = 0;
+    ck_assert_int_eq(tls_send(sides[0].tls, &piece, 1), 1);
+    ck_assert_int_eq(ioctl(fds[1], FIONREAD, &length), 0);
+    ck_assert_int_eq(tls_receive(sides[1].tls, out, sizeof out), 1);
+    return length;
+}
+
+START_TEST(a_sender_updates_its_key_when_it_has_used_it_for_enough_records)
+{
+    struct side sides[2] = {0};
+    struct reason reason = {0};
+    int fds[2];
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
+    for (unsigned i = 0; i < 2; i++) {
+        ck_assert_int_eq(tls_context_new(NULL, NULL, &sides[i].context, &reason), 0);
+    }
+    connect_sides(sides, fds);
+    const int without_update = pass_byte(sides, fds);
+    for (unsigned round = 0; round < 2; round++) {
+        tls_set_records_sent(sides[0].tls, TLS_RECORDS_PER_KEY - 1);
+        ck_assert_int_eq(pass_byte(sides, fds), without_update);
+        ck_assert_int_gt(pass_byte(sides, fds), without_update);
+        ck_assert_int_eq(pass_byte(sides, fds), without_update);
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        tls_free(sides[i].tls);
+        tls_context_free(sides[i].context);
+        close(fds[i]);
+    }
+}
+END_TEST
+
 static void count_key_update(int is_sent, int version, int type, const void *message, size_t length,
                              SSL *ssl, void *count)
 {
@@ -536,23 +574,21 @@ static void count_key_update(int is_sent, int version, int type, const void *mes
         !is_sent && type == SSL3_RT_HANDSHAKE && *(const uint8_t *)message == SSL3_MT_KEY_UPDATE;
 }
 
-START_TEST(a_sender_updates_its_key_where_the_version_allows_it)
+// GnuTLS ends a connection that has more than eight updates in a second.
+START_TEST(thousands_of_records_need_no_new_key)
 {
     struct secure_server server;
+    unsigned updates = 0;
     start_server(&server, 1);
-    for (int version = TLS1_2_VERSION; version <= TLS1_3_VERSION; version++) {
-        unsigned updates = 0;
-        SSL_CTX_set_max_proto_version(server.client, version);
-        SSL *ssl = connect_tls(&server);
-        SSL_set_msg_callback(ssl, count_key_update);
-        SSL_set_msg_callback_arg(ssl, &updates);
-        for (unsigned i = 0; i < 2 * TLS_RECORDS_PER_KEY + 1; i++) {
-            send_tls(ssl, "echo");
-            expect_tls(ssl, "echo");
-        }
-        ck_assert_uint_eq(updates, version == TLS1_3_VERSION ? 2 : 0);
-        disconnect_tls(ssl);
+    SSL *ssl = connect_tls(&server);
+    SSL_set_msg_callback(ssl, count_key_update);
+    SSL_set_msg_callback_arg(ssl, &updates);
+    for (unsigned i = 0; i < 5000; i++) {
+        send_tls(ssl, "echo");
+        expect_tls(ssl, "echo");
     }
+    ck_assert_uint_eq(updates, 0);
+    disconnect_tls(ssl);
     stop_server(&server);
 }
 END_TEST
@@ -573,6 +609,7 @@ int main(void)
     suite_add(suite, a_certificate_is_untimely_early_and_in_its_last_tenth);
     suite_add(suite, both_ends_of_a_link_are_bound_to_the_same);
     suite_add(suite, the_first_step_of_a_handshake_leaves_the_answer_in_the_socket);
-    suite_add(suite, a_sender_updates_its_key_where_the_version_allows_it);
+    suite_add(suite, a_sender_updates_its_key_when_it_has_used_it_for_enough_records);
+    suite_add(suite, thousands_of_records_need_no_new_key);
     return check_main(suite);
 }
