@@ -151,6 +151,8 @@ static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
     // Levels, and one compression on all of them: a table that overlaps nothing is moved down
     // without being rewritten. New chunks lie behind all others, so nearly all tables are.
     rocksdb_options_set_compaction_style(options, rocksdb_level_compaction);
+    // tables_look expects the levels to fill from the top, which is not the default from 8.4 on.
+    rocksdb_options_set_level_compaction_dynamic_level_bytes(options, false);
     rocksdb_options_set_target_file_size_base(options, config->table_bytes > 0 ? config->table_bytes
                                                                                : TABLE_BYTES);
     rocksdb_options_set_max_bytes_for_level_base(options, first_level_bytes(config, is_large));
