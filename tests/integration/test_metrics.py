@@ -155,6 +155,13 @@ def names_stay_text_and_the_manual_lists_every_metric(folder):
 
 
 @test
+def a_cluster_name_that_is_not_utf8_is_escaped(folder):
+    text = scrape_text(Server(folder, "--cluster-name", os.fsdecode(b"caf\xe9 \xc3\xa9")))
+    expect('cluster="caf\\\\xe9 é"' in text, "the name is not escaped", text)
+    check_with_promtool(text)
+
+
+@test
 def a_member_reports_its_links_and_only_the_coordinator_a_subscription(folder):
     with Cluster(folder, 2) as cluster:
         cluster[1].produce("/a", "1", "2")

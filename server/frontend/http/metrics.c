@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "proto/base/utf8.h"
 #include "proto/model/alarm.h"
 #include "proto/model/cluster_row.h"
 #include "proto/text/status_json.h"
@@ -42,12 +43,17 @@ static void put_family(struct json_writer *to, const struct family *family)
 static void put_label_value(struct json_writer *to, struct bytes text)
 {
     json_write(to, "\"");
-    for (size_t i = 0; i < text.length && to->err == 0; i++) {
+    for (size_t i = 0, length; i < text.length && to->err == 0; i += length) {
         uint8_t byte = text.data[i];
-        if (byte == '\\' || byte == '"' || byte == '\n') {
+        length = byte < 0x80 ? 1 : utf8_sequence(text.data + i, text.length - i);
+        if (length == 0) {
+            json_write_format(to, "\\\\x%02x",
+                              byte); // a scraper refuses all if one byte is invalid
+            length = 1;
+        } else if (byte == '\\' || byte == '"' || byte == '\n') {
             json_write(to, byte == '\n' ? "\\n" : byte == '"' ? "\\\"" : "\\\\");
         } else {
-            to->err = buffer_append(to->out, bytes_of(&byte, 1));
+            to->err = buffer_append(to->out, bytes_of(text.data + i, length));
         }
     }
     json_write(to, "\"");
