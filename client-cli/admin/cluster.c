@@ -152,7 +152,7 @@ static int run(struct cli *cli, int argc, char **argv)
 
 const struct command command_cluster = {
     .name = "cluster",
-    .summary = "show the state of the cluster; retire, leave, rescue, upgrade",
+    .summary = "show the cluster; retire, leave, rescue, upgrade",
     .argp = &cluster_argp,
     .actions = cluster_actions,
     .run = run,
