@@ -135,7 +135,7 @@ int http_duration_read(struct http *http, struct http_target *target, const char
         *ms_out = ms;
         return 0;
     }
-    snprintf(what, sizeof what, "a duration like 500ms or 20s, from %" PRIu64 "ms to %" PRIu64 "s",
+    snprintf(what, sizeof what, "a duration like 500ms or 10s, from %" PRIu64 "ms to %" PRIu64 "s",
              min_ms, max_ms / 1000);
     return refuse_value(http, parameter, what);
 }
