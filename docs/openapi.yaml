@@ -764,7 +764,7 @@ components:
       type: apiKey
       in: query
       name: token
-      description: A token that was made with --url, either to follow streams or to produce.
+      description: A token that was made with --url, either to follow streams or to produce. Also named access_token.
 
   parameters:
     namespace:

@@ -158,6 +158,21 @@ def forms_and_undeclared_gzip_are_not_split(folder):
 
 
 @test
+def a_byte_order_mark_is_dropped_and_other_encodings_are_not_split(folder):
+    server = Server(folder)
+    for target in ("/events/a?split=lines", "/events/a?split=array"):
+        post(server, target, "[1]\r\n".encode("utf-8-sig"))
+        for encoding in ("utf-16", "utf-16-le", "utf-16-be", "utf-32"):
+            expect_refused(server, target, "[1]\n".encode(encoding), {}, "send UTF-8", 415)
+        packed = {"Content-Type": "application/msgpack"}
+        expect_refused(server, target, b"\x92\n\x01", packed, "JSON", 415)
+    post(server, "/events/a", '{"data":"x"}'.encode("utf-8-sig"), LINES)
+    whole = "y".encode("utf-8-sig")
+    post(server, "/events/a", whole)
+    expect_equal(data_of(server, "/a"), [b"[1]", b"1", b"x", whole], "events")
+
+
+@test
 def a_body_is_neither_split_nor_unpacked_without_the_right_to_produce(folder):
     server = Server(folder)
     reader, writer = (
@@ -313,6 +328,8 @@ def all_modes_of_cloud_events_give_the_same_events(folder):
         ({"datacontenttype": form, "data": "é"}, form, b"\xc3\xa9"),
         ({"data_base64": "AP8=", "data": None}, None, b"\0\xff"),
         ({"time": None}, None, b""),
+        ({"data": None}, "application/json", b"null"),
+        ({"data": None, "datacontenttype": "text/plain"}, "text/plain", b""),
     )
     headers = {f"ce-{k}": v if isinstance(v, str) else json.dumps(v) for k, v in context.items()}
     query = "?split=cloudevents&attr=k=v"
@@ -325,7 +342,7 @@ def all_modes_of_cloud_events_give_the_same_events(folder):
         event = json.dumps({**context, **members}, indent=1)
         post(server, "/events/structured" + query, event, {**STRUCTURED, "ce-id": "1"})
     batch = json.dumps([{**context, **members} for members, _, _ in cases])
-    expect_equal(post(server, "/events/batch" + query, batch, BATCH).json()["count"], 6, "count")
+    expect_equal(post(server, "/events/batch" + query, batch, BATCH).json()["count"], 8, "count")
     for mode in ("binary", "structured", "batch"):
         expect_equal(stored(server, "/" + mode), expected, mode)
 

@@ -152,6 +152,10 @@ def tokens_for_urls_that_produce_only_post_events_and_expire(folder):
         late.sendall(b"sent")
         expect_equal(late.recv(12)[9:], b"201", "status with a late body")
     expect_equal(ask(server, path, "HEAD")[0], 200, "status of HEAD")
+    standard = f"{EVENTS}?access_token={token}"
+    expect_equal(ask(server, standard, "HEAD")[0], 200, "status of HEAD with access_token")
+    expect_equal(ask(server, standard, "POST", "hooked")[0], 201, "status with access_token")
+    refused(ask(server, standard), 400, "only POST /events")
     refused(ask(server, f"/events/other?token={token}", "POST", "x"), 403, "produce")
     for method, target in (
         ("GET", path),
@@ -168,7 +172,7 @@ def tokens_for_urls_that_produce_only_post_events_and_expire(folder):
     server.weir("access", "remove", "hook")
     refused(ask(server, path, "POST", "x"), 401, "not valid here")
     server.weir("access", "off")
-    expect_equal(stored(server), ["paid", "sent", "proxied"], "events")
+    expect_equal(stored(server), ["paid", "sent", "hooked", "proxied"], "events")
     server.stop()
     expect(token not in server.process.stderr.text(), "the token is in the log")
 

@@ -269,9 +269,31 @@ static bool begins_like_gzip(struct bytes text)
     return text.length >= 3 && memcmp(text.data, "\x1f\x8b\x08", 3) == 0;
 }
 
+// Such text begins with a byte order mark, or with characters that have a zero in every other byte.
+static bool begins_like_utf16(struct bytes text)
+{
+    if (text.length < 4) {
+        return false;
+    }
+    const uint8_t *at = text.data;
+    return memcmp(at, "\xff\xfe", 2) == 0 || memcmp(at, "\xfe\xff", 2) == 0 ||
+           memcmp(at, "\0\0\xfe\xff", 4) == 0 || (at[0] && !at[1] && at[2] && !at[3]) ||
+           (!at[0] && at[1] && !at[2] && at[3]);
+}
+
 static int split_text(struct splitter *splitter, struct bytes text)
 {
     const struct produce_options *options = splitter->options;
+    if (options->format != BODY_EVENT) {
+        if (begins_like_utf16(text)) {
+            return http_answer_problem(splitter->http, &HTTP_WRONG_TYPE,
+                                       "nothing was stored: the body is UTF-16 or UTF-32 text; "
+                                       "send UTF-8");
+        }
+        if (text.length >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0) {
+            text = bytes_of(text.data + 3, text.length - 3); // a byte order mark
+        }
+    }
     int err = set_attributes(splitter, options->attributes, options->attributes_count,
                              options->parent, options->ttl_ms);
     if (err != 0) {

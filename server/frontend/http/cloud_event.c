@@ -176,11 +176,18 @@ int cloud_event_read(struct cloud_event *event, struct bytes json, const struct 
     struct json_items members = json_items_begin(json);
     struct bytes name;
     struct bytes value;
+    bool has_null_data = false;
     while (json_items_next(&members, &name, &value)) {
+        has_null_data |= bytes_are(value, "null") && bytes_are(name, "\"data\"");
         int err = bytes_are(value, "null") ? 0 : read_member(event, name, value, &payload, reason);
         if (err != 0) {
             return err;
         }
+    }
+    // A null member is absent, except for `data`, where null is the JSON value of the payload.
+    if (has_null_data && payload.json.data == NULL && payload.base64.data == NULL &&
+        (payload.type.data == NULL || http_type_is_json(payload.type))) {
+        payload.json = bytes_of_text("null");
     }
     if (payload.type.data == NULL && payload.json.data != NULL) {
         payload.type = bytes_of_text("application/json"); // the format implies it

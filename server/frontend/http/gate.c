@@ -316,7 +316,7 @@ static const char *missing_token_advice(const struct http_head *head)
 static int judge_given_token(struct http *http, struct http_request *request,
                              struct bytes in_header)
 {
-    const struct http_parameter *in_url = http_parameter_find(&request->target, "token");
+    const struct http_parameter *in_url = http_url_token_take(&request->target);
     if (in_url != NULL && in_header.length > 0) {
         return http_answer_problem(http, &HTTP_BAD_PARAMETER,
                                    "the request has two tokens, in the URL and in the header "

@@ -282,7 +282,7 @@ static int ask_route(struct http *http, struct http_request *request)
         return http_answer_problem(http, &HTTP_WRONG_METHOD, "this path takes only %s", verbs);
     }
     if (request->head.verb == HTTP_VERB_POST) {
-        (void)http_parameter_find(&request->target, "token"); // the gate has checked it
+        (void)http_url_token_take(&request->target); // the gate has checked it
     }
     int err = http_sender_head_answer(http, request);
     if (err != 0) {

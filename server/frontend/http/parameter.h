@@ -14,6 +14,13 @@ static inline const struct http_parameter *http_parameter_find(struct http_targe
     return http_parameter_next(target, name, NULL);
 }
 
+// `access_token` is the name in RFC 6750, which webhooks of CloudEvents must accept.
+static inline const struct http_parameter *http_url_token_take(struct http_target *target)
+{
+    const struct http_parameter *token = http_parameter_find(target, "token");
+    return token != NULL ? token : http_parameter_find(target, "access_token");
+}
+
 // Whether all of them were taken: others are unknown, or given twice.
 int http_parameters_end(struct http *http, const struct http_target *target) MUST_CHECK;
 

@@ -40,6 +40,13 @@ static int read_cloud_mode(struct http *http, struct produce_options *options, s
     return 0;
 }
 
+static bool is_message_pack(struct bytes type)
+{
+    return http_type_is(type, "application/msgpack") ||
+           http_type_is(type, "application/x-msgpack") ||
+           http_type_is(type, "application/vnd.msgpack");
+}
+
 static int read_format(struct http *http, struct produce_options *options,
                        struct http_request *request)
 {
@@ -51,6 +58,10 @@ static int read_format(struct http *http, struct produce_options *options,
         return http_answer_problem(http, &HTTP_WRONG_TYPE,
                                    "a form with parts is no event: send the file itself, as with "
                                    "curl --data-binary @FILE");
+    }
+    if (split != NULL && !takes_any_type && is_message_pack(type)) {
+        return http_answer_problem(http, &HTTP_WRONG_TYPE,
+                                   "MessagePack cannot be split: send lines or an array of JSON");
     }
     if (split == NULL) {
         options->format = http_type_is(type, TYPE_LINES) ? BODY_EVENT_LINES : BODY_EVENT;

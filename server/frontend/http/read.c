@@ -424,7 +424,7 @@ static int read_request(struct reading *reading, struct http_request *asked)
     err = err != 0 ? err : http_number_read(http, target, "limit", 1, INT64_MAX, &options->limit);
     err = err != 0 ? err : http_flag_read(http, target, "follow", &options->is_followed);
     err = err != 0 ? err : http_after_read(http, target, &reading->after, &subscribe->after);
-    (void)http_parameter_find(target, "token"); // the gate has looked at it
+    (void)http_url_token_take(target); // the gate has looked at it
     subscribe->end = options->is_followed ? END_NEVER : END_NOW;
     err = err != 0 ? err : read_start(reading);
     err = err != 0 ? err : read_end_id(reading);
