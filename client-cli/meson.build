@@ -1,3 +1,7 @@
+# Only the headers: bucket/http.c loads the library when it is needed.
+curl = dependency('libcurl', version: '>=7.66')
+curl_headers = curl.partial_dependency(compile_args: true, includes: true)
+
 # It is a program like others: it sees what libweir exports, which it brings along, and what proto has of text.
 # Everything but main.c is in a library, so that the tests link the real code.
 cli_library = static_library(
@@ -31,8 +35,14 @@ cli_library = static_library(
     'blobs/blob_put.c',
     'blobs/blob_source.c',
     'bucket/bucket.c',
+    'bucket/credentials.c',
     'bucket/directory.c',
+    'bucket/http.c',
     'bucket/listing.c',
+    'bucket/s3.c',
+    'bucket/s3_answer.c',
+    'bucket/s3_request.c',
+    'bucket/s3_verdict.c',
     'common/administrator.c',
     'common/after_options.c',
     'common/ambiguous_id.c',
@@ -128,7 +138,7 @@ cli_library = static_library(
     'transfer/import_target.c',
     'transfer/restore.c',
   ),
-  dependencies: [libweir_static, text, threads],
+  dependencies: [curl_headers, dependency('dl'), libcrypto, libweir_static, text, threads],
 )
 cli = declare_dependency(
   link_with: cli_library,

@@ -112,6 +112,7 @@ foreach header, defines : version_defines
 endforeach
 has_llhttp = dependency('libllhttp', required: false).found()
 contents = [
+  ['curl', 'curl', curl.version()],
   ['jansson', 'MIT', dependency('jansson').version()],
   ['libev', 'BSD-2-Clause OR GPL-2.0-or-later', versions['ev.h']],
   ['libfyaml', 'MIT', fyaml.version()],

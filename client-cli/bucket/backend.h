@@ -38,6 +38,7 @@ struct backend {
 };
 
 extern const struct backend backend_directory;
+extern const struct backend backend_s3;
 
 static inline bool bucket_is_stopped(const struct bucket *bucket)
 {

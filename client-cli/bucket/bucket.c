@@ -70,8 +70,11 @@ int bucket_open(const struct cli *cli, const char *location, const struct bucket
                 struct bucket **bucket_out, struct reason *reason)
 {
     *bucket_out = NULL;
-    if (bucket_is_url(location)) {
-        return reason_set(reason, ERR_UNSUPPORTED, "this kind of URL is not supported");
+    bool is_s3 = strncmp(location, "s3://", strlen("s3://")) == 0;
+    if (!is_s3 && bucket_is_url(location)) {
+        return reason_set(reason, ERR_UNSUPPORTED,
+                          "the only URLs for a store are s3://BUCKET/PREFIX: write it so, and name "
+                          "the server in AWS_ENDPOINT_URL");
     }
     size_t length = strlen(location);
     while (length > 1 && location[length - 1] == '/') {
@@ -88,7 +91,7 @@ int bucket_open(const struct cli *cli, const char *location, const struct bucket
         .cli = cli,
         .options = *options,
         .location = copy,
-        .backend = &backend_directory,
+        .backend = is_s3 ? &backend_s3 : &backend_directory,
     };
     int err = add_reason(bucket, "", bucket->backend->open(bucket, reason), reason);
     if (err) {

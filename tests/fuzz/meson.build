@@ -21,6 +21,7 @@ fuzz_targets = {
   'request': [wire],
   'resp': [fuzz_node],
   'resp_parser': [frontend],
+  's3_answer': [cli],
   'slice': [model],
   'subscription_event': [model],
   'transaction_json': [text],

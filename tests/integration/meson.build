@@ -1,6 +1,6 @@
 # Real processes: a server and the command line against it. Each file speaks TAP; how many seconds
 # it may take on two busy cores stands beside it. Those in `sanitized` run also in the builds with
-# sanitizers, but for cli_subscriptions without the one for threads: it is about single commands.
+# sanitizers, but bucket and cli_subscriptions not with the one for threads: they run single commands.
 integration_tests = {
   'access': 120,
   'access_cluster': 180,
@@ -13,6 +13,7 @@ integration_tests = {
   'bank': 240,
   'blobs': 120,
   'boundary': 180,
+  'bucket': 180,
   'cli': 180,
   'cli_backlog': 120,
   'cli_manners': 120,
@@ -154,12 +155,12 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['bad_input', 'blobs', 'boundary', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'transactions', 'transactions_json', 'trimming']
+sanitized = ['bad_input', 'blobs', 'boundary', 'bucket', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'transactions', 'transactions_json', 'trimming']
 
 foreach name, seconds : integration_tests
   suites = ['integration']
   if name in sanitized
-    suites += name == 'cli_subscriptions' ? ['sanitize'] : ['sanitize', 'threads']
+    suites += name in ['bucket', 'cli_subscriptions'] ? ['sanitize'] : ['sanitize', 'threads']
   endif
   test(
     'integration-' + name,

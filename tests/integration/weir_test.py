@@ -47,7 +47,7 @@ SERVER = os.path.join(BUILD, "server", "weir-server")
 CLI = os.path.join(BUILD, "client-cli", "weir")
 
 # What processes inherit: nothing that would configure them behind a test's back.
-ENVIRONMENT = {key: value for key, value in os.environ.items() if not key.startswith("WEIR_")}
+ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith(("WEIR_", "AWS_"))}
 
 processes = []  # everything that was started and may still run
 

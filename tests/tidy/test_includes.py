@@ -164,9 +164,10 @@ LIBRARIES = {
     "lz4": (("proto/base/compress.c",), 1),
     "openssl/": (
         ("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c")
-        + ("client-cli/run/signature.c",),
-        5,
+        + ("client-cli/run/signature.c", "client-cli/bucket/s3_request.c"),
+        6,
     ),
+    "curl/": (("client-cli/bucket/http.c",), 1),
     "systemd/": (("server/",), 2),
     "jansson.h": (
         (

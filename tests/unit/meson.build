@@ -564,6 +564,7 @@ unit_tests += {
       'admin/cluster_print',
       'bench/histogram',
       'bench/parse_address',
+      'bucket/s3',
       'common/connection_options',
       'common/export_marks',
       'common/line_source',

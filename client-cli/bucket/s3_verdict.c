@@ -1,0 +1,153 @@
+#include "client-cli/bucket/s3_verdict.h"
+
+#include <stdio.h>
+
+#include "client-cli/bucket/s3_answer.h"
+
+static const struct {
+    const char *code;
+    const char *cause;
+    const char *remedy;
+} key_refusals[] = {
+    {"InvalidAccessKeyId", "does not know the access key",
+     "check AWS_ACCESS_KEY_ID and AWS_ENDPOINT_URL"},
+    {"SignatureDoesNotMatch", "rejects the signature, so the secret key is probably wrong",
+     "check AWS_SECRET_ACCESS_KEY"},
+    {"ExpiredToken", "says that the keys have expired",
+     "set new ones, or let --credentials-command renew them"},
+    {"InvalidToken", "rejects the session token", "check AWS_SESSION_TOKEN"},
+    {"InvalidTokenId", "rejects the session token", "check AWS_SESSION_TOKEN"},
+};
+
+static bool has_code(const struct s3_refusal *refusal, const char *code)
+{
+    return strcmp(refusal->code, code) == 0;
+}
+
+static bool is_temporary(long status, const struct s3_refusal *refusal)
+{
+    return status == 408 || status == 409 || status == 429 || (status >= 500 && status != 501) ||
+           has_code(refusal, "RequestTimeout") || has_code(refusal, "BadDigest") ||
+           has_code(refusal, "IncompleteBody");
+}
+
+// Returns 0 if the refusal is not about a setting.
+static int blame_setting(const struct s3_verdict *verdict, const struct http_exchange *exchange,
+                         const struct s3_refusal *refusal, struct reason *reason)
+{
+    const char *location = verdict->location;
+    for (size_t i = 0; i < sizeof key_refusals / sizeof *key_refusals; i++) {
+        if (has_code(refusal, key_refusals[i].code)) {
+            return reason_set(reason, S3_KEYS_REFUSED, "%s: the store %s: %s", location,
+                              key_refusals[i].cause,
+                              verdict->has_command ? "check the keys of --credentials-command"
+                                                   : key_refusals[i].remedy);
+        }
+    }
+    if (has_code(refusal, "RequestTimeTooSkewed")) {
+        return reason_set(reason, ERR_DENIED,
+                          "%s: the clock of this machine is too far from the store's%s%s: set the "
+                          "clock that is wrong, for example with NTP",
+                          location, refusal->time[0] ? ", which says " : "", refusal->time);
+    }
+    if (has_code(refusal, "NoSuchBucket") || has_code(refusal, "InvalidBucketName")) {
+        return reason_set(reason, ERR_NOT_FOUND,
+                          "%s: the bucket does not exist at %s: create it, or check its name and "
+                          "AWS_ENDPOINT_URL",
+                          location, verdict->address->host);
+    }
+    const char *region = exchange->region[0] ? exchange->region : refusal->region;
+    if (region[0] && strcmp(region, verdict->address->region) != 0 &&
+        (exchange->status == 400 || exchange->status / 100 == 3)) {
+        return reason_set(reason, ERR_INVALID,
+                          "%s: the bucket is in the region %s, not %s: set AWS_REGION=%s", location,
+                          region, verdict->address->region, region);
+    }
+    if (has_code(refusal, "AuthorizationHeaderMalformed") ||
+        has_code(refusal, "PermanentRedirect")) {
+        return reason_set(reason, ERR_INVALID,
+                          "%s: the store does not accept the region %s: check AWS_REGION", location,
+                          verdict->address->region);
+    }
+    return 0;
+}
+
+static int judge_refusal(const struct s3_verdict *verdict, const struct s3_request *request,
+                         const struct http_exchange *exchange, struct reason *reason)
+{
+    struct s3_refusal refusal;
+    long status = exchange->status;
+    s3_refusal_parse(buffer_bytes(&exchange->body), &refusal);
+    if (has_code(&refusal, "NoSuchKey") && request->key && !request->md5[0]) {
+        return BUCKET_MISSING;
+    }
+    if (request->is_conditional && (status == 501 || has_code(&refusal, "NotImplemented"))) {
+        return S3_NO_CONDITIONS;
+    }
+    char said[sizeof refusal + 32];
+    bool quotes =
+        refusal.message[0] && !credentials_appear_in(verdict->credentials, refusal.message);
+    snprintf(said, sizeof said, "%ld%s%s%s%.80s", status, refusal.code[0] ? " " : "", refusal.code,
+             quotes ? ", " : "", quotes ? refusal.message : "");
+    if (is_temporary(status, &refusal)) {
+        return reason_set(reason, ERR_CONNECT, "%s: the store is unavailable (%s)",
+                          verdict->location, said);
+    }
+    int outcome = blame_setting(verdict, exchange, &refusal, reason);
+    if (outcome != 0) {
+        return outcome;
+    }
+    if (!refusal.code[0]) {
+        return reason_set(reason, ERR_INVALID,
+                          "%s: %s answers %ld, but not as S3 does: check AWS_ENDPOINT_URL and any "
+                          "proxy",
+                          verdict->location, verdict->address->host, status);
+    }
+    const char *action = !request->key               ? "ListBucket"
+                         : request->md5[0]           ? "PutObject"
+                         : request->method[0] == 'D' ? "DeleteObject"
+                                                     : "GetObject";
+    if (has_code(&refusal, "AccessDenied")) {
+        // Without the right to list, a missing object is denied too.
+        return reason_set(reason, S3_KEYS_REFUSED,
+                          "%s: the store denies access (%s): allow s3:%s%s for these keys",
+                          verdict->location, said, action,
+                          action[0] == 'G' ? " and s3:ListBucket" : "");
+    }
+    return reason_set(reason, ERR_IO,
+                      "%s%s%s: the store refuses %s (%s): look up this code in the store's manual",
+                      verdict->location, request->key ? "/" : "", request->key ? request->key : "",
+                      action, said);
+}
+
+int s3_verdict_of(const struct s3_verdict *verdict, const struct s3_request *request,
+                  const struct http_exchange *exchange, struct reason *reason)
+{
+    switch (exchange->result) {
+    case HTTP_ANSWERED:
+        break;
+    case HTTP_RUNNING:
+    case HTTP_BROKEN:
+        return reason_set(reason, ERR_CONNECT, "%s: no whole answer from %s://%s (%s)",
+                          verdict->location, verdict->address->scheme, verdict->address->host,
+                          exchange->failure);
+    case HTTP_UNTRUSTED:
+        return reason_set(reason, ERR_DENIED,
+                          "%s: cannot verify the certificate of %s: check that name, and set "
+                          "AWS_CA_BUNDLE to a readable file with the certificate of its authority",
+                          verdict->location, verdict->address->host);
+    case HTTP_TOO_LARGE:
+        return ERR_LIMIT;
+    case HTTP_NO_MEMORY:
+        return ERR_MEMORY;
+    }
+    long status = exchange->status;
+    if (status == 200 || (status == 204 && request->method[0] != 'G') ||
+        (request->length > 0 && (status == 206 || status == 416))) {
+        return 0;
+    }
+    if (status == 412 && request->is_conditional) {
+        return BUCKET_EXISTS;
+    }
+    return judge_refusal(verdict, request, exchange, reason);
+}

@@ -1,0 +1,352 @@
+#!/usr/bin/env python3
+"""The store of objects under backups and archives: directories and S3, with faults and refusals."""
+
+import fcntl
+import hashlib
+import json
+import os
+import random
+import signal
+import subprocess
+import threading
+
+from certificates import Authority
+from s3_server import ACCESS_KEY, SECRET_KEY, S3Server, store_env
+from weir_test import (
+    BUILD,
+    CLI,
+    Process,
+    expect,
+    expect_equal,
+    free_port,
+    main,
+    run_weir,
+    test,
+    wait_until,
+)
+
+TOOL = os.path.join(BUILD, "tests", "integration", "bucket_tool")
+TOKEN = "a/session+token=" * 100
+SECRETS = (ACCESS_KEY, SECRET_KEY, TOKEN[:16], "hunter2")
+
+
+def run(*words, env=None, status=0):
+    result = run_weir(*words, env=env, status=status, program=TOOL, seconds=120)
+    expect(not any(secret in result.stderr for secret in SECRETS), "a secret is shown", result)
+    return result
+
+
+def start(*words, env=None):
+    return Process([TOOL, *words], env=env, stdin=subprocess.PIPE)
+
+
+def write(folder, name, data):
+    path = os.path.join(folder, name)
+    with open(path, "wb") as file:
+        file.write(data)
+    return path
+
+
+def shown(data):
+    return f"{len(data)}:{hashlib.sha256(data).hexdigest()}"
+
+
+def expect_said(result, *phrases):
+    for phrase in phrases:
+        expect(phrase in result.stderr, f"the message lacks {phrase!r}", result)
+
+
+def keys_json(access_key=ACCESS_KEY, **more):
+    keys = {"Version": 1, "AccessKeyId": access_key, "SecretAccessKey": SECRET_KEY, **more}
+    return json.dumps(keys).encode()
+
+
+def check_contract(folder, location, env, *options):
+    """What bucket.h promises of every store."""
+    large = random.Random(1).randbytes(1_500_000)
+    one, two = write(folder, "one", b"one"), write(folder, "two", b"one and two")
+    odd = "day=1/a b+c&d%é<'"
+    steps = [
+        (("list", "", "", "0"), ""),
+        (("put", "a/1", one), ""),
+        (("put", "a/1", one), ""),
+        (("put", "a/1", two), "exists"),
+        (("put", "a/2", two), ""),
+        (("put", "a/2", one), "exists"),
+        (("put", "a-z", write(folder, "empty", b"")), ""),
+        (("put", "a-z", one), "exists"),
+        (("put", "b/c/3", write(folder, "large", large)), ""),
+        (("put", "b/c/3", one), "exists"),
+        (("put", odd, one), ""),
+        (("get", "a/1"), shown(b"one")),
+        (("get", "a-z"), shown(b"")),
+        (("get", odd), shown(b"one")),
+        (("get", "a/3"), "missing"),
+        (("start", "b/c/3", "5"), shown(large[:5])),
+        (("start", "a/1", "5"), shown(b"one")),
+        (("start", "a-z", "5"), shown(b"")),
+        (("list", "", "", "0"), f"a-z:0|a/1:3|a/2:11|b/c/3:1500000|{odd}:3"),
+        (("list", "a", "", "2"), "a-z:0|a/1:3"),
+        (("list", "", "a/1", "2"), "a/2:11|b/c/3:1500000"),
+        (("list", "b/", "a/1", "0"), "b/c/3:1500000"),
+        (("list", "a/", "b", "0"), ""),
+        (("list", "c/", "", "0"), ""),
+        (("fold", "", "", "0"), "a-z:0|a/:0|b/:0|day=1/:0"),
+        (("fold", "", "a/", "1"), "b/:0"),
+        (("fold", "day=", "", "0"), "day=1/:0"),
+        (("fold", "b/", "", "0"), "b/c/:0"),
+        *((("add", key), "") for key in ("b/c/3", "a/3", "a/1", "a/2")),
+        (("next",), shown(large)),
+        (("get", "a/2"), shown(b"one and two")),
+        (("next",), "missing"),
+        (("cancel",), ""),
+        (("add", "a/2"), ""),
+        (("next",), shown(b"one and two")),
+        (("delete", "b/c/3"), ""),
+        (("delete", "b/c/3"), ""),
+        (("fold", "", "a/", "0"), "day=1/:0"),
+    ]
+    result = run(*options, location, *(word for words, _ in steps for word in words), env=env)
+    for (words, expected), line in zip(steps, result.lines, strict=True):
+        expect_equal(line, expected, " ".join(words))
+
+
+@test
+def a_directory_and_s3_behave_alike(folder):
+    check_contract(folder, os.path.join(folder, "store/"), None)
+    with S3Server() as s3:
+        s3.page_size = 2
+        s3.objects = {"p q&é/": b"", "p q&é/a/": b"", "p q&é2/other": b"x"}  # folder markers too
+        check_contract(folder, s3.url("p q&é/"), s3.env())
+        s3.objects = {}
+        check_contract(folder, "s3://acme", s3.env())
+
+
+@test
+def of_rivals_exactly_one_stores_each_object(folder):
+    with S3Server() as s3:
+        for location in (os.path.join(folder, "store"), s3.url("p")):
+            rivals = []
+            for name in "abcd":
+                path = write(folder, name, name.encode())
+                puts = [word for i in range(10) for word in ("put", f"{i // 3}/{i}", path)]
+                rivals.append(start(location, "wait", *puts, env=s3.env()))
+            for rival in rivals:
+                rival.popen.stdin.close()
+            expect_equal([rival.wait(120) for rival in rivals], [0] * 4, "exit statuses")
+            for answers in zip(*(rival.stdout.lines()[1:] for rival in rivals)):
+                expect_equal(sorted(answers), ["", "exists", "exists", "exists"], "answers")
+
+
+@test
+def a_writer_removes_what_a_crash_left_in_a_directory(folder):
+    write(folder, ".weir-put-dead", b"half")
+    with open(write(folder, ".weir-put-alive", b"half"), "rb") as alive:
+        fcntl.flock(alive, fcntl.LOCK_EX)
+        os.mkdir(os.path.join(folder, "empty"))
+        expect_equal(run(folder, "delete", "a", "fold", "", "", "0").lines, ["", ""], "listing")
+    expect_equal(sorted(os.listdir(folder)), [".weir-put-alive", "empty"], "files")
+    expect_said(run(folder + "/none", "get", "a", status=5), "/none", "check the path")
+
+
+@test
+def faults_are_retried_and_a_stored_put_is_recognised(folder):
+    data = write(folder, "data", b"some data")
+    timeout = (400, b"<Error><Code>RequestTimeout</Code></Error>")
+    with S3Server() as s3:
+        lost = ("stored_then_close", "stored_then_hang", "stored_then_503")
+        cases = [("PUT", a) for a in (*lost, "close", 409, 429, 500, 503, timeout)]
+        cases += [("GET", action) for action in ("short", "hang", 503)]
+        faults = [s3.inject(action, method, f"/k{i}$") for i, (method, action) in enumerate(cases)]
+        faults.append(s3.inject("short", "GET", "^$"))
+        steps = [word for i in range(len(cases)) for word in ("put", f"k{i}", data, "get", f"k{i}")]
+        env = s3.env(WEIR_S3_TIMEOUT_MS="500", AWS_MAX_ATTEMPTS="100")
+        result = run(s3.url("p"), *steps, "list", "k0", "", "0", env=env)
+        expect_equal(result.lines, ["", shown(b"some data")] * len(cases) + ["k0:9"], "answers")
+        expect_equal([fault.hits for fault in faults], [1] * len(faults), "faults that were hit")
+
+
+@test
+def fetches_run_sixteen_at_a_time_and_arrive_in_order(folder):
+    with S3Server() as s3:
+        s3.objects = {f"k{i}": b"%d" % i * 1000 for i in range(50)}
+        s3.inject("short", "GET", "k20$")
+        s3.inject(503, "GET", "k30$", times=2)
+        released = threading.Event()
+        s3.inject(lambda request: released.wait() and None, "GET", times=None)
+        adds = [word for key in s3.objects for word in ("add", key)]
+        tool = start(s3.url(), *adds, *["next"] * 50, env=s3.env(WEIR_S3_TIMEOUT_MS="600000"))
+        wait_until(lambda: len(s3.requests) >= 16, "sixteen requests", 120)
+        expect_equal({r.key for r in s3.requests}, {f"k{i}" for i in range(16)}, "requested")
+        released.set()
+        expect_equal(tool.wait(120), 0, "exit status")
+        expect_equal(tool.stdout.lines()[50:], list(map(shown, s3.objects.values())), "objects")
+
+
+def peak_bytes(process):
+    with open(f"/proc/{process.pid}/status", encoding="ascii") as status:
+        return next(int(line.split()[1]) << 10 for line in status if line.startswith("VmHWM"))
+
+
+@test
+def fetching_ahead_is_bounded_by_bytes(folder):
+    data = random.Random(1).randbytes(1 << 20) * 16
+    with S3Server() as s3:
+        s3.objects = {f"k{i}": data for i in range(16)}
+        adds = [word for key in s3.objects for word in ("add", key)]
+        tool = start(s3.url(), *adds, *["next"] * 4, "wait", env=s3.env())
+        expect_equal(tool.stdout.wait_lines(20, 120)[16:], [shown(data)] * 4, "objects")
+        is_sanitized = b"san_" in subprocess.check_output(["readelf", "-W", "--dyn-syms", TOOL])
+        expect(is_sanitized or peak_bytes(tool) < 128 << 20, "too much memory", peak_bytes(tool))
+
+
+@test
+def a_follower_outlasts_an_outage_and_says_so(folder):
+    data = write(folder, "data", b"x")
+    with S3Server() as s3:
+        env = s3.env(AWS_MAX_ATTEMPTS="2")
+        s3.inject(503, times=None)
+        result = run(s3.url("p"), "put", "a", data, env=env, status=3)
+        expect_said(result, "s3://acme/p: the store is unavailable (503", "run the command again")
+        s3.heal()
+        s3.inject(503, times=3)
+        result = run(s3.url("p"), "follow", "put", "a", data, env=env)
+        expect_said(result, "(503 SlowDown); trying again", "the store answers again")
+        expect_equal(s3.names(), ["p/a"], "objects")
+    # A store that has never answered is more likely a wrong setting.
+    env = {**store_env(f"http://127.0.0.1:{free_port()}"), "AWS_MAX_ATTEMPTS": "2"}
+    result = run("s3://acme", "follow", "get", "a", env=env, status=3)
+    expect_said(result, "no whole answer from http://127.0.0.1", "check AWS_ENDPOINT_URL")
+
+
+@test
+def a_signal_ends_every_wait_but_allows_a_last_put(folder):
+    data = write(folder, "data", b"x")
+    with S3Server() as s3:
+        env = s3.env(WEIR_S3_TIMEOUT_MS="600000")
+        waits = (("hang", "get", "a"), ("hang", "add", "a", "next"), (503, "get", "a"))
+        for action, *steps in waits:
+            s3.inject(action, key="^a$", times=None)
+            tool = start(s3.url(), "follow", "delete", "b", *steps, env=env)
+            wait_until(lambda: any(r.key == "a" for r in s3.requests), "the request", 120)
+            tool.signal(signal.SIGTERM)
+            expect_equal(tool.wait(60), 143, "exit status")
+            s3.heal()
+            s3.requests.clear()
+        endless = "echo began >&2; tail -f /dev/null"
+        tool = start("--credentials-command", endless, s3.url(), env=env)
+        tool.stderr.wait_line("began", 120)
+        tool.signal(signal.SIGTERM)
+        expect_equal(tool.wait(30), 143, "exit status")
+        tool = start(s3.url(), "get", "a", "wait", "finish", "put", "a", data, env=env)
+        tool.stdout.wait_count(1, 120)
+        tool.signal(signal.SIGTERM)
+        tool.popen.stdin.close()
+        expect_equal((tool.wait(60), s3.names()), (0, ["a"]), "exit status and objects")
+
+
+@test
+def a_store_without_conditional_puts_needs_only_writer(folder):
+    for conditions in ("ignored", "refused"):
+        with S3Server() as s3:
+            s3.conditions = conditions
+            result = run(s3.url("p"), "delete", "a", env=s3.env(), status=1)
+            expect_said(result, "s3://acme/p: the store has no conditional puts", "--only-writer")
+            run(s3.url("p"), "get", "a", env=s3.env())
+            check_contract(folder, s3.url("p"), s3.env(), "--only-writer")
+
+
+@test
+def wrong_settings_get_cause_and_remedy(folder):
+    write(folder, "libcurl.so.4", b"")
+    with S3Server() as s3:
+        with_keys = s3.endpoint.replace("//", "//user:hunter2@")
+        for name, value, *phrases in (
+            ("AWS_ACCESS_KEY_ID", "hunter2", "not know the access key", "check AWS_ACCESS_KEY_ID"),
+            ("AWS_SECRET_ACCESS_KEY", "hunter2", "signature", "check AWS_SECRET_ACCESS_KEY"),
+            ("AWS_SECRET_ACCESS_KEY", "hunter2\r", "AWS_SECRET_ACCESS_KEY", "line break"),
+            ("AWS_SECRET_ACCESS_KEY", "", "needs keys", "--credentials-command"),
+            ("AWS_SESSION_TOKEN", TOKEN, "rejects the session token", "check AWS_SESSION_TOKEN"),
+            ("AWS_REGION", "eu-west-1", "us-east-1, not eu-west-1", "set AWS_REGION=us-east-1"),
+            ("AWS_ENDPOINT_URL", with_keys, "AWS_ENDPOINT_URL is not valid", "without keys"),
+            ("AWS_MAX_ATTEMPTS", "0", "AWS_MAX_ATTEMPTS is not valid", "from 1"),
+            ("LD_LIBRARY_PATH", folder, "cannot be loaded", "apt install libcurl4"),
+        ):
+            expect_said(run(s3.url(), "get", "a", env=s3.env(**{name: value}), status=1), *phrases)
+        for location in ("s3://user:hunter2@acme/p", "s3://acme/p?key=hunter2", "gs://hunter2"):
+            expect_said(run(location, "get", "a", env=s3.env(), status=1), "s3://BUCKET/PREFIX")
+        for step in (("get", "a"), ("delete", "a"), ("list", "", "", "0")):
+            result = run("s3://other/p", *step, env=s3.env(), status=5)
+            expect_said(result, "s3://other/p: the bucket does not exist", "create it")
+        s3.clock_offset = 3600
+        result = run(s3.url(), "get", "a", env=s3.env(), status=1)
+        expect_said(result, "the clock of this machine", "which says 2", "NTP")
+
+
+@test
+def refusals_are_not_taken_for_missing_objects_or_empty_lists(folder):
+    def error(status, code, more=""):
+        return status, f"<Error><Code>{code}</Code>{more}</Error>".encode()
+
+    get, listing = ("get", "a"), ("list", "", "", "0")
+    endless = b"<IsTruncated>true</IsTruncated><NextContinuationToken>a</NextContinuationToken>"
+    with S3Server() as s3:
+        for action, step, *phrases in (
+            (403, get, "denies access", "allow s3:GetObject and s3:ListBucket"),
+            (403, ("delete", "a"), "allow s3:DeleteObject"),
+            ((404, b"<html>"), get, "not as S3 does", "check AWS_ENDPOINT_URL"),
+            ((200, b"<html>"), listing, "not answer with a listing", "check AWS_ENDPOINT_URL"),
+            ((200, b"<ListBucketResult>%s</ListBucketResult>" % endless), listing, "listing"),
+            (error(301, "PermanentRedirect"), get, "check AWS_REGION"),
+            (error(400, "ExpiredToken"), get, "have expired", "--credentials-command"),
+            (error(403, "Cold", "<Message>Thaw it</Message>"), get, "acme/a", "403 Cold, Thaw it"),
+            (error(400, "Odd", f"<Message>Not {ACCESS_KEY}</Message>"), get, "(400 Odd)"),
+            (501, get, "501"),
+        ):
+            s3.inject(action, times=None)
+            expect_said(run(s3.url(), "follow", *step, env=s3.env(), status=1), *phrases)
+            s3.heal()
+
+
+@test
+def https_needs_a_trusted_certificate(folder):
+    authority = Authority(os.path.join(folder, "authority"))
+    with S3Server(tls=authority.sign("store", "IP:127.0.0.1")) as s3:
+        check_contract(folder, s3.url("p"), s3.env(AWS_CA_BUNDLE=authority.file))
+        for bundle in ("", folder + "/none"):
+            result = run(s3.url(), "get", "a", env=s3.env(AWS_CA_BUNDLE=bundle), status=1)
+            expect_said(result, "cannot verify the certificate", "AWS_CA_BUNDLE")
+
+
+@test
+def a_command_gives_keys_and_runs_again_for_new_ones(folder):
+    with S3Server() as s3:
+        env = s3.env(AWS_ACCESS_KEY_ID="unused", AWS_MAX_ATTEMPTS="100")
+        s3.keys = {ACCESS_KEY: (SECRET_KEY, TOKEN), "second": (SECRET_KEY, "")}
+        for expiration, refusal in (("2999-01-01T00:00:00Z", 403), ("2020-01-01T00:00:00Z", 503)):
+            path = write(folder, "keys", keys_json(SessionToken=TOKEN, Expiration=expiration))
+            command = ("--credentials-command", f"cat {path}")
+            tool = start(*command, s3.url(), "get", "a", "wait", "get", "b", env=env)
+            tool.stdout.wait_count(1, 120)
+            write(folder, "keys", keys_json("second"))
+            # The old keys are refused, or keep the command retrying until it renews them itself.
+            s3.inject(lambda r: refusal if r.access_key == ACCESS_KEY else None, times=None)
+            tool.popen.stdin.close()
+            expect_equal(tool.wait(120), 0, "exit status")
+            expect_equal(s3.requests[-1].access_key, "second", "the last key")
+            s3.heal()
+        for command, phrase in (
+            ("echo hunter2; exit 3", "failed with exit status 3: run it by hand"),
+            ("echo '{\"SecretAccessKey\": hunter2}'", "must print a JSON object"),
+            ("yes hunter2", "must print a JSON object"),
+        ):
+            expect_said(run("--credentials-command", command, s3.url(), env=env, status=1), phrase)
+
+
+@test
+def the_command_line_does_not_link_libcurl(folder):
+    expect(b"libcurl" not in subprocess.check_output(["readelf", "-d", CLI]), "it slows every start")
+
+
+if __name__ == "__main__":
+    main()
