@@ -114,6 +114,7 @@ text_library = static_library(
   'weir-text',
   files(
     'text/backup_list.c',
+    'text/backup_object.c',
     'text/blob_part.c',
     'text/calendar.c',
     'text/event_json.c',

@@ -28,9 +28,10 @@ struct bucket_options {
     const char *credentials_command;
     bool is_only_writer;
     // Set by the command.
-    bool writes;     // create the directory, or check that the store has conditional puts
-    bool is_private; // only the owner may read new files and directories
-    bool follows;    // once open, retry through an outage without end, and say so on stderr
+    bool writes;         // create the directory, or check that the store has conditional puts
+    bool is_private;     // only the owner may read new files and directories
+    bool follows;        // once open, retry through an outage without end, and say so on stderr
+    bool bypasses_cache; // read the files of a directory from the disk, not from the page cache
 };
 
 // Parsers for use as a child; their input is a struct bucket_options. The first has

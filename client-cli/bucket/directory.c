@@ -244,7 +244,8 @@ static int get_file(struct bucket *bucket, const char *key, size_t length, struc
     if (fd < 0) {
         return errno == ENOENT ? BUCKET_MISSING : fail_with_errno(bucket, "read", key, reason);
     }
-    int err = read_file(fd, length, out);
+    bool is_ready = !bucket->options.bypasses_cache || drop_cached_pages(fd);
+    int err = is_ready ? read_file(fd, length, out) : ERR_IO;
     close_keeping_errno(fd);
     return err == ERR_IO ? fail_with_errno(bucket, "read", key, reason) : err;
 }

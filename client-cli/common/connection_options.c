@@ -37,6 +37,7 @@ static const struct argp_option options[] = {
      "With TLS: trust these authorities (PEM) instead of the system's (default: $WEIR_CA, unless "
      "WEIR_TLS=0)",
      90},
+    {"c", OPTION_CA, "FILE", OPTION_HIDDEN, NULL, 90}, // short for it in 0.2.0
     {"token-file", OPTION_TOKEN_FILE, "FILE", 0,
      "Identify with the token in this file, which is read again when a node refuses the token "
      "(default: with $WEIR_TOKEN)",

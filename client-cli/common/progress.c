@@ -12,6 +12,7 @@ void progress_init(struct progress *progress, bool would_disturb, struct instant
 {
     *progress = (struct progress){
         .is_wanted = !would_disturb && isatty(STDERR_FILENO),
+        .noun = "events",
         .started = now,
         .next = instant_add(now, duration_ms(1000)),
     };
@@ -23,6 +24,12 @@ void progress_init_bytes(struct progress *progress, const char *verb, uint64_t e
     progress_init(progress, would_disturb, now);
     progress->verb = verb;
     progress->expected = expected;
+}
+
+void progress_init_count(struct progress *progress, const char *noun, struct instant now)
+{
+    progress_init(progress, false, now);
+    progress->noun = noun;
 }
 
 static void print_bytes(const struct progress *progress, uint64_t bytes, double seconds)
@@ -44,7 +51,8 @@ static void print_events(const struct progress *progress, uint64_t events, doubl
     if (progress->expected > 0) {
         fprintf(stderr, " of %" PRIu64, progress->expected);
     }
-    fprintf(stderr, " events, %.0f per second, %.0f s", (double)events / seconds, seconds);
+    fprintf(stderr, " %s, %.0f per second, %.0f s", progress->noun, (double)events / seconds,
+            seconds);
 }
 
 void progress_update(struct progress *progress, uint64_t events, struct instant now)

@@ -10,6 +10,7 @@ struct progress {
     struct instant next;
     uint64_t expected; // events or bytes; 0: not known
     const char *verb;  // after a count of bytes: "stored"; NULL: it counts events
+    const char *noun;  // after any other count: "events"
 };
 
 // `would_disturb`: something else is written to the same terminal.
@@ -18,6 +19,9 @@ void progress_init(struct progress *progress, bool would_disturb, struct instant
 // The same for a count of bytes, which progress_update then takes in place of events.
 void progress_init_bytes(struct progress *progress, const char *verb, uint64_t expected,
                          bool would_disturb, struct instant now);
+
+// The same for a count of other things: "objects deleted".
+void progress_init_count(struct progress *progress, const char *noun, struct instant now);
 
 // Call as often as you like.
 void progress_update(struct progress *progress, uint64_t events, struct instant now);

@@ -1,140 +1,167 @@
-// A backup of the events of a node, or a look at one.
+// A backup of the events of a node, or a look at one. A bucket, and a directory that follows or is
+// renewed, get objects with points (backup_follower.h). Other directories get files and one list.
 
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "client-cli/common/administrator.h"
-#include "client-cli/common/clock.h"
 #include "client-cli/common/format_options.h"
 #include "client-cli/common/option_values.h"
-#include "client-cli/common/output.h"
-#include "client-cli/common/status_text.h"
 #include "client-cli/transfer/backup_fetch.h"
-#include "client-cli/transfer/backup_walk.h"
+#include "client-cli/transfer/backup_follower.h"
+#include "client-cli/transfer/backup_objects.h"
+#include "client-cli/transfer/backup_writer.h"
 #include "client-cli/transfer/freshness.h"
-#include "proto/text/calendar.h"
+#include "proto/text/parse.h"
 
-enum { OPTION_VERIFY = 0x200 };
+#define WEEK_MS (UINT64_C(7) * 24 * 3600 * 1000)
+#define AGE_MS_MAX (WEEK_MS * 52 * 1000)
+
+enum {
+    OPTION_VERIFY = 0x200,
+    OPTION_FOLLOW,
+    OPTION_EVERY,
+    OPTION_RENEW,
+    OPTION_KEEP,
+    OPTION_LIST,
+    OPTION_STALE,
+};
+enum { EVERY_MS = 10000, EVERY_MS_MIN = 10, RENEW_MS_MIN = 1000 };
 
 struct options {
     struct format_options common;
+    struct backup_plan plan;
+    uint64_t stale_ms;
+    bool has_every;
+    bool has_generations; // --renew or --keep
     bool verifies;
+    bool lists;
 };
 
 static const struct argp_option option_table[] = {
-    {"verify", OPTION_VERIFY, NULL, 0,
-     "read the backup in DIRECTORY from the disk and check every byte; needs no node", 0},
+    {"follow", OPTION_FOLLOW, NULL, 0,
+     "do not end: keep adding points to which `weir restore --until' can return", 0},
+    {"every", OPTION_EVERY, "DURATION", 0, "with --follow: the time between points (default: 10s)",
+     0},
+    {"renew", OPTION_RENEW, "AGE", 0,
+     "begin a new generation, without removed events, when the last one has this age; or now "
+     "(default: 7d)",
+     0},
+    {"keep", OPTION_KEEP, "AGE", 0,
+     "delete a generation this long after the next one became complete (default: 7d)", 0},
+    {"list", OPTION_LIST, NULL, 0,
+     "show the generations, with their first and last points; needs no node", 0},
+    {"stale", OPTION_STALE, "AGE", 0,
+     "with --list: exit with status 9 if the last point is older. An idle backup adds a point "
+     "every 10m",
+     0},
+    {"verify", OPTION_VERIFY, NULL, 0, "read the backup and check every byte; needs no node", 0},
     {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 0},
+    {"o", OPTION_OUTPUT, "FORMAT", OPTION_HIDDEN, NULL, 0}, // short for it in 0.2.0
     {0},
 };
+
+static uint64_t option_age_ms(const char *text, uint64_t min_ms, const char *option,
+                              struct argp_state *state)
+{
+    uint64_t ms = min_ms;
+    if (!parse_duration_ms(text, &ms) || ms > AGE_MS_MAX) {
+        argp_error(state, "%s: '%s' is not a duration (15m, 12h, 7d)", option, text);
+    } else if (ms < min_ms) {
+        argp_error(state, "%s: '%s' is too short: at least %" PRIu64 "ms", option, text, min_ms);
+    }
+    return ms;
+}
+
+static void check_options(const struct options *options, struct argp_state *state)
+{
+    const struct backup_plan *plan = &options->plan;
+    if (options->verifies && options->lists) {
+        argp_error(state, "use either --list or --verify");
+    } else if ((options->verifies || options->lists) &&
+               (plan->follows || options->has_generations)) {
+        argp_error(state, "%s only reads: leave out --follow, --renew and --keep",
+                   options->lists ? "--list" : "--verify");
+    } else if (options->has_every && !plan->follows) {
+        argp_error(state, "--every needs --follow");
+    } else if (options->stale_ms > 0 && !options->lists) {
+        argp_error(state, "--stale needs --list");
+    } else if (plan->follows && plan->renew_ms == 0) {
+        argp_error(state, "--renew now is for a single run, which may run beside --follow");
+    }
+}
 
 static error_t parse_option(int key, char *argument, struct argp_state *state)
 {
     struct options *options = state->input;
+    struct backup_plan *plan = &options->plan;
     switch (key) {
     case OPTION_VERIFY:
         options->verifies = true;
+        return 0;
+    case OPTION_FOLLOW:
+        plan->follows = true;
+        return 0;
+    case OPTION_EVERY:
+        plan->every_ms = option_duration_ms(argument, EVERY_MS_MIN, "--every", state);
+        options->has_every = true;
+        return 0;
+    case OPTION_RENEW:
+        plan->renew_ms = strcmp(argument, "now") == 0
+                             ? 0
+                             : option_age_ms(argument, RENEW_MS_MIN, "--renew", state);
+        options->has_generations = true;
+        return 0;
+    case OPTION_KEEP:
+        plan->keep_ms = option_age_ms(argument, 0, "--keep", state);
+        options->has_generations = true;
+        return 0;
+    case OPTION_LIST:
+        options->lists = true;
+        return 0;
+    case OPTION_STALE:
+        options->stale_ms = option_age_ms(argument, 1, "--stale", state);
+        return 0;
+    case ARGP_KEY_INIT:
+        state->child_inputs[1] = &plan->bucket;
+        return format_options_parse(key, argument, state);
+    case ARGP_KEY_END:
+        check_options(options, state);
         return 0;
     default:
         return format_options_parse(key, argument, state);
     }
 }
 
+static const struct argp_child children[] = {
+    {&connection_options_argp, 0, NULL, 0},
+    {&bucket_writer_argp, 0, NULL, 0},
+    {0},
+};
+
 static const struct argp backup_argp = {
     .options = option_table,
     .parser = parse_option,
-    .args_doc = "DIRECTORY",
+    .args_doc = "LOCATION",
     .doc =
-        "Save all events of a node in a directory, while the node runs.\v"
-        "The directory is created if it is missing. Later runs only add what is new, and continue "
-        "one that was interrupted. Only administrators can make backups: use a token of one "
-        "(--token-file), or run this on the machine of the node, as its user or as root.\n\n"
+        "Save all events of a node in a directory or a bucket, while the node runs.\v"
+        "LOCATION is s3://BUCKET/PREFIX, or a directory, which is created if it is missing. Later "
+        "runs only add what is new, and continue one that was interrupted. Only administrators can "
+        "make backups: use a token of one (--token-file), or run this on the machine of the node, "
+        "as its user or as root.\n\n"
+        "In a bucket, and in a directory that was begun with --follow, --renew or --keep, each run "
+        "adds a point that can be restored. Other directories have only their last state.\n\n"
         "Exit status 9: the events of the node are saved, but another member cannot be reached or "
         "is ahead, so newer events may be missing.\n\n"
         "Examples:\n"
         "  weir backup /backup/weir\n"
+        "  weir backup s3://acme/weir --follow\n"
+        "  weir backup --list --stale 15m s3://acme/weir\n"
         "  weir backup --verify /backup/weir\n"
         "  weir -H node1,node2 --ca ca.pem --token-file admin.token backup DIR",
-    .children = connection_children,
+    .children = children,
 };
 
-// --- What is said at the end -------------------------------------------------------------------
-
-static int print_summary(const struct options *options, const struct cli *cli,
-                         const struct backup_list *list, uint64_t events, uint64_t new_bytes)
-{
-    char all[BYTES_TEXT_SIZE];
-    char more[BYTES_TEXT_SIZE];
-    char time[TIMESTAMP_TEXT_LENGTH + 1];
-    char cluster[UUID_TEXT_LENGTH + 1];
-    char node[UUID_TEXT_LENGTH + 1];
-    uint64_t bytes = backup_list_bytes(list);
-    struct output output;
-    output_init(&output, cli->signal);
-    bytes_format(bytes, all);
-    bytes_format(new_bytes, more);
-    timestamp_format(list->time_ms, time);
-    uuid_format(&list->cluster, cluster);
-    uuid_format(&list->node, node);
-    int err;
-    if (options->common.format == FORMAT_JSON) {
-        err = output_text(&output,
-                          "{\"%s\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"files\":%" PRIu32
-                          ",\"timestamp\":\"%s\",\"cluster\":\"%s\",\"node\":\"%s\"}\n",
-                          options->verifies ? "events" : "new_events", events, bytes,
-                          list->files_count, time, cluster, node);
-    } else if (options->verifies) {
-        err = output_text(&output, "the backup is whole: %" PRIu64 " events (%s), as of %s\n",
-                          events, all, time);
-    } else {
-        err = output_text(&output, "%" PRIu64 " new events (%s); the backup has %s\n", events, more,
-                          all);
-    }
-    int status = output_end(&output, err);
-    output_deinit(&output);
-    return status;
-}
-
-// --- Verifying ---------------------------------------------------------------------------------
-
-struct verifying {
-    const struct cli *cli;
-    struct progress progress;
-    uint64_t events;
-};
-
-static int count_events(void *context, struct bytes chunks, uint64_t events)
-{
-    struct verifying *verifying = context;
-    (void)chunks;
-    verifying->events += events;
-    progress_update(&verifying->progress, verifying->events, clock_now());
-    return *verifying->cli->signal ? ERR_CLOSED : 0;
-}
-
-static int verify_backup(const struct cli *cli, const struct options *options)
-{
-    struct backup_dir dir;
-    struct backup_list list = {0};
-    struct reason reason = {0};
-    struct verifying verifying = {.cli = cli};
-    progress_init(&verifying.progress, false, clock_now());
-    int err = backup_dir_open_to_read(&dir, options->common.argument, &reason);
-    dir.bypasses_cache = true;
-    err = err ? err : backup_dir_read_complete(&dir, &list, &reason);
-    err = err ? err : backup_walk_all(&dir, &list, count_events, &verifying, &reason);
-    progress_clear(&verifying.progress);
-    int status = err && *cli->signal ? cli_status_of_signal(cli) : cli_status(err);
-    if (err && !*cli->signal) {
-        cli_say("%s", reason.text[0] ? reason.text : err_text(err));
-    }
-    status = err ? status : print_summary(options, cli, &list, verifying.events, 0);
-    backup_list_deinit(&list);
-    backup_dir_close(&dir);
-    return status;
-}
-
-// --- Adding ------------------------------------------------------------------------------------
+// --- Adding files ------------------------------------------------------------------------------
 
 static int say_reason(const struct reason *reason, int err)
 {
@@ -142,51 +169,54 @@ static int say_reason(const struct reason *reason, int err)
     return cli_status(err);
 }
 
-// `result` is the status of the node, which says what it has now.
-static int add_events(const struct cli *cli, const struct options *options, struct weir *weir,
-                      const struct weir_result *result, bool *is_lost_out)
+static int append_to_file(struct backup_fetch *fetch, struct bytes chunks, uint64_t events)
 {
+    struct reason reason;
+    (void)events;
+    if (backup_writer_append(fetch->context, chunks, &reason) == 0) {
+        return 0;
+    }
+    progress_clear(&fetch->progress);
+    cli_say("%s", reason.text);
+    return STATUS_FAILURE;
+}
+
+static int add_events(const struct cli *cli, const struct options *options, struct weir *weir,
+                      const struct backup_source *source, bool *is_lost_out)
+{
+    const char *path = options->common.argument;
     struct backup_writer writer;
     struct reason reason = {0};
-    struct uuid cluster;
-    struct uuid node;
-    char name[NAME_BYTES_MAX + 1];
-    const char *cursor;
     bool is_partial;
-    const struct weir_node_status *status = result->status;
-    snprintf(name, sizeof name, "%.*s", (int)status->cluster_name.length,
-             (const char *)status->cluster_name.data);
-    if (weir_result_cursor(result, &cursor) != 0 || uuid_parse(status->cluster, &cluster) != 0 ||
-        uuid_parse(status->node, &node) != 0 || uuid_is_zero(&cluster)) {
-        cli_say("this node has no cluster yet, and so no events: use another node");
-        return STATUS_FAILURE;
-    }
-    if (status->format > FORMAT_NEWEST) {
-        cli_say("the cluster has format %" PRIu32 ", which this version cannot save: upgrade weir "
-                "on this machine",
-                status->format);
-        return STATUS_FAILURE;
-    }
-    int err = backup_writer_open(&writer, options->common.argument, &cluster, name, &reason);
+    int err = backup_writer_open(&writer, path, &source->cluster, source->cluster_name, &reason);
     if (err) {
         return say_reason(&reason, err);
     }
-    // The format covers the events up to the cursor of the same status. It never falls, because
-    // this node may lag behind the node of an earlier run.
-    if (status->format > writer.list.format) {
-        writer.list.format = status->format;
-    }
-    writer.list.node = node;
     writer.list.time_ms = moment_now_ms();
-    struct backup_fetch fetch = {.cli = cli, .weir = weir, .writer = &writer};
-    int outcome = backup_fetch_all(&fetch, cursor, &is_partial);
-    *is_lost_out = fetch.is_lost;
+    struct backup_fetch fetch = {.cli = cli,
+                                 .weir = weir,
+                                 .list = &writer.list,
+                                 .append = append_to_file,
+                                 .context = &writer};
+    int outcome = backup_fetch_all(&fetch, source, &is_partial);
+    *is_lost_out = fetch.obstacle == BACKUP_NODE_LOST;
+    if (fetch.obstacle == BACKUP_NODE_DIFFERS) {
+        cli_say("the backup in %s ends with event %" PRIu64 ".%u, and this node does not continue "
+                "from there: it was restored or repaired. Name a new directory, and keep this one: "
+                "it may have events that no node has",
+                path, fetch.broken.last, fetch.broken.actor);
+    }
     if (outcome == 0 && (err = backup_writer_finish(&writer, &reason)) != 0) {
         outcome = say_reason(&reason, err);
     }
     if (outcome == 0) {
-        uint64_t new_bytes = backup_list_bytes(&writer.list) - writer.old_bytes;
-        outcome = print_summary(options, cli, &writer.list, fetch.events, new_bytes);
+        uint64_t bytes = backup_list_bytes(&writer.list);
+        const struct backup_summary summary = {.list = &writer.list,
+                                               .events = fetch.events,
+                                               .new_bytes = bytes - writer.old_bytes,
+                                               .bytes = bytes,
+                                               .files = writer.list.files_count};
+        outcome = backup_summary_print(cli, options->common.format, &summary);
     }
     backup_writer_close(&writer);
     return outcome == 0 && is_partial ? STATUS_FAILURE : outcome;
@@ -195,11 +225,11 @@ static int add_events(const struct cli *cli, const struct options *options, stru
 static int add_what_node_has(const struct cli *cli, const struct options *options,
                              struct weir *weir, bool *is_lost_out)
 {
-    const struct weir_result *result;
-    uint64_t ticket = 0;
-    int err = weir_status(weir, NULL, &ticket);
-    int status = cli_result(cli, weir, err, ticket, &result);
-    return status != 0 ? status : add_events(cli, options, weir, result, is_lost_out);
+    struct backup_source source;
+    int status = backup_source_ask(&source, cli, weir);
+    status = status != 0 ? status : add_events(cli, options, weir, &source, is_lost_out);
+    backup_source_deinit(&source);
+    return status;
 }
 
 static int add_from_node(const struct cli *cli, const struct options *options, bool *is_lost_out)
@@ -220,27 +250,46 @@ static int add_from_node(const struct cli *cli, const struct options *options, b
     return status != 0 ? status : freshness_status(&freshness, "backup");
 }
 
-static int run_backup(struct cli *cli, int argc, char **argv)
+static int add_files(const struct cli *cli, const struct options *options)
 {
-    struct options options = {.common = {.connection = &cli->connection,
-                                         .missing = "directory for the backup",
-                                         .only = ": backup takes one directory"}};
-    command_parse(&command_backup, argc, argv, &options, &options.common.format);
-    if (options.verifies) {
-        return verify_backup(cli, &options);
-    }
     struct connection_addresses addresses;
     connection_options_addresses(&cli->connection, &addresses);
     bool is_lost;
-    int status = add_from_node(cli, &options, &is_lost);
+    int status = add_from_node(cli, options, &is_lost);
     for (size_t others = addresses.count - 1; is_lost && others > 0; others--) {
         cli_say("connecting again");
-        status = add_from_node(cli, &options, &is_lost);
+        status = add_from_node(cli, options, &is_lost);
     }
     if (is_lost) {
         cli_say("run the same command again, perhaps with another node: it continues from here");
     }
     return status;
+}
+
+static int run_backup(struct cli *cli, int argc, char **argv)
+{
+    struct options options = {
+        .common = {.connection = &cli->connection,
+                   .missing = "directory for the backup",
+                   .only = ": backup takes one directory"},
+        .plan = {.every_ms = EVERY_MS, .renew_ms = WEEK_MS, .keep_ms = WEEK_MS},
+    };
+    struct backup_plan *plan = &options.plan;
+    command_parse(&command_backup, argc, argv, &options, &options.common.format);
+    plan->location = options.common.argument;
+    plan->format = options.common.format;
+    if (options.verifies) {
+        plan->bucket.bypasses_cache = true;
+        return backup_verify(cli, plan->location, &plan->bucket, plan->format);
+    }
+    if (options.lists) {
+        return backup_show(cli, plan->location, &plan->bucket, plan->format, options.stale_ms);
+    }
+    if (!plan->follows && !options.has_generations && !backup_has_objects(plan->location)) {
+        return add_files(cli, &options);
+    }
+    plan->bucket.writes = plan->bucket.is_private = true;
+    return backup_follow(cli, plan);
 }
 
 const struct command command_backup = {

@@ -8,12 +8,12 @@
 #include "client-cli/transfer/backup_fetch.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
 #include "client-cli/transfer/backup_walk.h"
 #include "proto/model/thin_chunk.h"
-#include "proto/model/version_vector.h"
 
 enum { STRANDS_AT_ONCE = 4, ROUNDS_MAX = 16 };
 
@@ -25,7 +25,7 @@ struct strand {
 
 static uint64_t held_up_to(const struct backup_fetch *fetch, uint16_t actor)
 {
-    const struct backup_held *held = backup_list_find(&fetch->writer->list, actor);
+    const struct backup_held *held = backup_list_find(fetch->list, actor);
     return held ? held->last : 0;
 }
 
@@ -41,17 +41,16 @@ static int ask_strand(struct backup_fetch *fetch, struct strand *strand)
     return 0;
 }
 
-static int refuse_strand(const struct backup_fetch *fetch, const struct strand *strand)
+static int refuse_strand(struct backup_fetch *fetch, const struct strand *strand)
 {
-    cli_say("the backup in %s ends with event %" PRIu64 ".%u, and this node does not continue from "
-            "there: it was restored or repaired. Name a new directory, and keep this one: it may "
-            "have events that no node has",
-            fetch->writer->dir.path, held_up_to(fetch, strand->actor), strand->actor);
+    fetch->obstacle = BACKUP_NODE_DIFFERS;
+    fetch->broken.actor = strand->actor;
+    fetch->broken.last = held_up_to(fetch, strand->actor);
     return STATUS_FAILURE;
 }
 
 // The node has refused. 0: the other strands can go on.
-static int take_refusal(const struct backup_fetch *fetch, const struct strand *strand,
+static int take_refusal(struct backup_fetch *fetch, const struct strand *strand,
                         const struct weir_result *result)
 {
     if (result->err == WEIR_ERR_NOT_FOUND) {
@@ -75,7 +74,7 @@ static int take_chunks(struct backup_fetch *fetch, const struct strand *strand, 
     struct reason reason;
     while (rest.length > 0 && held_up_to(fetch, strand->actor) < strand->up_to) {
         struct chunk_header header;
-        int err = backup_take_chunk(&fetch->writer->list, &rest, &header, &reason);
+        int err = backup_take_chunk(fetch->list, &rest, &header, &reason);
         if (err == 0 && header.actor != strand->actor) {
             err = reason_set(&reason, ERR_CORRUPT, "the node has sent something else");
         }
@@ -95,7 +94,7 @@ static int take_chunks(struct backup_fetch *fetch, const struct strand *strand, 
 // fetch->cut that begins with the rest of that range. Returns 0 or an exit status.
 static int cut_first_range(struct backup_fetch *fetch, uint16_t actor, struct bytes *chunks)
 {
-    const struct backup_held *held = backup_list_find(&fetch->writer->list, actor);
+    const struct backup_held *held = backup_list_find(fetch->list, actor);
     struct bytes rest = *chunks;
     struct bytes range;
     struct chunk_header header;
@@ -117,7 +116,6 @@ static int cut_first_range(struct backup_fetch *fetch, uint16_t actor, struct by
 static int take_strand(struct backup_fetch *fetch, struct strand *strand, bool *is_partial_out)
 {
     const struct weir_result *result;
-    struct reason reason;
     int outcome = weir_wait_result(fetch->weir, strand->ticket, -1, &result);
     if (outcome != 0 || result->err != 0) {
         progress_clear(&fetch->progress);
@@ -126,7 +124,7 @@ static int take_strand(struct backup_fetch *fetch, struct strand *strand, bool *
         return -cli_status_of_signal(fetch->cli);
     }
     if (outcome < 0) {
-        fetch->is_lost = true;
+        fetch->obstacle = BACKUP_NODE_LOST;
         return -cli_failed(fetch->weir, outcome);
     }
     if (result->err != 0) {
@@ -139,14 +137,12 @@ static int take_strand(struct backup_fetch *fetch, struct strand *strand, bool *
     if (status != 0) {
         return -status;
     }
+    uint64_t before = fetch->events;
     status = take_chunks(fetch, strand, chunks, &chunks.length);
     bool is_done = chunks.length == 0 || held_up_to(fetch, strand->actor) >= strand->up_to;
     status = status || is_done ? status : ask_strand(fetch, strand);
-    if (status == 0 && chunks.length > 0 &&
-        backup_writer_append(fetch->writer, chunks, &reason) != 0) {
-        progress_clear(&fetch->progress);
-        cli_say("%s", reason.text);
-        status = STATUS_FAILURE;
+    if (status == 0 && chunks.length > 0) {
+        status = fetch->append(fetch, chunks, fetch->events - before);
     }
     progress_update(&fetch->progress, fetch->events, clock_now());
     return status ? -status : is_done;
@@ -184,44 +180,79 @@ static int fetch_vector(struct backup_fetch *fetch, const struct version_vector 
     }
 }
 
-static int fetch_round(struct backup_fetch *fetch, const char *cursor, bool *is_partial_out)
+int backup_source_ask(struct backup_source *source, const struct cli *cli, struct weir *weir)
 {
-    struct version_vector vector = {0};
+    const struct weir_result *result;
+    const char *cursor;
     struct reason reason;
-    int err = version_vector_parse(bytes_of_text(cursor), &vector, &reason);
+    uint64_t ticket = 0;
+    *source = (struct backup_source){0};
+    int err = weir_status(weir, NULL, &ticket);
+    int outcome = cli_result(cli, weir, err, ticket, &result);
+    if (outcome != 0) {
+        return outcome;
+    }
+    const struct weir_node_status *status = result->status;
+    if (weir_result_cursor(result, &cursor) != 0 ||
+        uuid_parse(status->cluster, &source->cluster) != 0 ||
+        uuid_parse(status->node, &source->node) != 0 || uuid_is_zero(&source->cluster)) {
+        cli_say("this node has no cluster yet, and so no events: use another node");
+        return STATUS_FAILURE;
+    }
+    if (status->format > FORMAT_NEWEST) {
+        cli_say("the cluster has format %" PRIu32 ", which this version cannot save: upgrade weir "
+                "on this machine",
+                status->format);
+        return STATUS_FAILURE;
+    }
+    snprintf(source->cluster_name, sizeof source->cluster_name, "%.*s",
+             (int)status->cluster_name.length, (const char *)status->cluster_name.data);
+    source->format = status->format;
+    source->log_bytes = status->log_bytes;
+    err = version_vector_parse(bytes_of_text(cursor), &source->cursor, &reason);
     if (err != 0) {
         cli_say("%s", reason.text);
-        return cli_status(err);
     }
+    return cli_status(err);
+}
+
+void backup_source_deinit(struct backup_source *source)
+{
+    version_vector_deinit(&source->cursor);
+}
+
+static int fetch_round(struct backup_fetch *fetch, const struct backup_source *source,
+                       bool *is_partial_out)
+{
+    // The format covers the events up to the cursor of the same status. It never falls, because
+    // this node may lag behind the node of an earlier run.
+    if (source->format > fetch->list->format) {
+        fetch->list->format = source->format;
+    }
+    fetch->list->node = source->node;
     fetch->has_holes = false;
-    int status = fetch_vector(fetch, &vector, is_partial_out);
+    int status = fetch_vector(fetch, &source->cursor, is_partial_out);
     progress_clear(&fetch->progress);
-    version_vector_deinit(&vector);
     return status;
 }
 
 static int fetch_next_round(struct backup_fetch *fetch, bool *is_partial_out)
 {
-    const struct weir_result *result;
-    const char *cursor;
-    uint64_t ticket = 0;
-    int err = weir_status(fetch->weir, NULL, &ticket);
-    int status = cli_result(fetch->cli, fetch->weir, err, ticket, &result);
-    if (status != 0) {
-        return status;
-    }
-    err = weir_result_cursor(result, &cursor);
-    return err ? cli_failed(fetch->weir, err) : fetch_round(fetch, cursor, is_partial_out);
+    struct backup_source source;
+    int status = backup_source_ask(&source, fetch->cli, fetch->weir);
+    status = status ? status : fetch_round(fetch, &source, is_partial_out);
+    backup_source_deinit(&source);
+    return status;
 }
 
-int backup_fetch_all(struct backup_fetch *fetch, const char *cursor, bool *is_partial_out)
+int backup_fetch_all(struct backup_fetch *fetch, const struct backup_source *source,
+                     bool *is_partial_out)
 {
     *is_partial_out = false;
     progress_init(&fetch->progress, false, clock_now());
-    int status = fetch_round(fetch, cursor, is_partial_out);
-    struct backup_list *list = &fetch->writer->list;
-    if (fetch->has_holes && list->format < FORMAT_NUMBERED) {
-        list->format = FORMAT_NUMBERED; // the cluster was upgraded meanwhile
+    int status = fetch_round(fetch, source, is_partial_out);
+    if (fetch->has_holes && fetch->list->format < FORMAT_NUMBERED) {
+        fetch->list->format = FORMAT_NUMBERED; // the cluster was upgraded meanwhile
     }
     for (int round = 1; status == 0 && fetch->has_holes && !*is_partial_out; round++) {
         if (round == ROUNDS_MAX) {

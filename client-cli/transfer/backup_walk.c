@@ -170,30 +170,6 @@ static int walk_listed(struct backup_walk *walk, const struct backup_dir *dir,
     return err;
 }
 
-// `seen` says only where strands end: it gets the rest from the list.
-static int compare_lists(const struct backup_dir *dir, const struct backup_list *list,
-                         struct backup_list *seen, struct reason *reason)
-{
-    struct buffer said = {0};
-    struct buffer found = {0};
-    struct backup_list all = *list;
-    all.held = seen->held;
-    all.held_count = seen->held_count;
-    all.lost = seen->lost;
-    all.lost_count = seen->lost_count;
-    int err = backup_list_format(list, &said);
-    err = err ? err : backup_list_format(&all, &found);
-    if (!err && !bytes_equal(buffer_bytes(&said), buffer_bytes(&found))) {
-        err = reason_set(reason, ERR_CORRUPT,
-                         "the files in %s do not have the events that %s/" BACKUP_LIST_NAME
-                         " names: they are from different backups",
-                         dir->path, dir->path);
-    }
-    buffer_deinit(&said);
-    buffer_deinit(&found);
-    return err;
-}
-
 int backup_walk_all(const struct backup_dir *dir, const struct backup_list *list, backup_sink *sink,
                     void *context, struct reason *reason)
 {
@@ -203,7 +179,12 @@ int backup_walk_all(const struct backup_dir *dir, const struct backup_list *list
     for (uint32_t i = 0; !err && i < list->files_count; i++) {
         err = walk_listed(&walk, dir, &list->files[i], reason);
     }
-    err = err ? err : compare_lists(dir, list, &seen, reason);
+    if (!err && !backup_list_has_same_strands(list, &seen)) {
+        err = reason_set(reason, ERR_CORRUPT,
+                         "the files in %s do not have the events that %s/" BACKUP_LIST_NAME
+                         " names: they are from different backups",
+                         dir->path, dir->path);
+    }
     backup_list_deinit(&seen);
     return err;
 }

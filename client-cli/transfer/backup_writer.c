@@ -90,24 +90,15 @@ static int end_file(struct backup_writer *writer, struct reason *reason)
 
 // --- What an interrupted run has left ----------------------------------------------------------
 
-static int copy_list(const struct backup_list *from, struct backup_list *to)
-{
-    struct buffer text = {0};
-    int err = backup_list_format(from, &text);
-    err = err ? err : backup_list_parse(buffer_bytes(&text), to, NULL);
-    buffer_deinit(&text);
-    return err;
-}
-
 // Takes what is right of the file into the list, and cuts off the rest. Positive: something was.
 // ERR_IO: see errno.
 static int adopt_file(struct backup_writer *writer)
 {
     bool is_cut = false;
     for (;;) {
-        struct backup_list seen;
+        struct backup_list seen = {0};
         struct backup_walk walk = {.seen = &seen};
-        int err = copy_list(&writer->list, &seen);
+        int err = backup_list_copy(&writer->list, &seen);
         if (err) {
             return err;
         }

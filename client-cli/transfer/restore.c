@@ -14,15 +14,18 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/format_options.h"
-#include "client-cli/common/progress.h"
-#include "client-cli/transfer/backup_walk.h"
+#include "client-cli/common/option_values.h"
+#include "client-cli/transfer/backup_objects.h"
 
-enum { OPTION_DATA_DIR = 0x200, OPTION_JOIN };
+enum { OPTION_DATA_DIR = 0x200, OPTION_JOIN, OPTION_UNTIL, OPTION_SHORT_USAGE };
 
 struct options {
     struct format_options common;
     char *data_dir;
     bool joins;
+    bool has_until;
+    uint64_t until_ms;
+    struct bucket_options bucket;
 };
 
 static const struct argp_option option_table[] = {
@@ -30,6 +33,11 @@ static const struct argp_option option_table[] = {
      "the new data directory, which must be empty or missing", 0},
     {"join", OPTION_JOIN, NULL, 0,
      "make a new member of the cluster that the backup is from, and not a new cluster", 0},
+    {"until", OPTION_UNTIL, "TIME", 0,
+     "restore the last point up to this time, and undo everything later: 10m (ago), '2026-11-21 "
+     "10:00' (local time) or 2026-11-21T10:00:00Z",
+     0},
+    {"u", OPTION_SHORT_USAGE, NULL, OPTION_HIDDEN, NULL, 0}, // short for --usage in 0.2.0
     {0},
 };
 
@@ -43,7 +51,21 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
     case OPTION_JOIN:
         options->joins = true;
         return 0;
+    case OPTION_UNTIL:
+        options->until_ms = moment_of_option(argument, "--until", state);
+        options->has_until = true;
+        return 0;
+    case OPTION_SHORT_USAGE:
+        argp_state_help(state, state->out_stream, ARGP_HELP_USAGE | ARGP_HELP_EXIT_OK);
+        return 0;
+    case ARGP_KEY_INIT:
+        state->child_inputs[1] = &options->bucket;
+        return format_options_parse(key, argument, state);
     case ARGP_KEY_END:
+        if (options->joins && options->has_until) {
+            argp_error(state, "--until cannot be used with --join: the other members would send "
+                              "everything later again, also the removals");
+        }
         if (options->common.argument && !options->data_dir) {
             argp_error(state, "missing new data directory: --data-dir DIR");
         }
@@ -53,18 +75,26 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
     }
 }
 
+static const struct argp_child children[] = {
+    {&connection_options_argp, 0, NULL, 0},
+    {&bucket_reader_argp, 0, NULL, 0},
+    {0},
+};
+
 static const struct argp restore_argp = {
     .options = option_table,
     .parser = parse_option,
-    .args_doc = "DIRECTORY --data-dir DIR",
-    .doc = "Make the data directory of a new node from a backup.\v"
-           "Run this on the machine of the new node, as root or as the node's user, then start "
-           "the node.\n\n"
-           "Examples:\n"
-           "  weir backup --verify /backup/weir\n"
-           "  weir restore /backup/weir --data-dir /var/lib/weir/weir-data\n"
-           "  weir restore /backup/weir --data-dir /tmp/trial",
-    .children = connection_children,
+    .args_doc = "LOCATION --data-dir DIR",
+    .doc =
+        "Make the data directory of a new node from a backup.\v"
+        "LOCATION is a directory or s3://BUCKET/PREFIX. Run this on the machine of the new node, "
+        "as root or as the node's user, then start the node.\n\n"
+        "Examples:\n"
+        "  weir backup --verify /backup/weir\n"
+        "  weir restore /backup/weir --data-dir /var/lib/weir/weir-data\n"
+        "  weir restore /backup/weir --data-dir /tmp/trial\n"
+        "  weir restore s3://acme/weir --until '2026-11-21 09:00' --data-dir new",
+    .children = children,
 };
 
 // --- The server --------------------------------------------------------------------------------
@@ -160,10 +190,19 @@ static int send_list(const struct sending *sending, const struct backup_list *li
     return err;
 }
 
+// The files of a directory, or the objects up to a point.
+struct source {
+    struct backup_list list;
+    const struct backup_dir *dir; // NULL: objects
+    struct bucket *bucket;
+    struct backup_head point;
+};
+
 // Returns the exit status.
 static int restore_all(const struct cli *cli, const struct options *options,
-                       const struct backup_dir *dir, const struct backup_list *list)
+                       const struct source *source)
 {
+    struct backup_head intact = {0};
     struct sending sending = {.cli = cli};
     struct reason reason = {0};
     pid_t pid;
@@ -175,8 +214,14 @@ static int restore_all(const struct cli *cli, const struct options *options,
         return STATUS_FAILURE;
     }
     progress_init(&sending.progress, false, clock_now());
-    int err = send_list(&sending, list);
-    err = err ? err : backup_walk_all(dir, list, send_chunks, &sending, &reason);
+    sending.progress.expected = source->point.events;
+    int err = send_list(&sending, &source->list);
+    if (!err && source->dir) {
+        err = backup_walk_all(source->dir, &source->list, send_chunks, &sending, &reason);
+    } else if (!err) {
+        err = backup_objects_walk(source->bucket, source->point.generation, source->point.number,
+                                  send_chunks, &sending, &intact, &reason);
+    }
     progress_clear(&sending.progress);
     if (err && (err != ERR_CLOSED || *cli->signal)) {
         kill(pid, SIGTERM); // before the end of the pipe, which it would take for the end of all
@@ -186,6 +231,9 @@ static int restore_all(const struct cli *cli, const struct options *options,
     }
     if (*cli->signal) {
         return cli_status_of_signal(cli);
+    }
+    if (err && err != ERR_CLOSED && !source->dir) {
+        return backup_objects_failed(cli, err, &reason, &intact);
     }
     if (err && err != ERR_CLOSED) {
         cli_say("%s", reason.text[0] ? reason.text : err_text(err));
@@ -200,27 +248,77 @@ static int restore_all(const struct cli *cli, const struct options *options,
     return STATUS_OK;
 }
 
-static int restore_from(const struct cli *cli, const struct options *options)
+static int restore_files(const struct cli *cli, const struct options *options)
 {
     struct backup_dir dir;
-    struct backup_list list = {0};
+    struct source source = {.dir = &dir};
     struct reason reason = {0};
     int err = backup_dir_open_to_read(&dir, options->common.argument, &reason);
-    err = err ? err : backup_dir_read_complete(&dir, &list, &reason);
+    err = err ? err : backup_dir_read_complete(&dir, &source.list, &reason);
     int status = cli_status(err);
     if (err) {
         cli_say("%s", reason.text);
+    } else if (options->has_until) {
+        cli_say("%s has no points, only the state of the run that began at %s: restore that "
+                "without --until. `weir backup --follow' makes points",
+                dir.path, backup_time(source.list.time_ms).text);
+        status = STATUS_FAILURE;
     } else {
-        status = restore_all(cli, options, &dir, &list);
+        status = restore_all(cli, options, &source);
     }
-    backup_list_deinit(&list);
+    backup_list_deinit(&source.list);
     backup_dir_close(&dir);
+    return status;
+}
+
+static int restore_point(const struct cli *cli, const struct options *options,
+                         const struct source *source)
+{
+    const struct backup_head *point = &source->point;
+    cli_remark(cli, "restoring the point of %s from generation %" PRIu64,
+               backup_time(point->time_ms).text, point->generation);
+    int status = restore_all(cli, options, source);
+    if (status == 0 && point->is_partial) {
+        cli_say("warning: this point lacks events that were damaged on the node, and the later "
+                "events of their actors");
+    }
+    if (status == 0 && options->has_until) {
+        cli_say("warning: everything after %s is undone: removed tokens work again, erased events "
+                "are back, and later numbers will be issued again",
+                backup_time(point->time_ms).text);
+        cli_say("warning: retention policies and times to live act by today's clock as soon as the "
+                "node starts. `weir-server --read-only' removes nothing");
+    }
+    return status;
+}
+
+static int restore_objects(const struct cli *cli, const struct options *options)
+{
+    struct source source = {0};
+    struct backup_head found = {0};
+    struct reason reason = {0};
+    uint64_t until_ms = options->has_until ? options->until_ms : UINT64_MAX;
+    int err = bucket_open(cli, options->common.argument, &options->bucket, &source.bucket, &reason);
+    err = err ? err : backup_point_find(source.bucket, until_ms, &found, &reason);
+    if (!err) {
+        err = backup_object_read(source.bucket, found.generation, found.point, &source.point,
+                                 &source.list, &reason);
+        if (err == ERR_CORRUPT) { // its head is good, so the search has not noticed
+            struct reason ignored = {0};
+            int outcome = backup_point_find(source.bucket, found.point_ms - 1, &found, &ignored);
+            found.point = outcome == 0 || outcome == ERR_CORRUPT ? found.point : 0;
+        }
+    }
+    int status = err ? backup_objects_failed(cli, err, &reason, &found)
+                     : restore_point(cli, options, &source);
+    backup_list_deinit(&source.list);
+    bucket_close(source.bucket);
     return status;
 }
 
 int restore_backup(const struct cli *cli, char *path, char *data_dir)
 {
-    return restore_from(cli, &(struct options){.common.argument = path, .data_dir = data_dir});
+    return restore_files(cli, &(struct options){.common.argument = path, .data_dir = data_dir});
 }
 
 static int run_restore(struct cli *cli, int argc, char **argv)
@@ -229,7 +327,8 @@ static int run_restore(struct cli *cli, int argc, char **argv)
                                          .missing = "directory of the backup",
                                          .only = ": restore takes one backup"}};
     argp_parse(&restore_argp, argc, argv, 0, NULL, &options);
-    return restore_from(cli, &options);
+    return backup_has_objects(options.common.argument) ? restore_objects(cli, &options)
+                                                       : restore_files(cli, &options);
 }
 
 const struct command command_restore = {

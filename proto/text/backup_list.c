@@ -116,6 +116,47 @@ int backup_list_lose(struct backup_list *list, const struct backup_lost *lost)
     return 0;
 }
 
+int backup_list_copy(const struct backup_list *from, struct backup_list *to)
+{
+    struct backup_list copy = *from;
+    copy.files = NULL;
+    copy.held = NULL;
+    copy.lost = NULL;
+    copy.files_count = copy.held_count = copy.lost_count = 0;
+    int err = 0;
+    for (uint32_t i = 0; !err && i < from->files_count; i++) {
+        err = backup_list_add_file(&copy, from->files[i].number, from->files[i].length);
+    }
+    for (uint32_t i = 0; !err && i < from->held_count; i++) {
+        err = backup_list_hold(&copy, &from->held[i]);
+    }
+    for (uint32_t i = 0; !err && i < from->lost_count; i++) {
+        err = backup_list_lose(&copy, &from->lost[i]);
+    }
+    backup_list_deinit(err ? &copy : to);
+    if (!err) {
+        *to = copy;
+    }
+    return err;
+}
+
+bool backup_list_has_same_strands(const struct backup_list *a, const struct backup_list *b)
+{
+    bool is_same = a->held_count == b->held_count && a->lost_count == b->lost_count;
+    for (uint32_t i = 0; is_same && i < a->held_count; i++) {
+        const struct backup_held *x = &a->held[i];
+        const struct backup_held *y = &b->held[i];
+        is_same = x->actor == y->actor && x->last == y->last && hash128_equal(&x->hash, &y->hash);
+    }
+    for (uint32_t i = 0; is_same && i < a->lost_count; i++) {
+        const struct backup_lost *x = &a->lost[i];
+        const struct backup_lost *y = &b->lost[i];
+        is_same = x->actor == y->actor && x->first == y->first && x->last == y->last &&
+                  hash128_equal(&x->hash, &y->hash);
+    }
+    return is_same;
+}
+
 // --- Writing -----------------------------------------------------------------------------------
 
 PRINTF_LIKE(2, 3) static int append_line(struct buffer *out, const char *format, ...)

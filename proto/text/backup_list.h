@@ -73,6 +73,12 @@ int backup_list_lose(struct backup_list *list, const struct backup_lost *lost) M
 // Where the strand of the actor ends, or NULL.
 const struct backup_held *backup_list_find(const struct backup_list *list, uint16_t actor);
 
+// Replaces `to` by a copy of `from`. ERR_MEMORY leaves it as it was.
+int backup_list_copy(const struct backup_list *from, struct backup_list *to) MUST_CHECK;
+
+// Whether `held` and `lost` are equal in both.
+bool backup_list_has_same_strands(const struct backup_list *a, const struct backup_list *b);
+
 // Appends the text. ERR_MEMORY.
 int backup_list_format(const struct backup_list *list, struct buffer *out) MUST_CHECK;
 

@@ -82,6 +82,7 @@ unit_tests += {
     'dependencies': [text],
     'names': [
       'backup_list',
+      'backup_object',
       'calendar',
       'event_json',
       'event_json_plain',
@@ -578,6 +579,7 @@ unit_tests += {
       'subscriptions/definition_options',
       'subscriptions/job',
       'transfer/backup',
+      'transfer/backup_chain',
     ],
   },
 }

@@ -8,6 +8,7 @@ static const char BEFORE_THE_COMMAND[] =
 
 // Left out on purpose: consume --to, which was taken for --token-file.
 // consume --u is an option of its own that prints the usage: test_latest.py runs it.
+// So is restore --u: test_backup_points.py runs it.
 static const struct {
     const struct command *command;
     const char *recorded;
@@ -55,7 +56,7 @@ static const struct {
      "c|a he|lp ho|st i|nsecure o|utput po|rt q|uiet s|ocket tl|s to|ken-file u|sage verb|ose "
      "veri|fy vers|ion"},
     {&command_restore,
-     "c|a d|ata-dir he|lp ho|st i|nsecure j|oin po|rt q|uiet s|ocket tl|s to|ken-file u|sage "
+     "c|a d|ata-dir he|lp ho|st i|nsecure j|oin po|rt q|uiet s|ocket tl|s to|ken-file us|age "
      "verb|ose vers|ion"},
     {&command_export,
      "c|a he|lp ho|st i|nsecure n|amespace po|rt q|uiet s|ocket tl|s to|ken-file u|sage "

@@ -1,0 +1,683 @@
+// A run looks for the work of rivals, connects to a node, adds a point, and disconnects: a node
+// keeps the stubs of removed events while a connection that has fetched chunks is open. For the
+// same reason the bucket does not wait out an outage; the run fails, and the next one starts from
+// the last object that the store has.
+//
+// While a new generation is being filled, each run first adds a point to the old one, and then
+// works on the new one until the next run is due.
+//
+// A follower that loses a put goes on from the winner's object, and stands by for as long as new
+// objects appear. So neither a manual run nor the late put of a killed process stops it.
+
+#include "client-cli/transfer/backup_follower.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+
+#include "client-cli/common/administrator.h"
+#include "client-cli/common/clock.h"
+#include "client-cli/common/option_values.h"
+#include "client-cli/transfer/backup_chain.h"
+#include "client-cli/transfer/backup_fetch.h"
+#include "client-cli/transfer/backup_pruner.h"
+#include "client-cli/transfer/freshness.h"
+
+#define OBJECT_BYTES (8 * MIB) // about, unless one produce is larger
+
+enum {
+    IDLE_MS = 10 * 60 * 1000, // between points without new events
+    REVIEW_MS = 3600 * 1000,  // between checks that the first object still exists
+    COMPARE_MS = 60 * 1000,   // between comparisons with members that have problems
+    RETRY_MS_MIN = 100,
+    RETRY_MS_MAX = 10 * 1000,
+};
+
+// How a run has ended, beside its exit status.
+enum ending {
+    ENDING_PLAIN,
+    ENDING_AGAIN,   // not a failure: the next run follows at once
+    ENDING_RIVAL,   // not a failure: another process adds the points
+    ENDING_LOST,    // the node has gone
+    ENDING_REFUSED, // waiting is unlikely to help
+};
+
+struct follower {
+    const struct cli *cli;
+    const struct backup_plan *plan;
+    struct bucket *bucket;
+    struct backup_pruner pruner;
+    struct backup_chain current; // closed: the location must be read
+    struct backup_chain next;    // open while it is filled to replace `current`
+    struct backup_list owner;    // names the cluster of the backup, if it has one
+    uint64_t renew_up_to;        // --renew now: the newest generation at the start
+    uint64_t looked_ms;          // UTC, when it last looked for a newer generation
+    struct instant review_at;
+
+    struct connection_addresses addresses;
+    size_t first_address;
+    struct freshness freshness;
+    struct instant compare_at;
+    char compared[CONNECTION_ADDRESS_SIZE]; // the address that `freshness` is about
+
+    struct instant next_run;
+    enum ending ending;
+    uint64_t log_bytes;
+    struct backup_summary added; // by this process, to the newest generation
+    bool has_begun;              // a run has succeeded
+    bool has_met_rival;
+};
+
+static bool is_open(const struct backup_chain *chain)
+{
+    return chain->head.generation != 0;
+}
+
+static struct backup_chain *newest_chain(struct follower *follower)
+{
+    return is_open(&follower->next) ? &follower->next : &follower->current;
+}
+
+static int store_failed(struct follower *follower, int err, const struct reason *reason)
+{
+    follower->ending = err == ERR_CONNECT ? ENDING_PLAIN : ENDING_REFUSED;
+    return bucket_failed(follower->cli, err, reason);
+}
+
+// --- Generations -------------------------------------------------------------------------------
+
+static void begin_generation(struct follower *follower, const char *why)
+{
+    uint64_t generation = newest_chain(follower)->head.generation + 1;
+    cli_remark(follower->cli, "beginning generation %" PRIu64 ": %s", generation, why);
+    backup_chain_deinit(&follower->next);
+    backup_chain_init(&follower->next, follower->bucket, generation);
+    follower->added = (struct backup_summary){0};
+}
+
+static void switch_to_next(struct follower *follower)
+{
+    backup_chain_deinit(&follower->current);
+    follower->current = follower->next;
+    follower->next = (struct backup_chain){0};
+    follower->pruner.due_ms = 0;
+}
+
+// Gives up a generation that cannot be continued.
+static void abandon_chain(struct follower *follower, const struct backup_chain *chain)
+{
+    bool is_current = chain == &follower->current;
+    if (chain == newest_chain(follower)) {
+        begin_generation(follower, "the last one cannot be continued");
+    }
+    if (is_current) {
+        switch_to_next(follower);
+    }
+}
+
+static int abandon_if_damaged(struct follower *follower, const struct backup_chain *chain, int err,
+                              const struct reason *reason)
+{
+    if (err != ERR_CORRUPT) {
+        return err;
+    }
+    cli_say("%s. The later points of its generation cannot be restored", reason->text);
+    abandon_chain(follower, chain);
+    return 0;
+}
+
+// Learns the cluster of a backup whose newest generation is damaged, from any readable object.
+static int find_owner(struct follower *follower, const struct backup_generations *generations,
+                      struct reason *reason)
+{
+    int err = ERR_CORRUPT;
+    for (size_t i = generations->count; err == ERR_CORRUPT && i > 0; i--) {
+        uint64_t generation = generations->numbers[i - 1];
+        struct backup_extent extent = {0};
+        struct backup_head head;
+        err = backup_extent_scan(follower->bucket, generation, &extent, reason);
+        if (err) {
+            return err;
+        }
+        const uint64_t numbers[] = {extent.last, 1};
+        err = ERR_CORRUPT;
+        for (size_t j = 0; err == ERR_CORRUPT && j < sizeof numbers / sizeof numbers[0]; j++) {
+            backup_list_deinit(&follower->owner);
+            err = backup_object_read(follower->bucket, generation, numbers[j], &head,
+                                     &follower->owner, reason);
+        }
+    }
+    return err == ERR_CORRUPT ? 0 : err;
+}
+
+// Opens the newest generation, and the one that it is to replace if it has no point yet.
+static int open_chains(struct follower *follower, const struct backup_generations *generations,
+                       struct reason *reason)
+{
+    size_t count = generations->count;
+    struct backup_chain *current = &follower->current;
+    backup_chain_init(current, follower->bucket, count ? generations->numbers[count - 1] : 1);
+    int err = backup_chain_catch_up(current, reason);
+    if (err == ERR_CORRUPT) {
+        err = abandon_if_damaged(follower, current, err, reason);
+        return err ? err : find_owner(follower, generations, reason);
+    }
+    if (err || current->head.first_ms != 0 || count < 2) {
+        return err;
+    }
+    follower->next = *current;
+    for (size_t i = count - 1; !err && i > 0; i--) {
+        backup_chain_init(current, follower->bucket, generations->numbers[i - 1]);
+        err = backup_chain_catch_up(current, reason);
+        if (!err && current->head.first_ms != 0) {
+            return 0;
+        }
+        backup_chain_deinit(current);
+    }
+    switch_to_next(follower);
+    return err == ERR_CORRUPT ? 0 : err;
+}
+
+static void close_chains(struct follower *follower)
+{
+    backup_chain_deinit(&follower->current);
+    backup_chain_deinit(&follower->next);
+}
+
+static int read_location(struct follower *follower, struct reason *reason)
+{
+    struct backup_generations generations = {0};
+    const char *location = bucket_location(follower->bucket);
+    close_chains(follower);
+    int err = backup_generations_list(follower->bucket, &generations, reason);
+    if (!err && generations.has_files) {
+        err = reason_set(reason, ERR_FOREIGN,
+                         "%s has a backup without points, which cannot follow or be renewed: name "
+                         "a new or empty location",
+                         location);
+    } else if (!err && generations.count == 0 && generations.has_others) {
+        err =
+            reason_set(reason, ERR_FOREIGN,
+                       "%s is not empty and has no backup: name a new or empty location", location);
+    }
+    err = err ? err : open_chains(follower, &generations, reason);
+    if (follower->renew_up_to == 0 && generations.count > 0 && follower->looked_ms == 0) {
+        follower->renew_up_to = generations.numbers[generations.count - 1];
+    }
+    backup_generations_deinit(&generations);
+    follower->pruner.due_ms = 0;
+    follower->review_at = instant_add(clock_now(), duration_ms(REVIEW_MS));
+    if (err) {
+        close_chains(follower);
+    }
+    return err;
+}
+
+static int has_first_object(struct follower *follower, uint64_t generation, bool *has_out,
+                            struct reason *reason)
+{
+    struct buffer start = {0};
+    int outcome =
+        bucket_get_start(follower->bucket, backup_key(generation, 1).text, 1, &start, reason);
+    buffer_deinit(&start);
+    *has_out = outcome == 0;
+    return outcome == BUCKET_MISSING ? 0 : outcome;
+}
+
+// Whether a rival has begun a newer generation, or the current one was deleted. After a long
+// pause both may have happened, and a put would then succeed where nobody can restore it.
+static int is_outdated(struct follower *follower, bool *is_outdated_out, struct reason *reason)
+{
+    const struct backup_head *head = &follower->current.head;
+    uint64_t pause_ms = moment_now_ms() - follower->looked_ms;
+    *is_outdated_out = !is_open(&follower->current) || pause_ms > REVIEW_MS;
+    if (*is_outdated_out) {
+        return 0;
+    }
+    uint64_t newer = newest_chain(follower)->head.generation + 1;
+    int err = has_first_object(follower, newer, is_outdated_out, reason);
+    bool is_due =
+        instant_reached(follower->review_at, clock_now()) || follower->plan->keep_ms < REVIEW_MS;
+    if (err || *is_outdated_out || head->number == 0 || !is_due) {
+        return err;
+    }
+    bool has_first = false;
+    err = has_first_object(follower, head->generation, &has_first, reason);
+    *is_outdated_out = !has_first;
+    if (!err) {
+        follower->review_at = instant_add(clock_now(), duration_ms(REVIEW_MS));
+    }
+    return err;
+}
+
+// Sets ENDING_RIVAL if another process is adding objects.
+static int catch_up(struct follower *follower, struct backup_chain *chain, struct reason *reason)
+{
+    uint64_t before = chain->head.number;
+    if (!chain->may_lag) {
+        return 0;
+    }
+    int err = backup_chain_catch_up(chain, reason);
+    if (err) {
+        return abandon_if_damaged(follower, chain, err, reason);
+    }
+    chain->may_lag = chain->head.number != before;
+    if (chain->may_lag && follower->plan->follows) {
+        follower->ending = ENDING_RIVAL;
+    }
+    return 0;
+}
+
+// Brings the chains up to what the store has. Returns 0 or the exit status.
+static int prepare_chains(struct follower *follower)
+{
+    const struct backup_plan *plan = follower->plan;
+    struct reason reason = {0};
+    uint64_t now_ms = moment_now_ms();
+    bool must_read = false;
+    int err = 0;
+    if (!follower->bucket) {
+        err = bucket_open(follower->cli, plan->location, &plan->bucket, &follower->bucket, &reason);
+    }
+    err = err ? err : is_outdated(follower, &must_read, &reason);
+    if (!err && must_read) {
+        err = read_location(follower, &reason);
+    }
+    err = err ? err : catch_up(follower, &follower->current, &reason);
+    err = err ? err : catch_up(follower, &follower->next, &reason);
+    if (err) {
+        return store_failed(follower, err, &reason);
+    }
+    if (follower->next.head.first_ms != 0) {
+        switch_to_next(follower);
+    }
+    follower->looked_ms = now_ms;
+    return 0;
+}
+
+static void renew_if_due(struct follower *follower)
+{
+    const struct backup_head *head = &follower->current.head;
+    uint64_t renew_ms = follower->plan->renew_ms;
+    if (is_open(&follower->next) || head->number == 0) {
+        return;
+    }
+    if (renew_ms == 0 && head->generation <= follower->renew_up_to) {
+        begin_generation(follower, "--renew now");
+    } else if (renew_ms > 0 && head->first_ms != 0 &&
+               moment_now_ms() >= head->first_ms + renew_ms) {
+        begin_generation(follower, "the last one has reached the age of --renew");
+    } else if (backup_head_is_bloated(head, follower->log_bytes)) {
+        begin_generation(follower, "most events in the last one have been removed");
+    }
+}
+
+// --- The node ----------------------------------------------------------------------------------
+
+// Compares the node with the other members, and may replace *weir by a better node.
+static int compare_node(struct follower *follower, const struct cli *cli, struct weir **weir)
+{
+    struct freshness *freshness = &follower->freshness;
+    const struct freshness_report before = freshness->report;
+    if (before.problems > 0 && !instant_reached(follower->compare_at, clock_now()) &&
+        strcmp(follower->compared, weir_address(*weir)) == 0) {
+        return 0; // it would wait for the same members again
+    }
+    int status = freshness_check(freshness, cli, true, weir);
+    if (status != 0) {
+        return status;
+    }
+    snprintf(follower->compared, sizeof follower->compared, "%s", weir_address(*weir));
+    follower->compare_at = instant_add(clock_now(), duration_ms(COMPARE_MS));
+    for (size_t i = 0; follower->addresses.count > 1 && i < follower->addresses.count; i++) {
+        if (strcmp(follower->addresses.list[i], freshness->cli.connection.hosts[0]) == 0) {
+            follower->first_address = i;
+        }
+    }
+    if (follower->plan->follows && strcmp(before.text, freshness->report.text) != 0) {
+        if (freshness->report.problems > 0) {
+            cli_say("newer events may be missing in the backup: %s. See `weir cluster status'",
+                    freshness->report.text);
+        } else {
+            cli_remark(cli, "the node has the events of all members again");
+        }
+    }
+    return 0;
+}
+
+// Tells a wrong token from an outage, also if the backup lacks nothing and no fetch follows.
+static int check_rights(struct follower *follower, struct weir *weir)
+{
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int outcome = weir_strand(weir, ACTORS_MAX, COUNTER_MAX, NULL, &ticket); // no such chunk
+    outcome = outcome != 0 ? outcome : weir_wait_result(weir, ticket, -1, &result);
+    if (outcome == WEIR_WOKEN) {
+        return cli_status_of_signal(follower->cli);
+    }
+    if (outcome != 0) {
+        follower->ending = outcome == WEIR_ERR_DENIED ? ENDING_REFUSED : ENDING_LOST;
+        return cli_failed(weir, outcome);
+    }
+    if (result->err != WEIR_ERR_DENIED) {
+        return 0;
+    }
+    cli_say("%s", result->text);
+    follower->ending = ENDING_REFUSED;
+    return STATUS_FAILURE;
+}
+
+// The caller frees *weir_out in any case.
+static int connect_node(struct follower *follower, struct weir **weir_out)
+{
+    const struct connection_addresses *addresses = &follower->addresses;
+    struct cli cli = *follower->cli;
+    const char *access;
+    for (size_t i = 0; addresses->count > 1 && i < addresses->count; i++) {
+        cli.connection.hosts[i] = addresses->list[(follower->first_address + i) % addresses->count];
+        cli.connection.hosts_count = cli.connection.addresses_count = i + 1;
+    }
+    *weir_out = NULL;
+    int status = administrator_open(&cli, true, &access, weir_out);
+    if (status == STATUS_FAILURE) {
+        follower->ending = ENDING_REFUSED;
+    }
+    status = status != 0 || follower->has_begun ? status : check_rights(follower, *weir_out);
+    return status != 0 ? status : compare_node(follower, &cli, weir_out);
+}
+
+// --- Adding a point ----------------------------------------------------------------------------
+
+struct filling {
+    struct follower *follower;
+    struct backup_chain *chain;
+};
+
+static int commit_object(struct follower *follower, struct backup_chain *chain,
+                         enum backup_mark mark)
+{
+    struct reason reason = {0};
+    uint64_t events = chain->pending_events;
+    uint64_t bytes = chain->pending.length;
+    int outcome = backup_chain_commit(chain, mark, follower->log_bytes, &reason);
+    if (outcome == BUCKET_EXISTS) {
+        follower->ending = follower->plan->follows ? ENDING_RIVAL : ENDING_AGAIN;
+        return STATUS_FAILURE;
+    }
+    if (outcome != 0) {
+        return store_failed(follower, outcome, &reason);
+    }
+    if (chain == newest_chain(follower)) {
+        follower->added.events += events;
+        follower->added.new_bytes += bytes;
+    }
+    return 0;
+}
+
+static int append_chunks(struct backup_fetch *fetch, struct bytes chunks, uint64_t events)
+{
+    const struct filling *filling = fetch->context;
+    struct follower *follower = filling->follower;
+    struct backup_chain *chain = filling->chain;
+    if (buffer_append(&chain->pending, chunks) != 0) {
+        cli_say("%s", err_text(ERR_MEMORY));
+        return STATUS_FAILURE;
+    }
+    chain->pending_events += events;
+    if (chain->pending.length < OBJECT_BYTES) {
+        return 0;
+    }
+    int status = commit_object(follower, chain, BACKUP_UNFINISHED);
+    if (status == 0 && chain == &follower->next &&
+        instant_reached(follower->next_run, clock_now())) {
+        follower->ending = ENDING_AGAIN; // the old generation is due
+        return STATUS_FAILURE;
+    }
+    return status;
+}
+
+static void meet_obstacle(struct follower *follower, const struct backup_chain *chain,
+                          const struct backup_fetch *fetch)
+{
+    if (fetch->obstacle == BACKUP_NODE_LOST) {
+        follower->ending = ENDING_LOST;
+    } else if (fetch->obstacle == BACKUP_NODE_DIFFERS && chain->head.number > 0) {
+        cli_say("generation %" PRIu64 " ends with event %" PRIu64 ".%u, and this node does not "
+                "continue from there: it was restored or repaired. That generation may have events "
+                "that no node has: restore it with --until %s before --keep deletes it",
+                chain->head.generation, fetch->broken.last, fetch->broken.actor,
+                backup_time(chain->head.time_ms).text);
+        abandon_chain(follower, chain);
+        follower->ending = ENDING_AGAIN;
+    } else if (fetch->obstacle == BACKUP_NODE_DIFFERS) {
+        cli_say("the events of actor %u on this node do not continue after %" PRIu64
+                ": see `weir cluster status', or use another node",
+                fetch->broken.actor, fetch->broken.last);
+    }
+}
+
+static int check_cluster(struct follower *follower, const struct backup_chain *chain,
+                         const struct backup_source *source)
+{
+    struct backup_list *owner = &follower->owner;
+    if (chain->head.number > 0) {
+        owner->cluster = chain->saved.cluster;
+        memcpy(owner->cluster_name, chain->saved.cluster_name, sizeof owner->cluster_name);
+    }
+    if (uuid_is_zero(&owner->cluster) || uuid_equal(&owner->cluster, &source->cluster)) {
+        return 0;
+    }
+    char text[UUID_TEXT_LENGTH + 1];
+    uuid_format(&owner->cluster, text);
+    cli_say("%s has a backup of cluster '%s' (%s), and this node is in another one: name another "
+            "location",
+            bucket_location(follower->bucket), owner->cluster_name, text);
+    follower->ending = ENDING_REFUSED;
+    return STATUS_FAILURE;
+}
+
+// Ends a fetch with a point, unless the last one is recent and nothing is new.
+static int commit_point(struct follower *follower, struct backup_chain *chain, bool is_partial)
+{
+    const struct backup_head *head = &chain->head;
+    bool is_same = chain->pending.length == 0 && head->point != 0 && head->point == head->number &&
+                   head->is_partial == is_partial;
+    if (is_same && follower->plan->follows && (follower->has_begun || is_partial) &&
+        moment_now_ms() - head->point_ms < IDLE_MS) {
+        return 0;
+    }
+    enum backup_mark mark = is_partial ? BACKUP_PARTIAL_POINT : BACKUP_POINT;
+    if (is_partial && chain == &follower->next) {
+        if (chain->pending.length == 0) {
+            return 0;
+        }
+        mark = BACKUP_UNFINISHED; // a restore must prefer the old generation, which lacks nothing
+    }
+    int status = commit_object(follower, chain, mark);
+    if (status == 0 && mark != BACKUP_UNFINISHED) {
+        cli_say_verbose(follower->cli, "point %s at %s",
+                        backup_key(head->generation, head->number).text,
+                        backup_time(head->time_ms).text);
+    }
+    return status;
+}
+
+static int fetch_point(struct follower *follower, struct backup_chain *chain, struct weir *weir,
+                       const struct backup_source *source)
+{
+    struct filling filling = {.follower = follower, .chain = chain};
+    struct backup_fetch fetch = {.cli = follower->cli,
+                                 .weir = weir,
+                                 .list = &chain->list,
+                                 .append = append_chunks,
+                                 .context = &filling};
+    bool is_partial = false;
+    if (backup_chain_rewind(chain) != 0) {
+        cli_say("%s", err_text(ERR_MEMORY));
+        return STATUS_FAILURE;
+    }
+    chain->list.cluster = source->cluster;
+    memcpy(chain->list.cluster_name, source->cluster_name, sizeof source->cluster_name);
+    follower->log_bytes = source->log_bytes;
+    bucket_set_progress(follower->bucket, &fetch.progress);
+    int status = backup_fetch_all(&fetch, source, &is_partial);
+    bucket_set_progress(follower->bucket, NULL);
+    if (status != 0) {
+        meet_obstacle(follower, chain, &fetch);
+        return status;
+    }
+    bool had_point = chain->head.first_ms != 0;
+    status = commit_point(follower, chain, is_partial);
+    buffer_deinit(&chain->pending);
+    if (!had_point && chain->head.first_ms != 0) {
+        follower->pruner.due_ms = 0;
+    }
+    return status == 0 && is_partial ? STATUS_FAILURE : status;
+}
+
+static int add_point(struct follower *follower, struct backup_chain *chain, struct weir *weir)
+{
+    struct backup_source source;
+    int status = backup_source_ask(&source, follower->cli, weir);
+    status = status ? status : check_cluster(follower, chain, &source);
+    status = status ? status : fetch_point(follower, chain, weir, &source);
+    backup_source_deinit(&source);
+    return status;
+}
+
+static int run_once(struct follower *follower)
+{
+    struct weir *weir;
+    follower->ending = ENDING_PLAIN;
+    int status = prepare_chains(follower);
+    if (status != 0 || follower->ending == ENDING_RIVAL) {
+        return status;
+    }
+    status = connect_node(follower, &weir);
+    status = status ? status : add_point(follower, &follower->current, weir);
+    if (status == 0) {
+        renew_if_due(follower);
+    }
+    if (status == 0 && is_open(&follower->next)) {
+        status = add_point(follower, &follower->next, weir);
+        if (status == 0) {
+            switch_to_next(follower);
+        }
+    }
+    weir_free(weir);
+    return status;
+}
+
+static int prune(struct follower *follower)
+{
+    struct reason reason = {0};
+    int err = backup_pruner_run(&follower->pruner, follower->cli, follower->bucket,
+                                follower->next_run, &reason);
+    if (err && !*follower->cli->signal) {
+        cli_say("the backup is current, but an old generation was not deleted: %s",
+                reason.text[0] ? reason.text : err_text(err));
+    }
+    return *follower->cli->signal ? cli_status_of_signal(follower->cli) : cli_status(err);
+}
+
+// --- Once, and without end ---------------------------------------------------------------------
+
+static int add_once(struct follower *follower)
+{
+    size_t others = follower->addresses.count - 1;
+    int status = run_once(follower);
+    while (!*follower->cli->signal &&
+           (follower->ending == ENDING_AGAIN || (follower->ending == ENDING_LOST && others > 0))) {
+        if (follower->ending == ENDING_LOST) {
+            cli_say("connecting again");
+            follower->first_address++;
+            others--;
+        }
+        status = run_once(follower);
+    }
+    if (follower->ending == ENDING_LOST) {
+        cli_say("run the same command again, perhaps with another node: it continues from here");
+    }
+    if (status != 0) {
+        return *follower->cli->signal ? cli_status_of_signal(follower->cli) : status;
+    }
+    struct backup_summary summary = follower->added;
+    summary.list = &follower->current.saved;
+    summary.bytes = follower->current.head.bytes;
+    summary.files = follower->current.head.number;
+    status = backup_summary_print(follower->cli, follower->plan->format, &summary);
+    status = status ? status : prune(follower);
+    return status ? status : freshness_status(&follower->freshness, "backup");
+}
+
+static void wait_until(const struct cli *cli, struct instant until)
+{
+    struct pollfd wake = {.fd = cli->wake_fd, .events = POLLIN};
+    while (!*cli->signal && !instant_reached(until, clock_now())) {
+        (void)poll(&wake, 1, (int)clock_timeout_ms(until));
+    }
+}
+
+static void note_success(struct follower *follower, bool had_failed)
+{
+    const struct backup_head *head = &follower->current.head;
+    if (follower->ending == ENDING_RIVAL) {
+        if (!follower->has_met_rival) {
+            cli_remark(follower->cli, "another weir backup adds to %s: standing by while it does",
+                       bucket_location(follower->bucket));
+        }
+        follower->has_met_rival = true;
+    } else {
+        if (!follower->has_begun || had_failed) {
+            cli_remark(follower->cli, "following: generation %" PRIu64 " has a point of %s",
+                       head->generation, backup_time(head->point_ms).text);
+        }
+        follower->has_begun = true;
+        (void)prune(follower);
+    }
+}
+
+// A refusal at the start is a mistake in the setup. Later it may pass, so the follower waits.
+static int add_without_end(struct follower *follower)
+{
+    const struct cli *cli = follower->cli;
+    int64_t retry_ms = 0;
+    while (!*cli->signal) {
+        follower->next_run =
+            instant_add(clock_now(), duration_ms((int64_t)follower->plan->every_ms));
+        int status = run_once(follower);
+        if (*cli->signal || follower->ending == ENDING_AGAIN) {
+            continue;
+        }
+        if (status == 0 || follower->ending == ENDING_RIVAL) {
+            note_success(follower, retry_ms > 0);
+            retry_ms = 0;
+            wait_until(cli, follower->next_run);
+            continue;
+        }
+        if (follower->ending == ENDING_REFUSED && !follower->has_begun &&
+            !follower->has_met_rival) {
+            return status;
+        }
+        if (retry_ms == 0) {
+            cli_say("the backup has stopped following; trying again until it works");
+        }
+        retry_ms = retry_ms == 0 ? RETRY_MS_MIN : retry_ms * 2;
+        retry_ms = retry_ms < RETRY_MS_MAX ? retry_ms : RETRY_MS_MAX;
+        follower->first_address++;
+        wait_until(cli, instant_add(clock_now(), duration_ms(retry_ms)));
+    }
+    return cli_status_of_signal(cli);
+}
+
+int backup_follow(const struct cli *cli, const struct backup_plan *plan)
+{
+    struct follower follower = {
+        .cli = cli, .plan = plan, .pruner.keep_ms = plan->keep_ms, .next_run = INSTANT_NEVER};
+    connection_options_addresses(&cli->connection, &follower.addresses);
+    int status = plan->follows ? add_without_end(&follower) : add_once(&follower);
+    close_chains(&follower);
+    backup_list_deinit(&follower.owner);
+    bucket_close(follower.bucket);
+    return status;
+}

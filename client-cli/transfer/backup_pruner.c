@@ -1,0 +1,83 @@
+// A generation is deleted from its last object to its first, so that the rest is a valid backup
+// at every moment, and the next run finds it.
+
+#include "client-cli/transfer/backup_pruner.h"
+
+#include <inttypes.h>
+
+#include "client-cli/common/clock.h"
+#include "client-cli/common/option_values.h"
+
+enum { PAUSE_MS = 3600 * 1000 };
+
+// The time of the generation's first point; 0 if it has none, or lacks an object.
+static int find_first_ms(struct bucket *bucket, uint64_t generation, uint64_t *ms_out,
+                         struct reason *reason)
+{
+    struct backup_extent extent = {0};
+    struct backup_head head;
+    *ms_out = 0;
+    int err = backup_extent_scan(bucket, generation, &extent, reason);
+    if (err || extent.last == 0 || extent.missing != 0) {
+        return err;
+    }
+    err = backup_head_read(bucket, generation, extent.last, &head, reason);
+    *ms_out = err ? 0 : head.first_ms;
+    return err == ERR_CORRUPT ? 0 : err;
+}
+
+// Chooses the oldest generation if it is due, and otherwise sets the time to look again.
+static int choose_generation(struct backup_pruner *pruner, struct bucket *bucket,
+                             struct reason *reason)
+{
+    struct backup_generations generations = {0};
+    struct backup_extent extent = {0};
+    uint64_t oldest = 0;
+    uint64_t first_ms = 0;
+    int err = backup_generations_list(bucket, &generations, reason);
+    for (size_t i = 0; !err && generations.count > 1 && i < generations.count && !first_ms; i++) {
+        if (extent.last == 0) { // a folder may hold only foreign files
+            oldest = generations.numbers[i];
+            err = backup_extent_scan(bucket, oldest, &extent, reason);
+        } else {
+            err = find_first_ms(bucket, generations.numbers[i], &first_ms, reason);
+        }
+    }
+    backup_generations_deinit(&generations);
+    pruner->due_ms = first_ms == 0 ? UINT64_MAX : first_ms + pruner->keep_ms;
+    if (!err && moment_now_ms() >= pruner->due_ms) {
+        pruner->generation = oldest;
+        pruner->left = extent.last;
+    }
+    return err;
+}
+
+int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struct bucket *bucket,
+                      struct instant deadline, struct reason *reason)
+{
+    struct progress progress;
+    uint64_t deleted = 0;
+    int err = 0;
+    progress_init_count(&progress, "objects deleted", clock_now());
+    while (!err && !*cli->signal && moment_now_ms() >= pruner->due_ms) {
+        if (pruner->generation == 0) {
+            err = choose_generation(pruner, bucket, reason);
+            continue;
+        }
+        err = bucket_delete(bucket, backup_key(pruner->generation, pruner->left).text, reason);
+        progress_update(&progress, ++deleted, clock_now());
+        if (!err && --pruner->left == 0) {
+            progress_clear(&progress);
+            cli_remark(cli, "deleted generation %" PRIu64, pruner->generation);
+            pruner->generation = 0;
+        }
+        if (instant_reached(deadline, clock_now())) {
+            break;
+        }
+    }
+    progress_clear(&progress);
+    if (err) {
+        pruner->due_ms = moment_now_ms() + (err == ERR_CONNECT ? 0 : PAUSE_MS);
+    }
+    return err;
+}

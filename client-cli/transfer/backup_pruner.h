@@ -1,0 +1,17 @@
+// Deleting the generations of a backup that a newer one has replaced for long enough.
+#pragma once
+
+#include "client-cli/transfer/backup_objects.h"
+
+// Zero-initialised, with `keep_ms` set, is ready for use.
+struct backup_pruner {
+    uint64_t keep_ms;    // after the first point of a newer generation
+    uint64_t due_ms;     // UTC; nothing is deleted before. Set it to 0 when a generation is added
+    uint64_t generation; // that is being deleted; 0: none
+    uint64_t left;       // the highest number that it may still have
+};
+
+// Deletes what is due: at least one object, and more until the deadline. Errors of bucket.h, after
+// which it pauses for an hour.
+int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struct bucket *bucket,
+                      struct instant deadline, struct reason *reason) MUST_CHECK;

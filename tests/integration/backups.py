@@ -1,0 +1,80 @@
+"""Backups that have points: followers, their objects, and the events that a point restores."""
+
+import datetime
+import json
+import os
+import re
+import shutil
+import tempfile
+
+from weir_test import SERVER, Server, run_weir
+
+POINT = re.compile(r"point (\d{6}/\d{10}) at (\S+)")
+PATH = {"PATH": os.path.dirname(SERVER) + ":" + os.environ["PATH"]}
+
+
+def administrator(node):
+    """Switches access on, and returns the environment of an administrator."""
+    env = {"WEIR_TOKEN": node.weir("access", "add", "root", "--admin").stdout.strip()}
+    node.weir("access", "on")
+    return env
+
+
+def follow(node, location, *options, env=None):
+    arguments = ("-v", "backup", location, "--follow", "--every", "50ms", *options)
+    return node.weir_start(*arguments, env=env)
+
+
+def points(follower):
+    """(key, time) of each point that the follower has reported."""
+    return POINT.findall(follower.stderr.text())
+
+
+def add_point(node, location, *options, env=None):
+    """One run. Returns its summary."""
+    arguments = ("backup", location, "--keep", "7d", "--output", "json", *options)
+    return json.loads(node.weir(*arguments, env=env, seconds=60).stdout)
+
+
+def generations(location, env=None):
+    arguments = ("backup", "--list", location, "--output", "json")
+    return run_weir(*arguments, env=env, status=None).json_lines()
+
+
+def verified(location, env=None):
+    """The summary of --verify; empty while the backup has no point."""
+    result = run_weir("backup", "--verify", location, "--output", "json", env=env, status=None)
+    if result.status not in (0, 5) and "No such file" not in result.stderr:
+        raise AssertionError(repr(result))
+    return json.loads(result.stdout or "{}")
+
+
+def head_of(data):
+    """The head of an object, by name."""
+    lines = data[: data.index(b"\ncheck ")].decode().splitlines()[1:]
+    return {name: int(value) for name, value in map(str.split, lines)}
+
+
+def time_text(ms):
+    moment = datetime.datetime(1970, 1, 1) + datetime.timedelta(milliseconds=ms)
+    return moment.isoformat(timespec="milliseconds") + "Z"
+
+
+def run_restore(location, data, *options, env=None, status=0):
+    arguments = ("restore", location, "--data-dir", data, *options)
+    return run_weir(*arguments, env={**PATH, **(env or {})}, status=status, seconds=60)
+
+
+def restored_events(folder, location, *options, env=None):
+    """The events of a node that is restored with these options."""
+    node = Server(tempfile.mkdtemp(dir=folder), start=False)
+    run_restore(location, node.data, *options, env=env)
+    events = events_of(node.start(), env)
+    node.kill()
+    shutil.rmtree(node.folder)
+    return events
+
+
+def events_of(node, env=None):
+    arguments = ("consume", "--no-reconnect", "--output", "json")
+    return node.weir(*arguments, env=env, seconds=60).json_lines()

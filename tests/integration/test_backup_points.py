@@ -1,0 +1,246 @@
+#!/usr/bin/env python3
+"""Backups with points, in directories: following, restoring to a time, generations and damage."""
+
+import glob
+import os
+import random
+import shutil
+import signal
+
+from backups import (
+    add_point, administrator, events_of, follow, generations, head_of, points, restored_events,
+    run_restore, time_text, verified,
+)  # fmt: skip
+from data_files import copy_data
+from weir_test import Server, expect, expect_equal, main, run_weir, test, wait_until
+
+FAILED, USAGE, NOT_FOUND, NOT_CURRENT, TERMINATED = 1, 2, 5, 9, 143
+LONG = 60
+
+
+def start(folder):
+    return Server(folder), os.path.join(folder, "backup")
+
+
+def data(events):
+    return [event["data"] for event in events]
+
+
+def numbers(path):
+    return [row["generation"] for row in generations(path)]
+
+
+def wait_for_backup(node, path, env=None):
+    """Until the last point has as many events as the node."""
+    status = ("status", "--output", "json")
+    count = node.weir(*status, env=env).json_lines()[0]["events"]
+    wait_until(lambda: verified(path).get("events", -1) >= count, f"{count} events", LONG)
+
+
+def expect_said(result, *texts):
+    for text in texts:
+        expect(text in result.stderr, f"{text!r} is not said", result)
+
+
+@test
+def a_follower_outlasts_its_node_and_restores_the_time_before_a_removal(folder):
+    node, path = start(folder)
+    root = administrator(node)
+    node.weir("produce", "-n", "/a", "-d", "1", env=root)
+    follower = follow(node, path, env=root)
+    wait_for_backup(node, path, root)
+    node.stop()
+    follower.stderr.wait_line("has stopped following", LONG)
+    node.start().weir("produce", "-n", "/a", "-d", "2", env=root)
+    wait_for_backup(node, path, root)
+    before, until = events_of(node, root), verified(path)["timestamp"]
+    node.weir("rm", "--yes", "--namespace", "/a", env=root)
+    node.weir("produce", "-n", "/b", "-d", "3", env=root)
+    last = events_of(node, root)
+    wait_until(lambda: restored_events(folder, path, env=root) == last, "the removal", LONG)
+    expect_equal(restored_events(folder, path, "--until", until, env=root), before, "events")
+    follower.signal(signal.SIGTERM)
+    expect_equal(follower.wait(LONG), TERMINATED, "exit status")
+    expect(root["WEIR_TOKEN"] not in follower.stderr.text(), "the token is in the log")
+    for name, mode in ((".", 0o700), ("000001", 0o700), ("000001/0000000001", 0o600)):
+        expect_equal(os.stat(os.path.join(path, name)).st_mode & 0o777, mode, f"mode of {name}")
+
+
+@test
+def a_restore_names_its_point_and_warns_of_what_it_undoes(folder):
+    node, path = start(folder)
+    new = os.path.join(folder, "new")
+    node.produce("/a", "1")
+    first = add_point(node, path)["timestamp"]
+    node.produce("/a", "2")
+    expect_equal(add_point(node, path)["new_events"], 1, "new events")
+    result = run_restore(path, new, "--until", first)
+    expect_said(result, f"point of {first}", "removed tokens work again", "--read-only")
+    expect("warning" not in run_restore(path, new + "2").stderr, "the last point has a warning")
+    expect_said(run_restore(path, new, "--until", "2001-01-01", status=NOT_FOUND), "--list")
+    expect_said(run_restore(path, new, "--until", first, "--join", status=USAGE), "--join")
+    run_restore(path, new + "3", "--join")
+    expect_equal(run_weir("restore", "--u").stdout, run_weir("restore", "--usage").stdout, "--u")
+
+
+@test
+def a_list_fails_when_the_last_point_is_stale(folder):
+    node, path = start(folder)
+    first = add_point(node, path)["timestamp"]
+    last = add_point(node, path)
+    (row,) = generations(path)
+    expected = {"generation": 1, "first_point": first, "last_point": last["timestamp"]}
+    expect_equal(row, {**expected, "objects": 2, "bytes": last["bytes"], "state": "ok"}, "row")
+    files = os.path.join(folder, "files")
+    node.weir("backup", files)
+    for location in (path, files):
+        expect("LAST POINT" in run_weir("backup", "--list", location, "--stale", "1h").stdout, "no")
+        stale = ("backup", "--list", location, "--stale", "1ms")
+        wait_until(lambda words=stale: run_weir(*words, status=None).status, "an old point")
+        expect_said(run_weir(*stale, status=NOT_CURRENT), "the backup has stopped")
+
+
+@test
+def mistakes_in_the_setup_end_a_follower_at_once(folder):
+    node, path = start(folder)
+    files = os.path.join(folder, "files")
+    node.weir("backup", files)
+    expect_said(node.weir("backup", files, "--follow", status=FAILED), "without points")
+    expect_said(run_restore(files, path, "--until", "now", status=FAILED), "has no points")
+    expect_said(node.weir("backup", node.data, "--follow", status=FAILED), "is not empty")
+    for words in (("--every", "1s"), ("--stale", "1m"), ("--list", "--follow"), ("--keep", "x")):
+        run_weir("backup", path, *words, status=USAGE)
+    run_weir("backup", path, "--follow", "--renew", "now", status=USAGE)
+    add_point(node, path)
+    add_point(node, path)
+    other = Server(os.path.join(folder, "other"), start=False)
+    os.mkdir(other.folder)
+    other.start()
+    expect_said(other.weir("backup", path, "--follow", status=FAILED), "a backup of cluster 'weir'")
+    os.remove(os.path.join(path, "000001/0000000001"))
+    expect_said(other.weir("backup", path, status=FAILED), "a backup of cluster 'weir'")
+    reader = {"WEIR_TOKEN": node.weir("access", "add", "r", "--consume", "**").stdout.strip()}
+    administrator(node)
+    for env in (reader, {"WEIR_TOKEN": reader["WEIR_TOKEN"][:-4] + "AAAA"}):
+        node.weir("backup", path + "2", "--follow", env=env, status=FAILED)
+
+
+@test
+def a_new_generation_lacks_removed_events_and_the_old_one_is_deleted_later(folder):
+    node, path = start(folder)
+    source = random.Random(1)
+    node.produce_lines("/gone", [source.randbytes(200).hex() for _ in range(500)])
+    node.produce("/a", "1")
+    old = add_point(node, path)
+    node.weir("rm", "--yes", "--now", "--namespace", "/gone", seconds=LONG)
+    new = add_point(node, path, "--renew", "now")
+    expect(new["bytes"] < old["bytes"] / 10, "the removed events were saved", old, new)
+    add_point(node, path)
+    expect_equal(numbers(path), [1, 2], "generations")
+    expect_equal(len(restored_events(folder, path, "--until", old["timestamp"])), 501, "events")
+    add_point(node, path, "--keep", "0s")
+    expect_equal(os.listdir(path), ["000002"], "generations")
+    expect_equal(data(restored_events(folder, path)), ["1"], "events")
+
+
+@test
+def a_follower_renews_by_age_and_joins_the_generation_of_another_run(folder):
+    node, path = start(folder)
+    node.produce("/a", "1")
+    follower = follow(node, path)
+    wait_for_backup(node, path)
+    add_point(node, path, "--renew", "now", "--keep", "0s")
+    node.produce("/a", "2")
+    wait_until(lambda: any(key[:6] == "000002" for key, _ in points(follower)), "a point", LONG)
+    follower.kill()
+    follower = follow(node, path, "--renew", "1s", "--keep", "0s")
+    follower.stderr.wait_line("deleted generation 2", LONG)
+    follower.kill()
+    expect_equal(data(restored_events(folder, path)), ["1", "2"], "events")
+
+
+@test
+def a_node_that_was_reverted_gets_a_new_generation(folder):
+    node, path = start(folder)
+    node.produce("/a", "1")
+    node.stop()
+    copy_data(node.data, os.path.join(folder, "copy"))
+    node.start().produce("/a", "2")
+    follower = follow(node, path)
+    wait_for_backup(node, path)
+    node.stop()
+    node.data = os.path.join(folder, "copy")
+    node.start().produce("/a", "3")
+    until = follower.stderr.wait_line(r"no node has: restore it with --until (\S+)", LONG)[1]
+    follower.stderr.wait_line("point 000002/", LONG)
+    expect_equal(data(restored_events(folder, path, "--until", until)), ["1", "2"], "old events")
+    expect_equal(data(restored_events(folder, path)), ["1", "3"], "events")
+
+
+@test
+def damage_is_named_with_the_last_point_before_it(folder):
+    node, whole = start(folder)
+    times = []
+    for number in range(3):
+        node.produce("/a", str(number))
+        times.append(add_point(node, whole)["timestamp"])
+
+    def flip(at):
+        return lambda old: old[:at] + bytes([old[at] ^ 1]) + old[at:][1:]
+
+    def first(_):
+        with open(os.path.join(whole, "000001/0000000001"), "rb") as file:
+            return file.read()
+
+    path, new = os.path.join(folder, "damaged"), os.path.join(folder, "new")
+    for number, change, cause in (
+        (2, None, "is missing"),
+        (2, flip(-1), "is damaged: the chunk at byte"),
+        (2, first, "is damaged: it is a copy of 000001/0000000001"),
+        (3, flip(30), "is damaged: its head"),
+        (3, flip(300), "is damaged: its list"),
+        (3, lambda old: old[:-1], "bytes instead of"),
+    ):
+        shutil.rmtree(path, ignore_errors=True)
+        shutil.copytree(whole, path)
+        name = os.path.join(path, f"000001/{number:010}")
+        with open(name, "rb") as file:
+            old = file.read()
+        os.remove(name)
+        if change:
+            with open(name, "wb") as file:
+                file.write(change(old))
+        said = (name, cause, f"--until {times[number - 2]}", "--renew now")
+        expect_said(run_weir("backup", "--verify", path, status=FAILED), *said)
+        expect_said(run_restore(path, new, status=FAILED), *said)
+        if not change:
+            expect_said(run_weir("backup", "--list", path, status=FAILED), *said)
+            expect_equal(data(restored_events(folder, path, "--until", times[0])), ["0"], "events")
+    expect_said(node.weir("backup", path), "bytes instead of", "beginning generation 2")
+    expect_equal(data(restored_events(folder, path)), ["0", "1", "2"], "events")
+
+
+@test
+def an_unfinished_generation_is_continued_and_not_restored(folder):
+    node, path = start(folder)
+    text = random.Random(1).randbytes(5 << 20).hex()
+    node.produce_lines("/a", [text[at : at + 65536] for at in range(0, len(text), 65536)])
+    add_point(node, path)
+    add_point(node, path, "--renew", "now")
+    first, *others = sorted(glob.glob(os.path.join(glob.escape(path), "000002/*")))
+    with open(first, "rb") as file:
+        head = head_of(file.read())
+    expect(others and head["point"] == 0, "the first object is a point", head)
+    for name in others:
+        os.remove(name)
+    expect_equal([row["state"] for row in generations(path)], ["ok", "unfinished"], "states")
+    until = time_text(head["time"])
+    expect_said(run_restore(path, path + "-new", "--until", until), "from generation 1")
+    added = add_point(node, path, "--keep", "0s")
+    expect_equal(added["new_events"], node.status()["events"] - head["events"], "new events")
+    expect_equal(numbers(path), [2], "generations")
+    expect_equal(verified(path)["events"], node.status()["events"], "events")
+
+
+if __name__ == "__main__":
+    main()
