@@ -203,6 +203,7 @@ unit_tests += {
     ],
     'sources': files(
       'storage/log_fixture.c',
+      'storage/rows_fixture.c',
       'storage/disk/disk_fixture.c',
     ),
   },
