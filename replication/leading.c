@@ -338,13 +338,20 @@ static struct instant stalled_at(const struct replica *replica)
     return instant_add(voting->write_began, duration_ms(ms + transfer_ms(bytes)));
 }
 
+// A TERM is reported before the head of its chunk, so it can be the first sign of another leader.
+static bool has_foreign_slot(const struct replica *replica)
+{
+    uint64_t own_head = replica->series.leading.head;
+    return series_head(replica) > own_head || replica->series.term.id.counter > own_head;
+}
+
 static void check_term(struct replica *replica)
 {
     struct series_state *series = &replica->series;
     struct leading_state *state = &series->leading;
     if (!series->is_able || state->series != series->open) {
         leading_end(replica, "it can no longer vote");
-    } else if (series_head(replica) > state->head && !IS_PLANTED(PLANTED_TERM_SURVIVES_SLOT)) {
+    } else if (has_foreign_slot(replica) && !IS_PLANTED(PLANTED_TERM_SURVIVES_SLOT)) {
         leading_end(replica, "another leader has stored events");
     } else if (!voters_equal(&state->voters, &series->term.voters)) {
         if (IS_PLANTED(PLANTED_VOTERS_WITHOUT_PREPARE)) {

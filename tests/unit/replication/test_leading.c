@@ -115,6 +115,30 @@ START_TEST(the_next_term_begins_above_the_lease)
 }
 END_TEST
 
+// The driver reports the events of a chunk before the head that it moves. A chunk that a former
+// source has sent may still arrive, while this node is opening its term or serving.
+START_TEST(a_later_term_of_another_leader_ends_the_term_before_the_head_moves)
+{
+    fixture_open();
+    fixture_lead();
+    struct term_event later = fixture.term;
+    if (_i == 1) {
+        fixture_restart(false);
+        fixture_stand();
+        fixture_send_voting(2, fixture_grant(2, VOTING_PREPARE));
+        fixture_finish_write(0);
+        ck_assert_int_eq(fixture_status().phase, SERIES_OPENING);
+    }
+    later.leader = 2;
+    later.id.counter = later.lease + 5;
+    later.lease += COUNTER_LEASE_STEP;
+    fixture_step((struct replica_event){.kind = REPLICA_TERM_EVENT, .term = later});
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADERLESS);
+    ck_assert_uint_lt(promise_up_to(later.id.counter), later.id.counter);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(a_changed_incarnation_is_replaced_and_ends_the_term)
 {
     fixture_open();
@@ -325,6 +349,7 @@ int main(void)
     suite_add_loop(suite, a_vote_counts_only_for_its_ballot_serial_and_incarnation, 0, 3);
     suite_add(suite, promises_stay_below_the_open_slot_and_the_lease);
     suite_add(suite, the_next_term_begins_above_the_lease);
+    suite_add_loop(suite, a_later_term_of_another_leader_ends_the_term_before_the_head_moves, 0, 2);
     suite_add(suite, a_changed_incarnation_is_replaced_and_ends_the_term);
     suite_add_loop(suite, a_leader_that_cannot_serve_says_so, 0, 4);
     suite_add(suite, a_slow_leader_stays_if_the_others_have_no_majority);
