@@ -8,6 +8,7 @@
 #include "storage/read/read_trimmed.h"
 #include "storage/read/remaining.h"
 #include "storage/read/steps.h"
+#include "storage/store_state.h"
 
 static int check_passed_chunks(struct store *store, struct reason *reason)
 {
@@ -61,6 +62,19 @@ static bool must_wait_for_trim(const struct row_reader *reader, const struct row
            !version_vector_covers(&reader->watermark.vector, lookup->trim_id);
 }
 
+// Returns the ordinal of the log once the trim's slot is published. Returns 0 if the log lacks that
+// slot: a start that cuts a strand off keeps its removals, and no commit need ever follow.
+static uint64_t await_slot(struct store *store, struct event_id trim)
+{
+    pthread_mutex_lock(&store->publishing);
+    pthread_mutex_unlock(&store->publishing);
+    pthread_mutex_lock(&store->published.lock);
+    bool is_held = version_vector_covers(&store->published.vector, trim);
+    uint64_t ordinal = is_held ? store->published.ordinal : 0;
+    pthread_mutex_unlock(&store->published.lock);
+    return ordinal;
+}
+
 static bool has_rows(void *context, struct event_id id)
 {
     return remaining_has_rows(context, id);
@@ -74,13 +88,16 @@ static int answer_lookups(struct remaining *remaining, struct row_reader *reader
         row_reader_prefetch(reader, &read->lookups[i]);
     }
     for (uint32_t i = 0; i < read->lookups_count; i++) {
-        int err = answer_lookup(remaining, reader, &read->lookups[i], &read->reason);
+        struct row_lookup *lookup = &read->lookups[i];
+        int err = answer_lookup(remaining, reader, lookup, &read->reason);
         if (err) {
             return err;
         }
-        if (must_wait_for_trim(reader, &read->lookups[i])) {
-            read->lookups[i].has_waited = true;
-            read->ordinal_end = reader->watermark.ordinal + 1;
+        uint64_t ordinal =
+            must_wait_for_trim(reader, lookup) ? await_slot(remaining->store, lookup->trim_id) : 0;
+        if (ordinal > reader->watermark.ordinal) {
+            lookup->has_waited = true;
+            read->ordinal_end = ordinal;
             return READ_AGAIN;
         }
     }

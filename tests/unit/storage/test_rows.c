@@ -5,6 +5,7 @@
 #include "proto/model/namespace_row.h"
 #include "storage/index/internal.h"
 #include "storage/indexer/indexer.h"
+#include "storage/keys.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/rows_fixture.h"
@@ -464,6 +465,60 @@ START_TEST(a_trim_after_a_seal_leaves_the_numbers_of_the_next_series)
 }
 END_TEST
 
+// Asks as a reader does that has seen nothing of the log, so only a trim can make it wait.
+static uint64_t version_beside_trim(struct world *world, uint64_t floor)
+{
+    struct trimmed trimmed = {0};
+    struct row_lookup lookup = version_lookup(SPACE_NAMES[0]);
+    lookup.trimmed = &trimmed;
+    lookup.counts_removals = true;
+    ck_assert_int_ge(look_up(world, &lookup, 1, false), 0);
+    ck_assert_uint_eq(trimmed.floor, floor);
+    trimmed_deinit(&trimmed);
+    return lookup.row.number;
+}
+
+START_TEST(a_lookup_waits_for_all_commits_up_to_a_trim)
+{
+    struct world world;
+    world_init(&world, 1, DISK_KIND_MEMORY);
+    commit_keyed(&world, 2);
+    ck_assert_uint_eq(version_of(&world, true), 2);
+    commit_keyed(&world, 1);
+    commit_keyed(&world, 1);
+    trim_up_to(&world, 3, world.clock - 1, true);
+    ck_assert_uint_eq(version_beside_trim(&world, 3), 4);
+    world_deinit(&world);
+}
+END_TEST
+
+// The start cuts the series off at a missing write, and keeps the later removals. The trim's slot
+// only comes back from a peer, and there may be none.
+START_TEST(a_lookup_does_not_wait_for_a_trim_whose_slot_was_cut_off)
+{
+    struct world world;
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    uint8_t arrival[ARRIVAL_KEY_LENGTH];
+    world_init(&world, 1, DISK_KIND_MEMORY);
+    commit_keyed(&world, 2);
+    struct event_id missing = commit_keyed(&world, 1)->row.id;
+    event_id_encode_key(missing, key);
+    store_be64(arrival, store_port_ordinal(world.log.port));
+    trim_up_to(&world, 1, missing.counter - 3, true);
+    fixture_abandon(&world.log);
+    struct disk_medium *medium = world.log.log_medium;
+    ck_assert_int_eq(disk_medium_remove(medium, LOG_CHUNKS, bytes_of(key, sizeof key)), 0);
+    ck_assert_int_eq(disk_medium_remove(medium, LOG_ARRIVALS, bytes_of(arrival, sizeof arrival)),
+                     0);
+    world.log.config.has_peers = true;
+    world_open(&world);
+    ck_assert(!version_vector_covers(store_port_vector(world.log.port), missing));
+    ck_assert_uint_eq(version_of(&world, true), 2);
+    ck_assert_uint_eq(version_beside_trim(&world, 1), 2);
+    world_deinit(&world);
+}
+END_TEST
+
 // Plain names fill the first page of the listing, so a later step meets the key.
 START_TEST(a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits)
 {
@@ -534,6 +589,8 @@ int main(void)
     suite_add(suite, rows_follow_the_model_on_rocksdb);
     suite_add(suite, a_lookup_tells_plain_namespaces_from_new_ones_without_a_flush);
     suite_add(suite, half_a_request_is_never_seen);
+    suite_add(suite, a_lookup_waits_for_all_commits_up_to_a_trim);
+    suite_add(suite, a_lookup_does_not_wait_for_a_trim_whose_slot_was_cut_off);
     suite_add(suite, the_search_for_an_old_sequence_is_bounded);
     suite_add(suite, lookups_continue_when_a_damaged_chunk_is_given_up);
     suite_add(suite, a_damaged_chunk_fails_lookups_until_it_is_repaired);
