@@ -192,6 +192,16 @@ static bool is_replaced(const struct segment *segment, const struct group_record
     return is_behind(&own, record) || record->attempts > own.attempts;
 }
 
+// Whether the record describes the delay that the segment waits out here. Its writer may have
+// inherited that delay, and shortened it by a clock that is ahead.
+static bool is_same_delay(const struct segment *segment, const struct group_record *record)
+{
+    const struct group_record own = record_of(segment);
+    return segment->state == SEGMENT_DELAYED && (own.ending & (TAIL_REFUSED | TAIL_FAILED)) &&
+           record->ending == own.ending && record->attempts == own.attempts &&
+           record->failures == own.failures;
+}
+
 // A consumer that got the event here keeps it, and only the failures carry over. ERR_MEMORY.
 static int apply_record(struct group *group, struct segment *segment,
                         const struct group_record *record)
@@ -210,6 +220,9 @@ static int apply_record(struct group *group, struct segment *segment,
         struct consumer *holder = consumer_find(group, record->holder);
         struct group_record restored = *record;
         restored.due = record->is_pending && !holder ? BEFORE_ALL : record->due;
+        if (is_same_delay(segment, record) && segment->due.ns > restored.due.ns) {
+            restored.due = segment->due;
+        }
         restored.attempts =
             record->attempts > segment->attempts ? record->attempts : segment->attempts;
         segment_restore(group, segment, &restored, holder);

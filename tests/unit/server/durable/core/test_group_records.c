@@ -128,6 +128,22 @@ START_TEST(an_older_record_does_not_undo_a_later_state)
 }
 END_TEST
 
+// Another coordinator inherits the delay, finds it over by its fast clock, and records that.
+START_TEST(a_record_of_the_same_failure_does_not_shorten_its_delay)
+{
+    ck_assert(nack(&fixture, HOLDER, 1, 1, 1, 5000, ""));
+    group_pause(fixture.group, true);
+    ck_assert_uint_eq(record_all(), 2);
+    group_pause(fixture.group, false);
+    records[0].due = fixture.now;
+    inherit_all();
+    join(&fixture, OTHER, 10);
+    ck_assert_str_eq(group_does(&fixture), "2<1.5");
+    wait_ms(&fixture, 5000);
+    ck_assert_str_eq(group_does(&fixture), "2<1.1#2");
+}
+END_TEST
+
 START_TEST(inherited_leases_end_in_the_order_of_their_times)
 {
     uint64_t counted;
@@ -263,6 +279,8 @@ int main(void)
     suite_add_story(suite, records_are_passed_on_until_the_reader_has_passed_their_events, setup,
                     teardown);
     suite_add_story(suite, an_older_record_does_not_undo_a_later_state, setup, teardown);
+    suite_add_story(suite, a_record_of_the_same_failure_does_not_shorten_its_delay, setup,
+                    teardown);
     suite_add_story(suite, inherited_leases_end_in_the_order_of_their_times, setup, teardown);
     suite_add_story(suite, a_large_tail_is_written_less_often, setup, teardown);
     suite_add_story(suite, a_later_checkpoint_ends_an_inherited_lease, setup, teardown);
