@@ -1,4 +1,4 @@
-// An actor exists if the node's cursor has an entry for it.
+// The node has events of an actor if its cursor has an entry for that actor.
 
 #include "client-cli/common/ambiguous_id.h"
 
@@ -55,8 +55,8 @@ int ambiguous_id_check(const struct cli *cli, const char *option, const char *te
     }
     char digits[EVENT_ID_TEXT_LENGTH + 1];
     event_id_format(id, digits);
-    cli_say("%s: '%s' looks like a time, but %s takes an id, and there is no actor %u. To start at "
-            "a time, use --since 2026-11-21; for the id, write %s",
+    cli_say("%s: '%s' looks like a time, but %s takes an id, and this node has no events of "
+            "actor %u. To start at a time, use --since 2026-11-21; for the id, write %s",
             option, text, option, id.actor, digits);
     return STATUS_USAGE;
 }

@@ -3,7 +3,7 @@
 
 #include "client-cli/common/command.h"
 
-// Refuses an id that could be meant as a time, unless its actor exists. Only such an id needs a
-// connection; any other `text`, or NULL, passes. Returns 0, or prints an error and returns the exit
-// status.
+// Refuses an id that could be meant as a time, unless the node has events of its actor. Only such
+// an id needs a connection; any other `text`, or NULL, passes. Returns 0, or prints an error and
+// returns the exit status.
 int ambiguous_id_check(const struct cli *cli, const char *option, const char *text);

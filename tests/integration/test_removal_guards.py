@@ -111,6 +111,7 @@ def reads_refuse_such_an_id_unless_its_actor_exists(folder):
     for command in (*readers, *durable, "consume --subscription u --from"):
         result = server.weir(*command.split(), "2020-11", status=USAGE)
         expect(digits("2020-11") in result.stderr, "the id's digits are not offered", result)
+        expect("this node has no events of actor 11" in result.stderr, "a wrong reason", result)
     server.weir("exec", "--subscription", "u", "--from", "2020-11", "--", "true", status=USAGE)
     for command in (*readers, *durable):
         server.weir(*command.split(), "2020-7")

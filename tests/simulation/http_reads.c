@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "proto/text/calendar.h"
+#include "proto/text/moment.h"
 #include "server/frontend/http/cursor.h"
 #include "tests/simulation/http_exchange.h"
 #include "tests/simulation/memory.h"
@@ -68,6 +69,18 @@ static void choose_form(struct http_gateway *gateway, const struct request_subsc
                              : (enum read_form)gateway_below(gateway, read->page_limit > 0 ? 3 : 2);
 }
 
+// The short form is for people, and a node may refuse it if it looks like a time. A program sends
+// the digits that it has got.
+static void add_start_id(struct http_gateway *gateway, struct event_id id)
+{
+    char text[EVENT_ID_SHORT_LENGTH_MAX + EVENT_ID_TEXT_LENGTH + 1];
+    event_id_format_short(id, text);
+    if (moment_resembles_id(bytes_of_text(text), &id)) {
+        event_id_format(id, text);
+    }
+    text_add(&gateway->target, "&from=%s", text);
+}
+
 static void add_start(struct http_gateway *gateway, const struct request_subscribe *subscribe)
 {
     struct gateway_read *read = &gateway->read;
@@ -81,8 +94,7 @@ static void add_start(struct http_gateway *gateway, const struct request_subscri
         memory_must(buffer_append(out, buffer_bytes(&read->cursor_text)));
         text_add(out, "%s", is_header ? "\r\n" : "");
     } else if (subscribe->start == START_AT_ID) {
-        text_add(&gateway->target, "&from=%" PRIu64 ".%u", subscribe->start_id.counter,
-                 subscribe->start_id.actor);
+        add_start_id(gateway, subscribe->start_id);
     }
     if (subscribe->number_min > 0) {
         text_add(&gateway->target, "&from-number=%" PRIu64, subscribe->number_min);

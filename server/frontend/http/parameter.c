@@ -62,12 +62,12 @@ int http_ambiguous_id_check(struct http *http, const char *name, struct bytes te
         return 0;
     }
     event_id_format(id, digits);
-    return http_answer_problem(http, &HTTP_BAD_PARAMETER,
-                               "%s: '%.*s' looks like a time, but %s takes an id, and there is no "
-                               "actor %u. To start at a time, use since=2026-11-21; for the id, "
-                               "write %s",
-                               name, (int)text.length, (const char *)text.data, name, id.actor,
-                               digits);
+    return http_answer_problem(
+        http, &HTTP_BAD_PARAMETER,
+        "%s: '%.*s' looks like a time, but %s takes an id, and this node "
+        "has no events of actor %u. To start at a time, use since=2026-11-21; for the id, "
+        "write %s",
+        name, (int)text.length, (const char *)text.data, name, id.actor, digits);
 }
 
 static int refuse_value(struct http *http, const struct http_parameter *parameter, const char *what)

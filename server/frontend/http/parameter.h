@@ -27,7 +27,8 @@ int http_parameters_end(struct http *http, const struct http_target *target) MUS
 // Refuses a request that has a body: a condition in it must not be ignored.
 int http_body_refuse(struct http *http, const struct http_request *request) MUST_CHECK;
 
-// Refuses an event id that could be meant as a time, unless its actor exists. Other text passes.
+// Refuses an event id that could be meant as a time, unless the node has events of its actor.
+// Other text passes.
 int http_ambiguous_id_check(struct http *http, const char *name, struct bytes text) MUST_CHECK;
 
 // Whether the value is a moment that depends on this node's clock.
