@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "client/core/events.h"
+#include "server/session/service_state.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -35,6 +36,7 @@ struct latest_reader {
     bool is_asked;
     bool is_listed;
     struct instant looked_at;
+    uint64_t tails_version; // of the node, at the request
     struct version_vector start;
     struct version_vector floor;        // the node must know these events
     struct event_id known[NAMES_COUNT]; // the values in `floor`
@@ -129,22 +131,48 @@ static void take_event(struct latest_reader *reader, const struct received_event
     }
 }
 
+// A node lists the values again when a seal changes the events that it hides. As in the first
+// listing, the cursor then passes events whose successors are still to come.
+static bool is_successor_due(const struct latest_reader *reader,
+                             const struct version_vector *cursor, unsigned name,
+                             struct event_id lacking)
+{
+    struct world *world = reader->client.world;
+    const struct machine *machine = world->machines[reader->client.machine];
+    const struct version_vector *served = store_port_served(machine->service->port);
+    if (machine->service->tails_version == reader->tails_version) {
+        return false;
+    }
+    struct event_id values[NAMES_COUNT];
+    find_values(reader, served, true, values);
+    return event_id_compare(values[name], lacking) > 0 &&
+           !version_vector_covers(cursor, values[name]);
+}
+
 // The view must have the value of each name. After a notice it may lack a value that a removed
 // event has superseded.
 static void check_view(struct latest_reader *reader, struct bytes encoded)
 {
     struct version_vector cursor = {0};
     struct event_id due[NAMES_COUNT];
-    buffer_clear(&reader->cursor);
-    memory_must(buffer_append(&reader->cursor, encoded));
-    memory_must(version_vector_decode(&encoded, &cursor));
+    struct bytes rest = encoded;
+    bool is_complete = true;
+    memory_must(version_vector_decode(&rest, &cursor));
     memory_must(version_vector_merge(&cursor, &reader->floor));
     find_values(reader, &cursor, reader->was_told, due);
     for (unsigned name = 0; name < NAMES_COUNT; name++) {
-        if (event_id_compare(reader->values[name], due[name]) < 0 &&
-            is_kept(reader->client.world, due[name])) {
+        if (event_id_compare(reader->values[name], due[name]) >= 0 ||
+            !is_kept(reader->client.world, due[name])) {
+            continue;
+        }
+        is_complete = false;
+        if (!is_successor_due(reader, &cursor, name, due[name])) {
             violate(reader, "lacks", due[name]);
         }
+    }
+    if (is_complete) {
+        buffer_clear(&reader->cursor);
+        memory_must(buffer_append(&reader->cursor, encoded));
     }
     version_vector_deinit(&cursor);
 }
@@ -221,6 +249,7 @@ static void ask(struct latest_reader *reader)
     memset(reader->given, 0, sizeof reader->given);
     reader->last = (struct event_id){0};
     reader->is_listed = false;
+    reader->tails_version = world->machines[reader->client.machine]->service->tails_version;
     wanted_fill(&reader->wanted, &request.subscribe);
     request.subscribe.is_latest = true;
     request.subscribe.end = below(reader, 2) ? END_NOW : END_NEVER;
