@@ -232,7 +232,8 @@ void cluster_access_raise_alarms(const struct cluster *cluster, struct alarm_set
                     "clients need a token in this cluster, but this node does not know all "
                     "tokens yet, and serves only its Unix socket: %s",
                     is_full ? "its disk is full, so free disk space"
-                            : "connect it to the other members");
+                            : "connect it to the other members. If the member that turned access "
+                              "on is lost, run weir access on at this node");
         return;
     }
     if (!address || address[0] == '\0') {

@@ -122,6 +122,25 @@ uint32_t access_book_rights(const struct access_book *book, const struct machine
     return latest ? latest->rights : hash ? 0 : ACCESS_ALL;
 }
 
+bool access_book_is_lost(const struct access_book *book, const struct uuid *on)
+{
+    const struct world *world = book->world;
+    bool was_stored = false;
+    for (uint32_t i = 0; i < book->count; i++) {
+        const struct rule *rule = &book->rules[i];
+        if (rule->kind != ACCESS_SWITCHED_ON || !uuid_equal(&rule->about, on)) {
+            continue;
+        }
+        was_stored = true;
+        for (unsigned k = 0; k < world->machines_count; k++) {
+            if (!world->machines[k]->is_up || is_held(book, world->machines[k], rule)) {
+                return false;
+            }
+        }
+    }
+    return was_stored;
+}
+
 void access_book_check(const struct access_book *book, const struct machine *machine,
                        const uint8_t hash[HMAC_LENGTH], uint32_t needed, struct instant at)
 {

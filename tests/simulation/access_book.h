@@ -7,6 +7,7 @@
 #include "tests/simulation/history.h"
 
 struct machine;
+struct uuid;
 struct world;
 
 struct access_book;
@@ -28,6 +29,9 @@ enum {
 };
 uint32_t access_book_rights(const struct access_book *book, const struct machine *machine,
                             const uint8_t hash[HMAC_LENGTH]);
+
+// Whether this ON was stored, all machines are up, and none of them holds it.
+bool access_book_is_lost(const struct access_book *book, const struct uuid *on);
 
 // Somebody was served at that instant, and needed those rights. Changes that had just come to the
 // machine are passed over.

@@ -175,6 +175,24 @@ static bool enter(struct visitor *visitor, unsigned machine, struct token *token
     return plain_client_connect(&visitor->client, machine);
 }
 
+// A node that has heard of an ON stays closed until it holds one. If every copy of that ON is lost,
+// the operator turns access on again, as the alarm access_closed says.
+static bool replace_lost_on(struct tokens *tokens, unsigned index)
+{
+    const struct machine *machine = tokens->world->machines[index];
+    struct visitor *administrator = &tokens->visitors[0];
+    if (!machine->is_up || !machine->service->cluster->access.is_closed ||
+        !access_book_is_lost(tokens->world->access, &machine->service->cluster->access.heard)) {
+        return false;
+    }
+    plain_client_close(&administrator->client);
+    if (plain_client_connect(&administrator->client, index)) {
+        set_next(administrator, PATIENCE_MS);
+        administer(administrator, ACCESS_ON, 0);
+    }
+    return true;
+}
+
 // The first guest tries all tokens on all machines, the others have gone.
 static void try_next(struct visitor *visitor)
 {
@@ -184,6 +202,11 @@ static void try_next(struct visitor *visitor)
     struct token *token = number < tokens->count ? &tokens->known[number] : NULL;
     if (visitor != &tokens->visitors[ADMINISTRATORS] ||
         tokens->tried == places * tokens->world->machines_count) {
+        return;
+    }
+    if (replace_lost_on(tokens, tokens->tried / places)) {
+        tokens->tried = 0;
+        set_next(visitor, PATIENCE_MS);
         return;
     }
     if (token && !token->is_known) {
