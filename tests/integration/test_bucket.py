@@ -345,7 +345,7 @@ def a_command_gives_keys_and_runs_again_for_new_ones(folder):
 
 @test
 def the_command_line_does_not_link_libcurl(folder):
-    expect(b"libcurl" not in subprocess.check_output(["readelf", "-d", CLI]), "it slows every start")
+    expect(b"libcurl" not in subprocess.check_output(["readelf", "-d", CLI]), "a slower start")
 
 
 if __name__ == "__main__":
