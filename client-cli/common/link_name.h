@@ -4,7 +4,8 @@
 #include <stdbool.h>
 #include <string.h>
 
-#define LINK_FOLDER "/.links"        // a link's position is in LINK_FOLDER/NAME at its target
+#include "proto/base/link_folder.h"
+
 #define LINK_BOOKMARK_PREFIX "link." // and NAME: its durable subscription at its source
 #define LINK_NAME_RULE "use 1 to 64 letters, digits, - and _, beginning with a letter or digit"
 
@@ -17,10 +18,4 @@ static inline bool link_name_is_valid(const char *name)
         strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_");
     return length > 0 && length <= LINK_NAME_BYTES_MAX && name[length] == '\0' && name[0] != '-' &&
            name[0] != '_';
-}
-
-// Whether the namespace or pattern, which need not end with a NUL, lies in LINK_FOLDER.
-static inline bool link_folder_has(const void *name, size_t length)
-{
-    return length >= sizeof LINK_FOLDER && memcmp(name, LINK_FOLDER "/", sizeof LINK_FOLDER) == 0;
 }

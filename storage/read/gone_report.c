@@ -1,5 +1,6 @@
 #include "storage/read/gone_report.h"
 
+#include "proto/base/link_folder.h"
 #include "proto/model/gone_notice.h"
 #include "proto/model/removal.h"
 
@@ -15,21 +16,29 @@ void report_clear(struct gone_report *report)
 }
 
 // The report is certain if any of its losses is, and then has the names of such a loss.
+//
+// Links trim their positions all the time, and some readers ignore that. So losses within
+// LINK_FOLDER count as those of one pattern, and other names are preferred to it.
 static int report_add_names(struct gone_report *report, const struct loss *loss)
 {
     bool is_first = report->names.length == 0;
     bool was_maybe = is_first || (report->flags & GONE_MAYBE);
     bool is_maybe = loss->flags & GONE_MAYBE;
     bool are_other = !is_first && !bytes_equal(buffer_bytes(&report->names), loss->names);
-    report->flags |= loss->flags | (are_other ? GONE_SEVERAL | GONE_PARTLY : 0);
+    bool had_positions = link_folder_has(report->names.data, report->names.length);
+    bool has_positions = link_folder_has(loss->names.data, loss->names.length);
+    bool widens = are_other && had_positions && has_positions;
+    report->flags |=
+        loss->flags | (are_other ? GONE_PARTLY : 0) | (are_other && !widens ? GONE_SEVERAL : 0);
     if (!was_maybe || !is_maybe) {
         report->flags &= ~(uint32_t)GONE_MAYBE;
     }
-    if (!is_first && (!was_maybe || is_maybe)) {
+    bool is_better = was_maybe == is_maybe ? had_positions && !has_positions : was_maybe;
+    if (!is_first && !widens && !is_better) {
         return 0;
     }
     buffer_clear(&report->names);
-    return buffer_append(&report->names, loss->names);
+    return buffer_append(&report->names, widens ? bytes_of_text(LINK_FOLDER "/**") : loss->names);
 }
 
 int report_add(struct gone_report *report, const struct loss *loss)

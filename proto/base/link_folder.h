@@ -1,0 +1,13 @@
+// The folder in which links between clusters keep their positions.
+#pragma once
+
+#include <stdbool.h>
+#include <string.h>
+
+#define LINK_FOLDER "/.links" // a link's position is in LINK_FOLDER/NAME at its target
+
+// Whether the namespace or pattern, which need not end with a NUL, lies in LINK_FOLDER.
+static inline bool link_folder_has(const void *name, size_t length)
+{
+    return length >= sizeof LINK_FOLDER && memcmp(name, LINK_FOLDER "/", sizeof LINK_FOLDER) == 0;
+}
