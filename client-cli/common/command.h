@@ -19,12 +19,13 @@ enum {
     STATUS_NOT_FOUND = 5,
     STATUS_NOT_EQUAL = 6, // the members of the cluster do not hold the same
     STATUS_TIMED_OUT = 7,
-    STATUS_SKIPPED = 8,     // produced, but for lines that were passed over as asked
-    STATUS_NOT_CURRENT = 9, // saved or removed, but other members may have newer events
-    STATUS_CONFLICT = 10,   // the namespace is not at the expected version
-    STATUS_FENCED = 11,     // the producer's epoch is stale, or its sequence has a gap
-    STATUS_GONE = 12,       // --on-gone fail: events were removed or lost
-    STATUS_SIGNAL = 128,    // plus the signal's number
+    STATUS_SKIPPED = 8,       // produced, but for lines that were passed over as asked
+    STATUS_NOT_CURRENT = 9,   // saved or removed, but other members may have newer events
+    STATUS_CONFLICT = 10,     // the namespace is not at the expected version
+    STATUS_FENCED = 11,       // the producer's epoch is stale, or its sequence has a gap
+    STATUS_GONE = 12,         // --on-gone fail: events were removed or lost
+    STATUS_NO_RESOURCES = 13, // link: out of memory or threads, so a restart may help
+    STATUS_SIGNAL = 128,      // plus the signal's number
 };
 
 // The key of --output. A command lists the option in its table, with its own help text, and

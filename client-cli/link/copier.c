@@ -4,7 +4,6 @@
 
 #include <assert.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -19,7 +18,6 @@ enum {
     PAUSE_MAX_MS = 60000,
     BOOKMARK_MS = 60000,
     TRIM_EVERY = 100, // positions
-    TEXT_SIZE = 768,
     NAME_SHOWN_SIZE = 96,
 };
 
@@ -35,6 +33,7 @@ int copier_init(struct copier *copier, const struct copier_config *config, struc
     };
     snprintf(copier->name, sizeof copier->name, LINK_FOLDER "/%s", config->rules.name);
     link_pace_init(&copier->pace, config->seed);
+    copier_stall_clear(copier);
     if (!config->is_reset) {
         snprintf(copier->next.run, sizeof copier->next.run, "%016" PRIx64,
                  random_u64(&copier->pace.random));
@@ -56,50 +55,7 @@ void copier_deinit(struct copier *copier)
     free(copier->bookmark);
 }
 
-int copier_set_text(char **text, const char *value)
-{
-    char *copy = value ? strdup(value) : NULL;
-    if (value && !copy) {
-        return ERR_MEMORY;
-    }
-    free(*text);
-    *text = copy;
-    return 0;
-}
-
-struct duration copier_interval(const struct copier *copier, int64_t usual_ms)
-{
-    struct duration usual = duration_ms(usual_ms);
-    return usual.ns < copier->config.heartbeat.ns ? usual : copier->config.heartbeat;
-}
-
-// --- Messages and failures ---------------------------------------------------------------------
-
-static PRINTF_LIKE(3, 0) void say_list(const struct copier *copier, enum copier_tone tone,
-                                       const char *format, va_list arguments)
-{
-    char text[TEXT_SIZE];
-    message_format_list(text, sizeof text, format, arguments);
-    copier->config.say(copier->config.context, tone, text);
-}
-
-void copier_say(const struct copier *copier, enum copier_tone tone, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    say_list(copier, tone, format, arguments);
-    va_end(arguments);
-}
-
-void copier_stop(struct copier *copier, int status, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    say_list(copier, COPIER_WARNING, format, arguments);
-    va_end(arguments);
-    copier->step = COPIER_STOP;
-    copier->status = status;
-}
+// --- Failures ----------------------------------------------------------------------------------
 
 // Whether the text differs from the last one that was passed with this memory.
 static bool is_news(uint64_t *last, const char *text)
@@ -166,6 +122,13 @@ static char *cursor_after_chosen(const struct copier *copier)
                : link_batch_raise_cursor(batch, copier->next.cursor);
 }
 
+// The reason that a position gives for being stuck, or "". Copies prove that an obstacle is gone,
+// but not that a stall has ended.
+static const char *stuck_text(const struct copier *copier, bool has_copies)
+{
+    return copier->next.stuck[0] && !has_copies ? copier->next.stuck : copier_stall_text(copier);
+}
+
 static int prepare_transaction(struct copier *copier, struct instant now)
 {
     buffer_clear(&copier->parts);
@@ -180,9 +143,8 @@ static int prepare_transaction(struct copier *copier, struct instant now)
     }
     struct link_position position = copier->next;
     position.cursor = copier->sent_cursor;
-    if (copier->batch.chosen > 0) {
-        position.stuck[0] = '\0';
-    }
+    snprintf(position.stuck, sizeof position.stuck, "%s",
+             stuck_text(copier, copier->batch.chosen > 0));
     buffer_clear(&copier->sent_json);
     struct json_writer to = {.out = &copier->sent_json};
     json_write(&to, "{");
@@ -214,7 +176,7 @@ static int choose_step(struct copier *copier, struct instant now)
         memcpy(copier->next.stuck, obstacle.text, sizeof copier->next.stuck);
     }
     if (copier->batch.count > 0 || instant_reached(copier->write_at, now) ||
-        strcmp(copier->next.stuck, copier->stored.stuck) != 0) {
+        strcmp(stuck_text(copier, false), copier->stored.stuck) != 0) {
         return prepare_transaction(copier, now);
     }
     struct instant bookmark_at = is_bookmark_behind(copier) ? copier->bookmark_at : INSTANT_NEVER;
@@ -230,10 +192,14 @@ static int choose_step(struct copier *copier, struct instant now)
         copier_stop(copier, obstacle.status, "%s", obstacle.text);
     } else if (obstacle.text[0]) {
         copier_fail(copier, STATUS_FAILURE, obstacle.text, now);
+    } else if (instant_reached(copier->stall.leave_at, now)) {
+        copier_start_over(copier, now);
     } else {
         copier->step = COPIER_COLLECT;
         copier->has_waited = true;
-        copier->until = instant_earlier(copier->write_at, bookmark_at);
+        copier->until =
+            instant_earlier(instant_earlier(copier->write_at, bookmark_at),
+                            instant_earlier(copier->stall.probe_at, copier->stall.leave_at));
     }
     return 0;
 }
@@ -244,6 +210,7 @@ int copier_on_subscribed(struct copier *copier, const char *cursor, struct insta
 {
     assert(copier->step == COPIER_SUBSCRIBE);
     copier->subscribed_at = now;
+    copier_stall_note_subscribed(copier);
     copier->has_waited = false;
     int err = copier_set_text(&copier->next.cursor, cursor);
     return err != 0 ? err : choose_step(copier, now);
@@ -278,6 +245,7 @@ static void meet_misfit(struct copier *copier, struct weir_id id, struct weir_by
 int copier_on_event(struct copier *copier, const struct weir_event *event, uint64_t utc_ms)
 {
     assert(copier_has_room(copier));
+    copier_stall_note_passed(copier, event->id.counter);
     struct link_copy copy;
     struct reason reason;
     int outcome = link_copy_init(&copy, &copier->config.rules, event, utc_ms, &reason);
@@ -377,6 +345,7 @@ static int on_stored(struct copier *copier, uint64_t version, struct instant now
     copier->write_at = instant_add(now, copier->config.heartbeat);
     link_position_deinit(&copier->stored);
     copier->stored = copier->next;
+    snprintf(copier->stored.stuck, sizeof copier->stored.stuck, "%s", stuck_text(copier, false));
     copier->stored.cursor = copier->sent_cursor;
     copier->stored.patterns = strdup(copier->next.patterns);
     copier->sent_cursor = NULL;
@@ -425,7 +394,7 @@ static int on_plain_only(struct copier *copier, uint32_t part, struct instant no
 
 static void on_failed(struct copier *copier, const struct weir_produced *answer, struct instant now)
 {
-    char text[TEXT_SIZE];
+    char text[COPIER_TEXT_SIZE];
     if (answer->err == WEIR_ERR_DENIED && answer->has_failed_part && !answer->is_plain_only) {
         message_format(text, sizeof text,
                        "cannot write the position to %s at the target: the token needs --link %s",
@@ -436,6 +405,14 @@ static void on_failed(struct copier *copier, const struct weir_produced *answer,
     copier_fail(copier, cli_status(answer->err), text, now);
 }
 
+// A large request may outlast its time limit or its connection. Other refusals say nothing about
+// the size, and neither does a limit that one copy exceeds.
+static bool may_be_too_large(int err, bool blames_copies)
+{
+    return err == WEIR_ERR_UNKNOWN || err == WEIR_ERR_TIMEOUT || err == WEIR_ERR_CLOSED ||
+           err == WEIR_ERR_IO || (err == WEIR_ERR_LIMIT && !blames_copies);
+}
+
 int copier_on_answer(struct copier *copier, const struct weir_produced *answer, bool is_local,
                      struct instant now)
 {
@@ -443,13 +420,18 @@ int copier_on_answer(struct copier *copier, const struct weir_produced *answer, 
     if (answer->err == 0) {
         return on_stored(copier, copier->version + 1, now);
     }
-    link_pace_note_failed(&copier->pace, copier->batch.chosen_bytes,
-                          (struct duration){now.ns - copier->sent_at.ns});
+    if (answer->err == WEIR_ERR_MEMORY) {
+        return ERR_MEMORY;
+    }
     const struct weir_part *parts = (const void *)copier->parts.data;
     bool blames_copies = is_local ? copier->batch.chosen > 0
                                   : answer->has_failed_part &&
                                         answer->failed_part >= position_parts_count(copier) &&
                                         answer->failed_part < copier->parts.length / sizeof *parts;
+    if (copier->batch.chosen > 0 && may_be_too_large(answer->err, blames_copies)) {
+        link_pace_note_failed(&copier->pace, copier->batch.chosen_bytes,
+                              (struct duration){now.ns - copier->sent_at.ns});
+    }
     if (answer->is_plain_only && blames_copies &&
         parts[answer->failed_part].expect == WEIR_EXPECT_ANY) {
         return on_plain_only(copier, answer->failed_part, now);

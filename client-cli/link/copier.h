@@ -15,8 +15,9 @@ enum copier_step {
     COPIER_READ_BOOKMARK, // at the source: copier_on_bookmark
     COPIER_SUBSCRIBE,     // from `next.cursor`, or if that is NULL from the start that the user
                           // has chosen: copier_on_subscribed
-    COPIER_COLLECT,       // wait for notices, but not beyond `until`: copier_on_event and
-                          // copier_on_gone, and then copier_on_collected
+    COPIER_COLLECT,       // ask copier_begin_probe. Wait for notices, but not beyond `until`:
+                          // copier_on_event, _gone, _waiting, _caught_up and _probe, and then
+                          // copier_on_collected
     COPIER_SEND,          // `parts` as a transaction, within `timeout_ms`: copier_on_answer
     COPIER_MOVE_BOOKMARK, // to `stored.cursor`: copier_on_bookmark_moved
     COPIER_STOP,          // with the exit status `status`
@@ -33,6 +34,8 @@ struct copier_config {
     bool has_start;    // a reset replaces the cursor
     bool skips_misfits;
     bool fails_on_gone;
+    bool is_target_remote;
+    bool has_several_sources; // addresses, so a foreign cluster may be the fault of only one
     struct duration heartbeat;
     uint64_t seed;
     void (*say)(void *context, enum copier_tone tone, const char *text);
@@ -60,6 +63,18 @@ struct copier_obstacle {
     int status;                 // 0: try again later; otherwise stop with this exit status
 };
 
+// Why the source holds events back, although its subscription works.
+struct copier_stall {
+    char cut_off[LINK_STUCK_SIZE]; // empty unless the last probe was refused
+    struct instant probe_at;
+    struct instant probed_at;
+    struct weir_id awaited;        // as in WEIR_MARK_WAITING; zeros: stable order does not wait
+    struct instant overdue_at;     // from then on, another mark confirms that wait
+    char overdue[LINK_STUCK_SIZE]; // empty until it is confirmed
+    struct instant leave_at;       // when the next node is tried
+    struct link_pace pace;         // only for the pauses between nodes
+};
+
 struct copier {
     enum copier_step step;
     struct instant until;
@@ -72,6 +87,7 @@ struct copier {
     struct copier_cluster source;
     char target[WEIR_UUID_TEXT_SIZE];
     struct link_pace pace;
+    struct copier_stall stall;
     struct instant subscribed_at; // INSTANT_NEVER: there is no subscription
     uint64_t warned;              // hash of the last failure's text; 0: the link works
     uint64_t remarked;            // hash of the last text that may recur while it works
@@ -118,7 +134,7 @@ int copier_on_position(struct copier *copier, uint64_t version, const struct wei
                        struct copier_time time) MUST_CHECK;
 
 // `cursor` is NULL if there is no bookmark.
-int copier_on_bookmark(struct copier *copier, const char *cursor) MUST_CHECK;
+int copier_on_bookmark(struct copier *copier, const char *cursor, struct instant now) MUST_CHECK;
 
 // `cursor` is the place where the subscription begins.
 int copier_on_subscribed(struct copier *copier, const char *cursor, struct instant now) MUST_CHECK;
@@ -128,6 +144,15 @@ bool copier_has_room(const struct copier *copier);
 int copier_on_event(struct copier *copier, const struct weir_event *event,
                     uint64_t utc_ms) MUST_CHECK;
 int copier_on_gone(struct copier *copier, const struct weir_gone *gone) MUST_CHECK;
+
+// The marks with these names, in their order among the events.
+void copier_on_waiting(struct copier *copier, struct weir_id awaited, struct instant now);
+void copier_on_caught_up(struct copier *copier, struct instant now);
+
+// Whether the caller must send a barrier to the source now. It does not wait for the answer, which
+// may come after many events. `refusal` is NULL unless the node says that it has no leader.
+bool copier_begin_probe(struct copier *copier, struct instant now);
+void copier_on_probe(struct copier *copier, const char *refusal, struct instant now);
 
 // `cursor` covers exactly the notices so far. `has_caught_up`: one of them said so.
 int copier_on_collected(struct copier *copier, const char *cursor, bool has_caught_up,

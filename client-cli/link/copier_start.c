@@ -28,6 +28,9 @@ void copier_on_connected(struct copier *copier, const struct copier_cluster *sou
         (void)!copier_set_text(&copier->next.cursor, NULL);
         (void)!copier_set_text(&copier->bookmark, NULL);
     }
+    if (strcmp(copier->source.id, source->id) != 0) {
+        copier_stall_clear(copier);
+    }
     copier->source = *source;
     snprintf(copier->next.source, sizeof copier->next.source, "%s", source->id);
     snprintf(copier->target, sizeof copier->target, "%s", target);
@@ -65,6 +68,20 @@ static bool is_or_was(const struct copier_cluster *cluster, const char *id)
     return strcmp(cluster->id, id) == 0;
 }
 
+static void refuse_source(struct copier *copier, struct instant now)
+{
+    char text[LINK_STUCK_SIZE];
+    snprintf(text, sizeof text,
+             "the position at the target belongs to the cluster %s, but the source is %s. Check "
+             "the addresses and the link's name. If the source was wiped or replaced, " ADVICE_FROM,
+             copier->stored.source, copier->next.source);
+    if (copier->config.has_several_sources) {
+        copier_fail(copier, STATUS_FAILURE, text, now);
+    } else {
+        copier_stop(copier, STATUS_FAILURE, "%s", text);
+    }
+}
+
 // Whether the stored position was made with this source and these options. If not, it sets the
 // step.
 static bool check_stored(struct copier *copier, struct instant now)
@@ -80,11 +97,7 @@ static bool check_stored(struct copier *copier, struct instant now)
         return false;
     }
     if (is_foreign) {
-        copier_stop(copier, STATUS_FAILURE,
-                    "the position at the target belongs to the cluster %s, but the source is %s. "
-                    "Check the addresses and the link's name. If the source was wiped or "
-                    "replaced, " ADVICE_FROM,
-                    stored->source, own->source);
+        refuse_source(copier, now);
         return false;
     }
     if (copier->config.is_reset ||
@@ -167,9 +180,10 @@ static int begin_at_start(struct copier *copier)
     if (!copier->config.is_reset && copier->next.cursor && copier->version == 0) {
         return 0;
     }
-    if (!copier->config.is_reset && copier->config.has_start) {
-        copier->step =
-            COPIER_READ_BOOKMARK; // if the target was wiped, that start would skip events
+    // The bookmark tells whether the link has run before. The start would then skip events, or a
+    // remote address may lead to a wrong cluster.
+    if (!copier->config.is_reset && (copier->config.has_start || copier->config.is_target_remote)) {
+        copier->step = COPIER_READ_BOOKMARK;
     } else if (!copier->config.is_reset) {
         say_first_run(copier);
     }
@@ -226,9 +240,25 @@ int copier_on_position(struct copier *copier, uint64_t version, const struct wei
     return err;
 }
 
-int copier_on_bookmark(struct copier *copier, const char *cursor)
+// A wiped cluster is a new one, so only the operator can tell it from a wrong one. The link
+// retries, because another address may be right.
+static void refuse_target(struct copier *copier, struct instant now)
+{
+    char text[LINK_STUCK_SIZE];
+    snprintf(text, sizeof text,
+             "this link has run before, but the remote cluster %s has no position of it. Check "
+             "--remote. If that cluster was wiped or replaces another, " ADVICE_FROM,
+             copier->target);
+    copier_fail(copier, STATUS_FAILURE, text, now);
+}
+
+int copier_on_bookmark(struct copier *copier, const char *cursor, struct instant now)
 {
     assert(copier->step == COPIER_READ_BOOKMARK);
+    if (copier->version == 0 && cursor && copier->config.is_target_remote) {
+        refuse_target(copier, now);
+        return 0;
+    }
     if (copier->version == 0) {
         if (cursor) {
             copier_say(copier, COPIER_WARNING,

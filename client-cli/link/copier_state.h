@@ -1,7 +1,9 @@
-// The functions that copier.c and copier_start.c share.
+// The functions that the files of the copier share.
 #pragma once
 
 #include "client-cli/link/copier.h"
+
+enum { COPIER_TEXT_SIZE = 768 }; // of a message
 
 void copier_say(const struct copier *copier, enum copier_tone tone, const char *format, ...)
     PRINTF_LIKE(3, 4);
@@ -17,3 +19,13 @@ struct duration copier_interval(const struct copier *copier, int64_t usual_ms);
 
 // Replaces *text by a copy of `value`, which may be NULL. ERR_MEMORY.
 int copier_set_text(char **text, const char *value) MUST_CHECK;
+
+// Forgets all stalls, because the source is a new one.
+void copier_stall_clear(struct copier *copier);
+void copier_stall_note_subscribed(struct copier *copier);
+
+// The source has delivered an event with this counter.
+void copier_stall_note_passed(struct copier *copier, uint64_t counter);
+
+// Why the source holds events back, or "".
+const char *copier_stall_text(const struct copier *copier);

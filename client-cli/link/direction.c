@@ -39,7 +39,7 @@ static void print_message(void *context, enum copier_tone tone, const char *text
 // Reports an outcome of the end that is not 0.
 static int report_failure(struct direction *direction, const struct link_end *end, int outcome)
 {
-    if (outcome == WEIR_WOKEN) {
+    if (outcome == WEIR_WOKEN || outcome == ERR_MEMORY) {
         return outcome;
     }
     copier_fail(&direction->copier, cli_status(outcome), end->failure, clock_now());
@@ -96,8 +96,9 @@ static int read_bookmark(struct direction *direction)
 {
     const struct weir_subscription_row *row;
     int outcome = link_end_show(&direction->source, direction->bookmark, &row);
-    return outcome != 0 ? report_failure(direction, &direction->source, outcome)
-                        : copier_on_bookmark(&direction->copier, row ? row->cursor : NULL);
+    return outcome != 0
+               ? report_failure(direction, &direction->source, outcome)
+               : copier_on_bookmark(&direction->copier, row ? row->cursor : NULL, clock_now());
 }
 
 static int move_bookmark(struct direction *direction)
@@ -143,8 +144,8 @@ static int next_notice(struct link_end *source, struct instant until,
 static int read_cursor(struct direction *direction, const char **cursor_out)
 {
     int outcome = weir_resume_cursor(direction->source.weir, direction->subscription, cursor_out);
-    return outcome == 0
-               ? 0
+    return outcome == 0 || outcome == ERR_MEMORY
+               ? outcome
                : link_end_fail(&direction->source, ERR_CORRUPT, "the subscription has no cursor");
 }
 
@@ -181,13 +182,42 @@ static int subscribe_source(struct direction *direction)
                         : copier_on_subscribed(copier, cursor, clock_now());
 }
 
+// A first position or a reset ties the link to the two clusters that happen to be connected.
+static int check_and_subscribe(struct direction *direction)
+{
+    bool ties = direction->copier.version == 0 || direction->copier.config.is_reset;
+    struct link_end *ends[] = {&direction->source, &direction->target};
+    for (size_t i = 0; ties && i < 2; i++) {
+        int outcome = link_end_check_addresses(ends[i]);
+        if (outcome != 0) {
+            return report_failure(direction, ends[i], outcome);
+        }
+    }
+    return subscribe_source(direction);
+}
+
+static int send_probe(struct link_end *source)
+{
+    const struct weir_request_options options = {.size = sizeof options, .never_moves = true};
+    int err = weir_barrier(source->weir, &options, NULL);
+    return err == 0 ? 0 : link_end_fail(source, err, weir_reason_text(source->weir));
+}
+
+// Other errors say nothing about the node's peers: its cluster may be too old for barriers.
+static void take_result(struct direction *direction, const struct weir_result *result)
+{
+    bool is_refused = result->err == WEIR_ERR_BUSY || result->err == WEIR_ERR_FULL;
+    if (result->kind == WEIR_RESULT_BARRIER) {
+        copier_on_probe(&direction->copier, is_refused ? result->text : NULL, clock_now());
+    }
+}
+
 static int take_mark(struct direction *direction, const struct weir_mark *mark)
 {
     if (mark->kind == WEIR_MARK_WAITING) {
-        char text[80];
-        snprintf(text, sizeof text, "stable order waits for actor %u of the source",
-                 mark->at.actor);
-        print_message(direction, COPIER_WARNING, text);
+        copier_on_waiting(&direction->copier, mark->at, clock_now());
+    } else if (mark->kind == WEIR_MARK_CAUGHT_UP) {
+        copier_on_caught_up(&direction->copier, clock_now());
     }
     return mark->kind == WEIR_MARK_GONE ? copier_on_gone(&direction->copier, mark->gone) : 0;
 }
@@ -198,8 +228,9 @@ static int collect_notices(struct direction *direction)
     struct copier *copier = &direction->copier;
     bool has_caught_up = false;
     uint64_t utc_ms = 0;
-    int outcome = 0;
-    for (size_t taken = 0; taken < LINK_BATCH_COPIES_MAX && copier_has_room(copier); taken++) {
+    int outcome = copier_begin_probe(copier, clock_now()) ? send_probe(&direction->source) : 0;
+    for (size_t taken = 0; outcome == 0 && taken < LINK_BATCH_COPIES_MAX && copier_has_room(copier);
+         taken++) {
         const struct weir_notice *notice;
         struct instant until = taken == 0 ? copier->until : (struct instant){0};
         outcome = next_notice(&direction->source, until, &notice);
@@ -213,6 +244,8 @@ static int collect_notices(struct direction *direction)
         } else if (notice->kind == WEIR_NOTICE_MARK) {
             has_caught_up |= notice->mark->kind == WEIR_MARK_CAUGHT_UP;
             err = take_mark(direction, notice->mark);
+        } else if (notice->kind == WEIR_NOTICE_RESULT) {
+            take_result(direction, notice->result);
         }
         if (err != 0) {
             return err;
@@ -257,7 +290,7 @@ static int do_step(struct direction *direction)
     case COPIER_READ_BOOKMARK:
         return read_bookmark(direction);
     case COPIER_SUBSCRIBE:
-        return subscribe_source(direction);
+        return check_and_subscribe(direction);
     case COPIER_COLLECT:
         return collect_notices(direction);
     case COPIER_SEND:
@@ -293,6 +326,10 @@ int direction_run(const struct direction_config *config)
     snprintf(direction.bookmark, sizeof direction.bookmark, LINK_BOOKMARK_PREFIX "%s",
              config->copier.rules.name);
     struct copier_config copier = config->copier;
+    struct connection_addresses sources;
+    connection_options_addresses(config->source, &sources);
+    copier.has_several_sources = sources.count > 1;
+    copier.is_target_remote = config->target->is_remote;
     copier.seed = seed;
     copier.say = print_message;
     copier.context = &direction;
@@ -303,7 +340,7 @@ int direction_run(const struct direction_config *config)
     if (outcome < 0) {
         print_message(&direction, COPIER_WARNING, err_text(outcome));
     }
-    int status = outcome < 0 ? STATUS_FAILURE : direction.copier.status;
+    int status = outcome < 0 ? STATUS_NO_RESOURCES : direction.copier.status;
     link_end_close(&direction.source);
     link_end_close(&direction.target);
     copier_deinit(&direction.copier);

@@ -7,7 +7,7 @@
 struct direction_config {
     const struct cli *cli;
     const char *word;            // for messages: "send" or "receive"
-    struct copier_config copier; // without `seed`, `say` and `context`
+    struct copier_config copier; // without `seed`, `say`, `context` and the facts of addresses
     const struct connection_options *source;
     const struct connection_options *target;
     struct weir_subscribe_options subscribe; // only the order and the start are used

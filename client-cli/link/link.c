@@ -345,7 +345,7 @@ static int run_link(const struct cli *cli, const struct options *options)
     int status = 0;
     if (error != 0) {
         cli_say("cannot start the link: %s", strerror(error));
-        status = STATUS_FAILURE;
+        status = STATUS_NO_RESOURCES;
     }
     for (size_t i = 0; i < started; i++) {
         (void)eventfd_write(stop_fd, 1);

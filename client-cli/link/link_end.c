@@ -46,20 +46,13 @@ static int take_cluster(struct link_end *end)
     return 0;
 }
 
-int link_end_open(struct link_end *end)
+static int open_any(struct link_end *end, const char *const *addresses, size_t count)
 {
     assert(!end->weir);
-    struct connection_addresses addresses;
-    const char *rotated[CONNECTION_ADDRESSES_MAX];
-    connection_options_addresses(end->options, &addresses);
-    end->first = (end->first + 1) % addresses.count;
-    for (size_t i = 0; i < addresses.count; i++) {
-        rotated[i] = addresses.list[(end->first + i) % addresses.count];
-    }
     struct weir_options options = {
         .size = sizeof options,
-        .addresses = rotated,
-        .addresses_count = addresses.count,
+        .addresses = addresses,
+        .addresses_count = count,
         .begins_with_first = true,
         .name = "weir link " WEIR_VERSION,
         .connect_timeout_ms = CONNECT_TIMEOUT_MS,
@@ -84,10 +77,50 @@ int link_end_open(struct link_end *end)
     return take_cluster(end);
 }
 
+int link_end_open(struct link_end *end)
+{
+    struct connection_addresses addresses;
+    const char *rotated[CONNECTION_ADDRESSES_MAX];
+    connection_options_addresses(end->options, &addresses);
+    end->first = (end->first + 1) % addresses.count;
+    for (size_t i = 0; i < addresses.count; i++) {
+        rotated[i] = addresses.list[(end->first + i) % addresses.count];
+    }
+    return open_any(end, rotated, addresses.count);
+}
+
 void link_end_close(struct link_end *end)
 {
     weir_free(end->weir);
     end->weir = NULL;
+}
+
+int link_end_check_addresses(struct link_end *end)
+{
+    struct connection_addresses addresses;
+    connection_options_addresses(end->options, &addresses);
+    const char *own = weir_address(end->weir);
+    for (size_t i = 0; addresses.count > 1 && i < addresses.count; i++) {
+        if (strcmp(addresses.list[i], own) == 0) {
+            continue;
+        }
+        struct link_end other = {
+            .options = end->options, .silence_ms = end->silence_ms, .wake_fd = end->wake_fd};
+        int outcome = open_any(&other, &addresses.list[i], 1);
+        link_end_close(&other);
+        if (outcome == WEIR_WOKEN) {
+            return outcome;
+        }
+        if (outcome == 0 && strcmp(other.cluster.id, end->cluster.id) != 0) {
+            bool is_own_first = strcmp(own, addresses.list[i]) < 0; // the same text at each try
+            char text[LINK_STUCK_SIZE];
+            message_format(text, sizeof text, "%s and %s belong to different clusters: remove one",
+                           is_own_first ? own : addresses.list[i],
+                           is_own_first ? addresses.list[i] : own);
+            return link_end_fail(end, ERR_FOREIGN, text);
+        }
+    }
+    return 0;
 }
 
 int link_end_result(struct link_end *end, int err, uint64_t ticket,

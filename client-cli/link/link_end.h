@@ -20,6 +20,10 @@ struct link_end {
 int link_end_open(struct link_end *end) MUST_CHECK;
 void link_end_close(struct link_end *end);
 
+// Fails if one of the addresses leads to another cluster than the open connection. Addresses that
+// cannot be reached are passed over.
+int link_end_check_addresses(struct link_end *end) MUST_CHECK;
+
 // Sets `failure`, and returns `err`.
 int link_end_fail(struct link_end *end, int err, const char *text);
 

@@ -50,7 +50,7 @@ void link_pace_note_stored(struct link_pace *pace, size_t bytes, struct duration
 
 void link_pace_note_failed(struct link_pace *pace, size_t bytes, struct duration took)
 {
-    bool is_timeout = bytes > 0 && took.ns >= duration_ms(link_pace_timeout_ms(pace, bytes)).ns;
+    bool is_timeout = took.ns >= duration_ms(link_pace_timeout_ms(pace, bytes)).ns;
     pace->timeouts += is_timeout && pace->timeouts < TIMEOUT_DOUBLINGS_MAX;
     halve_bytes(pace);
 }

@@ -20,7 +20,7 @@ uint32_t link_pace_timeout_ms(const struct link_pace *pace, size_t bytes);
 // A transaction of this size was stored, and its answer took this long.
 void link_pace_note_stored(struct link_pace *pace, size_t bytes, struct duration took);
 
-// A transaction of this size has failed after this time.
+// A transaction of this size has failed after this time, perhaps because of its size.
 void link_pace_note_failed(struct link_pace *pace, size_t bytes, struct duration took);
 
 // Counts a failure, and returns a random pause that grows with their number. The first is zero.

@@ -1,15 +1,18 @@
 #!/usr/bin/env python3
 """`weir link`: copies between two clusters, and each case in which it waits or stops."""
 
+import contextlib
 import json
 import os
+import resource
 import shutil
 import signal
 
-from cluster import Member
-from weir_test import SERVER, expect, expect_equal, main, run_weir, test, wait_until
+from cluster import Cluster, Member
+from fault_proxy import FaultProxy
+from weir_test import ROOT, SERVER, expect, expect_equal, main, run_weir, test, wait_until
 
-FAILURE, USAGE, NOT_FOUND, GONE = 1, 2, 5, 12
+FAILURE, USAGE, NOT_FOUND, GONE, NO_RESOURCES = 1, 2, 5, 12, 13
 SALES = ("--send", "/sales/**", "--send-into", "/shop")
 SECONDS = 30
 
@@ -22,7 +25,9 @@ def start(folder, name):
 
 
 def arguments(action, hub, *options):
-    remote = ("--remote", f"127.0.0.1:{hub.port}")
+    """`hub` is a node, or a list of ports."""
+    ports = hub if isinstance(hub, list) else [hub.port]
+    remote = ("--remote", ",".join(f"127.0.0.1:{port}" for port in ports))
     return ("link", action, "shop", *remote, "--heartbeat", "500ms", *options)
 
 
@@ -42,6 +47,14 @@ def wait_for(node, pattern, expected, **more):
 def position(node):
     rows = node.weir("link", "list", "--output", "json").json_lines()
     return rows[0] if rows else {}
+
+
+def wait_for_state(node, state, words=""):
+    def has_state():
+        row = position(node)
+        return row.get("state") == state and words in row.get("stuck", "")
+
+    wait_until(has_state, f"the state {state} {words}", 2 * SECONDS)
 
 
 def bookmark(node):
@@ -239,14 +252,121 @@ def the_bookmark_replaces_a_removed_position(folder):
 @test
 def a_link_that_began_at_the_end_skips_nothing_for_a_wiped_target(folder):
     site, hub = start(folder, "site"), start(folder, "hub")
-    site.produce("/sales/a", "old")
-    process = link(site, hub, *SALES, "--from", "end")
+    hub.produce("/sales/a", "old")
+    options = ("--receive", "/sales/**", "--from", "end")
+    process = link(site, hub, *options)
+    wait_until(lambda: bookmark(hub), "the bookmark", SECONDS)
+    end(process)
+    hub.produce("/sales/a", "backlog")
+    wiped = start(folder, "wiped")
+    link(wiped, hub, *options)
+    wait_for(wiped, "/sales/**", ["backlog"])
+
+
+@test
+def another_remote_cluster_gets_nothing_until_a_reset(folder):
+    site, hub, other = start(folder, "site"), start(folder, "hub"), start(folder, "other")
+    site.produce("/sales/a", "one")
+    process = link(site, hub, *SALES)
     wait_until(lambda: bookmark(site), "the bookmark", SECONDS)
     end(process)
-    site.produce("/sales/a", "backlog")
-    wiped = start(folder, "wiped")
-    link(site, wiped, *SALES, "--from", "end")
-    wait_for(wiped, "/shop/**", ["backlog"])
+    link(site, other, *SALES).stderr.wait_line("has run before.*weir link reset", SECONDS)
+    expect_equal(other.events(), [])
+    site.weir(*arguments("reset", other, *SALES, "--from", "beginning"))
+    wait_for(other, "/shop/**", ["one"])
+
+
+@test
+def an_address_of_another_cluster_is_named_and_passed_over(folder):
+    site, hub, other = start(folder, "site"), start(folder, "hub"), start(folder, "other")
+    both = (*SALES, "--receive", "/prices/**")
+    process = link(site, [hub.port, other.port], *both)
+    process.stderr.wait_line("belong to different clusters", SECONDS)
+    end(process)
+    expect_equal((position(site), position(hub), position(other)), ({}, {}, {}))
+    process = link(site, hub, *both)
+    wait_until(lambda: bookmark(site) and bookmark(hub), "the bookmarks", SECONDS)
+    end(process)
+    hub.stop()
+    process = link(site, [hub.port, other.port], *both)
+    process.stderr.wait_line("send: .*has run before", SECONDS)
+    process.stderr.wait_line("receive: .*belongs to the cluster", SECONDS)
+    hub.start_with()
+    wait_until(hub.may_produce, "the hub", SECONDS)
+    site.produce("/sales/a", "sold")
+    hub.produce("/prices/a", "cheap")
+    wait_for(hub, "/shop/**", ["sold"])
+    wait_for(site, "/prices/**", ["cheap"])
+    expect_equal(other.events(), [])
+
+
+@test
+def a_source_node_that_is_cut_off_is_shown_and_left(folder):
+    with Cluster(folder, 3) as hub, contextlib.closing(FaultProxy()) as line:
+        site = start(folder, "site")
+        hub[1].weir("produce", "-n", "/voters", "--expect", "0", "--timeout", "60s", seconds=70)
+        ports = [line.add(1), line.add(2)]
+        line.set_target(1, hub[1].port)
+        link(site, ports, "--receive", "/prices/**")
+        wait_for_state(site, "ok")
+        hub.proxy.part([1], [2, 3])
+        hub[2].produce("/prices/a", "far")
+        wait_for_state(site, "stuck", "cut off")
+        hub[1].produce("/prices/a", "near")
+        wait_for(site, "/prices/**", ["near"])
+        line.set_target(2, hub[2].port)
+        wait_for(site, "/prices/**", ["near", "far"])
+        wait_for_state(site, "ok")
+
+
+@test
+def a_wait_of_stable_order_is_shown(folder):
+    with Cluster(folder, 3) as hub:
+        site = start(folder, "site")
+        hub[1].weir("produce", "-n", "/voters", "--expect", "0", "--timeout", "60s", seconds=70)
+        link(site, hub[1], "--receive", "/prices/**", "--order", "stable")
+        hub[3].kill()
+        hub[1].produce("/prices/a", *map(str, range(3)))
+        wait_for_state(site, "stuck", "stable order waits for actor 3")
+        hub[3].start()
+        wait_for(site, "/prices/**", ["0", "1", "2"])
+        wait_for_state(site, "ok")
+
+
+@test
+def trimmed_positions_of_other_links_are_not_a_loss(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    process = link(site, hub, "--receive", "**", "--on-gone", "fail")
+    wait_for_state(site, "ok")
+    end(process)
+    path = os.path.join(folder, "export.json")
+    hub.produce("/x", "before")
+    hub.weir("export", path)
+    for name in ("/.links/a", "/.links/b"):
+        hub.weir("produce", "-n", name, "-d", "1", "-d", "2", "--expect", "0")
+        hub.weir("transact", stdin=json.dumps([{"namespace": name, "trim": {"keep": 1}}]))
+    hub.produce("/x", "after")
+    expect("gone" not in hub.weir("export", path).stderr, "the export has a needless notice")
+    process = link(site, hub, "--receive", "**", "--on-gone", "fail")
+    wait_for(site, "/x", ["before", "after"])
+    end(process)
+    (lost,) = hub.produce("/x", "lost")
+    hub.weir("rm", "-n", "/.links/a", "--yes")
+    hub.weir("rm", lost, "--yes")
+    hub.weir("rm", "-n", "/.links/b", "--yes")
+    expect_stop(link(site, hub, "--receive", "**", "--on-gone", "fail"), GONE, "of /x")
+
+
+@test
+def a_link_without_memory_ends_so_that_its_unit_restarts_it(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    process = link(site, hub, *SALES)
+    wait_until(lambda: bookmark(site), "the bookmark", SECONDS)
+    resource.prlimit(process.pid, resource.RLIMIT_DATA, (4096, 4096))
+    site.produce_lines("/sales/a", [os.urandom(500_000).hex()])
+    expect_stop(process, NO_RESOURCES, "memory")
+    with open(os.path.join(ROOT, "deploy/systemd/weir-link@.service"), encoding="utf-8") as unit:
+        expect("RestartPreventExitStatus=1 2 12\n" in unit.read(), "the unit may not restart it")
 
 
 @test
@@ -255,8 +375,9 @@ def numbered_events_become_plain_in_a_namespace_of_plain_events(folder):
     hub.produce("/shop/sales/n", "plain")
     hub.restart()  # the leader looks at its index, which is complete after this
     site.weir("produce", "-n", "/sales/n", "-d", "numbered", "--expect", "0")
-    link(site, hub, *SALES)
+    link(site, hub, *SALES).stderr.wait_line("/shop/sales/n has only plain events", SECONDS)
     wait_for(hub, "/shop/**", ["plain", "numbered"])
+    expect("number" not in hub.events("-n", "/shop/**")[1], "the copy has a number")
 
 
 @test

@@ -269,9 +269,48 @@ START_TEST(each_event_is_copied_once_despite_rivals_and_late_requests)
 }
 END_TEST
 
+// Returns the limit of a batch after a transaction with copies has failed with this error.
+static size_t bytes_max_after(int err)
+{
+    struct world world = {.produced = {1, 1}};
+    struct process *process = &world.processes[0];
+    struct copier *copier = &process->copier;
+    random_init(&world.random, 1);
+    start(&world, process);
+    while (copier->step != COPIER_SEND || copier->batch.chosen == 0) {
+        const struct weir_produced stored = {0};
+        ck_assert_int_eq(copier->step == COPIER_SEND
+                             ? copier_on_answer(copier, &stored, false, world.now)
+                             : do_step(&world, process),
+                         0);
+    }
+    const struct weir_produced answer = {.err = err, .text = "refused"};
+    ck_assert_int_eq(copier_on_answer(copier, &answer, false, world.now), 0);
+    size_t bytes_max = copier->pace.bytes_max;
+    copier_deinit(copier);
+    return bytes_max;
+}
+
+START_TEST(only_a_failure_that_its_size_may_have_caused_shrinks_the_batch)
+{
+    const int unrelated[] = {WEIR_ERR_CONFLICT, WEIR_ERR_DENIED, WEIR_ERR_INVALID, WEIR_ERR_BUSY,
+                             WEIR_ERR_FULL};
+    const int related[] = {WEIR_ERR_UNKNOWN, WEIR_ERR_TIMEOUT, WEIR_ERR_CLOSED, WEIR_ERR_LIMIT};
+    struct link_pace first;
+    link_pace_init(&first, 1);
+    for (size_t i = 0; i < sizeof unrelated / sizeof *unrelated; i++) {
+        ck_assert_uint_eq(bytes_max_after(unrelated[i]), first.bytes_max);
+    }
+    for (size_t i = 0; i < sizeof related / sizeof *related; i++) {
+        ck_assert_uint_eq(bytes_max_after(related[i]), first.bytes_max / 2);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client-cli/copier");
     suite_add(suite, each_event_is_copied_once_despite_rivals_and_late_requests);
+    suite_add(suite, only_a_failure_that_its_size_may_have_caused_shrinks_the_batch);
     return check_main(suite);
 }
