@@ -3,12 +3,15 @@
 
 #include "proto/text/event_json_plain.h"
 
+#include "proto/base/base64.h"
+#include "proto/model/ttl.h"
 #include "proto/text/json_scan.h"
 
 struct line {
     const uint8_t *at;
     const uint8_t *end;
     struct buffer *text; // has room for all that the line holds
+    bool is_in_data;     // where a text may contain NUL
 };
 
 static void pass_blanks(struct line *line)
@@ -47,6 +50,18 @@ static uint8_t unescape(uint8_t byte)
     return meant[byte];
 }
 
+// Reads "u0000" to "u001f" as weir writes them; -1: anything else.
+static int unescape_control(const struct line *line, const uint8_t *at)
+{
+    static const char digits[] = "0123456789abcdef";
+    if (line->end - at < 5 || memcmp(at, "u00", 3) != 0 || (at[3] != '0' && at[3] != '1')) {
+        return -1;
+    }
+    const char *low = memchr(digits, at[4], sizeof digits - 1);
+    int byte = low ? 16 * (at[3] - '0') + (int)(low - digits) : -1;
+    return byte == 0 && !line->is_in_data ? -1 : byte;
+}
+
 static bool take_text(struct line *line, struct bytes *out)
 {
     const uint8_t *at = line->at;
@@ -60,7 +75,12 @@ static bool take_text(struct line *line, struct bytes *out)
         if (byte == '\\') {
             byte = ++at < line->end ? unescape(*at) : 0;
             if (byte == 0) {
-                return false;
+                int control = unescape_control(line, at);
+                if (control < 0) {
+                    return false;
+                }
+                byte = (uint8_t)control;
+                at += 4;
             }
         } else if (byte < ' ') {
             return false;
@@ -79,7 +99,10 @@ static bool take_text(struct line *line, struct bytes *out)
 static bool take_data(struct line *line, struct bytes *out)
 {
     if (line->at == line->end || *line->at == '"') {
-        return take_text(line, out);
+        line->is_in_data = true;
+        bool is_taken = take_text(line, out);
+        line->is_in_data = false;
+        return is_taken;
     }
     struct bytes rest = bytes_of(line->at, (size_t)(line->end - line->at));
     struct bytes value;
@@ -91,6 +114,25 @@ static bool take_data(struct line *line, struct bytes *out)
     }
     line->at = rest.data;
     *out = bytes_of(line->text->data + before, line->text->length - before);
+    return true;
+}
+
+static bool take_base64(struct line *line, struct bytes *out)
+{
+    if (line->at == line->end || *line->at != '"') {
+        return false;
+    }
+    const uint8_t *begin = line->at + 1;
+    const uint8_t *quote = memchr(begin, '"', (size_t)(line->end - begin));
+    uint8_t *to = line->text->data + line->text->length;
+    size_t length;
+    if (!quote ||
+        base64_take(BASE64_STANDARD, bytes_of(begin, (size_t)(quote - begin)), to, &length) != 0) {
+        return false;
+    }
+    line->at = quote + 1;
+    line->text->length += length;
+    *out = bytes_of(to, length);
     return true;
 }
 
@@ -138,12 +180,13 @@ static bool take_number(struct line *line, uint64_t *number_out)
     return number > 0 && *begin != '0';
 }
 
-enum { NAMESPACE, DATA, PARENT, ATTRIBUTES, ID, TIMESTAMP, NUMBER, KEYS_COUNT };
+enum { NAMESPACE, DATA, PARENT, ATTRIBUTES, ID, TIMESTAMP, NUMBER, BASE64, TTL, KEYS_COUNT };
 
 static int key_of(struct bytes text)
 {
-    static const char *const keys[KEYS_COUNT] = {"namespace", "data",      "parent", "attributes",
-                                                 "id",        "timestamp", "number"};
+    static const char *const keys[KEYS_COUNT] = {"namespace",  "data",        "parent",
+                                                 "attributes", "id",          "timestamp",
+                                                 "number",     "data_base64", "ttl_ms"};
     int key = 0;
     while (key < KEYS_COUNT && !bytes_equal(text, bytes_of_text(keys[key]))) {
         key++;
@@ -156,12 +199,14 @@ static bool read_texts(struct event_json *event, const struct bytes texts[KEYS_C
 {
     struct reason reason;
     event->name = texts[NAMESPACE];
-    event->data = texts[DATA];
+    event->data = texts[BASE64].data ? texts[BASE64] : texts[DATA];
     event->has_id = texts[ID].data != NULL;
     event->has_timestamp = texts[TIMESTAMP].data != NULL;
     event->timestamp = texts[TIMESTAMP];
     event->id = (struct event_id){0};
-    return (texts[PARENT].data == NULL ||
+    return (texts[DATA].data == NULL || texts[BASE64].data == NULL) &&
+           (event->ttl_ms == 0 || ttl_is_valid(event->ttl_ms)) &&
+           (texts[PARENT].data == NULL ||
             event_id_parse(texts[PARENT], &event->parent, &reason) == 0) &&
            (texts[ID].data == NULL || event_id_parse(texts[ID], &event->id, &reason) == 0);
 }
@@ -180,6 +225,8 @@ static bool read_object(struct event_json *event, struct bytes text)
         if (is_right && (key == NAMESPACE || !take_null(&line))) {
             is_right = key == ATTRIBUTES ? take_attributes(&line, event)
                        : key == NUMBER   ? take_number(&line, &event->number)
+                       : key == TTL      ? take_number(&line, &event->ttl_ms)
+                       : key == BASE64   ? take_base64(&line, &texts[key])
                        : key == DATA     ? take_data(&line, &texts[key])
                                          : take_text(&line, &texts[key]);
         }
@@ -204,6 +251,7 @@ bool event_json_read_plain(struct event_json *event, struct bytes line)
     buffer_clear(&event->text);
     event->name = (struct bytes){0};
     event->number = 0;
+    event->ttl_ms = 0;
     event->parent = parent;
     event->attributes = attributes;
     event->attributes_count = count;

@@ -21,6 +21,13 @@ static const char *const pieces[] = {
     "\"/a b\"",
     "\"\\n\\\"\\\\\\/\"",
     "\"\\u0041\"",
+    "\"\\u0000\"",
+    "\"a\\u001f\\u0001\"",
+    "\"\\u001\"",
+    "\"/wAB\"",
+    "\"/w==\"",
+    "\"\\/w==\"",
+    "3153600000001",
     "\"\\x\"",
     "\"€\"",
     "\"\xff\"",
@@ -50,14 +57,16 @@ static const char *any_piece(struct random *random)
 // Most are right but for a piece here and there.
 static void make_line(struct random *random, char *out, size_t size)
 {
-    static const char *const keys[] = {"\"namespace\":", "\"data\":",      "\"parent\":",
-                                       "\"id\":",        "\"timestamp\":", "\"attributes\":"};
+    static const char *const keys[] = {
+        "\"namespace\":", "\"data\":",       "\"parent\":",      "\"id\":",
+        "\"timestamp\":", "\"attributes\":", "\"data_base64\":", "\"ttl_ms\":"};
     size_t count = 1 + (size_t)random_below(random, 4);
-    size_t first = (size_t)random_below(random, 6);
+    size_t first = (size_t)random_below(random, 8);
     out[0] = '\0';
     for (size_t i = 0; i < count; i++) {
-        size_t key = (first + i) % 6;
-        const char *value = random_below(random, 3) > 0 ? "\"1.1\"" : any_piece(random);
+        size_t key = (first + i) % 8;
+        const char *usual = key == 6 ? "\"/wAB\"" : key == 7 ? "1000" : "\"1.1\"";
+        const char *value = random_below(random, 3) > 0 ? usual : any_piece(random);
         const char *wrong = random_below(random, 8) == 0 ? any_piece(random) : "";
         size_t length = strlen(out);
         snprintf(out + length, size - length,
@@ -71,7 +80,7 @@ static bool are_same(const struct event_json *a, const struct event_json *b)
     bool same = bytes_equal(a->name, b->name) && (a->name.data == NULL) == (b->name.data == NULL) &&
                 bytes_equal(a->data, b->data) && event_id_compare(a->parent, b->parent) == 0 &&
                 event_id_compare(a->id, b->id) == 0 && bytes_equal(a->timestamp, b->timestamp) &&
-                a->attributes_count == b->attributes_count;
+                a->ttl_ms == b->ttl_ms && a->attributes_count == b->attributes_count;
     for (size_t i = 0; same && i < a->attributes_count; i++) {
         same = bytes_equal(a->attributes[i].key, b->attributes[i].key) &&
                bytes_equal(a->attributes[i].value, b->attributes[i].value) &&
@@ -120,6 +129,13 @@ START_TEST(usual_lines_are_plain)
     ck_assert_int_eq(buffer_reserve(&event.text, sizeof line), 0);
     ck_assert(event_json_read_plain(&event, bytes_of_text(line)));
     ck_assert(bytes_equal(event.data, bytes_of_text("{\"eggs\": 2}\n")));
+    buffer_clear(&event.text);
+    ck_assert(event_json_read_plain(&event, bytes_of_text("{\"data\":\"\\u0000\\u001f\"}")));
+    ck_assert(bytes_equal(event.data, bytes_of("\0\x1f", 2)));
+    buffer_clear(&event.text);
+    ck_assert(
+        event_json_read_plain(&event, bytes_of_text("{\"ttl_ms\":5,\"data_base64\":\"/w==\"}")));
+    ck_assert(bytes_equal(event.data, bytes_of_text("\xff")) && event.ttl_ms == 5);
     event_json_deinit(&event);
 }
 END_TEST
