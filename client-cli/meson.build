@@ -20,6 +20,9 @@ cli_library = static_library(
     'admin/policy_effects.c',
     'admin/rm.c',
     'admin/status.c',
+    'archive/archive.c',
+    'archive/archive_file.c',
+    'archive/gzip.c',
     'bench/bench.c',
     'bench/bench_events.c',
     'bench/bench_failover.c',
@@ -62,6 +65,7 @@ cli_library = static_library(
     'common/text_decoder.c',
     'common/wakes.c',
     'common/whole_file.c',
+    'consume/archive_replay.c',
     'consume/backwards.c',
     'consume/consume.c',
     'consume/consumer.c',
@@ -127,6 +131,8 @@ cli_library = static_library(
     'subscriptions/subscriptions.c',
     'subscriptions/subscriptions_print.c',
     'subscriptions/unpark.c',
+    'transfer/archive_export.c',
+    'transfer/archive_import.c',
     'transfer/backup.c',
     'transfer/backup_chain.c',
     'transfer/backup_dir.c',
@@ -137,6 +143,7 @@ cli_library = static_library(
     'transfer/backup_report.c',
     'transfer/backup_walk.c',
     'transfer/backup_writer.c',
+    'transfer/bookmark.c',
     'transfer/export.c',
     'transfer/freshness.c',
     'transfer/import.c',
@@ -145,11 +152,11 @@ cli_library = static_library(
     'transfer/import_target.c',
     'transfer/restore.c',
   ),
-  dependencies: [curl_headers, dependency('dl'), libcrypto, libweir_static, text, threads],
+  dependencies: [curl_headers, dependency('dl'), libcrypto, libweir_static, text, threads, dependency('zlib')],
 )
 cli = declare_dependency(
   link_with: cli_library,
-  dependencies: [libweir_static, text, threads],
+  dependencies: [libweir_static, text, threads, dependency('zlib')],
 )
 
 weir = executable('weir', files('main.c'), dependencies: [cli], install: true)

@@ -125,6 +125,9 @@ int line_source_read(struct line_source *source, struct reason *reason)
         source->searched -= source->start;
         source->start = 0;
     }
+    if (source->supply) {
+        return source->supply(source, reason);
+    }
     bool is_plain = source->text.form == TEXT_PLAIN;
     struct buffer *input = is_plain ? buffer : &source->text.input;
     int err = buffer_reserve(input, READ_BYTES);

@@ -17,6 +17,9 @@ struct line_source {
     bool ends_with_cr;    // lines do, as those of old Macs
     bool is_skipping;     // up to the next line
     struct reason broken; // why there is nothing behind what was read
+    // Replaces the reading of `fd`: appends to `buffer`, or sets `has_ended`. NULL: none.
+    int (*supply)(struct line_source *source, struct reason *reason);
+    void *context;
 };
 
 // "-" is standard input. ERR_IO with a reason.

@@ -8,6 +8,7 @@
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/views.h"
+#include "client-cli/consume/archive_replay.h"
 #include "client-cli/consume/backwards.h"
 #include "client-cli/consume/consumer.h"
 #include "client-cli/consume/read_options.h"
@@ -35,6 +36,8 @@ enum {
     OPTION_UNTIL,
     OPTION_ALL_MARKS,
     OPTION_SHORT_USAGE,
+    OPTION_ARCHIVE,
+    OPTION_ARCHIVE_ONLY,
 };
 
 enum { ATTRIBUTES_MATCHED_MAX = 16 };    // what libweir takes
@@ -49,6 +52,7 @@ struct options {
     uint8_t parent[EVENT_ID_KEY_LENGTH]; // the value of one of the attributes
     struct read_options read;
     struct subscription_options durable;
+    struct archive_replay_options archive;
     const char *start; // the option that said where to start
     bool is_backwards;
     const char *start_id_option; // --from or -s, if it has an id
@@ -137,6 +141,13 @@ static const struct argp_option option_table[] = {
 
     {NULL, 0, NULL, 0, "Durable subscriptions, whose position the cluster keeps:", 5},
     {NULL, 0, NULL, 0, "For the consumer that creates the subscription:", 12},
+    {NULL, 0, NULL, 0, "History that `weir export' has archived:", 70},
+    {"archive", OPTION_ARCHIVE, "LOCATION", 0,
+     "First print the events of the archive in s3://BUCKET/PREFIX or a directory, and then "
+     "continue at the cluster. Without -n: the archive's namespaces",
+     70},
+    {"archive-only", OPTION_ARCHIVE_ONLY, NULL, 0,
+     "With --archive: stop after its last file, and do not connect to a node", 70},
     {NULL, 0, NULL, 0, "To read what was written on another node:", 80},
     {NULL, 0, NULL, 0, "Connection:", 90},
     {0},
@@ -306,6 +317,12 @@ static error_t parse_delivery(int key, char *argument, struct options *options,
     case OPTION_SHORT_USAGE:
         argp_state_help(state, state->out_stream, ARGP_HELP_USAGE | ARGP_HELP_EXIT_OK);
         return 0;
+    case OPTION_ARCHIVE:
+        options->archive.location = argument;
+        return 0;
+    case OPTION_ARCHIVE_ONLY:
+        options->archive.is_alone = true;
+        return 0;
     case OPTION_NO_RECONNECT:
         options->consumer.reconnects = false;
         return 0;
@@ -373,6 +390,48 @@ static void check_range(const struct options *options, struct argp_state *state)
     }
 }
 
+// Returns the first option that needs a node's index or order, or NULL.
+static const char *find_unfit_for_archive(const struct options *options)
+{
+    const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
+    return options->durable.name                   ? "--subscription"
+           : options->is_backwards                 ? "--backwards"
+           : subscribe->number_min > 0             ? "--from-number"
+           : subscribe->start == WEIR_START_LAST   ? "--last"
+           : subscribe->start == WEIR_START_END    ? "--from end"
+           : options->start_id_option              ? "a start at an ID"
+           : subscribe->is_latest                  ? "--latest"
+           : options->has_until                    ? "--until"
+           : subscribe->order == WEIR_ORDER_STABLE ? "--order stable"
+           : subscribe->has_marks                  ? "--marks"
+           : options->consumer.prints_all_marks    ? "--all-marks"
+                                                   : NULL;
+}
+
+static void check_archive(const struct options *options, struct argp_state *state)
+{
+    const struct archive_replay_options *archive = &options->archive;
+    if (!archive->location) {
+        if (archive->is_alone || archive->bucket.credentials_command) {
+            argp_error(state, "%s needs --archive LOCATION",
+                       archive->is_alone ? "--archive-only" : "--credentials-command");
+        }
+        return;
+    }
+    const char *unfit = find_unfit_for_archive(options);
+    if (unfit) {
+        argp_error(state,
+                   "%s cannot be combined with --archive, which is read in the order of its files, "
+                   "from the beginning, a time or a cursor",
+                   unfit);
+    }
+    if (archive->is_alone && (options->consumer.subscribe.stop == WEIR_STOP_NEVER ||
+                              options->read.is_linearizable || options->read.after.cursor)) {
+        argp_error(state,
+                   "--tail, --after and --linearizable need a node: leave out --archive-only");
+    }
+}
+
 // A listing lacks a key whose value is removed during the read. A tail, or the next run from a
 // cursor, gets the key's new value.
 static bool is_single_listing(const struct options *options)
@@ -410,17 +469,23 @@ static void check_together(const struct options *options, struct argp_state *sta
     }
 }
 
+static void set_child_inputs(struct options *options, struct argp_state *state)
+{
+    state->child_inputs[0] = options->connection;
+    state->child_inputs[1] = &options->read;
+    state->child_inputs[2] = &options->durable;
+    state->child_inputs[3] = &options->durable.definition;
+    state->child_inputs[4] = options->connection;
+    state->child_inputs[5] = &options->archive.bucket;
+}
+
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct options *options = state->input;
     struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
     switch (key) {
     case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = &options->read;
-        state->child_inputs[2] = &options->durable;
-        state->child_inputs[3] = &options->durable.definition;
-        state->child_inputs[4] = options->connection;
+        set_child_inputs(options, state);
         return 0;
     case 'n':
         patterns_add(&options->patterns, argument, state);
@@ -465,6 +530,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
                    argument);
         return 0;
     case ARGP_KEY_END:
+        check_archive(options, state);
         if (options->is_backwards) {
             check_backwards(options, state);
         }
@@ -481,10 +547,13 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-static const struct argp_child children[] = {
-    {&connection_options_argp, 0, NULL, 0},   {&read_options_argp, 0, NULL, 0},
-    {&subscription_options_argp, 0, NULL, 0}, {&sharing_options_argp, 0, NULL, 0},
-    {&gone_options_argp, 0, NULL, 0},         {0}};
+static const struct argp_child children[] = {{&connection_options_argp, 0, NULL, 0},
+                                             {&read_options_argp, 0, NULL, 0},
+                                             {&subscription_options_argp, 0, NULL, 0},
+                                             {&sharing_options_argp, 0, NULL, 0},
+                                             {&gone_options_argp, 0, NULL, 0},
+                                             {&bucket_reader_argp, 0, NULL, 0},
+                                             {0}};
 
 static const struct argp consume_argp = {
     .options = option_table,
@@ -504,6 +573,7 @@ static const struct argp consume_argp = {
            "  weir consume --from 1000.1 --until 1042.1\n"
            "  weir consume -n /accounts/7 --from-number 2 --linearizable\n"
            "  weir consume -n /accounts/7 --backwards --limit 10\n"
+           "  weir consume --archive s3://acme/clicks --since 90d --tail\n"
            "  weir consume --subscription mail -n '/orders/**'\n"
            "  weir consume --subscription mail --stop-when-empty",
     .children = children,
@@ -594,7 +664,9 @@ static int run(struct cli *cli, int argc, char **argv)
     if (status != 0) {
         return status;
     }
-    status = options.durable.name   ? run_group(cli, &options)
+    status = options.durable.name ? run_group(cli, &options)
+             : options.archive.location
+                 ? archive_replay_run(cli, &options.archive, &options.consumer)
              : options.is_backwards ? run_backwards(cli, &options)
                                     : consumer_run(cli, &options.consumer);
     read_options_deinit(&options.read);

@@ -61,6 +61,7 @@ struct consumer {
     bool has_caught_up;
     bool has_written_end; // of an export
     bool has_said_reads;
+    bool is_leaving;       // at a notice that the subscription's cursor has passed, but we have not
     bool is_lost;          // the connection, and that was said
     struct losses losses;  // since then
     uint64_t start_ticket; // asks whether the node holds the cursor that we start from; 0: no more
@@ -129,7 +130,7 @@ static enum step write_cursor(struct consumer *consumer)
 static enum step note_cursor(struct consumer *consumer)
 {
     const char *text;
-    if (!consumer->file.path) {
+    if (!consumer->file.path || consumer->is_leaving) {
         return STEP_ON;
     }
     int outcome = weir_resume_cursor(consumer->weir, consumer->subscription, &text);
@@ -340,7 +341,7 @@ static enum step on_mark(struct consumer *consumer, const struct weir_mark *mark
                    "cluster status' shows who has them)");
         consumer->rest_due = instant_add(clock_now(), duration_ms(REST_MS));
     } else if (mark->kind == WEIR_MARK_CAUGHT_UP) {
-        bool is_first = !consumer->has_caught_up;
+        bool is_first = !consumer->has_caught_up && !consumer->options->has_printed;
         consumer->has_caught_up = true;
         if (consumer->cli->connection.is_verbose) {
             say_cursor(consumer, "caught up, cursor");
@@ -499,7 +500,8 @@ static void say_nothing_printed(const struct consumer *consumer)
     bool is_whole = subscribe->start == WEIR_START_LAST ||
                     (subscribe->start == WEIR_START_BEGINNING && consumer->cursor.length == 0 &&
                      subscribe->number_min == 0);
-    if (format_is_json(consumer->options->format) || !isatty(STDERR_FILENO)) {
+    if (format_is_json(consumer->options->format) || consumer->options->has_printed ||
+        !isatty(STDERR_FILENO)) {
         return;
     }
     if (subscribe->before_id.counter > 0) {
@@ -540,6 +542,11 @@ static enum step on_end(struct consumer *consumer, const struct weir_end *end)
 
 static enum step on_notice(struct consumer *consumer, const struct weir_notice *notice)
 {
+    const struct consumer_options *options = consumer->options;
+    if (options->observe && !options->observe(options->context, consumer->weir, notice)) {
+        consumer->is_leaving = true;
+        return flush(consumer) == STEP_ON ? done(consumer, CONSUMER_LEFT) : STEP_DONE;
+    }
     if (notice->kind == WEIR_NOTICE_EVENT) {
         return print(consumer, notice->event);
     }

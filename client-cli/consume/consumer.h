@@ -15,14 +15,20 @@ struct consumer_options {
     bool prints_all_marks; // as JSON lines between the events
     bool is_export;        // cursors stand between the events, see export_marks.h
     bool skips_links;      // events in LINK_FOLDER are not printed
+    bool has_printed;      // the caller has, so no remark says that nothing matches
     const char *cluster;   // uuid of the only one that will do; NULL: any, or that of the file
     uint64_t expected;     // events, for the progress; 0: not known
     uint64_t *printed_out; // events; NULL: not asked
     // Called each time a node accepts the subscription, before its events, with the notice's
     // `reads`. It may append to the output. Returns 0, or the exit status to end with. NULL: none.
     int (*check_reads)(void *context, const char *reads, struct buffer *output);
+    // Called before each notice is handled. If it returns false, the consumer prints the earlier
+    // events and returns CONSUMER_LEFT. The cursor file does not pass that notice. NULL: none.
+    bool (*observe)(void *context, struct weir *weir, const struct weir_notice *notice);
     void *context;
 };
 
-// Until its end, or forever. The exit status.
+enum { CONSUMER_LEFT = -1 };
+
+// Until its end, or forever. The exit status, or CONSUMER_LEFT.
 int consumer_run(const struct cli *cli, const struct consumer_options *options);

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client-cli/archive/archive.h"
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/format_options.h"
 #include "client-cli/common/gone_notices.h"
@@ -19,11 +20,16 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/whole_file.h"
 #include "client-cli/consume/consumer.h"
+#include "client-cli/transfer/archive_export.h"
 #include "client-cli/transfer/freshness.h"
+
+enum { OPTION_FOLLOW = 0x200, OPTION_EVERY, OPTION_BOOKMARK };
+enum { EVERY_MS_DEFAULT = 60000, EVERY_MS_MIN = 10 };
 
 struct options {
     struct format_options common;
     struct patterns patterns;
+    struct archive_export_options archive;
 };
 
 // What is there of the file, and where it goes on.
@@ -39,8 +45,51 @@ struct place {
 
 static const struct argp_option option_table[] = {
     {"namespace", 'n', "PATTERN", 0, "Only events whose namespace matches; repeatable", 0},
+    {"follow", OPTION_FOLLOW, NULL, 0,
+     "Keep adding new events to the archive, also through outages of nodes and of the store", 0},
+    {"every", OPTION_EVERY, "DURATION", 0,
+     "Add a file to the archive this often while there are new events, and after each 64 MiB of "
+     "lines (default: 1m)",
+     0},
+    {"bookmark", OPTION_BOOKMARK, "NAME", 0,
+     "Move this durable subscription to the end of the archive, for `weir retention set "
+     "--done-by' and for alerts. NAME begins with '" ARCHIVE_BOOKMARK_PREFIX "'. Needs -n",
+     0},
     {0},
 };
+
+static void check_archive(const struct options *options, struct argp_state *state)
+{
+    const struct archive_export_options *archive = &options->archive;
+    const char *used = archive->follows                      ? "--follow"
+                       : archive->every_ms > 0               ? "--every"
+                       : archive->bookmark                   ? "--bookmark"
+                       : archive->bucket.is_only_writer      ? "--only-writer"
+                       : archive->bucket.credentials_command ? "--credentials-command"
+                                                             : NULL;
+    if (used && !archive_is_location(options->common.argument)) {
+        argp_error(state,
+                   "%s needs an archive: s3://BUCKET/PREFIX, or a directory with a slash at "
+                   "its end",
+                   used);
+    }
+    if (archive->bookmark && options->patterns.count == 0) {
+        argp_error(state, "--bookmark needs -n: give the pattern of the policy, or '**' for all");
+    }
+}
+
+// The prefix selects the alert, and keeps a slip from resetting the subscription of a consumer.
+static const char *option_bookmark(const char *name, struct argp_state *state)
+{
+    size_t length = strlen(ARCHIVE_BOOKMARK_PREFIX);
+    if (strncmp(name, ARCHIVE_BOOKMARK_PREFIX, length) != 0 || !link_name_is_valid(name + length)) {
+        argp_error(state,
+                   "--bookmark: '%s' is not " ARCHIVE_BOOKMARK_PREFIX
+                   "NAME; for NAME " LINK_NAME_RULE,
+                   name);
+    }
+    return name;
+}
 
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
@@ -48,23 +97,38 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case ARGP_KEY_INIT:
         state->child_inputs[1] = options->common.connection;
+        state->child_inputs[2] = &options->archive.bucket;
         return format_options_parse(key, argument, state);
     case 'n':
         patterns_add(&options->patterns, argument, state);
         return 0;
+    case OPTION_FOLLOW:
+        options->archive.follows = true;
+        return 0;
+    case OPTION_EVERY:
+        options->archive.every_ms = option_duration_ms(argument, EVERY_MS_MIN, "--every", state);
+        return 0;
+    case OPTION_BOOKMARK:
+        options->archive.bookmark = option_bookmark(argument, state);
+        return 0;
+    case ARGP_KEY_END:
+        check_archive(options, state);
+        return format_options_parse(key, argument, state);
     default:
         return format_options_parse(key, argument, state);
     }
 }
 
-static const struct argp_child children[] = {
-    {&connection_options_argp, 0, NULL, 0}, {&gone_options_argp, 0, NULL, 0}, {0}};
+static const struct argp_child children[] = {{&connection_options_argp, 0, NULL, 0},
+                                             {&gone_options_argp, 0, NULL, 0},
+                                             {&bucket_writer_argp, 0, NULL, 0},
+                                             {0}};
 
 static const struct argp export_argp = {
     .options = option_table,
     .parser = parse,
-    .args_doc = "FILE|-",
-    .doc = "Copy the events of a cluster to a file, for `weir import'.\v"
+    .args_doc = "FILE|-|DIRECTORY/|s3://BUCKET/PREFIX",
+    .doc = "Copy the events of a cluster to a file or an archive.\v"
            "Each event is a line of JSON with its id, time, parent and attributes. If FILE exists, "
            "the export continues where the last one ended or was interrupted, with the same -n. "
            "Without -n, it has what the token may read, and continues only with the same rights. "
@@ -73,10 +137,15 @@ static const struct argp export_argp = {
            "Exit status 9: the events of the node are exported, but another member cannot be "
            "reached or is ahead, so newer events may be missing.\n"
            "\n"
+           "A bucket, or a directory with a slash at its end, gets an archive: compressed exports "
+           "in a folder for each day, for `weir import', `weir consume --archive' and SQL engines. "
+           "It has each event once, also if several exports write to it at the same time.\n"
+           "\n"
            "Examples:\n"
            "  weir export events.json\n"
            "  weir export orders.json -n '/orders/**'\n"
-           "  weir export - | zstd > events.json.zst",
+           "  weir export - | zstd > events.json.zst\n"
+           "  weir export s3://acme/clicks --follow -n '/clicks/**' --bookmark export.clicks",
     .children = children,
 };
 
@@ -311,6 +380,17 @@ static int export_events(const struct cli *cli, const struct options *options, s
     return status;
 }
 
+static int export_to_archive(const struct cli *cli, struct options *options, struct place *place)
+{
+    struct archive_export_options *archive = &options->archive;
+    archive->location = options->common.argument;
+    archive->patterns = &options->patterns;
+    archive->skips_links = !names_link_folder(&options->patterns);
+    archive->every_ms = archive->every_ms > 0 ? archive->every_ms : EVERY_MS_DEFAULT;
+    int status = archive_export_run(cli, archive, &place->freshness);
+    return status != 0 ? status : check_complete(&place->freshness);
+}
+
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {.common = {.connection = &cli->connection,
@@ -318,7 +398,9 @@ static int run(struct cli *cli, int argc, char **argv)
                                          .only = "; to choose namespaces use -n"}};
     struct place place = {0};
     argp_parse(&export_argp, argc, argv, 0, NULL, &options);
-    int status = export_events(cli, &options, &place);
+    int status = archive_is_location(options.common.argument)
+                     ? export_to_archive(cli, &options, &place)
+                     : export_events(cli, &options, &place);
     free(place.cursor);
     buffer_deinit(&place.patterns);
     buffer_deinit(&place.reads);
@@ -327,7 +409,7 @@ static int run(struct cli *cli, int argc, char **argv)
 
 const struct command command_export = {
     .name = "export",
-    .summary = "copy events to a file, for import elsewhere",
+    .summary = "copy events to a file, or to an archive in a bucket",
     .argp = &export_argp,
     .operand = OPERAND_FILE,
     .run = run,

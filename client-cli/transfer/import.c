@@ -5,10 +5,12 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/format_options.h"
 #include "client-cli/produce/produce_input.h"
+#include "client-cli/transfer/archive_import.h"
 #include "client-cli/transfer/import_data.h"
 #include "client-cli/transfer/import_records.h"
 #include "client-cli/transfer/import_target.h"
@@ -29,11 +31,13 @@ struct options {
     bool is_forced;
     bool renumbers;
     bool includes_removed;
+    struct bucket_options bucket;
 };
 
 struct import {
     const struct cli *cli;
     const char *path;
+    struct archive_import *archive; // NULL: the path is a file
     bool renumbers;
     struct line_source source;
     char cluster[EXPORT_CLUSTER_SIZE]; // that the events are from
@@ -50,7 +54,8 @@ static const struct argp_option option_table[] = {
      0},
     {"force", OPTION_FORCE, NULL, 0,
      "Import although a member cannot be reached, or the token may not read all namespaces. Events "
-     "that are there but cannot be seen are stored again",
+     "that are there but cannot be seen are stored again. Also import an archive in which files "
+     "are missing",
      0},
     {"renumber", OPTION_RENUMBER, NULL, 0,
      "Give numbered events the next numbers of their namespaces, in the same order. Use it for "
@@ -65,6 +70,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct options *options = state->input;
     switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[1] = &options->bucket;
+        return format_options_parse(key, argument, state);
     case OPTION_DATA_DIR:
         options->data_dir = argument;
         return 0;
@@ -87,11 +95,15 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
+static const struct argp_child children[] = {
+    {&connection_options_argp, 0, NULL, 0}, {&bucket_reader_argp, 0, NULL, 0}, {0}};
+
 static const struct argp import_argp = {
     .options = option_table,
     .parser = parse,
-    .args_doc = "FILE|-",
-    .doc = "Store the events of another cluster, from a file that `weir export' has written.\v"
+    .args_doc = "FILE|-|DIRECTORY|s3://BUCKET/PREFIX",
+    .doc = "Store the events of another cluster, from a file or an archive that `weir export' has "
+           "written.\v"
            "Events get new ids and times, also as parents. The attributes original-cluster, "
            "original-id and original-time keep the old ones. Events that the cluster has already, "
            "from any import or restore, are not stored again, so the same command continues an "
@@ -105,8 +117,9 @@ static const struct argp import_argp = {
            "Examples:\n"
            "  weir import events.json\n"
            "  zstd -dc events.json.zst | weir import -\n"
+           "  weir import s3://acme/clicks\n"
            "  weir import events.json --data-dir /tmp/trial",
-    .children = connection_children,
+    .children = children,
 };
 
 // Reads up to the first line, which says where the events are from.
@@ -116,7 +129,9 @@ static int open_source(struct import *import)
     struct bytes line = {0};
     struct bytes cluster;
     struct line_source *source = &import->source;
-    int err = line_source_open(source, import->path, LINE_BYTES_MAX, &reason);
+    int err = import->archive
+                  ? archive_import_begin(import->archive, source, LINE_BYTES_MAX, &reason)
+                  : line_source_open(source, import->path, LINE_BYTES_MAX, &reason);
     err = err != 0 ? err : text_decoder_init(&source->text, NULL, &reason);
     source->is_text = true;
     while (err == 0) {
@@ -322,6 +337,13 @@ static int import_to_directory(const struct cli *cli, struct import *import, cha
     return status;
 }
 
+static bool is_archive(const char *path)
+{
+    struct stat file;
+    return archive_is_location(path) ||
+           (strcmp(path, "-") != 0 && stat(path, &file) == 0 && S_ISDIR(file.st_mode));
+}
+
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {.common = {.connection = &cli->connection,
@@ -332,8 +354,23 @@ static int run(struct cli *cli, int argc, char **argv)
                             .path = options.common.argument,
                             .renumbers = options.renumbers,
                             .copies.stores_removed = options.includes_removed};
-    return options.data_dir ? import_to_directory(cli, &import, options.data_dir)
-                            : import_to_cluster(cli, &import, options.is_forced);
+    struct archive_import archive = {0};
+    int status = 0;
+    if (is_archive(import.path)) {
+        import.archive = &archive;
+        status =
+            archive_import_open(&archive, cli, import.path, &options.bucket, options.is_forced);
+    }
+    if (status == 0) {
+        status = options.data_dir ? import_to_directory(cli, &import, options.data_dir)
+                                  : import_to_cluster(cli, &import, options.is_forced);
+    }
+    if (status != 0 && archive.has_file && archive.archive.name.number > 1) {
+        cli_remark(cli, "the import has stopped in %s/%s", bucket_location(archive.archive.bucket),
+                   archive.archive.key);
+    }
+    archive_import_close(&archive);
+    return status;
 }
 
 const struct command command_import = {

@@ -5,6 +5,7 @@ fuzz_node = declare_dependency(sources: files('fuzz_node.c'), dependencies: [fro
 # by hand; without, fuzz_main.c runs the seeds through it.
 fuzz_targets = {
   'access_event': [model],
+  'archive_file': [cli],
   'backup_object': [text],
   'chunk': [model],
   'client': [client_core],

@@ -109,6 +109,9 @@ TABLE = {
     "client-cli": PROGRAM + ["client-cli/"],
     "client-cli/admin": COMMAND + ["proto/model/glob.h"],  # which policies overlap
     "client-cli/common": PROGRAM + ["proto/model/number_range.h"],  # notices name numbers
+    "client-cli/archive": COMMAND
+    + ["client-cli/bucket/bucket.h"]
+    + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # files end at cursors
     "client-cli/bench": COMMAND,
     "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
     "client-cli/bucket": COMMAND,
@@ -127,12 +130,14 @@ TABLE = {
     + ["proto/model/glob.h"]  # numbers need a pattern that is one name
     + ["proto/model/number_page.h"]  # --backwards pages as the node's front ends do
     + ["proto/model/event_id.h"]  # --until stops before the next id
+    + ["client-cli/archive/", "proto/model/attribute_match.h", "proto/model/ttl.h"]  # replay
     + ["proto/model/resume_cursor.h"]  # a cursor file keeps its two parts apart
     + ["proto/model/numbered.h", "proto/model/version_vector.h"],  # the cursor of a barrier
     "client-cli/transfer": COPYING_COMMAND
     + ["client-cli/produce/", "client-cli/consume/", "client-cli/admin/cluster_print.h"]
     + ["client-cli/bucket/bucket.h"]
     + ["proto/model/chunk.h", "proto/model/version_vector.h"]  # what backups are made of
+    + ["client-cli/archive/", "proto/model/resume_cursor.h"]  # a file may end before an event
     + ["proto/model/import_record.h"]
     + ["proto/model/thin_chunk.h"]  # a backup may end inside an empty range
     + ["proto/model/glob.h"],  # an import checks that its token may read what it stores
@@ -158,7 +163,7 @@ LIBRARIES = {
     "libfyaml.h": (("server/config/",), 1),
     "http_parser.h": (("server/frontend/http/parser.c",), 1),
     "llhttp.h": (("server/frontend/http/parser.c",), 1),
-    "zlib.h": (("server/frontend/http/gzip.c",), 1),
+    "zlib.h": (("server/frontend/http/gzip.c", "client-cli/archive/gzip.c"), 2),
     "ev.h": (("server/net/", "examples/"), None),
     "xxhash.h": (("proto/base/hash.c",), 1),
     "lz4": (("proto/base/compress.c",), 1),

@@ -1,0 +1,353 @@
+// An archive has no index. Keys sort in the order of the files, and cursors only rise, so a reader
+// lists to fetch ahead, and bisects to find a cursor. A listing is not a snapshot: it may show a
+// file and lack an earlier one that was put meanwhile. So a file counts as missing only after a
+// request for its name.
+
+#include "client-cli/archive/archive.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "client-cli/archive/gzip.h"
+#include "client-cli/common/clock.h"
+#include "proto/base/message.h"
+
+// A full file, and then the largest event with six bytes of text for each byte.
+#define TEXT_BYTES_MAX (512 * MIB)
+
+enum { PAGE_KEYS = 1000 };
+
+bool archive_is_location(const char *argument)
+{
+    size_t length = strlen(argument);
+    return bucket_is_url(argument) || (length > 0 && argument[length - 1] == '/');
+}
+
+int archive_fail(struct archive *archive, int err, const char *format, ...)
+{
+    char text[4096];
+    va_list arguments;
+    va_start(arguments, format);
+    message_format_list(text, sizeof text, format, arguments);
+    va_end(arguments);
+    progress_clear(&archive->progress);
+    cli_say("%s", text);
+    return err;
+}
+
+int archive_fail_with(struct archive *archive, int err, const struct reason *reason)
+{
+    progress_clear(&archive->progress);
+    (void)bucket_failed(archive->cli, err, reason);
+    return err;
+}
+
+int archive_status(const struct archive *archive, int err)
+{
+    return err != 0 && *archive->cli->signal ? cli_status_of_signal(archive->cli) : cli_status(err);
+}
+
+int archive_open(struct archive *archive, const struct cli *cli, const char *location,
+                 const struct bucket_options *options)
+{
+    struct reason reason = {0};
+    *archive = (struct archive){.cli = cli};
+    progress_init(&archive->progress, true, clock_now());
+    int err = bucket_open(cli, location, options, &archive->bucket, &reason);
+    if (err != 0) {
+        return archive_fail_with(archive, err, &reason);
+    }
+    bucket_set_progress(archive->bucket, &archive->progress);
+    return 0;
+}
+
+void archive_close(struct archive *archive)
+{
+    progress_clear(&archive->progress);
+    bucket_close(archive->bucket);
+    archive->bucket = NULL;
+    buffer_deinit(&archive->object);
+    buffer_deinit(&archive->text);
+    archive_file_deinit(&archive->file);
+    bucket_listing_deinit(&archive->page);
+}
+
+static int list_keys(struct archive *archive, struct bucket_query query, struct bucket_listing *out)
+{
+    struct reason reason = {0};
+    int err = bucket_list(archive->bucket, &query, out, &reason);
+    return err == 0 ? 0 : archive_fail_with(archive, err, &reason);
+}
+
+// Drops the entries that are not numbered files.
+static void keep_files(struct bucket_listing *listing)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < listing->count; i++) {
+        struct archive_name name;
+        struct bucket_entry entry = listing->entries[i];
+        if (archive_name_parse(entry.key, &name)) {
+            listing->entries[kept++] = entry;
+        } else {
+            free(entry.key);
+        }
+    }
+    listing->count = kept;
+}
+
+static int list_days(struct archive *archive, struct bucket_listing *out)
+{
+    return list_keys(archive, (struct bucket_query){.prefix = ARCHIVE_FOLDER_PREFIX, .folds = true},
+                     out);
+}
+
+static int list_files(struct archive *archive, const char *folder, struct bucket_listing *out)
+{
+    int err = list_keys(archive, (struct bucket_query){.prefix = folder}, out);
+    keep_files(out);
+    return err;
+}
+
+// Takes the outcome of the request for an object. ARCHIVE_END: the object does not exist.
+static int take_object(struct archive *archive, const char *key, int outcome, struct reason *reason)
+{
+    if (outcome != 0) {
+        return outcome > 0 ? ARCHIVE_END : archive_fail_with(archive, outcome, reason);
+    }
+    if (!archive_name_parse(key, &archive->name)) {
+        archive->name = (struct archive_name){0};
+    }
+    archive_name_format(archive->name, archive->key);
+    int err = gzip_read(buffer_bytes(&archive->object), TEXT_BYTES_MAX, &archive->text, reason);
+    if (err == 0) {
+        err = archive_file_parse(&archive->file, buffer_bytes(&archive->text), reason);
+    }
+    if (err == 0 && archive->file.next_day < archive->name.day) {
+        err = reason_set(reason, ERR_CORRUPT, "it belongs into an earlier folder");
+    }
+    if (err == ERR_MEMORY) {
+        return archive_fail_with(archive, err, reason);
+    }
+    if (err != 0) {
+        return archive_fail(archive, ERR_CORRUPT,
+                            "%s/%s is damaged: %s. Put back a sound copy of it, or delete it to go "
+                            "on without its events",
+                            bucket_location(archive->bucket), key, reason->text);
+    }
+    return 0;
+}
+
+static int read_key(struct archive *archive, const char *key)
+{
+    struct reason reason = {0};
+    int outcome = bucket_get(archive->bucket, key, &archive->object, &reason);
+    return take_object(archive, key, outcome, &reason);
+}
+
+int archive_read_last(struct archive *archive)
+{
+    struct bucket_listing days = {0};
+    struct bucket_listing files = {0};
+    int outcome = list_days(archive, &days);
+    for (size_t i = days.count; outcome == 0 && files.count == 0 && i > 0; i--) {
+        outcome = list_files(archive, days.entries[i - 1].key, &files);
+    }
+    if (outcome == 0) {
+        char start[ARCHIVE_KEY_SIZE];
+        archive_name_format((struct archive_name){0}, start);
+        outcome = read_key(archive, files.count > 0 ? files.entries[files.count - 1].key : start);
+    }
+    if (outcome == ARCHIVE_END && files.count > 0) {
+        outcome = archive_fail(
+            archive, ERR_NOT_FOUND, "%s/%s was deleted a moment ago: run the command again",
+            bucket_location(archive->bucket), files.entries[files.count - 1].key);
+    }
+    bucket_listing_deinit(&days);
+    bucket_listing_deinit(&files);
+    return outcome;
+}
+
+int archive_read_existing(struct archive *archive)
+{
+    int outcome = archive_read_last(archive);
+    if (outcome != ARCHIVE_END) {
+        return outcome;
+    }
+    return archive_fail(archive, ERR_NOT_FOUND,
+                        "%s has no archive: name the location that `weir export' has written to",
+                        bucket_location(archive->bucket));
+}
+
+static void seek_after(struct archive *archive, const char *key)
+{
+    bucket_fetch_cancel(archive->bucket);
+    archive->taken = archive->page.count;
+    archive->expected[0] = '\0';
+    snprintf(archive->after, sizeof archive->after, "%s", key);
+}
+
+void archive_seek_day(struct archive *archive, uint32_t day)
+{
+    char key[ARCHIVE_KEY_SIZE];
+    archive_name_format((struct archive_name){.day = day, .number = 1}, key);
+    key[strcspn(key, "/")] = '\0';
+    seek_after(archive, key);
+}
+
+// Reads a file, or the first file of a folder. ARCHIVE_END: it has gone.
+static int read_entry(struct archive *archive, const char *key)
+{
+    struct archive_name name;
+    if (archive_name_parse(key, &name)) {
+        return read_key(archive, key);
+    }
+    struct bucket_listing files = {0};
+    int outcome = list_files(archive, key, &files);
+    if (outcome == 0) {
+        outcome = files.count > 0 ? read_key(archive, files.entries[0].key) : ARCHIVE_END;
+    }
+    bucket_listing_deinit(&files);
+    return outcome;
+}
+
+// Counts the first entries that the cursor has passed, and moves the position after the last.
+static int count_passed(struct archive *archive, const struct bucket_listing *listing,
+                        const struct version_vector *cursor, size_t *passed_out)
+{
+    size_t low = 0;
+    size_t high = listing->count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        int outcome = read_entry(archive, listing->entries[middle].key);
+        if (outcome < 0) {
+            return outcome;
+        }
+        if (outcome == 0 && version_vector_includes(cursor, &archive->file.last)) {
+            seek_after(archive, archive->key);
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    *passed_out = low;
+    return 0;
+}
+
+int archive_seek_cursor(struct archive *archive, const struct version_vector *cursor)
+{
+    struct bucket_listing days = {0};
+    struct bucket_listing files = {0};
+    size_t passed = 0;
+    archive_seek_day(archive, 0);
+    int err = list_days(archive, &days);
+    if (err == 0) {
+        err = count_passed(archive, &days, cursor, &passed);
+    }
+    if (err == 0 && passed > 0) {
+        err = list_files(archive, days.entries[passed - 1].key, &files);
+    }
+    if (err == 0) {
+        err = count_passed(archive, &files, cursor, &passed);
+    }
+    bucket_listing_deinit(&days);
+    bucket_listing_deinit(&files);
+    return err;
+}
+
+// Lists the next files after the position, and moves it. ARCHIVE_END: there are none.
+static int list_page(struct archive *archive)
+{
+    struct bucket_listing *page = &archive->page;
+    const struct bucket_query query = {
+        .prefix = ARCHIVE_FOLDER_PREFIX, .after = archive->after, .max = PAGE_KEYS};
+    archive->taken = 0;
+    do {
+        int err = list_keys(archive, query, page);
+        if (err != 0 || page->count == 0) {
+            return err != 0 ? err : ARCHIVE_END;
+        }
+        snprintf(archive->after, sizeof archive->after, "%s", page->entries[page->count - 1].key);
+        keep_files(page);
+    } while (page->count == 0);
+    return 0;
+}
+
+static int fetch_page(struct archive *archive)
+{
+    int outcome = list_page(archive);
+    for (size_t i = 0; outcome == 0 && i < archive->page.count; i++) {
+        if (bucket_fetch_add(archive->bucket, archive->page.entries[i].key) != 0) {
+            return archive_fail(archive, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+        }
+    }
+    return outcome;
+}
+
+// Reads the expected file if the page lacks it, or else the page's next. ARCHIVE_END: it has gone.
+static int read_listed(struct archive *archive)
+{
+    const char *key = archive->page.entries[archive->taken].key;
+    if (archive->expected[0] && strcmp(archive->expected, key) < 0) {
+        int outcome = read_key(archive, archive->expected);
+        if (outcome != ARCHIVE_END) {
+            return outcome;
+        }
+    }
+    struct reason reason = {0};
+    int outcome = bucket_fetch_next(archive->bucket, &archive->object, &reason);
+    archive->taken++;
+    return take_object(archive, key, outcome, &reason);
+}
+
+int archive_read_next(struct archive *archive)
+{
+    int outcome;
+    do {
+        outcome = archive->taken < archive->page.count ? 0 : fetch_page(archive);
+        if (outcome != 0) {
+            return outcome;
+        }
+        outcome = read_listed(archive);
+    } while (outcome == ARCHIVE_END);
+    if (outcome == 0) {
+        const struct archive_name next = {archive->file.next_day, archive->name.number + 1};
+        archive_name_format(next, archive->expected);
+    }
+    return outcome;
+}
+
+// Returns 0 if the file that this one names is missing, and otherwise ARCHIVE_END.
+static int confirm_gap(struct archive *archive, struct archive_name before)
+{
+    char key[ARCHIVE_KEY_SIZE];
+    archive_name_format(before, key);
+    int outcome = read_key(archive, key);
+    if (outcome != 0) {
+        return outcome; // if it has expired meanwhile, the archive begins after the gap
+    }
+    archive_name_format((struct archive_name){archive->file.next_day, before.number + 1}, key);
+    outcome = read_key(archive, key);
+    return outcome < 0 ? outcome : outcome == 0 ? ARCHIVE_END : 0;
+}
+
+int archive_find_gap(struct archive *archive, struct archive_name *before_out,
+                     struct archive_name *after_out)
+{
+    int outcome;
+    *before_out = (struct archive_name){0};
+    archive_seek_day(archive, 0);
+    while ((outcome = list_page(archive)) == 0) {
+        archive->taken = archive->page.count;
+        for (size_t i = 0; i < archive->page.count; i++) {
+            (void)archive_name_parse(archive->page.entries[i].key, after_out);
+            bool is_next = before_out->number == 0 || after_out->number <= before_out->number + 1;
+            outcome = is_next ? ARCHIVE_END : confirm_gap(archive, *before_out);
+            if (outcome != ARCHIVE_END) {
+                return outcome;
+            }
+            *before_out = *after_out;
+        }
+    }
+    return outcome;
+}

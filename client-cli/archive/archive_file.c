@@ -1,0 +1,225 @@
+// The marks use only the keys that `weir import` has accepted in marks since 0.2.0, so that any
+// version imports a single file.
+
+#include "client-cli/archive/archive_file.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "client-cli/common/gone_notices.h"
+#include "client-cli/common/views.h"
+#include "proto/model/resume_cursor.h"
+#include "proto/text/calendar.h"
+#include "proto/text/json_members.h"
+#include "proto/text/json_writer.h"
+
+enum { DATE_LENGTH = 10, FOLDER_LENGTH = sizeof ARCHIVE_FOLDER_PREFIX - 1 + DATE_LENGTH };
+
+static bool take_text(struct bytes *rest, const char *text)
+{
+    size_t length = strlen(text);
+    if (rest->length < length || memcmp(rest->data, text, length) != 0) {
+        return false;
+    }
+    *rest = bytes_of(rest->data + length, rest->length - length);
+    return true;
+}
+
+static void format_folder(uint32_t day, char out[FOLDER_LENGTH + 1])
+{
+    char timestamp[TIMESTAMP_TEXT_LENGTH + 1];
+    timestamp_format(day * ARCHIVE_DAY_MS, timestamp);
+    snprintf(out, FOLDER_LENGTH + 1, ARCHIVE_FOLDER_PREFIX "%.*s", DATE_LENGTH, timestamp);
+}
+
+static bool parse_folder(struct bytes text, uint32_t *day_out)
+{
+    char timestamp[] = "0000-00-00T00:00:00.000Z";
+    uint64_t ms;
+    if (!take_text(&text, ARCHIVE_FOLDER_PREFIX) || text.length != DATE_LENGTH) {
+        return false;
+    }
+    memcpy(timestamp, text.data, DATE_LENGTH);
+    if (!timestamp_parse(bytes_of(timestamp, TIMESTAMP_TEXT_LENGTH), &ms)) {
+        return false;
+    }
+    *day_out = (uint32_t)(ms / ARCHIVE_DAY_MS);
+    return true;
+}
+
+void archive_name_format(struct archive_name name, char key_out[ARCHIVE_KEY_SIZE])
+{
+    char folder[FOLDER_LENGTH + 1];
+    if (name.number == 0) {
+        snprintf(key_out, ARCHIVE_KEY_SIZE, "_start");
+        return;
+    }
+    format_folder(name.day, folder);
+    snprintf(key_out, ARCHIVE_KEY_SIZE, "%s/%010" PRIu64 ".json.gz", folder, name.number);
+}
+
+bool archive_name_parse(const char *key, struct archive_name *name_out)
+{
+    char again[ARCHIVE_KEY_SIZE];
+    if (strlen(key) != FOLDER_LENGTH + strlen("/0000000123.json.gz") ||
+        !parse_folder(bytes_of(key, FOLDER_LENGTH), &name_out->day)) {
+        return false;
+    }
+    name_out->number = strtoull(key + FOLDER_LENGTH + 1, NULL, 10);
+    archive_name_format(*name_out, again);
+    return strcmp(key, again) == 0;
+}
+
+void archive_file_deinit(struct archive_file *file)
+{
+    version_vector_deinit(&file->first);
+    version_vector_deinit(&file->last);
+}
+
+struct bytes archive_take_line(struct bytes *lines)
+{
+    if (lines->length == 0) {
+        return *lines;
+    }
+    const uint8_t *end = memchr(lines->data, '\n', lines->length);
+    assert(end);
+    struct bytes line = bytes_of(lines->data, (size_t)(end - lines->data));
+    *lines = bytes_of(end + 1, lines->length - line.length - 1);
+    return line;
+}
+
+static struct bytes take_last_line(struct bytes *lines)
+{
+    if (lines->length == 0) {
+        return *lines;
+    }
+    const uint8_t *before = memrchr(lines->data, '\n', lines->length - 1);
+    size_t start = before ? (size_t)(before - lines->data) + 1 : 0;
+    struct bytes line = bytes_of(lines->data + start, lines->length - 1 - start);
+    lines->length = start;
+    return line;
+}
+
+static struct bytes take_bytes(struct bytes *rest, size_t length)
+{
+    struct bytes taken = bytes_of(rest->data, length);
+    *rest = bytes_of(rest->data + length, rest->length - length);
+    return taken;
+}
+
+static int parse_cursor(struct bytes text, struct version_vector *out, struct reason *reason)
+{
+    struct reason why = {0};
+    version_vector_clear(out);
+    int err = resume_cursor_parse(text, out, NULL, &why);
+    if (err == ERR_MEMORY) {
+        return reason_set(reason, err, "%s", err_text(err));
+    }
+    return err == 0 ? 0 : reason_set(reason, ERR_CORRUPT, "a cursor is not valid: %s", why.text);
+}
+
+int archive_file_parse(struct archive_file *file, struct bytes text, struct reason *reason)
+{
+    struct bytes cluster;
+    struct bytes first;
+    struct bytes folder;
+    if (text.length == 0 || text.data[text.length - 1] != '\n' ||
+        export_mark_read(archive_take_line(&text), &cluster) != EXPORT_MARK_BEGIN ||
+        cluster.length != sizeof file->cluster - 1) {
+        return reason_set(reason, ERR_CORRUPT, "it is not a whole export");
+    }
+    memcpy(file->cluster, cluster.data, cluster.length);
+    file->cluster[cluster.length] = '\0';
+    file->patterns = take_bytes(&text, export_marks_patterns(text));
+    file->reads = take_bytes(&text, export_marks_reads(text));
+    if ((file->patterns.length == 0) == (file->reads.length == 0) ||
+        export_mark_read(archive_take_line(&text), &first) != EXPORT_MARK_CURSOR) {
+        return reason_set(reason, ERR_CORRUPT, "a mark at its start is missing");
+    }
+    if (export_mark_read(take_last_line(&text), &file->last_text) != EXPORT_MARK_END ||
+        export_mark_read(take_last_line(&text), &folder) != EXPORT_MARK_NEXT ||
+        !parse_folder(folder, &file->next_day)) {
+        return reason_set(reason, ERR_CORRUPT, "a mark at its end is missing");
+    }
+    file->body = text;
+    int err = parse_cursor(first, &file->first, reason);
+    return err != 0 ? err : parse_cursor(file->last_text, &file->last, reason);
+}
+
+int archive_file_append_end(struct buffer *out, uint32_t next_day, const char *cursor)
+{
+    char folder[FOLDER_LENGTH + 1];
+    format_folder(next_day, folder);
+    int err = export_mark_append(out, EXPORT_MARK_NEXT, folder);
+    return err != 0 ? err : export_mark_append(out, EXPORT_MARK_END, cursor);
+}
+
+int archive_append_gone(struct buffer *out, const struct weir_gone *gone)
+{
+    struct buffer detail = {0};
+    struct json_writer to = {.out = out, .err = gone_append_text(&detail, gone)};
+    json_write(&to, "{\"mark\":\"gone\"");
+    if (!gone->has_others) {
+        json_write_field(&to, ",\"pattern\":", bytes_from(gone->names));
+    }
+    json_write_field(&to, ",\"at\":", bytes_of_text(gone->up_to));
+    json_write_field(&to, ",\"detail\":", buffer_bytes(&detail));
+    json_write(&to, "}\n");
+    buffer_deinit(&detail);
+    return to.err;
+}
+
+static void copy_text(char *to, size_t size, struct bytes text)
+{
+    size_t length = text.length < size ? text.length : 0;
+    memcpy(to, text.data, length);
+    to[length] = '\0';
+}
+
+static int take_member(void *context, struct bytes name, struct bytes value)
+{
+    struct archive_mark *mark = context;
+    if (bytes_equal(name, bytes_of_text("mark"))) {
+        mark->is_gone = bytes_equal(value, bytes_of_text("gone"));
+    } else if (bytes_equal(name, bytes_of_text("pattern"))) {
+        copy_text(mark->pattern, sizeof mark->pattern, value);
+    } else if (bytes_equal(name, bytes_of_text("at"))) {
+        copy_text(mark->at, sizeof mark->at, value);
+    } else if (bytes_equal(name, bytes_of_text("detail"))) {
+        copy_text(mark->detail, sizeof mark->detail, value);
+    }
+    return 0;
+}
+
+bool archive_mark_read(struct bytes line, struct archive_mark *mark_out)
+{
+    struct bytes rest = line;
+    struct reason reason;
+    if (!take_text(&rest, "{\"mark\":")) {
+        return false;
+    }
+    *mark_out = (struct archive_mark){0};
+    return json_members_read(line, take_member, mark_out, &reason) == 0;
+}
+
+bool archive_line_read(struct bytes line, struct archive_line *line_out)
+{
+    if (!take_text(&line, "{\"id\":\"") || line.length < EVENT_ID_TEXT_LENGTH ||
+        event_id_parse(take_bytes(&line, EVENT_ID_TEXT_LENGTH), &line_out->id, NULL) != 0 ||
+        !take_text(&line, "\",\"namespace\":\"")) {
+        return false;
+    }
+    const uint8_t *quote = memchr(line.data, '"', line.length);
+    if (!quote) {
+        return false;
+    }
+    line_out->name = take_bytes(&line, (size_t)(quote - line.data));
+    if (memchr(line_out->name.data, '\\', line_out->name.length) ||
+        !take_text(&line, "\",\"timestamp\":\"") || line.length < TIMESTAMP_TEXT_LENGTH) {
+        return false;
+    }
+    line_out->timestamp = take_bytes(&line, TIMESTAMP_TEXT_LENGTH);
+    return take_text(&line, "\",");
+}

@@ -1,0 +1,76 @@
+// The name and the text of one file of an archive (docs/buckets.md, "The files of an archive").
+//
+// The text is a whole export (export_marks.h): its first marks, the cursor at which it begins,
+// events and `gone` marks, the folder of the next file, and the cursor at which it ends.
+#pragma once
+
+#include "client-cli/common/export_marks.h"
+#include "client/weir.h"
+#include "proto/base/limits.h"
+#include "proto/model/version_vector.h"
+
+#define ARCHIVE_FOLDER_PREFIX "day="
+#define ARCHIVE_DAY_MS ((uint64_t)24 * 3600 * 1000)
+
+enum { ARCHIVE_KEY_SIZE = 48 };
+
+// Number 0 is the file `_start`, which has no folder and no events, and only names file 1.
+struct archive_name {
+    uint32_t day; // since 1970-01-01, in UTC
+    uint64_t number;
+};
+
+// Writes "day=2026-12-26/0000000123.json.gz".
+void archive_name_format(struct archive_name name, char key_out[ARCHIVE_KEY_SIZE]);
+
+// Returns false if the key is not that of a numbered file.
+bool archive_name_parse(const char *key, struct archive_name *name_out);
+
+// Zero-initialised is valid. The views point into the text that was parsed.
+struct archive_file {
+    char cluster[EXPORT_CLUSTER_SIZE];
+    struct bytes patterns; // the lines of these marks
+    struct bytes reads;
+    struct bytes body; // the lines of events and `gone` marks
+    struct version_vector first;
+    struct version_vector last;
+    struct bytes last_text; // as weir_resume_cursor gave it
+    uint32_t next_day;
+};
+
+void archive_file_deinit(struct archive_file *file);
+
+// Reads the marks around the body. ERR_CORRUPT and ERR_MEMORY, with a reason.
+int archive_file_parse(struct archive_file *file, struct bytes text,
+                       struct reason *reason) MUST_CHECK;
+
+// Appends the two marks that end a file. ERR_MEMORY.
+int archive_file_append_end(struct buffer *out, uint32_t next_day, const char *cursor) MUST_CHECK;
+
+// Takes the first line off lines that end with a newline, and returns it without the newline.
+struct bytes archive_take_line(struct bytes *lines);
+
+// Appends the mark for a notice. ERR_MEMORY.
+int archive_append_gone(struct buffer *out, const struct weir_gone *gone) MUST_CHECK;
+
+// The texts of a `pattern`, `reads` or `gone` mark; "" if it lacks the key or the text is too long.
+struct archive_mark {
+    bool is_gone;
+    char pattern[PATTERN_BYTES_MAX + 1]; // gone: a namespace or a pattern; "": several
+    char at[4096];                       // gone: the cursor up to which events are gone
+    char detail[8192];                   // gone: the notice, for people
+};
+
+// Returns false if the line is not a mark.
+bool archive_mark_read(struct bytes line, struct archive_mark *mark_out);
+
+// The keys with which the line of an event begins.
+struct archive_line {
+    struct event_id id;
+    struct bytes name;
+    struct bytes timestamp;
+};
+
+// Reads these keys without looking at the rest of the line. Returns false unless they stand as an
+// export writes them, and the namespace has no escapes. Then use event_json_read.
+bool archive_line_read(struct bytes line, struct archive_line *line_out);

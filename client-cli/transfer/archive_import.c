@@ -1,0 +1,90 @@
+// Joined exports of one cluster are a valid input of `weir import`. A gap is looked for before the
+// first event is stored, because events that are imported later would be out of order.
+
+#include "client-cli/transfer/archive_import.h"
+
+#include <inttypes.h>
+
+enum { PIECE_BYTES = 256 * 1024 };
+
+static int check_gaps(struct archive *archive, bool is_forced)
+{
+    struct archive_name before;
+    struct archive_name after;
+    int outcome = archive_find_gap(archive, &before, &after);
+    if (outcome != 0) {
+        return outcome == ARCHIVE_END ? 0 : outcome;
+    }
+    char key[ARCHIVE_KEY_SIZE];
+    uint64_t count = after.number - before.number - 1;
+    archive_name_format(before, key);
+    return archive_fail(
+        archive, is_forced ? 0 : ERR_CORRUPT, "%" PRIu64 " file%s missing after %s/%s%s", count,
+        count == 1 ? " is" : "s are", bucket_location(archive->bucket), key,
+        is_forced ? "" : ": put back a copy, or add --force to import the other files");
+}
+
+int archive_import_open(struct archive_import *import, const struct cli *cli, const char *location,
+                        const struct bucket_options *options, bool is_forced)
+{
+    struct archive *archive = &import->archive;
+    int err = archive_open(archive, cli, location, options);
+    if (err == 0) {
+        err = archive_read_existing(archive);
+    }
+    if (err == 0 && archive->name.number == 0) {
+        err = archive_fail(archive, ERR_NOT_FOUND,
+                           "%s has no files yet: import it when `weir export' has written one",
+                           bucket_location(archive->bucket));
+    }
+    return archive_status(archive, err != 0 ? err : check_gaps(archive, is_forced));
+}
+
+void archive_import_close(struct archive_import *import)
+{
+    archive_close(&import->archive);
+}
+
+static void say_gone_marks(const struct archive *archive)
+{
+    struct archive_mark mark;
+    for (struct bytes lines = archive->file.body; lines.length > 0;) {
+        if (archive_mark_read(archive_take_line(&lines), &mark) && mark.is_gone) {
+            cli_say("%s/%s notes: %s", bucket_location(archive->bucket), archive->key, mark.detail);
+        }
+    }
+}
+
+static int supply_lines(struct line_source *source, struct reason *reason)
+{
+    struct archive_import *import = source->context;
+    struct archive *archive = &import->archive;
+    if (import->rest.length == 0) {
+        int outcome = archive_read_next(archive);
+        import->has_file = outcome == 0;
+        source->has_ended = outcome == ARCHIVE_END;
+        if (outcome != 0) {
+            return outcome > 0 ? 0 : reason_set(reason, outcome, "the import is not complete");
+        }
+        say_gone_marks(archive);
+        import->rest = buffer_bytes(&archive->text);
+        source->number = 0;
+    }
+    size_t length = import->rest.length < PIECE_BYTES ? import->rest.length : PIECE_BYTES;
+    if (buffer_append(&source->buffer, bytes_of(import->rest.data, length)) != 0) {
+        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    }
+    import->rest = bytes_of(import->rest.data + length, import->rest.length - length);
+    return 0;
+}
+
+int archive_import_begin(struct archive_import *import, struct line_source *source, size_t line_max,
+                         struct reason *reason)
+{
+    archive_seek_day(&import->archive, 0);
+    import->rest = (struct bytes){0};
+    int err = line_source_open(source, "/dev/null", line_max, reason); // always ready for poll
+    source->supply = supply_lines;
+    source->context = import;
+    return err;
+}

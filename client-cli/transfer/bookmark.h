@@ -1,0 +1,23 @@
+// The bookmark of an archive: a durable subscription that nobody consumes. Its position is the
+// archive's last cursor, so it shows the lag, and `retention set --done-by` can wait for it.
+#pragma once
+
+#include "client-cli/common/option_values.h"
+#include "proto/base/err.h"
+
+struct bookmark {
+    const char *name; // NULL: none, and moving it does nothing
+    const struct patterns *patterns;
+    bool has_failed; // the last move
+};
+
+// Resets the subscription to the cursor, or creates it there. Waits for a limited time. Fails with
+// an error of libweir and a reason; ERR_INVALID: a subscription of that name has other patterns.
+int bookmark_move(struct bookmark *bookmark, struct weir *weir, const char *cursor,
+                  struct reason *reason) MUST_CHECK;
+
+// Whether this error of bookmark_move needs the operator.
+static inline bool bookmark_is_refused(int err)
+{
+    return err == ERR_INVALID || err == ERR_DENIED;
+}
