@@ -75,6 +75,7 @@ integration_tests = {
   'membership': 240,
   'metrics': 180,
   'migrating': 120,
+  'minio': 300,
   'notices': 300,
   'numbered_cli': 180,
   'numbered_http': 120,

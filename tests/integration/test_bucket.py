@@ -2,7 +2,6 @@
 """The store of objects under backups and archives: directories and S3, with faults and refusals."""
 
 import fcntl
-import hashlib
 import json
 import os
 import random
@@ -10,105 +9,15 @@ import signal
 import subprocess
 import threading
 
+from bucket_tool import TOKEN, TOOL, check_contract, expect_said, run, shown, start, write
 from certificates import Authority
 from s3_server import ACCESS_KEY, SECRET_KEY, S3Server, store_env
-from weir_test import (
-    BUILD,
-    CLI,
-    Process,
-    expect,
-    expect_equal,
-    free_port,
-    main,
-    run_weir,
-    test,
-    wait_until,
-)
-
-TOOL = os.path.join(BUILD, "tests", "integration", "bucket_tool")
-TOKEN = "a/session+token=" * 100
-SECRETS = (ACCESS_KEY, SECRET_KEY, TOKEN[:16], "hunter2")
-
-
-def run(*words, env=None, status=0):
-    result = run_weir(*words, env=env, status=status, program=TOOL, seconds=120)
-    expect(not any(secret in result.stderr for secret in SECRETS), "a secret is shown", result)
-    return result
-
-
-def start(*words, env=None):
-    return Process([TOOL, *words], env=env, stdin=subprocess.PIPE)
-
-
-def write(folder, name, data):
-    path = os.path.join(folder, name)
-    with open(path, "wb") as file:
-        file.write(data)
-    return path
-
-
-def shown(data):
-    return f"{len(data)}:{hashlib.sha256(data).hexdigest()}"
-
-
-def expect_said(result, *phrases):
-    for phrase in phrases:
-        expect(phrase in result.stderr, f"the message lacks {phrase!r}", result)
+from weir_test import CLI, expect, expect_equal, free_port, main, test, wait_until
 
 
 def keys_json(access_key=ACCESS_KEY, **more):
     keys = {"Version": 1, "AccessKeyId": access_key, "SecretAccessKey": SECRET_KEY, **more}
     return json.dumps(keys).encode()
-
-
-def check_contract(folder, location, env, *options):
-    """What bucket.h promises of every store."""
-    large = random.Random(1).randbytes(1_500_000)
-    one, two = write(folder, "one", b"one"), write(folder, "two", b"one and two")
-    odd = "day=1/a b+c&d%é<'"
-    steps = [
-        (("list", "", "", "0"), ""),
-        (("put", "a/1", one), ""),
-        (("put", "a/1", one), ""),
-        (("put", "a/1", two), "exists"),
-        (("put", "a/2", two), ""),
-        (("put", "a/2", one), "exists"),
-        (("put", "a-z", write(folder, "empty", b"")), ""),
-        (("put", "a-z", one), "exists"),
-        (("put", "b/c/3", write(folder, "large", large)), ""),
-        (("put", "b/c/3", one), "exists"),
-        (("put", odd, one), ""),
-        (("get", "a/1"), shown(b"one")),
-        (("get", "a-z"), shown(b"")),
-        (("get", odd), shown(b"one")),
-        (("get", "a/3"), "missing"),
-        (("start", "b/c/3", "5"), shown(large[:5])),
-        (("start", "a/1", "5"), shown(b"one")),
-        (("start", "a-z", "5"), shown(b"")),
-        (("list", "", "", "0"), f"a-z:0|a/1:3|a/2:11|b/c/3:1500000|{odd}:3"),
-        (("list", "a", "", "2"), "a-z:0|a/1:3"),
-        (("list", "", "a/1", "2"), "a/2:11|b/c/3:1500000"),
-        (("list", "b/", "a/1", "0"), "b/c/3:1500000"),
-        (("list", "a/", "b", "0"), ""),
-        (("list", "c/", "", "0"), ""),
-        (("fold", "", "", "0"), "a-z:0|a/:0|b/:0|day=1/:0"),
-        (("fold", "", "a/", "1"), "b/:0"),
-        (("fold", "day=", "", "0"), "day=1/:0"),
-        (("fold", "b/", "", "0"), "b/c/:0"),
-        *((("add", key), "") for key in ("b/c/3", "a/3", "a/1", "a/2")),
-        (("next",), shown(large)),
-        (("get", "a/2"), shown(b"one and two")),
-        (("next",), "missing"),
-        (("cancel",), ""),
-        (("add", "a/2"), ""),
-        (("next",), shown(b"one and two")),
-        (("delete", "b/c/3"), ""),
-        (("delete", "b/c/3"), ""),
-        (("fold", "", "a/", "0"), "day=1/:0"),
-    ]
-    result = run(*options, location, *(word for words, _ in steps for word in words), env=env)
-    for (words, expected), line in zip(steps, result.lines, strict=True):
-        expect_equal(line, expected, " ".join(words))
 
 
 @test
