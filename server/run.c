@@ -318,7 +318,9 @@ static int open_cluster(struct server *server, struct reason *reason)
     if (config->read_only) {
         (void)store_refusal(server->storage.store, &why);
         cluster_set_why_not(server->node, why.text);
-        int err = access_read_stored(server->services[0], access_on, admin_token_hash);
+        struct uuid former = node_storage_former(&server->storage);
+        int err = access_read_stored(server->services[0], access_on, !uuid_is_zero(&former),
+                                     admin_token_hash);
         return err ? reason_set(reason, err, "cannot read from the log who may do what: %s",
                                 err_text(err))
                    : 0;

@@ -187,7 +187,8 @@ static void look(struct cluster_access *access)
         set_heard(access, &on);
     }
     // One that has no cluster yet does not know what it still lacks.
-    is_missing |= access->is_on && uuid_is_zero(&node_identity(access->service->node)->cluster);
+    is_missing |= access->is_on && !access->is_restored &&
+                  uuid_is_zero(&node_identity(access->service->node)->cluster);
     is_missing |= access->cluster && hear_members(access, access->is_on);
     // A retired node would never hear that a token was removed.
     is_missing |= is_retired(access) && (access->is_on || cluster_access_is_forced(access));
@@ -276,13 +277,15 @@ void cluster_access_deinit(struct cluster_access *access)
     access_fold_deinit(&access->fold);
 }
 
-int access_read_stored(struct service *service, struct uuid heard, const uint8_t *admin_token_hash)
+int access_read_stored(struct service *service, struct uuid heard, bool is_restored,
+                       const uint8_t *admin_token_hash)
 {
     struct cluster_access *access = malloc(sizeof *access);
     if (!access) {
         return ERR_MEMORY;
     }
     cluster_access_init(access, service, NULL, heard);
+    access->is_restored = is_restored;
     service->access_reader = access;
     if (admin_token_hash && cluster_access_seed(access, admin_token_hash) != 0) {
         return ERR_MEMORY;

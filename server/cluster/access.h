@@ -27,7 +27,8 @@ struct cluster_access {
     bool is_heard_saved;   // as the file `access-on` in the data directory
     bool is_on;
     bool is_closed;
-    bool is_stale;            // what was published is not what the fold says
+    bool is_restored; // it only reads a restored directory, which has no cluster but lacks nothing
+    bool is_stale;    // what was published is not what the fold says
     struct timer timer;       // a token expires, or something is tried again
     struct uuid seeded_token; // the one in admin_token_file; zeros: none
     struct instant seed_at;   // the earliest time to store its events (again)
@@ -55,7 +56,7 @@ void cluster_access_turn(struct cluster *cluster);
 void cluster_access_raise_alarms(const struct cluster *cluster, struct alarm_set *set);
 
 // For a node that only reads, and has no cluster: publishes what its log says, as tokens expire.
-int access_read_stored(struct service *service, struct uuid heard,
+int access_read_stored(struct service *service, struct uuid heard, bool is_restored,
                        const uint8_t *admin_token_hash) MUST_CHECK;
 void access_reader_free(struct service *service); // may be missing
 

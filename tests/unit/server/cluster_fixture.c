@@ -451,8 +451,9 @@ void cluster_node_open(struct cluster_fixture *fixture, unsigned index, uint16_t
     };
     struct reason reason = {0};
     snprintf(config.advertise.text, sizeof config.advertise.text, "node%u:1", index);
-    int result = node->only_reads ? access_read_stored(node->service, (struct uuid){{0}}, NULL)
-                                  : cluster_new(node->service, &config, &reason);
+    int result = node->only_reads
+                     ? access_read_stored(node->service, (struct uuid){{0}}, false, NULL)
+                     : cluster_new(node->service, &config, &reason);
     node->has_failed = result != 0;
     ck_assert_msg(result == 0 || node->may_fail, "%s", reason.text);
     ck_assert_int_eq(session_open(node->service, node, &node->session), 0);
