@@ -1,7 +1,13 @@
 # What is installed besides programs, libraries and their man pages.
 prefix = get_option('prefix')
 etc = prefix / get_option('sysconfdir')
-foreach unit : ['weir-server.service', 'weir-server@.service', 'weir-link@.service']
+units = [
+  'weir-backup@.service',
+  'weir-link@.service',
+  'weir-server.service',
+  'weir-server@.service',
+]
+foreach unit : units
   configure_file(
     input: 'systemd' / unit,
     output: unit,

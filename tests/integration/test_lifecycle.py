@@ -236,7 +236,8 @@ def the_systemd_units_are_valid_and_hardened(_):
         raise Skip("systemd-analyze is not installed")
     units = sorted(glob.glob(os.path.join(ROOT, "deploy", "systemd", "*.service")))
     names = [os.path.basename(unit) for unit in units]
-    expect_equal(names, ["weir-link@.service", "weir-server.service", "weir-server@.service"])
+    expected = ["backup@", "link@", "server", "server@"]
+    expect_equal(names, [f"weir-{name}.service" for name in expected])
     for unit in units:
         result = subprocess.run(
             ["systemd-analyze", "security", "--offline=true", "--no-pager", unit],

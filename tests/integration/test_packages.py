@@ -64,7 +64,8 @@ cat > /usr/bin/systemctl <<'END'
 echo "$*" >> /run/calls
 case "$*" in
     list-units*weir-server@*) printf 'weir-server@%s.service loaded active running weir\\n' a b ;;
-    list-units*weir-link@*) echo 'weir-link@shop.service loaded active running weir' ;;
+    list-units*weir-link@*weir-backup@*)
+        printf 'weir-%s.service loaded active running weir\\n' link@shop backup@main ;;
 esac
 END
 dpkg --install /run/packages/weir-server_*.deb
@@ -73,6 +74,8 @@ test "$(grep try-restart /run/calls | xargs)" = \\
 test "$(ls -d /etc/systemd/system/weir-server@*)" = /etc/systemd/system/weir-server@a.service.d
 dpkg --install /run/packages/weir_*.deb
 grep -qxF "try-restart weir-link@shop.service" /run/calls
+grep -qxF "try-restart weir-backup@main.service" /run/calls
+test -f /lib/systemd/system/weir-backup@.service
 test -f /lib/systemd/system/weir-link@.service
 test -x /usr/share/weir/run-link
 dpkg-query -W -f '${Depends}' weir-server | grep -qw procps # for ExecReload
@@ -82,6 +85,7 @@ dpkg --purge weir-server weir libweir-dev libweir-json0 libweir0
 test -z "$(ls -d /etc/weir /usr/bin/weir* /etc/systemd/system/weir-server@* 2>/dev/null)"
 grep -qxF "stop weir-server@*.service" /run/calls
 grep -qxF "stop weir-link@*.service" /run/calls
+grep -qxF "stop weir-backup@*.service" /run/calls
 
 dpkg --install /run/packages/*.deb
 serve
