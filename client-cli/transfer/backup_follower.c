@@ -262,7 +262,7 @@ static int catch_up(struct follower *follower, struct backup_chain *chain, struc
         return abandon_if_damaged(follower, chain, err, reason);
     }
     chain->may_lag = chain->head.number != before;
-    if (chain->may_lag && follower->plan->follows) {
+    if (chain->may_lag && follower->has_met_rival) {
         follower->ending = ENDING_RIVAL;
     }
     return 0;
@@ -554,11 +554,18 @@ static int run_once(struct follower *follower)
         return status;
     }
     status = connect_node(follower, &weir);
+    struct instant began = clock_now();
     status = status ? status : add_point(follower, &follower->current, weir);
     if (status == 0) {
         renew_if_due(follower);
     }
     if (status == 0 && is_open(&follower->next)) {
+        // With no more time than the old generation, the new one might never catch up.
+        struct instant now = clock_now();
+        struct instant share = instant_add(now, (struct duration){.ns = 2 * (now.ns - began.ns)});
+        if (instant_reached(follower->next_run, share)) {
+            follower->next_run = share;
+        }
         status = add_point(follower, &follower->next, weir);
         if (status == 0) {
             switch_to_next(follower);

@@ -9,6 +9,7 @@
 #include "client-cli/common/option_values.h"
 
 enum { PAUSE_MS = 3600 * 1000 };
+enum { DELETES_MIN = 4 }; // a follower without spare time still deletes faster than it adds
 
 // The time of the generation's first point; 0 if it has none, or lacks an object.
 static int find_first_ms(struct bucket *bucket, uint64_t generation, uint64_t *ms_out,
@@ -71,7 +72,7 @@ int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struc
             cli_remark(cli, "deleted generation %" PRIu64, pruner->generation);
             pruner->generation = 0;
         }
-        if (instant_reached(deadline, clock_now())) {
+        if (deleted >= DELETES_MIN && instant_reached(deadline, clock_now())) {
             break;
         }
     }

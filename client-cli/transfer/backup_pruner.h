@@ -11,7 +11,7 @@ struct backup_pruner {
     uint64_t left;       // the highest number that it may still have
 };
 
-// Deletes what is due: at least one object, and more until the deadline. Errors of bucket.h, after
+// Deletes what is due: a few objects, and more until the deadline. Errors of bucket.h, after
 // which it pauses for an hour.
 int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struct bucket *bucket,
                       struct instant deadline, struct reason *reason) MUST_CHECK;
