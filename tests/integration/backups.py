@@ -3,6 +3,7 @@
 import datetime
 import json
 import os
+import random
 import re
 import shutil
 import tempfile
@@ -18,6 +19,12 @@ def administrator(node):
     env = {"WEIR_TOKEN": node.weir("access", "add", "root", "--admin").stdout.strip()}
     node.weir("access", "on")
     return env
+
+
+def fill(node, megabytes):
+    """Events that cannot be compressed much. An object has 8 MiB."""
+    text = random.Random(1).randbytes(megabytes << 19).hex()
+    node.produce_lines("/a", [text[at : at + 16384] for at in range(0, len(text), 16384)])
 
 
 def follow(node, location, *options, env=None):

@@ -4,15 +4,20 @@
 import glob
 import os
 import random
+import re
 import shutil
 import signal
 
 from backups import (
-    add_point, administrator, events_of, follow, generations, head_of, points, restored_events,
-    run_restore, time_text, verified,
+    add_point, administrator, events_of, fill, follow, generations, head_of, points,
+    restored_events, run_restore, time_text, verified,
 )  # fmt: skip
+from cluster import damage_tables
 from data_files import copy_data
-from weir_test import Server, expect, expect_equal, main, run_weir, test, wait_until
+from pages import Section
+from weir_test import (
+    ROOT, Server, expect, expect_equal, free_port, main, run_weir, slow_test, test, wait_until,
+)  # fmt: skip
 
 FAILED, USAGE, NOT_FOUND, NOT_CURRENT, TERMINATED = 1, 2, 5, 9, 143
 LONG = 60
@@ -143,7 +148,7 @@ def a_new_generation_lacks_removed_events_and_the_old_one_is_deleted_later(folde
     expect_equal(data(restored_events(folder, path)), ["1"], "events")
 
 
-@test
+@slow_test
 def a_follower_renews_by_age_and_joins_the_generation_of_another_run(folder):
     node, path = start(folder)
     node.produce("/a", "1")
@@ -159,7 +164,7 @@ def a_follower_renews_by_age_and_joins_the_generation_of_another_run(folder):
     expect_equal(data(restored_events(folder, path)), ["1", "2"], "events")
 
 
-@test
+@slow_test
 def a_node_that_was_reverted_gets_a_new_generation(folder):
     node, path = start(folder)
     node.produce("/a", "1")
@@ -220,11 +225,10 @@ def damage_is_named_with_the_last_point_before_it(folder):
     expect_equal(data(restored_events(folder, path)), ["0", "1", "2"], "events")
 
 
-@test
+@slow_test
 def an_unfinished_generation_is_continued_and_not_restored(folder):
     node, path = start(folder)
-    text = random.Random(1).randbytes(5 << 20).hex()
-    node.produce_lines("/a", [text[at : at + 65536] for at in range(0, len(text), 65536)])
+    fill(node, 10)
     add_point(node, path)
     add_point(node, path, "--renew", "now")
     first, *others = sorted(glob.glob(os.path.join(glob.escape(path), "000002/*")))
@@ -240,6 +244,40 @@ def an_unfinished_generation_is_continued_and_not_restored(folder):
     expect_equal(added["new_events"], node.status()["events"] - head["events"], "new events")
     expect_equal(numbers(path), [2], "generations")
     expect_equal(verified(path)["events"], node.status()["events"], "events")
+
+
+@slow_test
+def a_damaged_node_gives_a_partial_point(folder):
+    node, path = Server(folder, env={"WEIR_COMPRESSION": "none"}), os.path.join(folder, "backup")
+    fill(node, 4)
+    node.restart().stop()
+    damage_tables(os.path.join(node.data, "log"))
+    result = node.start().weir("backup", path, "--keep", "7d", status=FAILED)
+    expect_said(result, "the backup has the events of actor 1 up to")
+    expect_equal([row["state"] for row in generations(path)], ["partial"], "states")
+    expect_said(run_weir("backup", "--list", path, "--stale", "1h", status=NOT_CURRENT), "damaged")
+    expect_said(run_restore(path, path + "-new"), "lacks events that were damaged")
+
+
+@test
+def the_manual_undoes_a_removal(folder):
+    node = Server(folder)
+    ports = {3000: node.port, 3001: free_port()}
+    with Section("backups.md", "Undoing a mistaken rm", folder, ports, administrator(node)) as page:
+        page.run_examples()
+
+
+@test
+def the_unit_follows_with_its_token_and_holds_no_connection(folder):
+    node, path = start(folder)
+    with open(os.path.join(folder, "token"), "w", encoding="ascii") as file:
+        file.write(administrator(node)["WEIR_TOKEN"])
+    with open(os.path.join(ROOT, "deploy/systemd/weir-backup@.service"), encoding="utf-8") as file:
+        line = re.search(r"(?m)^ExecStart=/usr/bin/weir (.*) \$OPTIONS$", file.read())[1]
+    words = [word.replace("${CREDENTIALS_DIRECTORY}", folder) for word in line.split()]
+    node.weir_start(*words, path, "--every", "1h").stderr.wait_line("following: ", LONG)
+    # It would keep the node from dropping stubs. `status` itself has a connection.
+    wait_until(lambda: node.status()["connections"] == 1, "no connection", LONG)
 
 
 if __name__ == "__main__":
