@@ -17,8 +17,8 @@ from backups import (
 from cluster import Cluster, secret_env
 from s3_server import S3Server
 from weir_test import (
-    READY, SERVER, Process, Server, expect, expect_equal, free_port, main, run_weir, slow_test, test,
-    test_seed, wait_until,
+    READY, SERVER, Process, Server, expect, expect_equal, free_port, main, run_weir, slow_test,
+    test, test_seed, wait_until,
 )  # fmt: skip
 
 FAILED, NOT_FOUND, NOT_REACHED = 1, 5, 9
