@@ -546,7 +546,9 @@ static void finish_step(struct replica *replica)
             replica->is_unfinished = true;
             return;
         }
-        push_report(replica, SEVERITY_ERROR, "%s: %s", alarm_code(alarm->kind), alarm->text.text);
+        bool is_of_leaving = alarm->kind == ALARM_FENCED || alarm->kind == ALARM_RETIRED;
+        push_report(replica, is_of_leaving ? SEVERITY_WARNING : SEVERITY_ERROR, "%s: %s",
+                    alarm_code(alarm->kind), alarm->text.text);
         alarm->is_logged = true;
     }
 }
