@@ -75,6 +75,9 @@ def a_cluster_goes_up_and_down(_):
         cluster("up", "-p", str(base))
         expect(pid() != before, "no new node")
         expect("kept" in data_on(base, "-n", "/a"), "the data is gone")
+        on = ("access", "on", "--socket", os.path.join(FOLDER, "socket"))
+        wait_until(lambda: run_weir(*on, status=None).status == 0, "access is on", 60)
+        run_weir("access", "off", "--socket", os.path.join(FOLDER, "socket"))
 
         cluster("down")
         expect(not os.path.exists(os.path.join(FOLDER, "pid")), "the pid file is left behind")
