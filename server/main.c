@@ -14,6 +14,7 @@
 #include "server/net/tls.h"
 #include "server/receive_backup.h"
 #include "server/run.h"
+#include "server/temporary_directory.h"
 
 enum { EXIT_USAGE = 2, FILES_ENOUGH = 1000000 };
 
@@ -65,7 +66,7 @@ static int check_files(const struct config *config, struct reason *reason)
     }
     tls_context_free(tls);
     uint8_t hash[HMAC_LENGTH];
-    if (config->admin_token_file[0] != '\0' && admin_token_read(config, hash, reason) != 0) {
+    if (config_has_admin_token(config) && admin_token_read(config, hash, reason) != 0) {
         return ERR_INVALID;
     }
     uint8_t secret[CONFIG_SECRET_BYTES_MAX];
@@ -82,6 +83,23 @@ static void check_output(void)
         perror("weir-server: cannot write to standard output");
         _exit(EXIT_FAILURE);
     }
+}
+
+static int run_temporary(struct config *config, const struct machine *machine)
+{
+    struct temporary_directory directory;
+    struct reason reason = {0};
+    if (temporary_directory_make(&directory, config, &reason) != 0) {
+        fprintf(stderr, "weir-server: %s\n", reason.text);
+        return EXIT_FAILURE;
+    }
+    int status = run(config, machine);
+    if (!temporary_directory_remove(&directory)) {
+        fprintf(stderr, "weir-server: could not remove all of %s: remove it by hand\n",
+                config->data_dir);
+        return EXIT_FAILURE;
+    }
+    return status;
 }
 
 int main(int argc, char **argv)
@@ -115,5 +133,5 @@ int main(int argc, char **argv)
         config_print(&config, &machine, stdout);
         return EXIT_SUCCESS;
     }
-    return run(&config, &machine);
+    return config.is_temporary ? run_temporary(&config, &machine) : run(&config, &machine);
 }

@@ -373,7 +373,15 @@ intake_sources = files('backup_intake.c')
 run_library = static_library(
   'weir-server-run',
   intake_sources,
-  files('admin_token.c', 'certificate_watch.c', 'node_storage.c', 'receive_backup.c', 'run.c', 'supervisor.c'),
+  files(
+    'admin_token.c',
+    'certificate_watch.c',
+    'node_storage.c',
+    'receive_backup.c',
+    'run.c',
+    'supervisor.c',
+    'temporary_directory.c',
+  ),
   dependencies: [model, text, base, systemd],
 )
 

@@ -311,7 +311,7 @@ static int open_cluster(struct server *server, struct reason *reason)
     struct uuid access_on = node_storage_access(&server->storage);
     struct reason why = {0};
     uint8_t hash[HMAC_LENGTH];
-    const uint8_t *admin_token_hash = config->admin_token_file[0] != '\0' ? hash : NULL;
+    const uint8_t *admin_token_hash = config_has_admin_token(config) ? hash : NULL;
     if (admin_token_hash != NULL && admin_token_read(config, hash, reason) != 0) {
         return ERR_INVALID;
     }

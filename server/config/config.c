@@ -624,6 +624,19 @@ int config_finish(struct config *config, struct reason *reason)
         return reason_set(reason, ERR_INVALID,
                           "nothing to listen on: listen is empty and socket is not set");
     }
+    if (config->admin_token != NULL && config->admin_token_file[0] != '\0') {
+        return reason_set(reason, ERR_INVALID,
+                          "set only one of WEIR_ADMIN_TOKEN and admin_token_file");
+    }
+    if (config->is_temporary && config->sources[CONFIG_DATA_DIR].origin == CONFIG_FROM_FLAG) {
+        return reason_set(reason, ERR_INVALID,
+                          "--temporary makes its own data directory: to choose where, set TMPDIR");
+    }
+    if (config->is_temporary && config->peers_count > 0) {
+        return reason_set(reason, ERR_INVALID,
+                          "--temporary: a node with peers would stay a member of their cluster "
+                          "after its data is gone; give it a --data-dir, or no peers");
+    }
     if (config->max_memory_mb < MEMORY_BYTES_MIN / MIB) {
         config_warn(config, "max_memory_mb %llu is too low, using %llu",
                     (unsigned long long)config->max_memory_mb,

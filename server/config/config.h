@@ -139,12 +139,15 @@ struct config {
     unsigned log_parts_count;
     char log_dest[CONFIG_PATH_BYTES_MAX + 1]; // "stderr", "journal", or a path
 
+    const char *admin_token; // the value of WEIR_ADMIN_TOKEN in the environment, or NULL
+
     // What only flags say.
     char file[CONFIG_PATH_BYTES_MAX + 1]; // --config or WEIR_CONFIG; empty: none
     bool check_only;
     bool drop_torn_log;
     bool accept_loss;
     bool last_member;
+    bool is_temporary;    // data_dir is made at the start, and removed at the end
     bool read_only;       // data_dir is served and not written to
     bool receives_backup; // into data_dir, from standard input
     bool joins;           // the cluster that the backup is from
@@ -152,6 +155,11 @@ struct config {
     struct reason warnings[CONFIG_WARNINGS_MAX];
     unsigned warnings_count;
 };
+
+static inline bool config_has_admin_token(const struct config *config)
+{
+    return config->admin_token != NULL || config->admin_token_file[0] != '\0';
+}
 
 // What automatic values are made from.
 struct machine {

@@ -100,11 +100,12 @@ int config_check_cluster(const struct config *config, struct reason *reason)
                               config->listen[i]);
         }
     }
-    if (config->peers_count > 0 && config->admin_token_file[0] != '\0' &&
+    if (config->peers_count > 0 && config_has_admin_token(config) &&
         config->cluster_secret_file[0] == '\0') {
         return reason_set(reason, ERR_INVALID,
-                          "admin_token_file: with peers, every node needs the same secret in "
-                          "cluster_secret_file, or anyone who can connect could become a member");
+                          "%s: with peers, every node needs the same secret in "
+                          "cluster_secret_file, or anyone who can connect could become a member",
+                          config->admin_token != NULL ? "WEIR_ADMIN_TOKEN" : "admin_token_file");
     }
     return 0;
 }

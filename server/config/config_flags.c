@@ -29,12 +29,16 @@ enum {
     FLAG_READ_ONLY,
     FLAG_RECEIVE_BACKUP,
     FLAG_JOIN,
+    FLAG_TEMPORARY,
 };
 
 enum { VALUE_BYTES_MAX = CONFIG_PATH_BYTES_MAX + 64 }; // and what is too long is said by config_set
 
 static const struct argp_option OPTIONS[] = {
     {"data-dir", 'd', "DIR", 0, "Directory for the events; created if missing (./weir-data)", 1},
+    {"temporary", FLAG_TEMPORARY, NULL, 0,
+     "For tests: keep the events in a new directory in $TMPDIR, and remove it when the server ends",
+     1},
     {"actor-id", 'A', "ID", 0, "This node's number in its cluster, 1 to 65535 (a free one)", 1},
     {"max-memory", 'M', "MB", 0,
      "Memory for caches and buffers, at least 64 (512, or half of a lower cgroup limit)", 1},
@@ -231,6 +235,9 @@ static error_t parse_flag(int flag, char *text, struct argp_state *state)
         return 0;
     case FLAG_LAST_MEMBER:
         config->last_member = true;
+        return 0;
+    case FLAG_TEMPORARY:
+        config->is_temporary = true;
         return 0;
     case FLAG_JOIN:
         config->joins = true;

@@ -5,11 +5,12 @@ import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 
 from cluster import Member, secret_env, wait_for_one_cluster
 from machines import Network
-from weir_test import CLI, ENVIRONMENT, ROOT, SERVER, Process, Server, Skip
+from weir_test import CLI, ENVIRONMENT, READY, ROOT, SERVER, Process, Server, Skip
 from weir_test import expect, expect_equal, main, test, wait_until
 
 # What Kubernetes sets for services called weir, weir-0 and weir-http.
@@ -91,6 +92,25 @@ def a_node_starts_with_access_on_and_stores_that_once(folder):
 
 
 @test
+def the_first_token_can_come_from_a_variable(folder):
+    in_file, admin = make_token(folder)
+    node = {"WEIR_ADMIN_TOKEN": admin["WEIR_TOKEN"]}
+    server = Server(folder, env=node)
+    expect(is_refused(server), "a client without a token is served")
+    server.weir("access", "add", "shop", "--consume", "/a", env=admin)
+    shown = call(SERVER, "--check-config", env=node)
+    said = shown.stdout + shown.stderr + server.process.stderr.text()
+    expect(admin["WEIR_TOKEN"] not in said and "warning" not in said, "the token is shown", said)
+    for env, options, words in (
+        ({**node, **in_file}, (), "only one of"),
+        ({"WEIR_ADMIN_TOKEN": "my password"}, (), "WEIR_ADMIN_TOKEN does not contain a token"),
+        (node, ("--peer-addr", "127.0.0.1:1"), "cluster_secret_file"),
+    ):
+        said = call(SERVER, "--check-config", *options, env=env, status=2).stderr
+        expect(words in said and "password" not in said, f"'{words}' is not said", said)
+
+
+@test
 def a_restart_undoes_neither_a_removal_nor_access_off(folder):
     node, old = make_token(folder)
     server = Server(folder, env=node)
@@ -156,6 +176,34 @@ def a_token_file_that_cannot_be_used_stops_the_start(folder):
     expect("chmod 600" in complaint(), "remedy", complaint())
     os.remove(path)
     expect(path in complaint(), "the file is not named", complaint())
+
+
+# --- Temporary nodes -------------------------------------------------------------------------
+
+
+@test
+def a_temporary_node_leaves_nothing_behind(folder):
+    for number in (signal.SIGTERM, signal.SIGKILL):
+        command = ["setsid", SERVER, "--temporary", "--port", "0", "--max-memory", "64"]
+        node = Process(command, {"TMPDIR": folder}, cwd=folder)
+        client = {"WEIR_PORT": node.stderr.wait_line(READY, 60).group(1)}
+        call(CLI, "produce", "-n", "/a", "-d", "x", env=client)
+        expect_equal(call(CLI, "consume", "--output", "raw", env=client).stdout, "x\n", "events")
+        expect_equal(len(os.listdir(folder)), 1, "directories")
+        os.killpg(node.pid, number)
+        if number == signal.SIGTERM:
+            expect_equal((node.wait(60), os.listdir(folder)), (0, []), "exit status and files")
+        wait_until(lambda: not os.listdir(folder), "the directory is removed", 60)
+
+
+@test
+def a_temporary_node_takes_neither_a_directory_nor_peers(folder):
+    for option in (f"--data-dir={folder}", f"--read-only={folder}", "--peer-addr=127.0.0.1:1"):
+        said = call(SERVER, "--temporary", "--check-config", option, status=2).stderr
+        expect("--temporary" in said, "the flag is not named", said)
+    missing = {"TMPDIR": os.path.join(folder, "missing")}
+    said = call(SERVER, "--temporary", "--port", "0", env=missing, status=1).stderr
+    expect("set TMPDIR" in said, "no remedy", said)
 
 
 # --- Kubernetes ------------------------------------------------------------------------------

@@ -39,6 +39,7 @@ BANNED = {
 # How a process ends is decided in few places.
 ENDING = {"abort", "exit", "_exit", "quick_exit"}
 MAY_END = ("server/main.c", "server/run.c", "server/supervisor.c", "client-cli/", "tests/")
+MAY_END += ("server/temporary_directory.c",)  # only the process that it forks
 
 PYTHON_WAITS = re.compile(r"\btime\.sleep\s*\(")
 MAY_PAUSE = "clients/python/weir/_runtime.py"  # backs off between retries
