@@ -2,6 +2,9 @@
 // cursor, so a node gives them out only once all members read them. A record remembers that,
 // because a node that restarts may not hear from every member. A founder writes it before it admits
 // the second member, which it might not hear from again after a crash.
+//
+// A node of a large cluster may never hear from some members. But version 0.3.0 cannot be a member
+// from FORMAT_COMPACT on.
 
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/peer_state.h"
@@ -46,7 +49,8 @@ bool cursor_gate_look(struct cluster *cluster, struct replica_record *record_out
     if (has_self && names.members == 1) {
         names.members += count_joining(cluster, &has_old);
     }
-    bool is_open = !has_old && (!has_unheard || cluster->has_cursor_record);
+    bool is_open = identity_format(node_identity(cluster->node)) >= FORMAT_COMPACT ||
+                   (!has_old && (!has_unheard || cluster->has_cursor_record));
     atomic_store(&cluster->node->view.reads_accounted, is_open);
     if (is_open == cluster->has_cursor_record || names.members <= 1) {
         return false;

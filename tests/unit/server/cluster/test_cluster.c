@@ -149,6 +149,28 @@ START_TEST(a_founder_records_what_a_newcomer_reads_before_it_admits_it)
 }
 END_TEST
 
+// In a large cluster, a node may never have had a link to some members.
+START_TEST(the_format_tells_a_node_what_an_unheard_member_reads)
+{
+    static struct cluster_fixture fixture;
+    cluster_fixture_init(&fixture, 3, test_seed());
+    for (unsigned i = 0; i < 2; i++) {
+        fixture.nodes_count = i + 1;
+        cluster_node_open(&fixture, i, 0, SECRET);
+        await_members(&fixture);
+    }
+    fixture.nodes_count = 3;
+    cluster_part(&fixture, 0, 2, true);
+    cluster_node_open(&fixture, 2, 0, SECRET);
+    cluster_pass_ms(&fixture, 5000);
+    const struct cluster_view *view = &fixture.nodes[2].node->view;
+    ck_assert_uint_ne(node_actor(fixture.nodes[2].node), 0);
+    ck_assert_uint_ge(atomic_load(&view->members), 2);
+    ck_assert(atomic_load(&view->reads_accounted));
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 // Each has founded a cluster of its own. The second is the one to give way, and has a produce on
 // its way to the log when it would.
 START_TEST(a_founder_with_a_produce_on_its_way_does_not_give_way)
@@ -456,6 +478,7 @@ int main(void)
     suite_add(suite, three_fresh_nodes_become_one_cluster);
     suite_add(suite, a_founder_with_a_produce_on_its_way_does_not_give_way);
     suite_add(suite, a_founder_records_what_a_newcomer_reads_before_it_admits_it);
+    suite_add(suite, the_format_tells_a_node_what_an_unheard_member_reads);
     suite_add(suite, an_idle_founder_gives_way);
     suite_add(suite, a_part_that_was_alone_goes_on_and_comes_back);
     suite_add(suite, a_node_that_starts_again_catches_up);
