@@ -471,27 +471,45 @@ static bool is_known_to_all(struct replica *replica)
     return true;
 }
 
+// Whether the actor is in the table of members. If not, the phase says that this node waits for it.
+static bool knows_actor(struct replica *replica, uint16_t actor)
+{
+    if (membership_of_actor(&replica->members, actor)) {
+        return true;
+    }
+    (void)snprintf(replica->joining.phase_text, sizeof replica->joining.phase_text,
+                   "admitted as actor %u, fetching the membership of actor %u",
+                   (unsigned)replica->actor, (unsigned)actor);
+    return false;
+}
+
 // Whether a member has told this node what it holds, the one that admitted it first, and no link
 // names an actor whose admission this node lacks and may get. That event is in the strand of the
 // member that admitted the actor, not in the actor's own.
+//
+// A linked node without events of its own may be a newcomer too, and lack the same strands. If all
+// links are such, this node must also know each actor whose promise it has heard.
 static bool knows_everybody(struct replica *replica)
 {
     bool has_heard = membership_active_count(&replica->members) <= 1;
+    bool has_settled_member = has_heard;
     for (uint32_t i = 0; i < replica->links_count; i++) {
         const struct link *link = &replica->links[i];
         if (!link_speaks_for(link, link->actor)) {
             continue;
         }
         has_heard |= link->is_noted;
+        has_settled_member |= version_vector_get(&link->held, link->actor) > 0;
         bool is_news = !version_vector_includes(&replica->held, &link->held);
         for (uint32_t k = 0; is_news && k < link->held.count; k++) {
-            uint16_t actor = link->held.entries[k].actor;
-            if (!membership_of_actor(&replica->members, actor)) {
-                (void)snprintf(replica->joining.phase_text, sizeof replica->joining.phase_text,
-                               "admitted as actor %u, fetching the membership of actor %u",
-                               (unsigned)replica->actor, (unsigned)actor);
+            if (!knows_actor(replica, link->held.entries[k].actor)) {
                 return false;
             }
+        }
+    }
+    for (uint32_t i = 0; !has_settled_member && i < replica->promises.count; i++) {
+        if (!knows_actor(replica, replica->promises.entries[i].actor)) {
+            return false;
         }
     }
     return has_heard;

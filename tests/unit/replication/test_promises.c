@@ -1,6 +1,8 @@
 // Promises and the frontier: it comes as far as everybody has promised and waits for whom is away;
 // it survives a restart; how many nodes hold an event is known.
 
+#include <stdio.h>
+
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
 
@@ -228,6 +230,67 @@ START_TEST(an_idle_clock_follows_the_busy_ones)
 }
 END_TEST
 
+static void admit(struct network *network, int by, int node)
+{
+    char address[32];
+    (void)snprintf(address, sizeof address, "node:%d", node);
+    const struct member_event event = {
+        .kind = MEMBER_ADMITTED,
+        .actor = (uint16_t)(node + 1),
+        .node = network->nodes[node].node,
+        .by = network->nodes[by].node,
+        .address = bytes_of_text(address),
+    };
+    network_produce(network, by, &event);
+    for (int i = 0; i <= node; i++) {
+        network->nodes[i].actor = (uint16_t)(i + 1);
+        network->nodes[i].cluster = network->nodes[0].cluster;
+        network->nodes[i].held[1] = network->strands[1].length;
+        network->nodes[i].held[2] = network->strands[2].length;
+        network->nodes[i].clock = network->nodes[by].clock;
+    }
+}
+
+enum { LARGE_MEMBERS = 10 };
+
+static void block_newcomers(struct network *network, int members, bool is_blocked)
+{
+    for (int i = 0; i < members; i++) {
+        network_block(network, i, LARGE_MEMBERS, is_blocked);
+        network_block(network, i, LARGE_MEMBERS + 1, is_blocked);
+    }
+}
+
+static bool have_newcomers_a_frontier(struct network *network)
+{
+    return replica_frontier(network->nodes[LARGE_MEMBERS].replica) > 0 ||
+           replica_frontier(network->nodes[LARGE_MEMBERS + 1].replica) > 0;
+}
+
+// Only the founder's strand says that the founder is a member. Two newcomers lack that strand, and
+// lose all links but the one between them.
+START_TEST(newcomers_have_no_frontier_without_the_founder)
+{
+    struct network *network = network_new(LARGE_MEMBERS + 2, test_seed(), false);
+    network->nodes[0].actor = 1;
+    network->nodes[0].cluster.bytes[0] = 7;
+    for (int i = 1; i < LARGE_MEMBERS; i++) {
+        admit(network, i == 1 ? 0 : 1, i);
+    }
+    network->is_dark_actor[1] = true;
+    block_newcomers(network, 1, true);
+    network_start_all(network);
+    network_run(network, 20000);
+    ck_assert_uint_gt(replica_members_count(network->nodes[LARGE_MEMBERS].replica), LARGE_MEMBERS);
+    block_newcomers(network, LARGE_MEMBERS, true);
+    ck_assert(!network_run_until(network, have_newcomers_a_frontier, 20000));
+    network->is_dark_actor[1] = false;
+    block_newcomers(network, LARGE_MEMBERS, false);
+    ck_assert(network_run_until(network, have_newcomers_a_frontier, 20000));
+    network_free(network);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("promises");
@@ -241,5 +304,6 @@ int main(void)
     suite_add(suite, promises_go_over_any_path);
     suite_add(suite, how_many_hold_an_event_is_known);
     suite_add(suite, an_idle_clock_follows_the_busy_ones);
+    suite_add(suite, newcomers_have_no_frontier_without_the_founder);
     return check_main(suite);
 }
