@@ -146,7 +146,9 @@ struct sources_state {
     uint32_t capacity;
     uint32_t pending_count;
     uint32_t behind_count;
-    struct instant check_at; // the next look at those that are behind
+    struct instant check_at;   // the next look at those that are behind
+    bool has_detours;          // a strand may come over another link than its direct one
+    struct instant detours_at; // if so, the next look at such strands
 };
 
 struct promises_state {

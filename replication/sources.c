@@ -6,6 +6,8 @@
 // Whatever changes marks the actor; the tick thinks about the marked ones, as many as the list of
 // actions takes, and looks every STALL_CHECK_MS at those that are behind. A stall is judged by the
 // link as long as it brings chunks of other actors: the sender takes them in turn.
+// A strand that makes a detour around its direct link is looked at every DETOUR_CHECK_MS. If it
+// returned only when new events are announced, these would come over both links.
 //
 // What comes is taken only from a link that was asked, and only as far as strand_limits.h says.
 
@@ -18,6 +20,7 @@
 
 enum {
     STALL_CHECK_MS = 100,
+    DETOUR_CHECK_MS = 1000,
     STALL_IN_TURN_MS = 5000, // a link that brings others, but never this one
     STALL_ALONE_MS = 2000,   // the only link that has it: it is asked again
     GAP_MS = 50,             // between pulls that follow a gap
@@ -151,6 +154,22 @@ static struct link *source_choose(struct replica *replica, const struct source *
     return best ? best : last;
 }
 
+// Returns the strand's direct link if it has one that stays and is not its source, or else NULL.
+static struct link *bypassed_link(struct replica *replica, const struct source *source)
+{
+    struct link *direct = link_of_actor(replica, series_origin(replica, source->actor));
+    return direct && direct->id != source->link && !direct->is_extra ? direct : NULL;
+}
+
+static void watch_detour(struct replica *replica, const struct source *source)
+{
+    struct sources_state *state = &replica->sources;
+    if (!state->has_detours && source->link != 0 && bypassed_link(replica, source)) {
+        state->has_detours = true;
+        state->detours_at = instant_add(replica->now, duration_ms(DETOUR_CHECK_MS));
+    }
+}
+
 // --- Asking ------------------------------------------------------------------------------------
 
 static void source_unpull(struct replica *replica, struct source *source)
@@ -276,9 +295,8 @@ static void source_consider(struct replica *replica, struct source *source)
         }
         return;
     }
-    struct link *direct = link_of_actor(replica, series_origin(replica, source->actor));
-    if (direct && direct != current && !direct->is_extra &&
-        !is_avoided(replica, source, direct->id) &&
+    struct link *direct = bypassed_link(replica, source);
+    if (direct && !is_avoided(replica, source, direct->id) &&
         is_eligible(replica, direct, source->actor, held)) {
         source_pull(replica, source, direct, held);
     }
@@ -299,12 +317,7 @@ void sources_claimed(struct replica *replica, uint16_t actor, uint64_t counter)
     if (counter > held && held < open_up_to(replica, actor)) {
         set_behind(replica, source, true);
     }
-    if (source->link == 0) {
-        source_mark(replica, source);
-        return;
-    }
-    const struct link *direct = link_of_actor(replica, series_origin(replica, actor));
-    if (direct && direct->id != source->link && !direct->is_extra) {
+    if (source->link == 0 || bypassed_link(replica, source)) {
         source_mark(replica, source);
     }
 }
@@ -432,6 +445,7 @@ void sources_lost(struct replica *replica, struct link *link, const struct peer_
     if (doubter) {
         source_avoid(replica, source, link->id);
         source_pull(replica, source, doubter, held);
+        watch_detour(replica, source);
         return;
     }
     source->arrived = replica->now;
@@ -444,9 +458,12 @@ void sources_tick(struct replica *replica)
 {
     struct sources_state *state = &replica->sources;
     bool is_check = state->behind_count > 0 && instant_reached(state->check_at, replica->now);
+    bool are_detours_due = state->has_detours && instant_reached(state->detours_at, replica->now);
+    state->has_detours &= !are_detours_due;
     for (uint32_t i = 0; i < state->count; i++) {
         bool is_behind = state->entries[i].behind_since.ns != INSTANT_NEVER.ns;
-        if (replica->limits_changed || (is_check && is_behind)) {
+        if (replica->limits_changed || (is_check && is_behind) ||
+            (are_detours_due && bypassed_link(replica, &state->entries[i]))) {
             source_mark(replica, &state->entries[i]);
         }
     }
@@ -465,6 +482,7 @@ void sources_tick(struct replica *replica)
         source->is_pending = false;
         state->pending_count--;
         source_consider(replica, source);
+        watch_detour(replica, source);
     }
 }
 
@@ -474,7 +492,8 @@ struct instant sources_deadline(const struct replica *replica)
     if (state->pending_count > 0 || replica->limits_changed) {
         return replica->now;
     }
-    return state->behind_count > 0 ? state->check_at : INSTANT_NEVER;
+    return instant_earlier(state->behind_count > 0 ? state->check_at : INSTANT_NEVER,
+                           state->has_detours ? state->detours_at : INSTANT_NEVER);
 }
 
 // --- What may be taken, and sent on ------------------------------------------------------------

@@ -125,6 +125,22 @@ START_TEST(a_source_that_brings_nothing_is_changed)
 }
 END_TEST
 
+// If the change waited for the next events, they would come from both links.
+START_TEST(the_actor_is_the_source_again_before_anything_comes)
+{
+    struct network *network = running(3, 3000);
+    network->is_dark[0][1] = true;
+    network_produce(network, 0, NULL);
+    ck_assert(network_run_until(network, network_is_level, 1500));
+    network->is_dark[0][1] = false;
+    network_run(network, 9000);
+    ck_assert_int_eq(other_end(network, 1, source_of(network, 1, 1)), 2);
+    network_run(network, 2500);
+    ck_assert_int_eq(other_end(network, 1, source_of(network, 1, 1)), 0);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(another_member_brings_what_cannot_come_directly)
 {
     struct network *network = running(3, 3000);
@@ -320,6 +336,7 @@ int main(void)
     suite_add(suite, a_large_cluster_gets_hardly_anything_twice);
     suite_add(suite, a_link_that_stays_is_the_source_before_anything_comes);
     suite_add(suite, a_source_that_brings_nothing_is_changed);
+    suite_add(suite, the_actor_is_the_source_again_before_anything_comes);
     suite_add(suite, another_member_brings_what_cannot_come_directly);
     suite_add(suite, a_member_that_was_away_catches_up);
     suite_add(suite, any_cuts_end_level);
