@@ -35,7 +35,7 @@ void machine_holding(const struct machine *machine, struct version_vector *out)
 void question_most_held(const struct question *question, struct version_vector *out)
 {
     machine_holding(question->machine, out);
-    if (question->machine->life != question->life) {
+    if (!question->machine->is_up || question->machine->life != question->life) {
         memory_must(version_vector_merge(out, &question->machine->held_earlier));
     }
 }
@@ -365,7 +365,7 @@ static bool take_error(struct question *question, const struct reply *reply)
 static void cut_floor_at_seals(struct question *question)
 {
     struct version_vector now = {0};
-    machine_holding(question->machine, &now);
+    question_most_held(question, &now);
     for (uint32_t i = question->floor.count; i > 0; i--) {
         struct version_entry entry = question->floor.entries[i - 1];
         uint64_t seal = history_seal_in(&question->world->history, entry.actor, &now);
