@@ -654,6 +654,7 @@ static void check_patience(struct numbered_client *client)
     bool is_undisturbed = machine->is_up && machine->life == client->client.life &&
                           machine->frozen_until.ns < since.ns &&
                           path->latency_ns == world->network.sound.latency_ns &&
+                          path->slow_until.ns < since.ns &&
                           path->blocked_until.ns < since.ns - (int64_t)ANSWER_MS * 1000000;
     if (is_undisturbed && awaits_promised_answer(client)) {
         struct reason text;
