@@ -11,9 +11,10 @@
 #include "tests/simulation/memory.h"
 #include "tests/simulation/stream.h"
 
-#define LEARNT_NS ((int64_t)1000000)      // a loop learns of a commit within this time
-#define PATIENCE_NS ((int64_t)5000000000) // a read waits so long for the removals of holes
-#define COUNTED_NS ((int64_t)1000000000)  // an undisturbed `rm` counts its events within this time
+#define LEARNT_NS ((int64_t)1000000)        // a loop learns of a commit within this time
+#define PATIENCE_NS ((int64_t)5000000000)   // a read waits so long for the removals of holes
+#define ON_ITS_WAY_NS ((int64_t)1000000000) // a notice reaches its reader within this time
+#define COUNTED_NS ((int64_t)1000000000) // an undisturbed `rm` counts its events within this time
 
 void reader_place_deinit(struct reader_place *place)
 {
@@ -226,16 +227,39 @@ static int64_t find_first_cause(const struct stream *stream, uint32_t names, boo
 
 // --- Holes ---------------------------------------------------------------------------------------
 
-// Whether there is a removal that the node has lacked for the whole wait of a read.
+// Whether the node has lacked the removal for the whole wait of a read.
+static bool was_awaited_in_vain(const struct stream *stream, const struct known_removal *known)
+{
+    int64_t from_ns = known->at_ns > stream->asked_ns ? known->at_ns : stream->asked_ns;
+    int64_t until_ns = known->came_ns[stream->machine];
+    until_ns = until_ns > 0 ? until_ns : stream->world->schedule.now.ns;
+    return !known->is_loss && until_ns - from_ns >= PATIENCE_NS - LEARNT_NS;
+}
+
 static bool has_waited_in_vain(const struct stream *stream)
 {
     const struct removal_book *book = &stream->world->removals;
     for (uint32_t i = 0; i < book->removals_count; i++) {
+        if (was_awaited_in_vain(stream, &book->removals[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Whether the node may have given this notice while it had holes whose removals it had awaited in
+// vain. A hole may be a removal that a missing one has replaced, so the cursor cannot account for
+// the removals of that strand. A notice that waits for a paused reader may be older than it seems.
+static bool cannot_be_accounted_for(const struct stream *stream)
+{
+    const struct removal_book *book = &stream->world->removals;
+    int64_t given_ns =
+        stream->is_held_up ? stream->asked_ns : stream->world->schedule.now.ns - ON_ITS_WAY_NS;
+    for (uint32_t i = 0; i < book->removals_count; i++) {
         const struct known_removal *known = &book->removals[i];
-        int64_t from_ns = known->at_ns > stream->asked_ns ? known->at_ns : stream->asked_ns;
-        int64_t until_ns = known->came_ns[stream->machine];
-        until_ns = until_ns > 0 ? until_ns : stream->world->schedule.now.ns;
-        if (!known->is_loss && until_ns - from_ns >= PATIENCE_NS - LEARNT_NS) {
+        int64_t came_ns = known->came_ns[stream->machine];
+        if (known->is_after_hole[stream->machine] && (came_ns == 0 || came_ns > given_ns) &&
+            was_awaited_in_vain(stream, known)) {
             return true;
         }
     }
@@ -319,6 +343,9 @@ static int64_t check_notice(const struct stream *stream, uint32_t named, uint32_
         return 0;
     }
     world_note(world, is_maybe ? RARE_TOLD_MAYBE : RARE_TOLD_CERTAINLY);
+    if (cannot_be_accounted_for(stream)) {
+        return 0;
+    }
     return first_ns > stream->asked_ns - LEARNT_NS ? first_ns : stream->asked_ns - LEARNT_NS;
 }
 
