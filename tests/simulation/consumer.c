@@ -309,6 +309,9 @@ static void subscribe(struct consumer *consumer)
     memory_must(core_subscribe(consumer->core, &request, 1));
     consumer->subscription = request.id;
     consumer->stream.asked_ns = consumer->world->schedule.now.ns;
+    version_vector_clear(&consumer->stream.held_when_asked);
+    machine_raise_to_held(consumer->world->machines[consumer->machine],
+                          &consumer->stream.held_when_asked);
     consumer->stream.is_held_up = false;
     buffer_deinit(&cursor);
 }

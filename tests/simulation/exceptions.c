@@ -19,6 +19,7 @@ static const char *const NAMES[EXCEPTIONS_COUNT] = {
     [EXCEPTION_REMOVAL_SEALED_OFF] = "REMOVAL_SEALED_OFF",
     [EXCEPTION_REMOVAL_POSTPONED] = "REMOVAL_POSTPONED",
     [EXCEPTION_VERSION_BEHIND] = "VERSION_BEHIND",
+    [EXCEPTION_SEAL_UNKNOWN] = "SEAL_UNKNOWN",
 };
 
 void exception_note(struct world *world, enum exception exception)

@@ -220,6 +220,7 @@ static void take_retired(struct history *history, struct event_id id, const stru
         struct history_strand *strand = history_strand(history, member.actor);
         enum scenario_kind scenario = history->world->options.scenario;
         strand->is_retired = true;
+        strand->is_forced |= member.is_forced;
         strand->is_sealed = scenario == SCENARIO_REPLACE || scenario == SCENARIO_ANEW ||
                             scenario == SCENARIO_FORCED || scenario == SCENARIO_AHEAD;
         strand->seal = member.seal > strand->seal ? member.seal : strand->seal;

@@ -93,6 +93,7 @@ struct history_strand {
     bool is_branch; // of one machine alone (branch.h)
     bool is_saved;  // a branch whose events a rescue has stored again
     bool is_retired;
+    bool is_forced; // retired without the answers of all members
     bool is_sealed; // its owner is retired, and a backup may have more, behind the seal
     uint64_t seal;
     uint64_t unreached; // a bit for each machine without which its owner has stored events again

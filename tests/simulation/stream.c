@@ -6,6 +6,7 @@
 
 #include "client/core/events.h"
 #include "proto/model/gone_notice.h"
+#include "tests/simulation/exceptions.h"
 #include "tests/simulation/http_gateway.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -48,6 +49,7 @@ void stream_deinit(struct stream *stream)
     stream->dues = NULL;
     stream->dues_capacity = 0;
     reader_place_deinit(&stream->place);
+    version_vector_deinit(&stream->held_when_asked);
     for (unsigned name = 0; name < NAMES_COUNT; name++) {
         version_vector_deinit(&stream->told[name]);
     }
@@ -139,10 +141,23 @@ const struct history_event *stream_due(struct stream *stream, uint16_t actor)
     return &strand->events[*due];
 }
 
+// Whether the event lies after a forced seal that the reader's node lacked when it was asked.
+static bool is_after_unknown_seal(const struct stream *stream, struct event_id id)
+{
+    struct history *history = &stream->world->history;
+    const struct history_strand *strand = history_strand(history, id.actor);
+    return strand->is_forced && id.counter > strand->seal &&
+           history_seal_in(history, id.actor, &stream->held_when_asked) == COUNTER_MAX;
+}
+
 static void check_stable(struct stream *stream, struct event_id id)
 {
     struct world *world = stream->world;
     struct history *history = &world->history;
+    if (event_id_compare(id, stream->last) < 0 && is_after_unknown_seal(stream, id)) {
+        exception_note(world, EXCEPTION_SEAL_UNKNOWN);
+        return;
+    }
     if (event_id_compare(id, stream->last) <= 0) {
         world_violation(world, "order",
                         "%s at m%u, in stable order, gets event %" PRIu64 ".%u after %" PRIu64

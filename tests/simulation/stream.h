@@ -22,9 +22,10 @@ struct stream {
     uint32_t positions_capacity;
     uint32_t *dues; // by actor: no event from its position up to this index must come
     uint32_t dues_capacity;
-    int64_t asked_ns;     // when the current request was sent
-    bool is_held_up;      // its client has paused since then
-    int64_t fresh_ns;     // events that were removed by then need no notice
+    int64_t asked_ns;                      // when the current request was sent
+    struct version_vector held_when_asked; // by that machine; only for stable order
+    bool is_held_up;                       // its client has paused since then
+    int64_t fresh_ns;                      // events that were removed by then need no notice
     bool may_begin_again; // a fresh start without notices, which has had no event yet
     struct version_vector told[NAMES_COUNT]; // the notices of removed events
     struct reader_place place;
