@@ -132,5 +132,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no metrics for {{ $value }} subscriptions"
           description: >-
-            A node reports at most 1,000 subscriptions. Delete those that nobody needs, but keep the
-            bookmarks (link.NAME) of links that are in use.
+            A node reports its first 1,000 subscriptions by name, and up to 1,000 others that are
+            furthest behind. The alerts on lag still work, but others can miss a subscription.
+            Delete those that nobody needs, but keep the bookmarks (link.NAME) of links in use.

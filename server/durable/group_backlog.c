@@ -4,8 +4,12 @@
 // counts one subscription after the other, and waits a moment for it. Three limits keep that cheap:
 // the number of subscriptions, the reads of one survey, and a pause after each survey that is much
 // longer than the survey took. Scrapes in between get the last counts.
+//
+// A node reports its first subscriptions by name, so that their series have no gaps. The others are
+// counted in turns, and those that are furthest behind are reported too, so that alerts see them.
 
 #include <assert.h>
+#include <stdlib.h>
 
 #include "server/durable/coordinators.h"
 #include "server/durable/groups_state.h"
@@ -18,6 +22,7 @@ enum {
     SURVEY_WAIT_MS = 500,
     PAUSE_FACTOR = 100,
     PAUSE_MS_MAX = 60000,
+    TURN_MAX = 1000, // unreported subscriptions that one survey counts
 };
 
 // --- Answers -----------------------------------------------------------------------------------
@@ -35,7 +40,7 @@ static bool is_coordinated_here(const struct durable *durable)
                                coordinators_choose(coordinators, durable_name(durable)) == 0);
 }
 
-static int append_backlog(struct durable *durable, struct buffer *out)
+static int read_backlog(struct durable *durable, struct backlog *backlog_out)
 {
     const struct node_env *env = &durable->groups->service->env;
     const struct durable_metrics *kept = &durable->metrics;
@@ -67,7 +72,8 @@ static int append_backlog(struct durable *durable, struct buffer *out)
         // Without consumers nothing is read ahead, so only the survey knows the oldest event.
         backlog.lag_ms = row.consumers == 0 && age_ms > row.lag_ms ? age_ms : row.lag_ms;
     }
-    return buffer_append(out, bytes_of(&backlog, sizeof backlog));
+    *backlog_out = backlog;
+    return 0;
 }
 
 static int append_backlogs(struct groups *groups, struct buffer *out)
@@ -81,13 +87,17 @@ static int append_backlogs(struct groups *groups, struct buffer *out)
         if (!is_coordinated_here(groups->durables[i])) {
             continue;
         }
-        if (head.count == BACKLOGS_MAX) {
+        if (head.count >= BACKLOGS_BY_NAME_MAX && !groups->durables[i]->metrics.is_far_behind) {
             head.omitted_count++;
             continue;
         }
-        int err = append_backlog(groups->durables[i], out);
+        struct backlog backlog;
+        int err = read_backlog(groups->durables[i], &backlog);
         if (err) {
             return err;
+        }
+        if (buffer_append(out, bytes_of(&backlog, sizeof backlog))) {
+            return ERR_MEMORY;
         }
         head.count++;
     }
@@ -172,6 +182,8 @@ static void lag_counted(void *context, int err, uint64_t events)
     kept->lag_events = events;
     kept->oldest_ms = survey->bounds.oldest_ms;
     kept->is_exact = err == 0;
+    struct backlog backlog;
+    kept->counted_lag_ms = read_backlog(durable, &backlog) == 0 ? backlog.lag_ms : 0;
     spend_steps(survey);
     survey->parked_versions[false] = parked_version(durable, false);
     survey->parked_versions[true] = parked_version(durable, true);
@@ -182,8 +194,43 @@ static void lag_counted(void *context, int err, uint64_t events)
     }
 }
 
+static int compare_lags(const void *a, const void *b)
+{
+    uint64_t first = (*(struct durable_metrics *const *)a)->counted_lag_ms;
+    uint64_t second = (*(struct durable_metrics *const *)b)->counted_lag_ms;
+    return (first < second) - (first > second);
+}
+
+// Ranks by the lag at the time of the count: a subscription that waits for its next turn may have
+// caught up since. Without memory the last choice stays.
+static void choose_far_behind(struct groups *groups)
+{
+    struct durable_metrics **behind =
+        calloc(groups->durables_count + 1, sizeof(struct durable_metrics *));
+    if (!behind) {
+        return;
+    }
+    size_t count = 0;
+    for (uint32_t i = 0, place = 0; i < groups->durables_count; i++) {
+        struct durable *durable = groups->durables[i];
+        durable->metrics.is_far_behind = false;
+        if (is_coordinated_here(durable) && place++ >= BACKLOGS_BY_NAME_MAX &&
+            durable->metrics.counted_lag_ms > 0) {
+            behind[count++] = &durable->metrics;
+        }
+    }
+    qsort(behind, count, sizeof(struct durable_metrics *), compare_lags);
+    for (size_t i = 0; i < count && i < BACKLOGS_BY_LAG_MAX; i++) {
+        behind[i]->is_far_behind = true;
+    }
+    free(behind);
+}
+
 static void survey_end(struct groups *groups)
 {
+    if (!groups->is_over) {
+        choose_far_behind(groups);
+    }
     struct instant now = groups->service->now;
     struct duration pause = {(now.ns - groups->survey.begun.ns) * PAUSE_FACTOR};
     groups->survey.next =
@@ -215,6 +262,31 @@ static void survey_advance(struct groups *groups)
     }
 }
 
+// Queues the reported subscriptions, and the next turn of the others.
+static void fill_queue(struct groups *groups)
+{
+    struct survey *survey = &groups->survey;
+    uint32_t turn_count = 0;
+    uint32_t next_turn = 0;
+    list_init(&survey->queue);
+    for (uint32_t i = 0, place = 0; i < groups->durables_count; i++) {
+        struct durable *durable = groups->durables[i];
+        if (!is_coordinated_here(durable)) {
+            continue;
+        }
+        bool is_reported = place++ < BACKLOGS_BY_NAME_MAX || durable->metrics.is_far_behind;
+        bool is_due = !is_reported && i >= survey->turn;
+        if (is_reported || (is_due && turn_count < TURN_MAX)) {
+            list_init(&durable->metrics.link);
+            list_append(&survey->queue, &durable->metrics.link);
+            turn_count += is_due;
+        } else if (is_due && next_turn == 0) {
+            next_turn = i;
+        }
+    }
+    survey->turn = next_turn;
+}
+
 void groups_answer_backlogs(struct groups *groups, const struct coordinators *coordinators,
                             struct call *call)
 {
@@ -231,14 +303,6 @@ void groups_answer_backlogs(struct groups *groups, const struct coordinators *co
     survey->call = call;
     survey->begun = service->now;
     survey->steps_left = SURVEY_STEPS;
-    list_init(&survey->queue);
-    for (uint32_t i = 0, count = 0; i < groups->durables_count && count < BACKLOGS_MAX; i++) {
-        struct durable *durable = groups->durables[i];
-        if (is_coordinated_here(durable)) {
-            list_init(&durable->metrics.link);
-            list_append(&survey->queue, &durable->metrics.link);
-            count++;
-        }
-    }
+    fill_queue(groups);
     survey_advance(groups);
 }

@@ -65,7 +65,9 @@ struct durable_metrics {
     uint64_t lag_events;
     uint64_t oldest_ms; // as in struct lag_bounds
     bool is_exact;
-    uint64_t acked; // this and the following: of the groups that this node has closed
+    bool is_far_behind;      // it is reported although it is not among the first by name
+    uint64_t counted_lag_ms; // at the time of the last count
+    uint64_t acked;          // this and the following: of the groups that this node has closed
     uint64_t redelivered;
     uint64_t parked;
     uint64_t parked_waiting;   // in its namespace of parked events
@@ -102,6 +104,7 @@ struct survey {
     uint64_t
         parked_versions[2]; // when the count of parked events began: without any, and with some
     uint32_t steps_left;
+    uint32_t turn; // the index in `durables` at which the next turn of unreported ones begins
     bool is_advancing;
     struct call *call; // the scrape that waits until `timer` expires, or NULL
     struct timer timer;

@@ -56,7 +56,8 @@ void metrics_count_sent(struct service *service, enum protocol protocol, const s
 // Counts a produce that has got its result, and the events that it has stored.
 void metrics_count_produce(const struct queued_produce *queued, uint32_t events_stored);
 
-enum { BACKLOGS_MAX = 1000 }; // a node reports at most this many subscriptions
+// A node reports its first subscriptions by name, and those of the others that are furthest behind.
+enum { BACKLOGS_BY_NAME_MAX = 1000, BACKLOGS_BY_LAG_MAX = 1000 };
 
 // A durable subscription that this node coordinates.
 struct backlog {
@@ -79,7 +80,7 @@ struct backlog {
 // The answer to session_ask_backlogs. It never leaves the process.
 struct backlogs {
     uint64_t removed_unfinished; // see groups_note_removed
-    uint32_t omitted_count;      // subscriptions beyond BACKLOGS_MAX
+    uint32_t omitted_count;      // subscriptions that are not in `items`
     uint32_t count;
     struct backlog items[];
 };

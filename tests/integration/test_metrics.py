@@ -12,7 +12,7 @@ from urllib.parse import quote
 from cluster import Cluster, secret_env
 from http_requests import ask, post
 from metrics import parse, scrape, scrape_text, wait_for
-from weir_test import ROOT, SLOWNESS, Server, expect, expect_equal, main, test, wait_until
+from weir_test import ROOT, SLOWNESS, Server, Skip, expect, expect_equal, main, test, wait_until
 
 # Only the first loop accepts connections. If the socket $GATE exists, its next accept connects to
 # that socket, and hangs until the test closes the connection.
@@ -140,6 +140,45 @@ def many_subscriptions_with_a_large_lag_cost_bounded_work(folder):
     expect_equal(seen[of("lag_exact", "s0039")], 0)
     expect(0 < seen[of("lag_events", "s0039")] < 1000, "not a lower bound", seen)
     expect(seen[of("lag_seconds", "s0039")] > 0, "no age", seen)
+
+
+def create_bookmarks(server, namespaces):
+    """Returns the name of the last one."""
+    connection = HTTPConnection("127.0.0.1", server.port, timeout=20 * SLOWNESS)
+    for i, namespace in enumerate(namespaces):
+        name = f"link.s{i:04}"
+        connection.request("PUT", f"/subscriptions/{name}", json.dumps({"namespace": namespace}))
+        connection.getresponse().read()
+    connection.close()
+    return name
+
+
+@test
+def beyond_the_first_thousand_a_subscription_with_a_lag_is_reported(folder):
+    server = Server(folder)
+    last = create_bookmarks(server, ["/none"] * 1002 + ["/a"])
+    server.produce("/a", "x")
+    seen = wait_for(server, {of("lag_events", last): 1, "weir_subscriptions_omitted": 2}, 120)
+    expect(seen[of("lag_seconds", last)] > 0, "no age", seen)
+
+
+@test
+def subscriptions_are_counted_in_turns_and_those_furthest_behind_are_reported(folder):
+    """The last bookmark has the oldest event. It comes after a thousand that are less behind."""
+    if not os.environ.get("WEIR_TEST_TIMED"):
+        raise Skip("the pauses between the counts take minutes; set WEIR_TEST_TIMED")
+    server = Server(folder)
+    last = create_bookmarks(server, ["/none"] * 1000 + ["/new"] * 1002 + ["/old"])
+    server.produce("/old", "x")
+    wait_for(server, {of("lag_events", last): 1, "weir_subscriptions_omitted": 1002}, 300)
+
+    server.produce("/new", "x")
+    seen = wait_for(server, {"weir_subscriptions_omitted": 3}, 300)
+    expect(seen[of("lag_seconds", last)] > 0, "no age", seen)
+    expect_equal(seen[of("lag_events", "link.s0999")], 0)
+
+    post(server, f"/subscriptions/{last}/reset?from=end", status=200)
+    wait_until(lambda: of("consumers", last) not in scrape(server), "its place to be freed", 300)
 
 
 @test
