@@ -25,6 +25,8 @@
 #include "storage/store_threads.h"
 #include "storage/unused_node.h"
 
+enum { MEMORY_MB_AUTO = 128 }; // nobody reads meanwhile, and more does not write faster
+
 struct receiver {
     const char *path;
     struct node_storage storage;
@@ -83,7 +85,9 @@ static int take_directory(struct receiver *receiver, const struct config *config
 static int open_store(struct receiver *receiver, const struct config *config, struct reason *reason)
 {
     struct logger_config log = {.level = LOG_WARNING, .dest = "stderr"};
-    struct memory_budget budget = memory_budget_divide(config->max_memory_mb * MIB, 0);
+    bool is_capped = config->is_memory_auto && config->max_memory_mb > MEMORY_MB_AUTO;
+    uint64_t memory_mb = is_capped ? MEMORY_MB_AUTO : config->max_memory_mb;
+    struct memory_budget budget = memory_budget_divide(memory_mb * MIB, 0);
     uint64_t seed;
     receiver->storage.received_clock = backup_intake_clock(&receiver->intake);
     if (getrandom(&seed, sizeof seed, 0) != (ssize_t)sizeof seed) {
