@@ -126,7 +126,8 @@ static int go_on_from_stored(struct copier *copier, uint64_t age_ms, struct inst
         copier_say(copier, COPIER_REMARK, "the source was restored from a backup; going on");
     }
     copier->write_at = is_restored || copier->config.is_reset ? now : instant_add(now, left);
-    if (!copier->config.is_reset) {
+    // The copier knows its own stall, whose text may change before the subscription catches up.
+    if (!copier->config.is_reset && strcmp(copier->stored.stuck, copier_stall_text(copier)) != 0) {
         memcpy(copier->next.stuck, copier->stored.stuck, sizeof copier->next.stuck);
     }
     copier->step = COPIER_SUBSCRIBE;

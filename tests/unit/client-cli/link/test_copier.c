@@ -307,10 +307,45 @@ START_TEST(only_a_failure_that_its_size_may_have_caused_shrinks_the_batch)
 }
 END_TEST
 
+// Lets a minute pass without faults, and then reports a wait of stable order.
+static void wait_for_actor(struct world *world, uint16_t actor)
+{
+    struct process *process = &world->processes[0];
+    struct copier *copier = &process->copier;
+    world->now = instant_add(world->now, duration_ms(60000));
+    for (int i = 0; i < 40; i++) {
+        if (i >= 20 && copier->step == COPIER_COLLECT) {
+            copier_on_waiting(copier, (struct weir_id){1, actor}, world->now);
+        }
+        ck_assert_int_eq(do_step(world, process), 0);
+        for (struct request *at = world->requests; at < world->requests + REQUESTS_MAX; at++) {
+            if (at->serial != 0) {
+                deliver(world, at);
+            }
+        }
+    }
+}
+
+START_TEST(a_position_names_the_member_for_which_stable_order_has_long_waited)
+{
+    struct world world = {0};
+    random_init(&world.random, 1);
+    start(&world, &world.processes[0]);
+    wait_for_actor(&world, 3);
+    ck_assert_ptr_null(strstr(world.position, "stuck"));
+    wait_for_actor(&world, 3);
+    ck_assert_ptr_nonnull(strstr(world.position, "waits for actor 3"));
+    wait_for_actor(&world, 2);
+    ck_assert_ptr_nonnull(strstr(world.position, "waits for actor 2"));
+    copier_deinit(&world.processes[0].copier);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client-cli/copier");
     suite_add(suite, each_event_is_copied_once_despite_rivals_and_late_requests);
     suite_add(suite, only_a_failure_that_its_size_may_have_caused_shrinks_the_batch);
+    suite_add(suite, a_position_names_the_member_for_which_stable_order_has_long_waited);
     return check_main(suite);
 }
