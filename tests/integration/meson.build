@@ -70,7 +70,7 @@ integration_tests = {
   'latest': 120,
   'leader_change': 400,
   'lifecycle': 180,
-  'link': 480,
+  'link': 720,
   'link_needs': 480,
   'links': 240,
   'membership': 240,

@@ -10,7 +10,19 @@ import signal
 
 from cluster import Cluster, Member
 from fault_proxy import FaultProxy
-from weir_test import ROOT, SERVER, expect, expect_equal, main, run_weir, test, wait_until
+from link_faults import run_links
+from weir_test import (
+    ROOT,
+    SERVER,
+    expect,
+    expect_equal,
+    main,
+    run_weir,
+    slow_test,
+    test,
+    test_seed,
+    wait_until,
+)
 
 FAILURE, USAGE, NOT_FOUND, GONE, NO_RESOURCES = 1, 2, 5, 12, 13
 SALES = ("--send", "/sales/**", "--send-into", "/shop")
@@ -391,6 +403,14 @@ def mistakes_are_refused(folder):
     site.weir(*arguments("reset", site, *both, "--from", "end"), status=USAGE)
     site.weir("produce", "-n", "/.links/odd", "-d", "\x1b[2J", "--expect", "0")
     expect_equal(position(site)["state"], "invalid")
+
+
+@slow_test
+def a_hub_and_three_sites_hold_each_event_once_despite_faults(folder):
+    """link_loop runs this for longer."""
+    seed = test_seed(1)
+    print(f"# seed {seed}", flush=True)
+    run_links(folder, seed, 30, lambda text: print(f"# {text}", flush=True))
 
 
 if __name__ == "__main__":
