@@ -158,8 +158,8 @@ static int put_start(struct exporter *exporter, uint32_t day)
     return outcome;
 }
 
-// A follower tries again later: the archive matters more than the bookmark.
-static int move_bookmark(struct exporter *exporter, bool may_fail)
+// The archive matters more than the bookmark, so a failure is only said, and the move is repeated.
+static int move_bookmark(struct exporter *exporter)
 {
     struct reason reason = {0};
     bool has_failed = exporter->bookmark.has_failed;
@@ -167,7 +167,7 @@ static int move_bookmark(struct exporter *exporter, bool may_fail)
     if (err == 0 || *exporter->cli->signal) {
         return err;
     }
-    bool is_final = !exporter->options->follows || (!may_fail && bookmark_is_refused(err));
+    bool is_final = err == ERR_INVALID;
     if (is_final || !has_failed) {
         archive_fail(&exporter->archive, err, "cannot move the bookmark %s%s: %s",
                      exporter->bookmark.name, is_final ? "" : ", but the export goes on",
@@ -212,7 +212,7 @@ static int commit_file(struct exporter *exporter, const struct weir_event *held,
         outcome = put_file(exporter, (const char *)cursor.data, next_day);
     }
     buffer_deinit(&cursor);
-    return outcome != 0 ? outcome : move_bookmark(exporter, true);
+    return outcome != 0 ? outcome : move_bookmark(exporter);
 }
 
 // An empty file is put only to begin the archive or a new day. A cursor that has merely passed
@@ -230,7 +230,7 @@ static int commit_if_needed(struct exporter *exporter)
     if (has_lines || begins) {
         return commit_file(exporter, NULL, day);
     }
-    return exporter->bookmark.has_failed ? move_bookmark(exporter, true) : 0;
+    return exporter->bookmark.has_failed ? move_bookmark(exporter) : 0;
 }
 
 // --- Notices -----------------------------------------------------------------------------------
@@ -544,7 +544,7 @@ static int catch_up_with_rival(struct exporter *exporter)
     progress_clear(&exporter->archive.progress);
     cli_say_verbose(exporter->cli,
                     "another export has written file %" PRIu64 "; continuing after it", number);
-    return move_bookmark(exporter, true);
+    return move_bookmark(exporter);
 }
 
 static int open_client(struct exporter *exporter, const struct cli *cli,
@@ -561,22 +561,28 @@ static int open_client(struct exporter *exporter, const struct cli *cli,
     return status;
 }
 
-// Returns the exit status.
-static int connect_to_node(struct exporter *exporter, struct freshness *freshness)
+// Connects, unless it follows to the most current node. Returns the exit status.
+static int choose_node(struct exporter *exporter, struct freshness *freshness)
 {
-    const struct cli *cli = exporter->cli;
+    if (exporter->options->follows) {
+        return open_client(exporter, exporter->cli, WEIR_RECONNECT_LATER);
+    }
+    int status = open_client(exporter, exporter->cli, WEIR_RECONNECT_NEVER);
+    if (status == 0) {
+        status = freshness_check(freshness, exporter->cli, false, &exporter->weir);
+    }
+    weir_free(exporter->weir);
+    exporter->weir = NULL;
+    return status != 0 ? status : open_client(exporter, &freshness->cli, WEIR_RECONNECT_LATER);
+}
+
+// A new archive belongs to the cluster of the node. Returns the exit status.
+static int ask_for_cluster(struct exporter *exporter)
+{
     const struct weir_result *result;
     uint64_t ticket = 0;
-    int status = open_client(exporter, cli, WEIR_RECONNECT_NEVER);
-    if (status == 0 && !exporter->options->follows) {
-        status = freshness_check(freshness, cli, false, &exporter->weir);
-        cli = &freshness->cli;
-    }
-    if (status != 0) {
-        return status;
-    }
     int err = weir_status(exporter->weir, NULL, &ticket);
-    status = cli_result(cli, exporter->weir, err, ticket, &result);
+    int status = cli_result(exporter->cli, exporter->weir, err, ticket, &result);
     if (status != 0) {
         return status;
     }
@@ -584,19 +590,15 @@ static int connect_to_node(struct exporter *exporter, struct freshness *freshnes
         cli_say("the node has not founded or joined a cluster yet: try again when it has");
         return STATUS_CANNOT_CONNECT;
     }
-    if (!exporter->cluster[0]) {
-        snprintf(exporter->cluster, sizeof exporter->cluster, "%s", result->status->cluster);
-    }
-    weir_free(exporter->weir);
-    exporter->weir = NULL;
-    return open_client(exporter, cli, WEIR_RECONNECT_LATER);
+    snprintf(exporter->cluster, sizeof exporter->cluster, "%s", result->status->cluster);
+    return 0;
 }
 
 static int export_events(struct exporter *exporter)
 {
     bool continues = exporter->name.number > 1;
     progress_init(&exporter->archive.progress, exporter->cli->connection.is_quiet, clock_now());
-    int outcome = move_bookmark(exporter, false);
+    int outcome = move_bookmark(exporter);
     while (outcome == 0 && (outcome = follow_node(exporter)) == OVERTAKEN) {
         outcome = catch_up_with_rival(exporter);
     }
@@ -605,6 +607,11 @@ static int export_events(struct exporter *exporter)
         cli_remark(exporter->cli, "%" PRIu64 "%s event%s exported%s", exporter->exported,
                    continues ? " new" : "", exporter->exported == 1 ? "" : "s",
                    outcome == FINISHED ? "" : "; the same command continues");
+    }
+    if (outcome == FINISHED && exporter->bookmark.has_failed) {
+        cli_say(
+            "the archive is complete, but its bookmark has not moved: run the same command again");
+        return STATUS_FAILURE;
     }
     if (outcome == NODE_BEHIND) {
         cli_say("the export is not complete: the connection was lost, and the next node is behind. "
@@ -638,7 +645,10 @@ int archive_export_run(const struct cli *cli, const struct archive_export_option
     };
     int err = open_archive(&exporter, &bucket);
     int status =
-        err != 0 ? archive_status(&exporter.archive, err) : connect_to_node(&exporter, freshness);
+        err != 0 ? archive_status(&exporter.archive, err) : choose_node(&exporter, freshness);
+    if (status == 0 && !exporter.cluster[0]) {
+        status = ask_for_cluster(&exporter);
+    }
     if (status == 0) {
         status = export_events(&exporter);
     }

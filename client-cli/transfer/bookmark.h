@@ -15,9 +15,3 @@ struct bookmark {
 // an error of libweir and a reason; ERR_INVALID: a subscription of that name has other patterns.
 int bookmark_move(struct bookmark *bookmark, struct weir *weir, const char *cursor,
                   struct reason *reason) MUST_CHECK;
-
-// Whether this error of bookmark_move needs the operator.
-static inline bool bookmark_is_refused(int err)
-{
-    return err == ERR_INVALID || err == ERR_DENIED;
-}
