@@ -76,7 +76,8 @@ groups:
     rules:
       - alert: WeirSubscriptionLagging
         expr: >-
-          max by (job, subscription) (weir_subscription_lag_seconds{subscription!~"link[.].+"}) > 900
+          max by (job, subscription)
+          (weir_subscription_lag_seconds{subscription!~"(link|export)[.].+"}) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -98,6 +99,20 @@ groups:
             says why, and `weir link list` at its target shows how far it has got. Delete the
             bookmark only if the link has ended for good, and take it out of --done-by first.
 
+      # An export moves its bookmark with each file: by default once a minute.
+      - alert: WeirArchiveBehind
+        expr: >-
+          max by (job, subscription)
+          (weir_subscription_lag_seconds{subscription=~"export[.].+"}) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the bookmark {{ $labels.subscription }} of an archive is over 15 minutes behind"
+          description: >-
+            `weir export --follow` is stopped, too slow, or cannot reach the nodes or its store. Its
+            log says why. Meanwhile a policy with --done-by removes nothing new, so the disks fill.
+            Delete the bookmark only if the archive has ended for good.
+
       - alert: WeirEventsParked
         expr: sum by (job, subscription) (increase(weir_subscription_parked_events_total[1h])) > 0
         labels: {severity: warning}
@@ -111,12 +126,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has removed jobs that a subscription had not finished"
           description: >-
-            The node's log names the subscription. Start more consumers, or for a bookmark link.NAME
-            mend its link. Or raise the policy's limit, or use `weir retention set --done-by`.
+            The node's log names the subscription. Start more consumers, or for a bookmark mend its
+            link or export. Or raise the policy's limit, or use `weir retention set --done-by`.
 
       - alert: WeirSubscriptionStopped
         expr: >-
-          max by (job, subscription) (weir_subscription_at_open_limit{subscription!~"link[.].+"}) == 1
+          max by (job, subscription)
+          (weir_subscription_at_open_limit{subscription!~"(link|export)[.].+"}) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -134,4 +150,4 @@ groups:
           description: >-
             A node reports its first 1,000 subscriptions by name, and up to 1,000 others that are
             furthest behind. The alerts on lag still work, but others can miss a subscription.
-            Delete those that nobody needs, but keep the bookmarks (link.NAME) of links in use.
+            Delete those that nobody needs, but keep the bookmarks of links and archives in use.

@@ -83,8 +83,9 @@ def the_rules_are_valid_and_only_existing_metrics_are_used(folder):
 
 
 @test
-def bookmarks_of_links_have_their_own_alert(folder):
+def bookmarks_have_their_own_alerts(folder):
     lags = {"link.cut": "0+60x30", "link.well": "0 60 " * 15, "linked": "0+60x30"}
+    lags |= {"export.stopped": "0+60x30", "export.well": "0 60 " * 15}
     series = [
         {"series": f'{metric}{{job="weir",subscription="{name}"}}', "values": values}
         for name, lag in lags.items()
@@ -96,6 +97,7 @@ def bookmarks_of_links_have_their_own_alert(folder):
     firing = [
         {"labels": f'{{alertname="{alert}",subscription="{name}"}}', "value": 1}
         for alert, name in (
+            ("WeirArchiveBehind", "export.stopped"),
             ("WeirLinkBehind", "link.cut"),
             ("WeirSubscriptionLagging", "linked"),
             ("WeirSubscriptionStopped", "linked"),
