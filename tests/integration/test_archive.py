@@ -10,6 +10,7 @@ import signal
 import subprocess
 
 from archives import LIMIT, all_lines, data_of, events_of, keys, lines_of, wait_archived
+from pages import Section
 from weir_test import CLI, ENVIRONMENT, SERVER, Server, expect, expect_equal, free_port, main
 from weir_test import run_weir, test, wait_until
 
@@ -371,6 +372,12 @@ def a_replay_ends_when_its_reader_has_gone(folder):
     result = subprocess.run(command, env=env, stdout=writable, timeout=LIMIT, check=False)
     os.close(writable)
     expect_equal(result.returncode, 0)
+
+
+@test
+def the_example_of_the_manual_works(folder):
+    with Section("buckets.md", "An archive", folder, {3000: Server(folder).port}) as section:
+        section.run_examples()
 
 
 if __name__ == "__main__":
