@@ -225,7 +225,7 @@ static void write_bash_values(FILE *out, const struct cli *cli)
           "        ",
           out);
     write_bash_places(out, cli, OPERAND_DIRECTORY);
-    fputs("|*' --verify')\n"
+    fputs("|*' --verify'|*' --archive')\n"
           "            [[ $word == -* ]] || { COMPREPLY=($(compgen -d -- "
           "\"$word\")); return; } ;;\n"
           "        ",
@@ -307,7 +307,7 @@ static void write_quoted(FILE *out, const char *text, const char *special)
 
 static bool is_file(const struct argp_option *option)
 {
-    return option->arg && strstr("FILE|-PATH|DIR", option->arg);
+    return option->arg && strstr("FILE|-PATH|DIR|LOCATION", option->arg);
 }
 
 static void write_zsh_option(FILE *out, const struct command *command,

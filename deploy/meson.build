@@ -3,6 +3,7 @@ prefix = get_option('prefix')
 etc = prefix / get_option('sysconfdir')
 units = [
   'weir-backup@.service',
+  'weir-export@.service',
   'weir-link@.service',
   'weir-server.service',
   'weir-server@.service',

@@ -5,13 +5,14 @@ import datetime
 import gzip
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
 
 from archives import LIMIT, all_lines, data_of, events_of, keys, lines_of, wait_archived
 from pages import Section
-from weir_test import CLI, ENVIRONMENT, SERVER, Server, expect, expect_equal, free_port, main
+from weir_test import CLI, ENVIRONMENT, ROOT, SERVER, Server, expect, expect_equal, free_port, main
 from weir_test import run_weir, test, wait_until
 
 USAGE, CANNOT_CONNECT, NOT_FOUND, NOT_CURRENT, GONE = 2, 3, 5, 9, 12
@@ -378,6 +379,22 @@ def a_replay_ends_when_its_reader_has_gone(folder):
 def the_example_of_the_manual_works(folder):
     with Section("buckets.md", "An archive", folder, {3000: Server(folder).port}) as section:
         section.run_examples()
+
+
+@test
+def the_command_of_the_unit_follows_with_a_bookmark(folder):
+    server, archive = setting(folder)
+    admin = ("--socket", os.path.join(server.data, "socket"))
+    with open(os.path.join(folder, "token"), "w", encoding="ascii") as file:
+        file.write(run_weir(*admin, "access", "add", "a", "--consume", "/clicks/**").stdout)
+    server.produce("/clicks/a", "1")
+    run_weir(*admin, "access", "on")
+    with open(os.path.join(ROOT, "deploy/systemd/weir-export@.service"), encoding="utf-8") as file:
+        line = re.search(r"(?m)^ExecStart=/usr/bin/weir (.*) \$OPTIONS$", file.read())[1]
+    words = line.replace("%i", "clicks").replace("${CREDENTIALS_DIRECTORY}", folder).split()
+    server.weir_start(*words, archive, *CLICKS)
+    wait_archived(archive, 1)
+    run_weir(*admin, "subscriptions", "show", "export.clicks")
 
 
 if __name__ == "__main__":

@@ -273,6 +273,7 @@ def what_a_machine_needs_is_in_its_place(folder):
             f"ExecStart={options['prefix']}/share/weir/run-link {options['prefix']}/bin/weir %i"
             " $OPTIONS",
         "lib/systemd/system/weir-backup@.service": f"EnvironmentFile={etc}/backup/%i.env",
+        "lib/systemd/system/weir-export@.service": f"EnvironmentFile={etc}/export/%i.env",
         "share/weir/run-link": "set -eu",
         "share/bash-completion/completions/weir": "complete -F _weir weir",
         "share/zsh/site-functions/_weir": "#compdef weir",

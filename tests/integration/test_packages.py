@@ -64,8 +64,8 @@ cat > /usr/bin/systemctl <<'END'
 echo "$*" >> /run/calls
 case "$*" in
     list-units*weir-server@*) printf 'weir-server@%s.service loaded active running weir\\n' a b ;;
-    list-units*weir-link@*weir-backup@*)
-        printf 'weir-%s.service loaded active running weir\\n' link@shop backup@main ;;
+    list-units*weir-link@*weir-backup@*weir-export@*)
+        printf 'weir-%s.service loaded active running weir\\n' link@shop backup@main export@a ;;
 esac
 END
 dpkg --install /run/packages/weir-server_*.deb
@@ -75,7 +75,9 @@ test "$(ls -d /etc/systemd/system/weir-server@*)" = /etc/systemd/system/weir-ser
 dpkg --install /run/packages/weir_*.deb
 grep -qxF "try-restart weir-link@shop.service" /run/calls
 grep -qxF "try-restart weir-backup@main.service" /run/calls
+grep -qxF "try-restart weir-export@a.service" /run/calls
 test -f /lib/systemd/system/weir-backup@.service
+test -f /lib/systemd/system/weir-export@.service
 test -f /lib/systemd/system/weir-link@.service
 test -x /usr/share/weir/run-link
 dpkg-query -W -f '${Depends}' weir-server | grep -qw procps # for ExecReload
@@ -86,6 +88,7 @@ test -z "$(ls -d /etc/weir /usr/bin/weir* /etc/systemd/system/weir-server@* 2>/d
 grep -qxF "stop weir-server@*.service" /run/calls
 grep -qxF "stop weir-link@*.service" /run/calls
 grep -qxF "stop weir-backup@*.service" /run/calls
+grep -qxF "stop weir-export@*.service" /run/calls
 
 dpkg --install /run/packages/*.deb
 serve
