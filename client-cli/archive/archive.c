@@ -120,6 +120,7 @@ static int take_object(struct archive *archive, const char *key, int outcome, st
     }
     archive_name_format(archive->name, archive->key);
     int err = gzip_read(buffer_bytes(&archive->object), TEXT_BYTES_MAX, &archive->text, reason);
+    buffer_deinit(&archive->object); // or it would stay in memory beside the next one
     if (err == 0) {
         err = archive_file_parse(&archive->file, buffer_bytes(&archive->text), reason);
     }
@@ -311,10 +312,18 @@ int archive_read_next(struct archive *archive)
         outcome = read_listed(archive);
     } while (outcome == ARCHIVE_END);
     if (outcome == 0) {
+        archive->follows_previous = strcmp(archive->key, archive->expected) == 0;
         const struct archive_name next = {archive->file.next_day, archive->name.number + 1};
         archive_name_format(next, archive->expected);
     }
     return outcome;
+}
+
+bool archive_is_new_gone(const struct archive *archive, struct bytes line,
+                         struct archive_mark *mark_out)
+{
+    return archive_mark_read(line, mark_out) && mark_out->is_gone &&
+           !(mark_out->is_repeated && archive->follows_previous);
 }
 
 // Returns 0 if the file that this one names is missing, and otherwise ARCHIVE_END.

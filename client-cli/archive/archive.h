@@ -21,6 +21,7 @@ struct archive {
     struct buffer object;
     struct buffer text;
     struct archive_file file;
+    bool follows_previous; // archive_read_next has read the file that names it just before
 
     // The position of archive_read_next.
     char after[BUCKET_KEY_SIZE];     // the key after which the next page begins
@@ -60,6 +61,11 @@ int archive_seek_cursor(struct archive *archive, const struct version_vector *cu
 
 // Reads the next file that exists. ARCHIVE_END.
 int archive_read_next(struct archive *archive) MUST_CHECK;
+
+// Reads a line of the current file. Returns whether it is a `gone` mark that no earlier file of
+// this reading had.
+bool archive_is_new_gone(const struct archive *archive, struct bytes line,
+                         struct archive_mark *mark_out);
 
 // Lists all files, and finds the numbers on both sides of the first gap. ARCHIVE_END: no gap.
 int archive_find_gap(struct archive *archive, struct archive_name *before_out,

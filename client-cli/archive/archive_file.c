@@ -15,6 +15,9 @@
 #include "proto/text/json_members.h"
 #include "proto/text/json_writer.h"
 
+#define GONE_HEAD "{\"mark\":\"gone\""
+#define REPEATED_HEAD GONE_HEAD ",\"type\":\"repeated\""
+
 enum { DATE_LENGTH = 10, FOLDER_LENGTH = sizeof ARCHIVE_FOLDER_PREFIX - 1 + DATE_LENGTH };
 
 static bool take_text(struct bytes *rest, const char *text)
@@ -160,7 +163,7 @@ int archive_append_gone(struct buffer *out, const struct weir_gone *gone)
 {
     struct buffer detail = {0};
     struct json_writer to = {.out = out, .err = gone_append_text(&detail, gone)};
-    json_write(&to, "{\"mark\":\"gone\"");
+    json_write(&to, GONE_HEAD);
     if (!gone->has_others) {
         json_write_field(&to, ",\"pattern\":", bytes_from(gone->names));
     }
@@ -183,6 +186,8 @@ static int take_member(void *context, struct bytes name, struct bytes value)
     struct archive_mark *mark = context;
     if (bytes_equal(name, bytes_of_text("mark"))) {
         mark->is_gone = bytes_equal(value, bytes_of_text("gone"));
+    } else if (bytes_equal(name, bytes_of_text("type"))) {
+        mark->is_repeated = bytes_equal(value, bytes_of_text("repeated"));
     } else if (bytes_equal(name, bytes_of_text("pattern"))) {
         copy_text(mark->pattern, sizeof mark->pattern, value);
     } else if (bytes_equal(name, bytes_of_text("at"))) {
@@ -202,6 +207,36 @@ bool archive_mark_read(struct bytes line, struct archive_mark *mark_out)
     }
     *mark_out = (struct archive_mark){0};
     return json_members_read(line, take_member, mark_out, &reason) == 0;
+}
+
+bool archive_mark_is_passed(const struct archive_mark *mark, const struct version_vector *cursor)
+{
+    struct version_vector up_to = {0};
+    struct reason reason;
+    bool is_passed = version_vector_parse(bytes_of_text(mark->at), &up_to, &reason) == 0 &&
+                     up_to.count > 0 && version_vector_includes(cursor, &up_to);
+    version_vector_deinit(&up_to);
+    return is_passed;
+}
+
+int archive_repeat_gone(struct buffer *out, struct bytes lines, struct bytes cursor)
+{
+    struct version_vector vector = {0};
+    struct reason reason;
+    int err = parse_cursor(cursor, &vector, &reason);
+    while (err == 0 && lines.length > 0) {
+        struct archive_mark mark;
+        struct bytes line = archive_take_line(&lines);
+        struct bytes rest = bytes_of(line.data, line.length + 1);
+        if ((take_text(&rest, REPEATED_HEAD) || take_text(&rest, GONE_HEAD)) &&
+            archive_mark_read(line, &mark) && strlen(mark.at) > strlen("@") &&
+            !archive_mark_is_passed(&mark, &vector)) {
+            err = buffer_append(out, bytes_of_text(REPEATED_HEAD));
+            err = err != 0 ? err : buffer_append(out, rest);
+        }
+    }
+    version_vector_deinit(&vector);
+    return err;
 }
 
 bool archive_line_read(struct bytes line, struct archive_line *line_out)

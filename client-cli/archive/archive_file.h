@@ -53,9 +53,15 @@ struct bytes archive_take_line(struct bytes *lines);
 // Appends the mark for a notice. ERR_MEMORY.
 int archive_append_gone(struct buffer *out, const struct weir_gone *gone) MUST_CHECK;
 
+// A node reports removed events before the cursor reaches them, perhaps many files earlier. Appends
+// the `gone` marks among the lines whose events the cursor has not passed, as repeated marks for
+// the file that begins there. ERR_MEMORY.
+int archive_repeat_gone(struct buffer *out, struct bytes lines, struct bytes cursor) MUST_CHECK;
+
 // The texts of a `pattern`, `reads` or `gone` mark; "" if it lacks the key or the text is too long.
 struct archive_mark {
     bool is_gone;
+    bool is_repeated;                    // the file before this one has the mark too
     char pattern[PATTERN_BYTES_MAX + 1]; // gone: a namespace or a pattern; "": several
     char at[4096];                       // gone: the cursor up to which events are gone
     char detail[8192];                   // gone: the notice, for people
@@ -63,6 +69,9 @@ struct archive_mark {
 
 // Returns false if the line is not a mark.
 bool archive_mark_read(struct bytes line, struct archive_mark *mark_out);
+
+// Whether the cursor has passed all events of a `gone` mark. False if the mark does not tell.
+bool archive_mark_is_passed(const struct archive_mark *mark, const struct version_vector *cursor);
 
 // The keys with which the line of an event begins.
 struct archive_line {

@@ -200,15 +200,10 @@ static bool may_want(const struct replay *replay, const char *names)
 static int on_mark(struct replay *replay, struct bytes line)
 {
     struct archive_mark mark;
-    if (!archive_mark_read(line, &mark) || !mark.is_gone || !may_want(replay, mark.pattern)) {
-        return 0;
-    }
-    struct version_vector up_to = {0};
-    struct reason reason;
-    bool is_passed = version_vector_parse(bytes_of_text(mark.at), &up_to, &reason) == 0 &&
-                     up_to.count > 0 && version_vector_includes(&replay->position, &up_to);
-    version_vector_deinit(&up_to);
-    return is_passed ? 0 : tell_gone(replay, mark.detail, " (before they were archived)");
+    bool concerns_us = archive_is_new_gone(&replay->archive, line, &mark) &&
+                       may_want(replay, mark.pattern) &&
+                       !archive_mark_is_passed(&mark, &replay->position);
+    return concerns_us ? tell_gone(replay, mark.detail, " (before they were archived)") : 0;
 }
 
 static int fail_at_line(struct replay *replay, struct bytes line, const char *text)
@@ -422,7 +417,6 @@ static int print_live(struct replay *replay)
     if (err != 0) {
         return archive_status(&replay->archive, err);
     }
-    buffer_deinit(&replay->archive.object);
     buffer_deinit(&replay->archive.text);
     uint64_t printed = 0;
     struct consumer_options options = replay->options;

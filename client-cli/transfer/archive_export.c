@@ -52,6 +52,8 @@ struct exporter {
     struct archive_name name;
     char *cursor;        // at which it begins
     struct buffer lines; // not compressed yet
+    struct buffer marks; // its `gone` marks
+    size_t repeated;     // bytes at their start that are from earlier files, and not in `lines`
     struct gzip_writer gzip;
     uint64_t compressed; // bytes of text in `gzip`; 0: that has not begun
     uint64_t events;
@@ -81,12 +83,20 @@ static uint32_t current_day(void)
 
 // --- Files -------------------------------------------------------------------------------------
 
-static int begin_file(struct exporter *exporter, struct archive_name name, struct bytes cursor)
+// `earlier` has the `gone` marks of the previous file, and perhaps other lines.
+static int begin_file(struct exporter *exporter, struct archive_name name, struct bytes cursor,
+                      struct bytes earlier)
 {
     char *copy = strndup((const char *)cursor.data, cursor.length);
-    if (!copy) {
+    struct buffer marks = {0};
+    if (!copy || archive_repeat_gone(&marks, earlier, cursor) != 0) {
+        free(copy);
+        buffer_deinit(&marks);
         return check_memory(exporter, ERR_MEMORY);
     }
+    buffer_deinit(&exporter->marks);
+    exporter->marks = marks;
+    exporter->repeated = marks.length;
     free(exporter->cursor);
     exporter->cursor = copy;
     exporter->name = name;
@@ -104,6 +114,7 @@ static int compress_head(struct exporter *exporter)
                    buffer_append(&head, buffer_bytes(&exporter->patterns)) == 0 &&
                    buffer_append(&head, buffer_bytes(&exporter->reads)) == 0 &&
                    export_mark_append(&head, EXPORT_MARK_CURSOR, exporter->cursor) == 0 &&
+                   buffer_append(&head, bytes_of(exporter->marks.data, exporter->repeated)) == 0 &&
                    gzip_writer_begin(&exporter->gzip) == 0 &&
                    gzip_writer_append(&exporter->gzip, buffer_bytes(&head)) == 0;
     exporter->compressed = head.length;
@@ -144,18 +155,14 @@ static int put_file(struct exporter *exporter, const char *cursor, uint32_t next
     }
     exporter->exported += exporter->events;
     const struct archive_name next = {next_day, exporter->name.number + 1};
-    return begin_file(exporter, next, bytes_of_text(cursor));
+    return begin_file(exporter, next, bytes_of_text(cursor), buffer_bytes(&exporter->marks));
 }
 
-// `_start` waits for the day of the first event. Earlier `gone` marks are kept for file 1.
+// `_start` waits for the day of the first event. Earlier `gone` marks are repeated in file 1.
 static int put_start(struct exporter *exporter, uint32_t day)
 {
-    struct buffer marks = exporter->lines;
-    exporter->lines = (struct buffer){0};
-    int outcome = put_file(exporter, "@", day);
-    buffer_deinit(&exporter->lines);
-    exporter->lines = marks;
-    return outcome;
+    buffer_clear(&exporter->lines);
+    return put_file(exporter, "@", day);
 }
 
 // The archive matters more than the bookmark, so a failure is only said, and the move is repeated.
@@ -321,7 +328,9 @@ static int on_gone(struct exporter *exporter, const struct weir_gone *gone)
     }
     progress_clear(&exporter->archive.progress);
     gone_say(gone, &exporter->gone_said);
-    return check_memory(exporter, archive_append_gone(&exporter->lines, gone));
+    bool is_done = archive_append_gone(&exporter->lines, gone) == 0 &&
+                   archive_append_gone(&exporter->marks, gone) == 0;
+    return check_memory(exporter, is_done ? 0 : ERR_MEMORY);
 }
 
 static int on_mark(struct exporter *exporter, const struct weir_mark *mark)
@@ -508,7 +517,7 @@ static int continue_last(struct exporter *exporter)
         return err;
     }
     const struct archive_name next = {file->next_day, archive->name.number + 1};
-    return begin_file(exporter, next, file->last_text);
+    return begin_file(exporter, next, file->last_text, file->body);
 }
 
 static int find_place(struct exporter *exporter)
@@ -517,9 +526,9 @@ static int find_place(struct exporter *exporter)
     if (outcome == 0) {
         outcome = continue_last(exporter);
     } else if (outcome == ARCHIVE_END && (outcome = check_empty(exporter)) == 0) {
-        outcome = begin_file(exporter, (struct archive_name){0}, bytes_of_text("@"));
+        outcome =
+            begin_file(exporter, (struct archive_name){0}, bytes_of_text("@"), (struct bytes){0});
     }
-    buffer_deinit(&exporter->archive.object);
     buffer_deinit(&exporter->archive.text);
     return outcome;
 }
@@ -658,6 +667,7 @@ int archive_export_run(const struct cli *cli, const struct archive_export_option
     buffer_deinit(&exporter.patterns);
     buffer_deinit(&exporter.reads);
     buffer_deinit(&exporter.lines);
+    buffer_deinit(&exporter.marks);
     free(exporter.cursor);
     return status;
 }

@@ -49,7 +49,7 @@ static void say_gone_marks(const struct archive *archive)
 {
     struct archive_mark mark;
     for (struct bytes lines = archive->file.body; lines.length > 0;) {
-        if (archive_mark_read(archive_take_line(&lines), &mark) && mark.is_gone) {
+        if (archive_is_new_gone(archive, archive_take_line(&lines), &mark)) {
             cli_say("%s/%s notes: %s", bucket_location(archive->bucket), archive->key, mark.detail);
         }
     }

@@ -32,12 +32,16 @@ static void check_text(struct bytes text)
     if (archive_file_parse(&file, text, &reason) != 0) {
         assert(reason.text[0]);
     } else {
-        struct bytes parts[] = {file.patterns, file.reads, file.body};
+        struct buffer repeated = {0};
+        int err = archive_repeat_gone(&repeated, file.body, bytes_of_text("@"));
+        assert(err == 0);
+        struct bytes parts[] = {file.patterns, file.reads, file.body, buffer_bytes(&repeated)};
         for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
             while (parts[i].length > 0) {
                 check_line(archive_take_line(&parts[i]));
             }
         }
+        buffer_deinit(&repeated);
     }
     archive_file_deinit(&file);
 }

@@ -54,11 +54,12 @@ def day_of(days_ago):
     return str(datetime.datetime.now(datetime.timezone.utc).date() - datetime.timedelta(days_ago))
 
 
-def node_with_times(folder, *times):
+def node_with_times(folder, *times, last_name="/clicks/a"):
     """A node whose events have these timestamps, and their position from 1 as data."""
     lines = [{"mark": "export", "cluster": CLUSTER}]
     for i, time in enumerate(times, 1):
         lines.append({"id": f"{i}.1", "namespace": "/clicks/a", "timestamp": time, "data": str(i)})
+    lines[-1]["namespace"] = last_name
     lines.append({"mark": "end", "cursor": f"@{len(times)}.1"})
     text = "".join(json.dumps(line, separators=(",", ":")) + "\n" for line in lines)
     run_weir("import", "-", "--data-dir", os.path.join(folder, "data"), stdin=text, env=WITH_SERVER)
@@ -184,12 +185,35 @@ def removed_events_leave_a_mark(folder):
     says(server.weir("export", archive, *CLICKS), "events of /clicks/b up to")
     export_each(server, archive, "3")
     marks = [line for line in all_lines(archive) if line.get("mark") == "gone"]
-    expect_equal([mark["pattern"] for mark in marks], ["/clicks/b"])
+    expect_equal([mark["pattern"] for mark in marks if "type" not in mark], ["/clicks/b"])
     told = replay(server, archive)
     expect_equal((told.lines, told.stderr.count("are gone")), (["1", "2", "3"], 1))
     expect_equal(replay(server, archive, "--on-gone", "fail", status=GONE).lines, ["1"])
     replay(server, archive, "-n", "/clicks/a", "--on-gone", "fail")
     says(node_in(folder, "target").weir("import", archive), "are gone", "3 events imported")
+
+
+@test
+def a_reader_that_starts_after_a_mark_but_before_its_events_is_told(folder):
+    times = [f"{day_of(days)}T12:00:00.000Z" for days in (9, 8, 7, 6, 6)]
+    server, archive = node_with_times(folder, *times, last_name="/clicks/b")
+
+    def export_again_after(count):
+        for key in keys(archive)[count:]:
+            os.remove(os.path.join(archive, key))
+        server.weir("export", archive)
+
+    export_again_after(0)
+    remove(server, "/clicks/b")
+    for count in 1, 2:  # the node tells the first run, and the second finds the mark in file 2
+        export_again_after(count)
+        cursor = lines_of(archive, keys(archive)[2])[-1]["cursor"].split("~")[0]
+        told = replay(server, archive, "--from", cursor)
+        expect_equal((told.lines, told.stderr.count("are gone")), (["4"], 1))
+        expect_equal(replay(server, archive).stderr.count("are gone"), 1)
+    server.produce("/clicks/a", "6")
+    server.weir("export", archive)
+    expect("gone" not in str(lines_of(archive, keys(archive)[-1])), "the mark is repeated for ever")
 
 
 @test
