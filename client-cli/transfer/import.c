@@ -3,9 +3,9 @@
 // a cluster against a second import, so it ends by reading what was stored meanwhile. It
 // records in the target what it has stored, so that removed events stay removed.
 
+#include <dirent.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <sys/stat.h>
 
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/format_options.h"
@@ -337,11 +337,20 @@ static int import_to_directory(const struct cli *cli, struct import *import, cha
     return status;
 }
 
+// Without a slash at its end, a directory counts only if it has the folder of a day.
 static bool is_archive(const char *path)
 {
-    struct stat file;
-    return archive_is_location(path) ||
-           (strcmp(path, "-") != 0 && stat(path, &file) == 0 && S_ISDIR(file.st_mode));
+    bool is_found = archive_is_location(path);
+    DIR *directory = is_found || strcmp(path, "-") == 0 ? NULL : opendir(path);
+    if (!directory) {
+        return is_found;
+    }
+    for (const struct dirent *entry; !is_found && (entry = readdir(directory));) {
+        is_found =
+            strncmp(entry->d_name, ARCHIVE_FOLDER_PREFIX, strlen(ARCHIVE_FOLDER_PREFIX)) == 0;
+    }
+    closedir(directory);
+    return is_found;
 }
 
 static int run(struct cli *cli, int argc, char **argv)
