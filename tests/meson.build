@@ -14,5 +14,8 @@ if not get_option('fuzzers')
   subdir('fuzz')
 endif
 
+# For tests/bench/buckets.
+executable('split_backup', files('bench/split_backup.c'), dependencies: [cli])
+
 # What the suite 'threads' runs: a build with the thread sanitizer needs no more.
 alias_target('threaded', threaded_programs, server, weir, examples)
