@@ -1,9 +1,26 @@
 #!/usr/bin/env python3
-"""Buckets in a real MinIO, and the manual's queries in a real DuckDB."""
+"""Buckets in a real MinIO."""
 
+import json
+import os
+import signal
+
+import backups
 from bucket_tool import check_contract, expect_said, run
 from minio_server import Minio
-from weir_test import main, slow_test
+from weir_test import Server, expect, expect_equal, main, run_weir, slow_test, wait_until
+
+LIMIT = 120  # seconds, for a machine that stalls
+CLICKS = ("-n", "/clicks/**")
+
+
+def start_node(folder, name):
+    os.mkdir(os.path.join(folder, name))
+    return Server(os.path.join(folder, name))
+
+
+def data_of(events):
+    return [event["data"] for event in events]
 
 
 @slow_test
@@ -20,6 +37,55 @@ def minio_keeps_the_contract_and_its_refusals_are_understood(folder):
             expect_said(run(minio.url(), *step, env=minio.env(**{name: value}), status=1), phrase)
     for step in (("get", "a"), ("delete", "a"), ("list", "", "", "0")):
         expect_said(run("s3://other", *step, env=minio.env(), status=5), "does not exist")
+
+
+@slow_test
+def followers_outlast_a_crash_of_minio_and_everything_comes_back(folder):
+    minio, node = Minio(folder), start_node(folder, "node")
+    env, backup, archive = minio.env(), minio.url("weir"), minio.url("clicks")
+    clicks = [json.dumps({"url": f"/page/{i}"}) for i in range(3000)]
+    replay = ("consume", "--archive", archive, *CLICKS, "--output", "raw")
+
+    def wait_saved(count):
+        def is_archived():
+            return run_weir(*replay, "--archive-only", env=env, status=None).lines == clicks[:count]
+
+        def is_in_backup():
+            return backups.verified(backup, env).get("events", 0) >= count + others
+
+        wait_until(is_archived, f"{count} events in the archive", LIMIT)
+        wait_until(is_in_backup, f"{count} events in the backup", LIMIT)
+
+    node.produce_lines("/clicks/a", clicks[:1000])
+    others = backups.add_point(node, backup, env=env)["new_events"] - 1000
+    first, before = backups.generations(backup, env)[0]["last_point"], backups.events_of(node)
+    export = ("export", archive, *CLICKS, "--follow", "--every", "50ms")
+    followers = [backups.follow(node, backup, env=env), node.weir_start(*export, env=env)]
+    node.produce_lines("/clicks/a", clicks[1000:2000])
+    wait_saved(2000)
+
+    minio.process.kill()
+    node.produce_lines("/clicks/b", clicks[2000:2500])
+    for follower in followers:
+        follower.stderr.wait_line("trying again", LIMIT)
+    minio.start()
+    wait_saved(2500)
+    for follower in followers:
+        expect(follower.is_running(), "a follower has ended")
+        follower.signal(signal.SIGTERM)
+        follower.wait(LIMIT)
+
+    def restored(*options):
+        return backups.restored_events(folder, backup, *options, env=env)
+
+    expect_equal(restored(), backups.events_of(node), "the last point")
+    expect_equal(restored("--until", first), before, "the first point")
+    copy = start_node(folder, "copy")
+    copy.weir("import", archive, env=env, seconds=LIMIT)
+    expect_equal(data_of(copy.events(*CLICKS)), clicks[:2500], "the imported events")
+    node.weir("rm", "--yes", "-n", "/clicks/a", seconds=LIMIT)
+    node.produce_lines("/clicks/b", clicks[2500:])
+    expect_equal(node.weir(*replay, env=env, seconds=LIMIT).lines, clicks, "the replay")
 
 
 if __name__ == "__main__":
