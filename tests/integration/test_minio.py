@@ -1,13 +1,16 @@
 #!/usr/bin/env python3
-"""Buckets in a real MinIO."""
+"""Buckets in a real MinIO, and the manual's queries in a real DuckDB."""
 
 import json
 import os
+import re
 import signal
+import subprocess
 
 import backups
 from bucket_tool import check_contract, expect_said, run
-from minio_server import Minio
+from minio_server import Minio, conda_program
+from pages import read_page
 from weir_test import Server, expect, expect_equal, main, run_weir, slow_test, wait_until
 
 LIMIT = 120  # seconds, for a machine that stalls
@@ -86,6 +89,48 @@ def followers_outlast_a_crash_of_minio_and_everything_comes_back(folder):
     node.weir("rm", "--yes", "-n", "/clicks/a", seconds=LIMIT)
     node.produce_lines("/clicks/b", clicks[2500:])
     expect_equal(node.weir(*replay, env=env, seconds=LIMIT).lines, clicks, "the replay")
+
+
+def query(folder, sql):
+    """The rows of one statement, in a database that lasts for the test."""
+    offline = "SET autoinstall_known_extensions = false; SET autoload_known_extensions = false;"
+    command = [conda_program("duckdb"), "-init", os.devnull, "-bail", "-json", "test.duckdb"]
+    result = subprocess.run(
+        [*command, "-c", offline + sql],
+        cwd=folder,
+        env={"HOME": folder},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        timeout=LIMIT,
+        check=False,
+    )
+    expect(result.returncode == 0, "DuckDB has failed", sql, result.stderr)
+    return [tuple(row.values()) for row in json.loads(result.stdout or "[]")]
+
+
+@slow_test
+def duckdb_runs_the_queries_of_the_manual(folder):
+    conda_program("duckdb")
+    node, archive = start_node(folder, "node"), os.path.join(folder, "clicks/")
+    ids = node.produce("/clicks/a", '{"url": "/a"}', '{"url": "/b"}', '{"url": "/a"}')
+    node.weir("export", archive, *CLICKS)
+    node.produce("/clicks/gone", "never archived")
+    node.weir("rm", "--yes", "-n", "/clicks/gone", seconds=LIMIT)
+    # Only the second file has these, and an engine that guesses the columns fails on them.
+    attributes = {"content-type": "x/y", "type": "a", "Type": "b", "tag": ["c", "d"]}
+    lines = [{"data": "no JSON", "attributes": attributes}, {"data_base64": "/wA="}]
+    text = "".join(json.dumps({"namespace": "/clicks/b", **line}) + "\n" for line in lines)
+    ids += node.weir("produce", "--json", "-", stdin=text).lines
+    node.weir("export", archive, *CLICKS)
+
+    (sql,) = re.findall(r"^```sql\n(.*?)^```$", read_page("buckets.md"), re.M | re.S)
+    _, urls, contents, notices, _ = (query(folder, text) for text in sql.split(";\n")[:-1])
+    expect_equal(urls, [("/a", 2), (None, 2), ("/b", 1)], "URLs")
+    expected = [(ids[3], "x/y", "no JSON"), (ids[4], None, "\\xFF\\x00")]
+    expect_equal(sorted(contents)[3:], expected, "attributes and data")
+    expect(len(notices) == 1 and "are gone" in notices[0][0], "not one notice", notices)
+    stored = query(folder, "SELECT id FROM 'clicks.parquet' ORDER BY id")
+    expect_equal(stored, [(id_,) for id_ in ids], "the events in Parquet")
 
 
 if __name__ == "__main__":
