@@ -217,7 +217,8 @@ static bool has_trimmed(const struct judging *judging, struct parts parts, uint3
                         struct instant at)
 {
     struct versions versions = judging->versions[state];
-    for (const struct part *part = parts.items; part < parts.items + parts.count; part++) {
+    for (uint32_t index = 0; index < parts.count; index++) {
+        const struct part *part = &parts.items[index];
         apply_part(part, &versions);
         if (!part_kind_is_trim(part->kind)) {
             continue;
@@ -240,7 +241,8 @@ static bool has_right_numbers(struct parts parts, struct versions versions,
                               const struct finding *finding)
 {
     const struct found_event *event = finding->events;
-    for (const struct part *part = parts.items; part < parts.items + parts.count; part++) {
+    for (uint32_t index = 0; index < parts.count; index++) {
+        const struct part *part = &parts.items[index];
         for (uint32_t i = 0; i < part->count; i++, event++) {
             uint64_t number = part->kind == PART_APPEND ? ++versions.of[part->name] : 0;
             if (event->known.number.number != number) {

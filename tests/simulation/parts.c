@@ -136,7 +136,8 @@ uint8_t *parts_list_names(struct parts parts)
 
 void parts_encode(struct parts parts, struct buffer *steps)
 {
-    for (const struct part *part = parts.items; part < parts.items + parts.count; part++) {
+    for (uint32_t index = 0; index < parts.count; index++) {
+        const struct part *part = &parts.items[index];
         const struct step step = {
             .kind = part->kind,
             .name = bytes_of_text(part->kind == PART_PLAIN ? "" : HISTORY_NAMES[part->name]),
