@@ -7,14 +7,9 @@
 
 enum { PIECE_BYTES = 256 * 1024 };
 
-static int check_gaps(struct archive *archive, bool is_forced)
+static int report_gap(struct archive *archive, struct archive_name before,
+                      struct archive_name after, bool is_forced)
 {
-    struct archive_name before;
-    struct archive_name after;
-    int outcome = archive_find_gap(archive, &before, &after);
-    if (outcome != 0) {
-        return outcome == ARCHIVE_END ? 0 : outcome;
-    }
     char key[ARCHIVE_KEY_SIZE];
     uint64_t count = after.number - before.number - 1;
     archive_name_format(before, key);
@@ -24,10 +19,22 @@ static int check_gaps(struct archive *archive, bool is_forced)
         is_forced ? "" : ": put back a copy, or add --force to import the other files");
 }
 
+static int check_gaps(struct archive *archive, bool is_forced)
+{
+    struct archive_name before;
+    struct archive_name after;
+    int outcome = archive_find_gap(archive, &before, &after);
+    if (outcome != 0) {
+        return outcome == ARCHIVE_END ? 0 : outcome;
+    }
+    return report_gap(archive, before, after, is_forced);
+}
+
 int archive_import_open(struct archive_import *import, const struct cli *cli, const char *location,
                         const struct bucket_options *options, bool is_forced)
 {
     struct archive *archive = &import->archive;
+    import->is_forced = is_forced;
     int err = archive_open(archive, cli, location, options);
     if (err == 0) {
         err = archive_read_existing(archive);
@@ -55,12 +62,26 @@ static void say_gone_marks(const struct archive *archive)
     }
 }
 
+// A file can expire after check_gaps. ARCHIVE_END.
+static int read_file(struct archive_import *import)
+{
+    struct archive *archive = &import->archive;
+    struct archive_name before = import->previous;
+    int outcome = archive_read_next(archive);
+    if (outcome != 0) {
+        return outcome;
+    }
+    import->previous = archive->name;
+    bool has_gap = before.number > 0 && archive->name.number > before.number + 1;
+    return has_gap && !import->is_forced ? report_gap(archive, before, archive->name, false) : 0;
+}
+
 static int supply_lines(struct line_source *source, struct reason *reason)
 {
     struct archive_import *import = source->context;
     struct archive *archive = &import->archive;
     if (import->rest.length == 0) {
-        int outcome = archive_read_next(archive);
+        int outcome = read_file(import);
         import->has_file = outcome == 0;
         source->has_ended = outcome == ARCHIVE_END;
         if (outcome != 0) {
@@ -83,6 +104,7 @@ int archive_import_begin(struct archive_import *import, struct line_source *sour
 {
     archive_seek_day(&import->archive, 0);
     import->rest = (struct bytes){0};
+    import->previous = (struct archive_name){0};
     int err = line_source_open(source, "/dev/null", line_max, reason); // always ready for poll
     source->supply = supply_lines;
     source->context = import;

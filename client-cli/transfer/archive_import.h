@@ -9,6 +9,8 @@ struct archive_import {
     struct archive archive;
     struct bytes rest; // of the current file's text
     bool has_file;     // archive.key names the file whose lines are being read
+    bool is_forced;
+    struct archive_name previous; // the file that was supplied last; number 0: none
 };
 
 // Opens the archive. Refuses one with a missing file, unless `is_forced`. Returns the exit status.

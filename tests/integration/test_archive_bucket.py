@@ -131,6 +131,24 @@ def the_bookmark_does_not_pass_what_the_store_lacks(folder):
         wait_until(lambda: removable() == 2, "the bookmark", LIMIT)
 
 
+@test
+def an_import_fails_if_a_file_expires_while_it_runs(folder):
+    server = Server(folder)
+    with S3Server() as s3:
+        for data in "123":
+            server.produce("/clicks/a", data)
+            server.weir("export", s3.url("a"), *CLICKS, env=s3.env())
+
+        def expire(request):
+            del s3.objects[request.key]
+
+        s3.inject(expire, "GET", s3.names("a/day")[1])
+        os.mkdir(os.path.join(folder, "target"))
+        target = Server(os.path.join(folder, "target"))
+        result = target.weir("import", s3.url("a"), env=s3.env(), status=1)
+        expect("1 file is missing after" in result.stderr, "it does not name the gap", result)
+
+
 def as_administrator(node, *arguments):
     return run_weir("--socket", os.path.join(node.data, "socket"), *arguments, seconds=LIMIT)
 
