@@ -146,14 +146,26 @@ static int read_key(struct archive *archive, const char *key)
     return take_object(archive, key, outcome, &reason);
 }
 
-int archive_read_last(struct archive *archive)
+// Lists the last folder that has files, into an empty listing. Unless `key` is NULL, only the
+// folders before that of this file count.
+static int list_last_files(struct archive *archive, const char *key, struct bucket_listing *out)
 {
     struct bucket_listing days = {0};
-    struct bucket_listing files = {0};
-    int outcome = list_days(archive, &days);
-    for (size_t i = days.count; outcome == 0 && files.count == 0 && i > 0; i--) {
-        outcome = list_files(archive, days.entries[i - 1].key, &files);
+    int err = list_days(archive, &days);
+    for (size_t i = days.count; err == 0 && out->count == 0 && i > 0; i--) {
+        const char *folder = days.entries[i - 1].key;
+        if (!key || strncmp(folder, key, strlen(folder)) < 0) {
+            err = list_files(archive, folder, out);
+        }
     }
+    bucket_listing_deinit(&days);
+    return err;
+}
+
+int archive_read_last(struct archive *archive)
+{
+    struct bucket_listing files = {0};
+    int outcome = list_last_files(archive, NULL, &files);
     if (outcome == 0) {
         char start[ARCHIVE_KEY_SIZE];
         archive_name_format((struct archive_name){0}, start);
@@ -164,7 +176,6 @@ int archive_read_last(struct archive *archive)
             archive, ERR_NOT_FOUND, "%s/%s was deleted a moment ago: run the command again",
             bucket_location(archive->bucket), files.entries[files.count - 1].key);
     }
-    bucket_listing_deinit(&days);
     bucket_listing_deinit(&files);
     return outcome;
 }
@@ -324,6 +335,18 @@ bool archive_is_new_gone(const struct archive *archive, struct bytes line,
 {
     return archive_mark_read(line, mark_out) && mark_out->is_gone &&
            !(mark_out->is_repeated && archive->follows_previous);
+}
+
+int archive_follows_gap(struct archive *archive, bool *follows_gap_out)
+{
+    struct bucket_listing files = {0};
+    struct archive_name before;
+    int err = archive->name.number > 1 ? list_last_files(archive, archive->key, &files) : 0;
+    *follows_gap_out = err == 0 && files.count > 0 &&
+                       archive_name_parse(files.entries[files.count - 1].key, &before) &&
+                       before.number + 1 < archive->name.number;
+    bucket_listing_deinit(&files);
+    return err;
 }
 
 // Returns 0 if the file that this one names is missing, and otherwise ARCHIVE_END.

@@ -319,19 +319,27 @@ static int on_line(struct replay *replay, struct bytes line)
     return check_memory(replay, err);
 }
 
+// A replay without a position does not miss the oldest files, only those between others.
+static int tell_missing_files(struct replay *replay)
+{
+    bool are_missing = !version_vector_includes(&replay->position, &replay->archive.file.first);
+    int err = replay->has_position ? 0 : archive_follows_gap(&replay->archive, &are_missing);
+    if (err != 0 || !are_missing) {
+        return err;
+    }
+    return tell_gone(replay, "the files before it are missing",
+                     ", so events may be gone: they have expired or were deleted");
+}
+
 static int print_file(struct replay *replay)
 {
     const struct archive_file *file = &replay->archive.file;
-    int outcome = 0;
     if (strcmp(file->cluster, replay->cluster) != 0) {
         return archive_fail(&replay->archive, ERR_FOREIGN,
                             "%s/%s is from another cluster than the last file: move it away",
                             location_of(replay), replay->archive.key);
     }
-    if (replay->has_position && !version_vector_includes(&replay->position, &file->first)) {
-        outcome = tell_gone(replay, "the files before it are missing",
-                            ", so events may be gone: they have expired or were deleted");
-    }
+    int outcome = tell_missing_files(replay);
     if (outcome == 0) {
         replay->has_position = true;
         outcome = check_memory(replay, version_vector_merge(&replay->position, &file->first));

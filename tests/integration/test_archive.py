@@ -387,6 +387,18 @@ def damaged_and_missing_files_are_named_with_a_remedy(folder):
 
 
 @test
+def a_replay_since_a_time_is_told_that_its_first_file_is_missing(folder):
+    times = [f"{day_of(days)}T12:00:00.000Z" for days in (9, 5, 2)]
+    server, archive = node_with_times(folder, *times)
+    server.weir("export", archive)
+    since = ("--since", times[1], "--on-gone", "fail")
+    os.remove(os.path.join(archive, keys(archive)[1]))
+    says(replay(server, archive, *since, status=GONE), "the files before it are missing")
+    os.remove(os.path.join(archive, keys(archive)[0]))  # now the oldest files have expired
+    expect_equal(replay(server, archive, *since).lines, ["3"])
+
+
+@test
 def a_replay_ends_when_its_reader_has_gone(folder):
     server, archive = setting(folder)
     export_each(server, archive, "1")
