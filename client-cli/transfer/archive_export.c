@@ -158,11 +158,19 @@ static int put_file(struct exporter *exporter, const char *cursor, uint32_t next
     return begin_file(exporter, next, bytes_of_text(cursor), buffer_bytes(&exporter->marks));
 }
 
-// `_start` waits for the day of the first event. Earlier `gone` marks are repeated in file 1.
+// `_start` waits for the day of the first event. Its cursor passes no event, but has the accounted
+// removals, so an export that continues there is told of all later ones.
 static int put_start(struct exporter *exporter, uint32_t day)
 {
-    buffer_clear(&exporter->lines);
-    return put_file(exporter, "@", day);
+    const char *text = "";
+    char *cursor;
+    if (weir_resume_cursor(exporter->weir, exporter->subscription, &text) < 0 ||
+        asprintf(&cursor, "@%s", strchrnul(text, RESUME_CURSOR_SEPARATOR)) < 0) {
+        return check_memory(exporter, ERR_MEMORY);
+    }
+    int outcome = put_file(exporter, cursor, day);
+    free(cursor);
+    return outcome;
 }
 
 // The archive matters more than the bookmark, so a failure is only said, and the move is repeated.
@@ -434,7 +442,7 @@ static int on_notice(struct exporter *exporter, const struct weir_notice *notice
 static int follow_node(struct exporter *exporter)
 {
     const struct patterns *patterns = exporter->options->patterns;
-    bool is_fresh = exporter->name.number <= 1; // earlier removals do not concern a new archive
+    bool is_fresh = exporter->name.number == 0; // earlier removals do not concern a new archive
     const struct weir_subscribe_options options = {
         .size = sizeof options,
         .patterns = patterns->texts,

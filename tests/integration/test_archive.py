@@ -194,6 +194,24 @@ def removed_events_leave_a_mark(folder):
 
 
 @test
+def an_export_that_lacks_its_first_file_is_told_of_removals_since_its_start(folder):
+    server, archive = setting(folder)
+
+    def export_after_start(**more):
+        for key in keys(archive):
+            os.remove(os.path.join(archive, key))
+        return server.weir("export", archive, *CLICKS, "--on-gone", "fail", **more)
+
+    server.produce("/clicks/b", "removed before the archive began")
+    remove(server, "/clicks/b")
+    export_each(server, archive, "1")
+    export_after_start()
+    expect_equal(data_of(events_of(archive)), ["1"])
+    remove(server)
+    says(export_after_start(status=GONE), "/clicks/a")
+
+
+@test
 def a_reader_that_starts_after_a_mark_but_before_its_events_is_told(folder):
     times = [f"{day_of(days)}T12:00:00.000Z" for days in (9, 8, 7, 6, 6)]
     server, archive = node_with_times(folder, *times, last_name="/clicks/b")
