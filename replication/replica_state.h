@@ -98,6 +98,7 @@ struct source {
     struct instant retry_at; // nothing is asked before
     link_id avoided;         // brought nothing; 0: none
     struct instant avoided_until;
+    uint8_t stalls;  // pulls in a row that brought nothing
     bool is_pending; // to be thought about
 };
 

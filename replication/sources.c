@@ -9,6 +9,9 @@
 // A strand that makes a detour around its direct link is looked at every DETOUR_CHECK_MS. If it
 // returned only when new events are announced, these would come over both links.
 //
+// A new pull makes the sender begin again, and a large produce comes in one frame, which a slow
+// disk needs long to read. So the patience doubles while one pull after the other brings nothing.
+//
 // What comes is taken only from a link that was asked, and only as far as strand_limits.h says.
 
 #include <assert.h>
@@ -26,6 +29,8 @@ enum {
     GAP_MS = 50,             // between pulls that follow a gap
     RETRY_MS = 1000,         // after a failure of this node's own
     AVOIDED_MS = 10000,      // a link that brought nothing, if there is another
+    STALLS_QUICK = 2,        // so many stalls in a row do not raise the patience
+    PATIENCE_MS_MAX = 32000,
 };
 
 // Up to where this node takes more of the strand now, also of its own.
@@ -90,6 +95,7 @@ static void set_behind(struct replica *replica, struct source *source, bool is_b
         }
     } else if (!is_behind && was_behind) {
         source->behind_since = INSTANT_NEVER;
+        source->stalls = 0;
         replica->sources.behind_count--;
     }
 }
@@ -233,6 +239,19 @@ static struct instant latest_of(struct instant a, struct instant b)
     return a.ns > b.ns ? a : b;
 }
 
+// How long a pull may bring nothing at least.
+static int64_t patience_ms(const struct source *source)
+{
+    return source->stalls <= STALLS_QUICK
+               ? 0
+               : (int64_t)SOURCE_STALLED_MS << (source->stalls - STALLS_QUICK);
+}
+
+static void note_stall(struct source *source)
+{
+    source->stalls += patience_ms(source) < PATIENCE_MS_MAX;
+}
+
 static bool is_stalled(const struct replica *replica, const struct source *source,
                        const struct link *link, int64_t idle_ms)
 {
@@ -244,6 +263,10 @@ static bool is_stalled(const struct replica *replica, const struct source *sourc
     // a link that holds no more than we do has nothing to send, so it is not taking turns
     bool is_in_turn = version_vector_get(&link->held, source->actor) >
                       version_vector_get(&replica->held, source->actor);
+    if (is_in_turn &&
+        !instant_reached(instant_add(moved, duration_ms(patience_ms(source))), replica->now)) {
+        return false;
+    }
     struct instant link_moved = is_in_turn ? latest_of(moved, link->chunks_heard) : moved;
     return instant_reached(instant_add(link_moved, duration_ms(idle_ms)), replica->now) ||
            instant_reached(instant_add(moved, duration_ms(STALL_IN_TURN_MS)), replica->now);
@@ -288,15 +311,17 @@ static void source_consider(struct replica *replica, struct source *source)
         // Only a link that is ahead can help, even if it is the avoided one.
         struct link *other = source_choose(replica, source, held + 1, current->id);
         if (other) {
+            note_stall(source);
             source_avoid(replica, source, current->id);
             source_pull(replica, source, other, held);
         } else if (is_stalled(replica, source, current, STALL_ALONE_MS)) {
+            note_stall(source);
             source_pull(replica, source, current, held);
         }
         return;
     }
     struct link *direct = bypassed_link(replica, source);
-    if (direct && !is_avoided(replica, source, direct->id) &&
+    if (direct && patience_ms(source) == 0 && !is_avoided(replica, source, direct->id) &&
         is_eligible(replica, direct, source->actor, held)) {
         source_pull(replica, source, direct, held);
     }
@@ -371,6 +396,7 @@ void sources_applied(struct replica *replica, const struct replica_applied *appl
         if (is_source) {
             source->arrived = replica->now;
         }
+        source->stalls = 0;
         return;
     case APPLIED_GAP:
         if (is_source) { // pulled again from where we are

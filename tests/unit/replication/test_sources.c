@@ -125,6 +125,28 @@ START_TEST(a_source_that_brings_nothing_is_changed)
 }
 END_TEST
 
+static bool has_waited_for_a_slow_disk(struct network *network)
+{
+    const struct source *source = sources_of(network->nodes[1].replica, 1);
+    return instant_reached(instant_add(source->asked, duration_ms(15000)), network->now);
+}
+
+// Each new pull makes the sender read a large produce again, so quick changes would never end.
+START_TEST(sources_that_need_long_for_one_frame_get_the_time)
+{
+    for (int count = 2; count <= 3; count++) {
+        struct network *network = running(count, 3000);
+        network->is_dark[0][1] = network->is_dark[2][1] = true;
+        network_produce(network, 0, NULL);
+        ck_assert(network_run_until(network, has_waited_for_a_slow_disk, 45000));
+        network->is_dark[0][1] = network->is_dark[2][1] = false;
+        ck_assert(network_run_until(network, network_is_level, 35000));
+        ck_assert_uint_eq(sources_of(network->nodes[1].replica, 1)->stalls, 0);
+        network_free(network);
+    }
+}
+END_TEST
+
 // If the change waited for the next events, they would come from both links.
 START_TEST(the_actor_is_the_source_again_before_anything_comes)
 {
@@ -336,6 +358,7 @@ int main(void)
     suite_add(suite, a_large_cluster_gets_hardly_anything_twice);
     suite_add(suite, a_link_that_stays_is_the_source_before_anything_comes);
     suite_add(suite, a_source_that_brings_nothing_is_changed);
+    suite_add(suite, sources_that_need_long_for_one_frame_get_the_time);
     suite_add(suite, the_actor_is_the_source_again_before_anything_comes);
     suite_add(suite, another_member_brings_what_cannot_come_directly);
     suite_add(suite, a_member_that_was_away_catches_up);
