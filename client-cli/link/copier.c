@@ -19,6 +19,7 @@ enum {
     BOOKMARK_MS = 60000,
     TRIM_EVERY = 100, // positions
     NAME_SHOWN_SIZE = 96,
+    SETBACKS_TO_REPORT = 3,
 };
 
 int copier_init(struct copier *copier, const struct copier_config *config, struct instant now)
@@ -75,6 +76,19 @@ void copier_start_over(struct copier *copier, struct instant at)
     copier->until = at;
 }
 
+// A position without copies may be stored although the same read or batch fails at each try. It
+// must then give the reason, or the link would look well.
+static void note_setback(struct copier *copier, const char *text)
+{
+    bool was_copying =
+        copier->step == COPIER_COLLECT || (copier->step == COPIER_SEND && copier->batch.chosen > 0);
+    if (was_copying && !copier->next.stuck[0] && ++copier->setbacks >= SETBACKS_TO_REPORT) {
+        message_format(copier->next.stuck, sizeof copier->next.stuck, "copying keeps failing: %s",
+                       text);
+        utf8_clean(copier->next.stuck);
+    }
+}
+
 void copier_fail(struct copier *copier, int status, const char *text, struct instant now)
 {
     assert(copier->step != COPIER_STOP && status != 0);
@@ -89,6 +103,7 @@ void copier_fail(struct copier *copier, int status, const char *text, struct ins
     if (!copier->next.stuck[0] && instant_reached(instant_add(copier->subscribed_at, max), now)) {
         copier->pace.failures = 0;
     }
+    note_setback(copier, text);
     copier_start_over(copier, instant_add(now, link_pace_next_pause(&copier->pace, max)));
 }
 
@@ -289,6 +304,7 @@ static void note_working(struct copier *copier)
         copier_say(copier, COPIER_REMARK, "the link works again");
     }
     copier->warned = 0;
+    copier->setbacks = 0;
 }
 
 int copier_on_collected(struct copier *copier, const char *cursor, bool has_caught_up,

@@ -90,6 +90,7 @@ struct copier {
     struct copier_stall stall;
     struct instant subscribed_at; // INSTANT_NEVER: there is no subscription
     uint64_t warned;              // hash of the last failure's text; 0: the link works
+    uint32_t setbacks;            // failed reads and batches since the link last worked
     uint64_t remarked;            // hash of the last text that may recur while it works
 
     // The position that the target holds.

@@ -341,11 +341,69 @@ START_TEST(a_position_names_the_member_for_which_stable_order_has_long_waited)
 }
 END_TEST
 
+// Runs the first process until it sends a transaction.
+static void run_until_send(struct world *world)
+{
+    struct process *process = &world->processes[0];
+    for (int i = 0; process->copier.step != COPIER_SEND; i++) {
+        ck_assert_int_lt(i, TURNS);
+        world->now = instant_add(world->now, duration_ms(1000));
+        ck_assert_int_eq(do_step(world, process), 0);
+    }
+}
+
+static void store_transaction(struct world *world)
+{
+    while (world->processes[0].awaited == 0) {
+        send_request(world, &world->processes[0]);
+    }
+    for (struct request *at = world->requests; at < world->requests + REQUESTS_MAX; at++) {
+        if (at->serial != 0) {
+            deliver(world, at);
+        }
+    }
+}
+
+// Stores the positions that come without copies, and fails the next transaction that has some.
+static void fail_copies(struct world *world)
+{
+    struct copier *copier = &world->processes[0].copier;
+    for (run_until_send(world); copier->batch.chosen == 0; run_until_send(world)) {
+        store_transaction(world);
+    }
+    const struct weir_produced answer = {.err = WEIR_ERR_UNKNOWN, .text = "the line is cut"};
+    ck_assert_int_eq(copier_on_answer(copier, &answer, false, world->now), 0);
+}
+
+START_TEST(a_position_tells_that_copies_keep_failing)
+{
+    struct world world = {.produced = {1, 0}};
+    random_init(&world.random, 1);
+    start(&world, &world.processes[0]);
+    fail_copies(&world);
+    fail_copies(&world);
+    ck_assert_ptr_null(strstr(world.position, "stuck"));
+    fail_copies(&world);
+    fail_copies(&world);
+    ck_assert_ptr_nonnull(strstr(world.position, "the line is cut"));
+    run_until_send(&world);
+    store_transaction(&world);
+    ck_assert_uint_eq(world.copied[0], 1);
+    ck_assert_ptr_null(strstr(world.position, "stuck"));
+    world.produced[0]++;
+    fail_copies(&world);
+    fail_copies(&world);
+    ck_assert_ptr_null(strstr(world.position, "stuck"));
+    copier_deinit(&world.processes[0].copier);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client-cli/copier");
     suite_add(suite, each_event_is_copied_once_despite_rivals_and_late_requests);
     suite_add(suite, only_a_failure_that_its_size_may_have_caused_shrinks_the_batch);
     suite_add(suite, a_position_names_the_member_for_which_stable_order_has_long_waited);
+    suite_add(suite, a_position_tells_that_copies_keep_failing);
     return check_main(suite);
 }
