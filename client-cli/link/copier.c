@@ -391,7 +391,7 @@ static int on_copies_refused(struct copier *copier, const char *text, struct ins
         link_batch_clear(&copier->batch);
         return choose_step(copier, now);
     }
-    link_batch_drop_chosen(&copier->batch);
+    link_batch_skip_misfit(&copier->batch);
     int err = copier_set_text(&copier->next.cursor, copier->sent_cursor);
     return err != 0 ? err : choose_step(copier, now);
 }

@@ -136,6 +136,13 @@ const struct link_copy *link_batch_blame_chosen(struct link_batch *batch)
     return batch->chosen == 1 ? &batch->copies[batch->first] : NULL;
 }
 
+void link_batch_skip_misfit(struct link_batch *batch)
+{
+    assert(batch->chosen == 1);
+    link_batch_drop_chosen(batch);
+    batch->suspects = batch->count > 0 ? 1 : 0;
+}
+
 void link_batch_make_plain(struct link_batch *batch, const char *name)
 {
     for (size_t i = 0; i < batch->count; i++) {

@@ -36,12 +36,15 @@ int link_batch_choose(struct link_batch *batch, size_t bytes_max, struct buffer 
 // The caller frees it.
 char *link_batch_raise_cursor(const struct link_batch *batch, const char *cursor);
 
-// Forgets the chosen copies, because they are stored or skipped.
+// Forgets the chosen copies, because they are stored.
 void link_batch_drop_chosen(struct link_batch *batch);
 
 // Notes that the target has refused one of the chosen copies. Returns that copy if it is the only
 // one, and otherwise NULL.
 const struct link_copy *link_batch_blame_chosen(struct link_batch *batch);
+
+// Forgets that copy. Misfits often come in runs, so the next copy is tried alone.
+void link_batch_skip_misfit(struct link_batch *batch);
 
 // Turns the numbered copies for this namespace into plain ones.
 void link_batch_make_plain(struct link_batch *batch, const char *name);

@@ -398,6 +398,34 @@ START_TEST(a_position_tells_that_copies_keep_failing)
 }
 END_TEST
 
+START_TEST(a_run_of_misfits_is_skipped_without_sending_the_batch_again_for_each)
+{
+    enum { MISFITS = 500 };
+    struct world world = {0};
+    struct copier *copier = &world.processes[0].copier;
+    random_init(&world.random, 1);
+    start(&world, &world.processes[0]);
+    run_until_send(&world);
+    store_transaction(&world);
+    ck_assert_int_eq(move_bookmark(&world, copier), 0);
+    for (uint64_t i = 1; i <= MISFITS; i++) {
+        const struct weir_event event = {.id = {i, 1}, .name = weir_text("/a")};
+        ck_assert_int_eq(copier_on_event(copier, &event, 0), 0);
+    }
+    ck_assert_int_eq(copier_on_collected(copier, "@500.1", false, world.now), 0);
+    const struct weir_produced refusal = {
+        .err = WEIR_ERR_DENIED, .text = "refused", .has_failed_part = true, .failed_part = 1};
+    size_t sent = 0;
+    while (copier->step == COPIER_SEND) {
+        sent += copier->batch.chosen;
+        ck_assert_int_eq(copier_on_answer(copier, &refusal, false, world.now), 0);
+    }
+    ck_assert_str_eq(copier->next.cursor, "@500.1");
+    ck_assert_uint_lt(sent, 4 * (size_t)MISFITS);
+    copier_deinit(copier);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client-cli/copier");
@@ -405,5 +433,6 @@ int main(void)
     suite_add(suite, only_a_failure_that_its_size_may_have_caused_shrinks_the_batch);
     suite_add(suite, a_position_names_the_member_for_which_stable_order_has_long_waited);
     suite_add(suite, a_position_tells_that_copies_keep_failing);
+    suite_add(suite, a_run_of_misfits_is_skipped_without_sending_the_batch_again_for_each);
     return check_main(suite);
 }
