@@ -65,7 +65,8 @@ struct copier_obstacle {
 
 // Why the source holds events back, although its subscription works.
 struct copier_stall {
-    char cut_off[LINK_STUCK_SIZE]; // empty unless the last probe was refused
+    bool was_refused;              // the last probe
+    char cut_off[LINK_STUCK_SIZE]; // empty unless the last two probes were refused
     struct instant probe_at;
     struct instant probed_at;
     struct weir_id awaited;        // as in WEIR_MARK_WAITING; zeros: stable order does not wait

@@ -4,7 +4,8 @@
 //
 // A barrier tells whether the node reaches a majority, and needs no right of the token. It is sent
 // only after the subscription has caught up, so that a change of nodes cannot interrupt the same
-// large event on a slow line again and again.
+// large event on a slow line again and again. A change of leaders can also refuse a barrier, so
+// only a second refusal in a row is reported.
 //
 // No mark tells that a wait of stable order has ended, except those of the frontier, which would
 // keep an idle line busy. So a wait is reported only if a second subscription confirms it, and ends
@@ -50,7 +51,7 @@ static void plan_leave(struct copier *copier, struct instant from)
 static void note_relief(struct copier *copier, bool was_reported)
 {
     struct copier_stall *stall = &copier->stall;
-    if (stall->cut_off[0] || stall->awaited.actor != 0) {
+    if (stall->was_refused || stall->awaited.actor != 0) {
         return;
     }
     stall->leave_at = INSTANT_NEVER;
@@ -118,6 +119,8 @@ void copier_on_probe(struct copier *copier, const char *refusal, struct instant 
     assert(copier->step == COPIER_COLLECT);
     struct copier_stall *stall = &copier->stall;
     bool was_cut_off = stall->cut_off[0] != '\0';
+    bool is_confirmed = stall->was_refused;
+    stall->was_refused = refusal != NULL;
     if (!refusal) {
         stall->cut_off[0] = '\0';
         note_relief(copier, was_cut_off);
@@ -127,7 +130,7 @@ void copier_on_probe(struct copier *copier, const char *refusal, struct instant 
         stall->probe_at = instant_add(stall->probed_at, pause.ns > least.ns ? pause : least);
         return;
     }
-    if (!was_cut_off) {
+    if (is_confirmed && !was_cut_off) {
         message_format(
             stall->cut_off, sizeof stall->cut_off,
             "the source's node may be cut off from its cluster, and lack events of other "

@@ -426,6 +426,45 @@ START_TEST(a_run_of_misfits_is_skipped_without_sending_the_batch_again_for_each)
 }
 END_TEST
 
+// Lets the first process catch up and probe its source, and stores the positions that follow.
+static void answer_probe(struct world *world, const char *refusal)
+{
+    struct process *process = &world->processes[0];
+    struct copier *copier = &process->copier;
+    bool is_answered = false;
+    world->now = instant_add(world->now, duration_ms(60000));
+    for (int i = 0; i < 40; i++) {
+        if (i >= 20 && !is_answered && copier->step == COPIER_COLLECT) {
+            copier_on_caught_up(copier, world->now);
+            ck_assert(copier_begin_probe(copier, world->now));
+            copier_on_probe(copier, refusal, world->now);
+            is_answered = true;
+        }
+        if (copier->step == COPIER_SEND) {
+            store_transaction(world);
+        } else {
+            ck_assert_int_eq(do_step(world, process), 0);
+        }
+    }
+    ck_assert(is_answered);
+}
+
+START_TEST(only_a_second_refused_probe_in_a_row_makes_a_link_stuck)
+{
+    struct world world = {0};
+    random_init(&world.random, 1);
+    start(&world, &world.processes[0]);
+    for (int i = 0; i < 2; i++) {
+        answer_probe(&world, NULL);
+        answer_probe(&world, "no leader");
+        ck_assert_ptr_null(strstr(world.position, "stuck"));
+    }
+    answer_probe(&world, "no leader");
+    ck_assert_ptr_nonnull(strstr(world.position, "no leader"));
+    copier_deinit(&world.processes[0].copier);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client-cli/copier");
@@ -434,5 +473,6 @@ int main(void)
     suite_add(suite, a_position_names_the_member_for_which_stable_order_has_long_waited);
     suite_add(suite, a_position_tells_that_copies_keep_failing);
     suite_add(suite, a_run_of_misfits_is_skipped_without_sending_the_batch_again_for_each);
+    suite_add(suite, only_a_second_refused_probe_in_a_row_makes_a_link_stuck);
     return check_main(suite);
 }
