@@ -14,6 +14,7 @@
 enum {
     SILENCE_MIN_MS = 20000,
     PINGS_PER_HEARTBEAT = 5,
+    PING_DELAY_MS = 5000,
     SUBSCRIBE_TIMEOUT_MS = 30000,
 };
 
@@ -303,10 +304,11 @@ static int do_step(struct direction *direction)
     return 0;
 }
 
-// libweir pings a silent source after half of this time. Over the line, that must be rare.
+// libweir pings a silent source after half of this time. Over the line, that must be rare. The
+// delay lets the answer to a probe arrive first, which makes the ping needless.
 static uint32_t source_silence_ms(const struct direction_config *config)
 {
-    int64_t ms = 2 * (config->copier.heartbeat.ns / 1000000) / PINGS_PER_HEARTBEAT;
+    int64_t ms = 2 * (config->copier.heartbeat.ns / 1000000 / PINGS_PER_HEARTBEAT + PING_DELAY_MS);
     return config->source->is_remote && ms > SILENCE_MIN_MS ? (uint32_t)ms : SILENCE_MIN_MS;
 }
 
