@@ -70,10 +70,12 @@ static bool is_or_was(const struct copier_cluster *cluster, const char *id)
 
 static void refuse_source(struct copier *copier, struct instant now)
 {
-    char text[LINK_STUCK_SIZE];
+    char text[COPIER_TEXT_SIZE];
     snprintf(text, sizeof text,
              "the position at the target belongs to the cluster %s, but the source is %s. Check "
-             "the addresses and the link's name. If the source was wiped or replaced, " ADVICE_FROM,
+             "the addresses and the link's name. If the source was wiped or replaced, " ADVICE_FROM
+             ". If it was restored once more from an old backup, give --from the cursor in `weir "
+             "link list --output json' at the target",
              copier->stored.source, copier->next.source);
     if (copier->config.has_several_sources) {
         copier_fail(copier, STATUS_FAILURE, text, now);

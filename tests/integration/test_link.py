@@ -226,6 +226,15 @@ def other_options_or_a_wiped_source_need_a_reset(folder):
     wait_for(hub, "/shop/**", ["one", "two", "three"])
 
 
+def restore(node, backup):
+    node.stop()
+    shutil.rmtree(node.data)
+    path = os.path.dirname(SERVER) + ":" + os.environ["PATH"]
+    run_weir("restore", backup, "--data-dir", node.data, env={"PATH": path})
+    node.start_with()
+    wait_until(node.may_produce, "the restored node", SECONDS)
+
+
 @test
 def a_link_goes_on_after_a_restore_of_its_source(folder):
     site, hub = start(folder, "site"), start(folder, "hub")
@@ -236,22 +245,25 @@ def a_link_goes_on_after_a_restore_of_its_source(folder):
     process = link(site, hub, *SALES)
     wait_for(hub, "/shop/**", ["one", "two"])
     end(process)
-    site.stop()
-    shutil.rmtree(site.data)
-    path = os.path.dirname(SERVER) + ":" + os.environ["PATH"]
-    run_weir("restore", backup, "--data-dir", site.data, env={"PATH": path})
-    site.start_with()
-    wait_until(site.may_produce, "the restored site", SECONDS)
+    restore(site, backup)
     site.produce("/sales/a", "three")
-    link(site, hub, *SALES)
+    process = link(site, hub, *SALES)
     wait_for(hub, "/shop/**", ["one", "two", "three"])
+    end(process)
+    restore(site, backup)
+    site.produce("/sales/a", "four")
+    expect_stop(link(site, hub, *SALES), FAILURE, "restored once more")
+    site.weir(*arguments("reset", hub, *SALES, "--from", position(hub)["cursor"]))
+    link(site, hub, *SALES)
+    wait_for(hub, "/shop/**", ["one", "two", "three", "four"])
 
 
 @test
 def the_bookmark_replaces_a_removed_position(folder):
     site, hub = start(folder, "site"), start(folder, "hub")
     site.produce("/sales/a", "old")
-    process = link(site, hub, *SALES, "--from", "end")
+    # A heartbeat that is under way when the link ends could be stored after the removal.
+    process = link(site, hub, *SALES, "--from", "end", "--heartbeat", "1h")
     wait_until(lambda: bookmark(site), "the bookmark", SECONDS)
     end(process)
     hub.weir("rm", "-n", "/.links/shop", "--yes")
