@@ -4,7 +4,8 @@
 // the last object that the store has.
 //
 // While a new generation is being filled, each run first adds a point to the old one, and then
-// works on the new one until the next run is due.
+// works on the new one until the next run is due. A restore takes the new one from its first point
+// on, so it waits for a node that has all events of the old one.
 //
 // A follower that loses a put goes on from the winner's object, and stands by for as long as new
 // objects appear. So neither a manual run nor the late put of a killed process stops it.
@@ -42,6 +43,13 @@ enum ending {
     ENDING_REFUSED, // waiting is unlikely to help
 };
 
+// Whether the node lacks events of the generation that is being replaced.
+enum shortage {
+    SHORTAGE_NONE,
+    SHORTAGE_PASSING, // another member may have them
+    SHORTAGE_FINAL,
+};
+
 struct follower {
     const struct cli *cli;
     const struct backup_plan *plan;
@@ -62,6 +70,7 @@ struct follower {
 
     struct instant next_run;
     enum ending ending;
+    enum shortage shortage; // as last reported for `next`
     uint64_t log_bytes;
     struct backup_summary added; // by this process, to the newest generation
     bool has_begun;              // a run has succeeded
@@ -93,6 +102,7 @@ static void begin_generation(struct follower *follower, const char *why)
     backup_chain_deinit(&follower->next);
     backup_chain_init(&follower->next, follower->bucket, generation);
     follower->added = (struct backup_summary){0};
+    follower->shortage = SHORTAGE_NONE;
 }
 
 static void switch_to_next(struct follower *follower)
@@ -535,12 +545,45 @@ static int fetch_point(struct follower *follower, struct backup_chain *chain, st
     return status == 0 && is_partial ? STATUS_FAILURE : status;
 }
 
+// Compares the node with the old generation, and reports each change of the result.
+static enum shortage check_shortage(struct follower *follower, const struct backup_source *source)
+{
+    const struct backup_chain *old = &follower->current;
+    const struct backup_held *lacking = NULL;
+    for (uint32_t i = 0; !lacking && i < old->saved.held_count; i++) {
+        const struct backup_held *held = &old->saved.held[i];
+        lacking = version_vector_get(&source->cursor, held->actor) < held->last ? held : NULL;
+    }
+    if (!lacking) {
+        return follower->shortage = SHORTAGE_NONE;
+    }
+    // With a partial point, a restore takes the new generation already.
+    bool waits = follower->freshness.report.problems > 0 && follower->next.head.point == 0;
+    if (waits && follower->shortage != SHORTAGE_PASSING) {
+        cli_say("generation %" PRIu64 " must wait: this node lacks event %" PRIu64 ".%u, which "
+                "generation %" PRIu64 " has. Use another node, or see `weir cluster status'",
+                follower->next.head.generation, lacking->last, lacking->actor,
+                old->head.generation);
+    } else if (!waits && follower->shortage != SHORTAGE_FINAL) {
+        cli_say("this node lacks event %" PRIu64 ".%u, so generation %" PRIu64 " may have events "
+                "that no member has: restore it with --until %s before --keep deletes it",
+                lacking->last, lacking->actor, old->head.generation,
+                backup_time(old->head.time_ms).text);
+    }
+    return follower->shortage = waits ? SHORTAGE_PASSING : SHORTAGE_FINAL;
+}
+
 static int add_point(struct follower *follower, struct backup_chain *chain, struct weir *weir)
 {
     struct backup_source source;
     int status = backup_source_ask(&source, follower->cli, weir);
     status = status ? status : check_cluster(follower, chain, &source);
-    status = status ? status : fetch_point(follower, chain, weir, &source);
+    if (status == 0 && chain == &follower->next &&
+        check_shortage(follower, &source) == SHORTAGE_PASSING) {
+        chain->may_lag = true; // no put would tell us that a rival has completed it
+    } else if (status == 0) {
+        status = fetch_point(follower, chain, weir, &source);
+    }
     backup_source_deinit(&source);
     return status;
 }
@@ -567,7 +610,7 @@ static int run_once(struct follower *follower)
             follower->next_run = share;
         }
         status = add_point(follower, &follower->next, weir);
-        if (status == 0) {
+        if (follower->next.head.first_ms != 0) {
             switch_to_next(follower);
         }
     }

@@ -12,7 +12,7 @@ from backups import (
     add_point, administrator, events_of, fill, follow, generations, head_of, points,
     restored_events, run_restore, time_text, verified,
 )  # fmt: skip
-from cluster import damage_tables
+from cluster import Cluster, damage_tables
 from data_files import copy_data
 from pages import Section
 from weir_test import (
@@ -180,6 +180,29 @@ def a_node_that_was_reverted_gets_a_new_generation(folder):
     follower.stderr.wait_line("point 000002/", LONG)
     expect_equal(data(restored_events(folder, path, "--until", until)), ["1", "2"], "old events")
     expect_equal(data(restored_events(folder, path)), ["1", "3"], "events")
+
+
+@slow_test
+def a_node_that_lacks_saved_events_does_not_replace_their_generation(folder):
+    path = os.path.join(folder, "backup")
+    renew = ("backup", path, "--renew", "now", "--keep", "0s")
+    with Cluster(folder, 2) as cluster:
+        cluster.wait_equal()
+        cluster[2].stop()
+        cluster[1].produce("/a", "1")
+        cluster[1].weir("backup", path, "--keep", "7d", status=NOT_CURRENT, seconds=LONG)
+        cluster[1].stop()
+        cluster[2].options.append("--start-wait=100ms")
+        result = cluster[2].start().weir(*renew, status=NOT_CURRENT, seconds=LONG)
+        expect_equal(data(restored_events(folder, path)), ["1"], "events")
+        expect_said(result, "generation 2 must wait")
+        cluster.wait_ready(LONG)
+        cluster[2].weir("cluster", "retire", "1", "--yes", "--force", seconds=LONG)
+        result = cluster[2].weir(*renew[:4], seconds=LONG)
+        until = re.search(r"no member has: restore it with --until (\S+)", result.stderr)
+        expect(until, "the loss is not said", result)
+        expect_equal(numbers(path), [1, 2], "generations")
+        expect_equal(data(restored_events(folder, path, "--until", until[1])), ["1"], "events")
 
 
 @test
