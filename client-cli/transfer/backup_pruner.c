@@ -1,5 +1,8 @@
 // A generation is deleted from its last object to its first, so that the rest is a valid backup
 // at every moment, and the next run finds it.
+//
+// A generation may have been written with a wrong clock. So times in the future do not count where
+// there is another, and no generation was replaced before its own last object.
 
 #include "client-cli/transfer/backup_pruner.h"
 
@@ -27,6 +30,18 @@ static int find_first_ms(struct bucket *bucket, uint64_t generation, uint64_t *m
     return err == ERR_CORRUPT ? 0 : err;
 }
 
+// Raises *ms_io to the time of that object, unless it is unreadable or in the future.
+static int raise_to_object(struct bucket *bucket, uint64_t generation, uint64_t number,
+                           uint64_t *ms_io, struct reason *reason)
+{
+    struct backup_head head;
+    int err = backup_head_read(bucket, generation, number, &head, reason);
+    if (!err && head.time_ms > *ms_io && head.time_ms <= moment_now_ms()) {
+        *ms_io = head.time_ms;
+    }
+    return err == ERR_CORRUPT ? 0 : err;
+}
+
 // Chooses the oldest generation if it is due, and otherwise sets the time to look again.
 static int choose_generation(struct backup_pruner *pruner, struct bucket *bucket,
                              struct reason *reason)
@@ -34,18 +49,24 @@ static int choose_generation(struct backup_pruner *pruner, struct bucket *bucket
     struct backup_generations generations = {0};
     struct backup_extent extent = {0};
     uint64_t oldest = 0;
-    uint64_t first_ms = 0;
+    uint64_t replaced_ms = UINT64_MAX;
     int err = backup_generations_list(bucket, &generations, reason);
-    for (size_t i = 0; !err && generations.count > 1 && i < generations.count && !first_ms; i++) {
+    size_t count = generations.count > 1 ? generations.count : 0;
+    for (size_t i = 0; !err && i < count && replaced_ms > moment_now_ms(); i++) {
+        uint64_t first_ms = 0;
         if (extent.last == 0) { // a folder may hold only foreign files
             oldest = generations.numbers[i];
             err = backup_extent_scan(bucket, oldest, &extent, reason);
         } else {
             err = find_first_ms(bucket, generations.numbers[i], &first_ms, reason);
         }
+        replaced_ms = first_ms != 0 && first_ms < replaced_ms ? first_ms : replaced_ms;
     }
     backup_generations_deinit(&generations);
-    pruner->due_ms = first_ms == 0 ? UINT64_MAX : first_ms + pruner->keep_ms;
+    if (!err && replaced_ms != UINT64_MAX) {
+        err = raise_to_object(bucket, oldest, extent.last, &replaced_ms, reason);
+    }
+    pruner->due_ms = replaced_ms == UINT64_MAX ? UINT64_MAX : replaced_ms + pruner->keep_ms;
     if (!err && moment_now_ms() >= pruner->due_ms) {
         pruner->generation = oldest;
         pruner->left = extent.last;

@@ -1,5 +1,6 @@
 """Backups that have points: followers, their objects, and the events that a point restores."""
 
+import ctypes
 import datetime
 import json
 import os
@@ -60,6 +61,20 @@ def head_of(data):
     """The head of an object, by name."""
     lines = data[: data.index(b"\ncheck ")].decode().splitlines()[1:]
     return {name: int(value) for name, value in map(str.split, lines)}
+
+
+def shift_times(generation, days):
+    """Rewrites the heads in that folder, as if the backup's clock had been ahead by so much."""
+    checksum = ctypes.CDLL("libxxhash.so.0").XXH3_64bits
+    checksum.argtypes, checksum.restype = (ctypes.c_char_p, ctypes.c_size_t), ctypes.c_uint64
+    for name in os.listdir(generation):
+        with open(os.path.join(generation, name), "rb") as file:
+            head, _, rest = file.read().partition(b"check ")
+        head = re.sub(
+            rb"(?<=time )[1-9]\d*", lambda ms: b"%d" % (int(ms[0]) + days * 86400000), head
+        )
+        with open(os.path.join(generation, name), "wb") as file:
+            file.write(head + b"check %016x" % checksum(head, len(head)) + rest[16:])
 
 
 def time_text(ms):

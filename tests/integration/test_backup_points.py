@@ -10,7 +10,7 @@ import signal
 
 from backups import (
     add_point, administrator, events_of, fill, follow, generations, head_of, points,
-    restored_events, run_restore, time_text, verified,
+    restored_events, run_restore, shift_times, time_text, verified,
 )  # fmt: skip
 from cluster import Cluster, damage_tables
 from data_files import copy_data
@@ -146,6 +146,18 @@ def a_new_generation_lacks_removed_events_and_the_old_one_is_deleted_later(folde
     add_point(node, path, "--keep", "0s")
     expect_equal(os.listdir(path), ["000002"], "generations")
     expect_equal(data(restored_events(folder, path)), ["1"], "events")
+
+
+@test
+def a_wrong_clock_neither_hastens_nor_stops_deletions(folder):
+    node, path = start(folder)
+    for location, days in ((path, -30), (path + "2", 3650)):
+        add_point(node, location)
+        add_point(node, location, "--renew", "now")
+        shift_times(os.path.join(location, "000002"), days)
+    add_point(node, path + "2", "--renew", "now", "--keep", "0s")
+    add_point(node, path, "--renew", "60d")
+    expect_equal((numbers(path), numbers(path + "2")), ([1, 2], [3]), "generations")
 
 
 @slow_test
