@@ -80,6 +80,9 @@ int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struc
     struct progress progress;
     uint64_t deleted = 0;
     int err = 0;
+    if (pruner->due_ms == 0) {
+        pruner->generation = 0; // the location has changed, so choose again
+    }
     progress_init_count(&progress, "objects deleted", clock_now());
     while (!err && !*cli->signal && moment_now_ms() >= pruner->due_ms) {
         if (pruner->generation == 0) {
@@ -99,6 +102,7 @@ int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struc
     }
     progress_clear(&progress);
     if (err) {
+        pruner->generation = 0; // the newer generation may not outlast the pause
         pruner->due_ms = moment_now_ms() + (err == ERR_CONNECT ? 0 : PAUSE_MS);
     }
     return err;

@@ -78,6 +78,21 @@ def a_follower_outlasts_the_store_and_a_rival(folder):
         expect("lifecycle rule" in result.stderr, "the likely cause is not named", result)
 
 
+@test
+def an_interrupted_deletion_spares_a_backup_that_was_begun_again(folder):
+    with S3Server() as s3:
+        node, env = Server(folder), s3.env(AWS_MAX_ATTEMPTS="1")
+        add_point(node, URL, env=env)
+        add_point(node, URL, "--renew", "now", env=env)
+        s3.inject(lambda _: (s3.objects.clear(), 503)[-1], "DELETE")
+        follower = follow(node, URL, "--keep", "0s", env=env)
+        follower.stderr.wait_line("point 000001/0000000001", LONG)
+        count = len(points(follower))
+        node.produce("/a", "1")
+        wait_until(lambda: len(points(follower)) > count, "another point", LONG)
+        expect_equal([r.method for r in s3.requests].count("DELETE"), 1, "deletions")
+
+
 def kill_at_request(s3, number, start, is_done):
     """Kills the process while it waits for that request. False: it was done before."""
     fault = s3.inject("hang", skip=number)
