@@ -256,7 +256,7 @@ static int list_page(struct bucket *bucket, const struct bucket_query *query,
     err = err ? err : s3_page_parse(buffer_bytes(&page), s3->address.prefix, query, out, next);
     buffer_deinit(&page);
     if (err == ERR_CORRUPT || (!err && next[0] && strcmp(next, token) == 0)) {
-        return reason_set(reason, ERR_CORRUPT,
+        return reason_set(reason, ERR_IO, // callers take ERR_CORRUPT for a damaged object
                           "%s: %s does not answer with a listing of S3 (ListObjectsV2): check "
                           "AWS_ENDPOINT_URL and any proxy",
                           bucket->location, s3->address.host);

@@ -93,6 +93,17 @@ def an_interrupted_deletion_spares_a_backup_that_was_begun_again(folder):
         expect_equal([r.method for r in s3.requests].count("DELETE"), 1, "deletions")
 
 
+@test
+def a_garbled_listing_is_not_damage(folder):
+    with S3Server() as s3:
+        node = Server(folder)
+        add_point(node, URL, env=s3.env())
+        s3.inject((200, b"<html>"), "GET", "^$", skip=1)
+        result = node.weir("backup", URL, env=s3.env(), status=FAILED, seconds=LONG)
+        expect("does not answer with a listing" in result.stderr, "not said", result)
+        expect_equal(s3.names(), ["weir/000001/0000000001"], "objects")
+
+
 def kill_at_request(s3, number, start, is_done):
     """Kills the process while it waits for that request. False: it was done before."""
     fault = s3.inject("hang", skip=number)
