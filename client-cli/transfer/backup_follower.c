@@ -260,7 +260,13 @@ static int is_outdated(struct follower *follower, bool *is_outdated_out, struct 
     return err;
 }
 
-// Sets ENDING_RIVAL if another process is adding objects.
+// Whether to leave the chain to another process, which has added objects since the last run.
+static bool has_rival(const struct follower *follower, const struct backup_chain *chain)
+{
+    return chain->may_lag && follower->has_met_rival;
+}
+
+// Sets ENDING_RIVAL if the current chain has one. A single run that renews adds only to the next.
 static int catch_up(struct follower *follower, struct backup_chain *chain, struct reason *reason)
 {
     uint64_t before = chain->head.number;
@@ -272,7 +278,7 @@ static int catch_up(struct follower *follower, struct backup_chain *chain, struc
         return abandon_if_damaged(follower, chain, err, reason);
     }
     chain->may_lag = chain->head.number != before;
-    if (chain->may_lag && follower->has_met_rival) {
+    if (chain == &follower->current && has_rival(follower, chain)) {
         follower->ending = ENDING_RIVAL;
     }
     return 0;
@@ -602,7 +608,7 @@ static int run_once(struct follower *follower)
     if (status == 0) {
         renew_if_due(follower);
     }
-    if (status == 0 && is_open(&follower->next)) {
+    if (status == 0 && is_open(&follower->next) && !has_rival(follower, &follower->next)) {
         // With no more time than the old generation, the new one might never catch up.
         struct instant now = clock_now();
         struct instant share = instant_add(now, (struct duration){.ns = 2 * (now.ns - began.ns)});

@@ -167,6 +167,35 @@ def the_old_generation_follows_until_the_new_one_has_a_point(folder):
         expect(any(key.startswith("000001") for key, _ in points(follower)), "no old point")
 
 
+@slow_test
+def the_old_generation_follows_while_a_rival_fills_the_new_one(folder):
+    with S3Server() as s3:
+        node, env = Server(folder), s3.env(WEIR_S3_TIMEOUT_MS="600000")
+        fill(node, 28)
+        add_point(node, URL, env=env)
+        add_point(node, URL, "--renew", "now", env=env)
+        first, *others = s3.names("weir/000002/")
+        rival = {name: s3.objects.pop(name) for name in others}
+        expect(head_of(rival[others[1]])["point"] == 0, "too few objects", first, others)
+        seen = []
+
+        def add_third(_):
+            s3.objects[others[1]] = rival[others[1]]
+            node.produce("/b", "meanwhile")
+            s3.inject(lambda _: seen.append(heads(s3)), "GET", "000003/")  # the run after this
+
+        def win_second(_):
+            s3.objects[others[0]] = rival[others[0]]
+            s3.inject(add_third, "GET", "^$")
+
+        s3.inject(win_second, "PUT", others[0])
+        follower = follow(node, URL, env=env)
+        wait_until(lambda: seen, "two more runs", LONG)
+        follower.kill()
+        old = [head for head in seen[0] if head["generation"] == 1][-1]
+        expect_equal(old["events"], node.status()["events"], "events in the old generation")
+
+
 class History:
     """Changes a cluster step by step. Each step reaches all nodes before the next begins, so the
     states that any node has had are known."""
