@@ -7,6 +7,7 @@ import random
 import re
 import shutil
 import signal
+import tempfile
 
 from backups import (
     add_point, administrator, events_of, fill, follow, generations, head_of, points,
@@ -214,7 +215,11 @@ def a_node_that_lacks_saved_events_does_not_replace_their_generation(folder):
         until = re.search(r"no member has: restore it with --until (\S+)", result.stderr)
         expect(until, "the loss is not said", result)
         expect_equal(numbers(path), [1, 2], "generations")
-        expect_equal(data(restored_events(folder, path, "--until", until[1])), ["1"], "events")
+        # The point has the forced retirement, so the event is hidden until it is stored again.
+        restored = Server(tempfile.mkdtemp(dir=folder), start=False)
+        run_restore(path, restored.data, "--until", until[1])
+        restored.start()
+        wait_until(lambda: data(events_of(restored)) == ["1"], "the restored event", LONG)
 
 
 @test
