@@ -161,11 +161,13 @@ integration_tests = {
   'write_errors': 120,
 }
 sanitized = ['archive', 'archive_bucket', 'backup_bucket', 'backup_points', 'bad_input', 'blobs', 'boundary', 'bucket', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'transactions', 'transactions_json', 'trimming']
+# What these test runs in one thread.
+without_threads = ['archive', 'archive_bucket', 'backup_bucket', 'backup_points', 'bucket', 'cli_subscriptions']
 
 foreach name, seconds : integration_tests
   suites = ['integration']
   if name in sanitized
-    suites += name in ['bucket', 'cli_subscriptions'] ? ['sanitize'] : ['sanitize', 'threads']
+    suites += name in without_threads ? ['sanitize'] : ['sanitize', 'threads']
   endif
   test(
     'integration-' + name,
