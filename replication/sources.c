@@ -239,12 +239,12 @@ static struct instant latest_of(struct instant a, struct instant b)
     return a.ns > b.ns ? a : b;
 }
 
-// How long a pull may bring nothing at least.
+// How long a pull may bring nothing at least. Two links get the same time before it doubles.
 static int64_t patience_ms(const struct source *source)
 {
     return source->stalls <= STALLS_QUICK
                ? 0
-               : (int64_t)SOURCE_STALLED_MS << (source->stalls - STALLS_QUICK);
+               : (int64_t)SOURCE_STALLED_MS << ((source->stalls - STALLS_QUICK + 1) / 2);
 }
 
 static void note_stall(struct source *source)

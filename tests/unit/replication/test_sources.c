@@ -138,7 +138,7 @@ START_TEST(sources_that_need_long_for_one_frame_get_the_time)
         struct network *network = running(count, 3000);
         network->is_dark[0][1] = network->is_dark[2][1] = true;
         network_produce(network, 0, NULL);
-        ck_assert(network_run_until(network, has_waited_for_a_slow_disk, 45000));
+        ck_assert(network_run_until(network, has_waited_for_a_slow_disk, 70000));
         network->is_dark[0][1] = network->is_dark[2][1] = false;
         ck_assert(network_run_until(network, network_is_level, 35000));
         ck_assert_uint_eq(sources_of(network->nodes[1].replica, 1)->stalls, 0);
