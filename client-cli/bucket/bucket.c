@@ -15,7 +15,7 @@ static const struct argp_option option_table[] = {
      "promise that nothing else writes to this s3:// location; needed for a store without "
      "conditional puts",
      0},
-    {"credentials-command", OPTION_CREDENTIALS_COMMAND, "COMMAND", 0,
+    {"credentials-command", OPTION_CREDENTIALS_COMMAND, "CMD", 0,
      "get the keys for s3:// from this shell command, such as 'aws configure export-credentials' "
      "(default: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY)",
      0},
