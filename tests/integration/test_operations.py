@@ -86,7 +86,7 @@ def in_var_lib(command):
 def a_backup_is_made_checked_and_tried_by_the_commands_of_the_page(folder):
     """With tokens and TLS, as in production."""
     with Network(folder, ("node1", "node2", "other")) as machines:
-        backup, remote, cron, trial = blocks("backups.md")
+        backup, remote, cron, trial = blocks("backups.md")[:4]
         machine, other = machines["node1"], machines["other"]
         *certificate, serve = blocks("access.md", "Encryption")[0]
         machine.write("weir/weir.yaml", "data_dir: /var/lib/weir-data\nlisten: ['*']\n")
