@@ -21,7 +21,7 @@ static int remove_entry(const char *path, const struct stat *status, int kind, s
 
 static _Noreturn void remove_after_server(const char *path, int fd)
 {
-    // Whoever reads the server's output must not wait for this process.
+    // A reader of the server's output must not have to wait for this process.
     (void)dup2(fd, STDIN_FILENO);
     closefrom(STDIN_FILENO + 1);
     char byte;

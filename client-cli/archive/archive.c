@@ -267,7 +267,7 @@ int archive_seek_cursor(struct archive *archive, const struct version_vector *cu
     return err;
 }
 
-// Lists the next files after the position, and moves it. ARCHIVE_END: there are none.
+// Lists the next files and advances the position. Returns ARCHIVE_END if no file follows.
 static int list_page(struct archive *archive)
 {
     struct bucket_listing *page = &archive->page;

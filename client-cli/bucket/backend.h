@@ -1,4 +1,4 @@
-// What a kind of store implements for bucket.c, and the state that all kinds share.
+// The functions that each kind of store implements for bucket.c, and their shared state.
 #pragma once
 
 #include "client-cli/bucket/bucket.h"
