@@ -431,6 +431,7 @@ int weir_result_token(const struct weir_result *result, const struct weir_token 
         .is_admin = rights.is_admin,
         .is_for_url = rights.is_for_url,
         .may_monitor = rights.may_monitor,
+        .may_delegate = rights.may_delegate,
         .expires_ms = event.expires_ms,
     };
     *token_out = &asked->token;

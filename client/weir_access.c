@@ -31,7 +31,8 @@ static int keep_rights(struct asked *asked, const struct weir_access_action *act
 {
     struct rights rights = {.is_admin = action->is_admin,
                             .is_for_url = action->is_for_url,
-                            .may_monitor = action->may_monitor};
+                            .may_monitor = action->may_monitor,
+                            .may_delegate = action->may_delegate != 0};
     struct buffer encoded = {0};
     int err = fill_list(&rights.produce, action->produce, action->produce_count, reason);
     err = err ? err : fill_list(&rights.consume, action->consume, action->consume_count, reason);
@@ -75,8 +76,9 @@ int weir_access(struct weir *weir, const struct weir_access_action *action,
         return weir->err;
     }
     int err = size_read(action, &read, sizeof read, &reason);
-    bool has_rights = err == 0 && (read.is_admin || read.is_for_url || read.may_monitor ||
-                                   read.produce_count + read.consume_count + read.trim_count > 0);
+    bool has_rights =
+        err == 0 && (read.is_admin || read.is_for_url || read.may_monitor || read.may_delegate ||
+                     read.produce_count + read.consume_count + read.trim_count > 0);
     err = err ? err : check_action(&read, has_rights, &reason);
     err = err ? err : asked_new(REQUEST_ACCESS, options, &asked, &reason);
     if (err == 0) {

@@ -23,6 +23,7 @@ enum {
     OPTION_EXPIRES,
     OPTION_URL,
     OPTION_LINK,
+    OPTION_DELEGATE,
 };
 enum { RIGHTS_MAX = 32 }; // what libweir takes
 
@@ -56,6 +57,10 @@ static const struct argp_option option_table[] = {
      "trim " LINK_FOLDER "/LINK; repeatable",
      1},
     {"monitor", OPTION_MONITOR, NULL, 0, "It may read metrics and status, but no events", 1},
+    {"delegate", OPTION_DELEGATE, NULL, 0,
+     "It may sign short-lived tokens with some of its rights. A token can only get this if it was "
+     "added with it",
+     1},
     {"admin", OPTION_ADMIN, NULL, 0, "It may do everything, also change the cluster and tokens", 1},
     {"expires", OPTION_EXPIRES, "WHEN", 0,
      "After a time, such as 90d or 12h; on a day, such as 2027-01-31; or never (default: never)",
@@ -193,6 +198,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         options->given = "--monitor";
         action->may_monitor = true;
         return 0;
+    case OPTION_DELEGATE:
+        options->given = "--delegate";
+        action->may_delegate = true;
+        return 0;
     case OPTION_ADMIN:
         options->given = "--admin";
         action->is_admin = true;
@@ -275,6 +284,7 @@ static int print_token(struct output *output, const struct weir_token *token)
     err = err != 0 ? err : print_rights(output, "consume", token->consume, token->consume_count);
     err = err != 0 ? err : print_rights(output, "trim", token->trim, token->trim_count);
     err = err != 0 || !token->may_monitor ? err : output_text(output, "  monitor");
+    err = err != 0 || !token->may_delegate ? err : output_text(output, "  delegate");
     err = err != 0 || !token->is_for_url ? err : output_text(output, "  in URLs");
     return err != 0 ? err : output_text(output, "\n");
 }
@@ -299,6 +309,7 @@ static int print_token_json(struct output *output, const struct weir_token *toke
         write_names(&to, ",\"trim\":[", token->trim, token->trim_count);
     }
     json_write(&to, token->may_monitor ? ",\"monitor\":true" : "");
+    json_write(&to, token->may_delegate ? ",\"delegate\":true" : "");
     json_write_format(&to,
                       ",\"admin\":%s,\"url\":%s,\"expires\":", token->is_admin ? "true" : "false",
                       token->is_for_url ? "true" : "false");

@@ -43,6 +43,8 @@ struct weir_access_action {
     const char *const *trim; // where the events that it produces may have a time to live
     size_t trim_count;
     bool may_monitor; // it may read metrics and status, also of the cluster
+    // 1: it may sign derived tokens. CHANGE can only give this to a token that was added with it.
+    uint64_t may_delegate; // this wide, so that it lies past 0.3.0's padding
 };
 
 // Asks about tokens, or changes them, on all nodes of the cluster. The client must be an
@@ -74,6 +76,7 @@ struct weir_token {
     const struct weir_bytes *trim;
     size_t trim_count;
     bool may_monitor;
+    bool may_delegate;
 };
 
 // ACCESS, from LIST: takes the next token, like weir_result_event.

@@ -1,5 +1,5 @@
-// The only file that sees OpenSSL. The algorithm is fetched for each use: that costs microseconds,
-// twice per connection between members, and leaves nothing that would have to be kept or shared.
+// The algorithm is fetched for each use: that costs microseconds, twice per connection between
+// members, and leaves nothing that would have to be kept or shared.
 
 #define OPENSSL_SUPPRESS_DEPRECATED // for sha256
 

@@ -5,6 +5,8 @@
 
 #include <assert.h>
 
+#include "proto/model/rights.h"
+
 enum {
     LAYOUT_VERSION = 1,
     ABOUT_AT = 2,
@@ -13,6 +15,7 @@ enum {
     EXPIRES_AT = HASH_AT + HMAC_LENGTH,
     NAME_AT = EXPIRES_AT + 8, // its length, then itself
     FIXED_LENGTH = NAME_AT + 1,
+    KEY_TAG = 'k',
 };
 
 int access_event_encode(const struct access_event *event, struct buffer *out)
@@ -75,6 +78,30 @@ int access_event_decode(struct bytes data, struct access_event *event_out)
     }
     *event_out = event;
     return 0;
+}
+
+// --- Keys --------------------------------------------------------------------------------------
+
+int access_key_append(struct buffer *rights, const uint8_t key[ED25519_KEY_LENGTH])
+{
+    uint8_t tagged[1 + ED25519_KEY_LENGTH] = {KEY_TAG};
+    memcpy(tagged + 1, key, ED25519_KEY_LENGTH);
+    return buffer_append(rights, bytes_of(tagged, sizeof tagged));
+}
+
+const uint8_t *access_event_key(const struct access_event *event)
+{
+    struct bytes rest = event->rights;
+    struct rights rights;
+    bool has_key = rights_decode(&rest, &rights) == 0 && rest.length == 1 + ED25519_KEY_LENGTH &&
+                   rest.data[0] == KEY_TAG;
+    return has_key ? rest.data + 1 : NULL;
+}
+
+struct bytes access_event_rights(const struct access_event *event)
+{
+    size_t key_length = access_event_key(event) ? 1 + ED25519_KEY_LENGTH : 0;
+    return bytes_of(event->rights.data, event->rights.length - key_length);
 }
 
 // --- Names -------------------------------------------------------------------------------------

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
+#include "proto/base/ed25519.h"
 #include "proto/base/hmac.h"
 #include "proto/model/event_id.h"
 #include "proto/model/namespace.h"
@@ -25,7 +26,7 @@ struct access_event {
     struct bytes name;         // GRANTED
     uint8_t hash[HMAC_LENGTH]; // GRANTED: SHA-256 of the token
     uint64_t expires_ms;       // GRANTED; 0: never
-    struct bytes rights;       // GRANTED: rights_encode
+    struct bytes rights;       // GRANTED: rights_encode, then access_key_append or nothing
     struct bytes cursor;       // ON: what one must hold to know who may do what; encoded
 };
 
@@ -35,6 +36,17 @@ int access_event_encode(const struct access_event *event, struct buffer *out) MU
 // Views point into `data`. ERR_INVALID (also an unknown kind, which is passed over: a newer member
 // wrote it), ERR_VERSION.
 int access_event_decode(struct bytes data, struct access_event *event_out) MUST_CHECK;
+
+// Appends the public key for derived tokens to encoded rights. Released versions ignore it there.
+// ERR_MEMORY.
+int access_key_append(struct buffer *rights, const uint8_t key[ED25519_KEY_LENGTH]) MUST_CHECK;
+
+// Returns the key that follows the rights of a GRANTED event, or NULL. Only a token that was added
+// with the right to delegate has a key. It keeps the key without that right.
+const uint8_t *access_event_key(const struct access_event *event);
+
+// Returns the event's rights without that key.
+struct bytes access_event_rights(const struct access_event *event);
 
 // Whether a token may have that name; else why not.
 bool access_name_is_valid(struct bytes name, struct reason *reason);

@@ -21,6 +21,7 @@ enum {
     // Replaces FLAG_URL if the token produces, which released versions refuse together with that
     // flag. They see an ordinary token that produces, and do not accept it in a URL.
     URL_TAG = 'u',
+    DELEGATE_TAG = 'd', // after all others: released versions ignore it
 };
 
 static_assert(2 * RIGHTS_ENTRIES_MAX <= PATTERNS_MAX, "a list of them is a filter");
@@ -94,10 +95,21 @@ static int check_list(const struct rights_list *list, struct reason *reason)
     return err;
 }
 
+bool rights_name_anything(const struct rights *rights)
+{
+    return rights->produce.count > 0 || rights->consume.count > 0 || rights->trim.count > 0;
+}
+
 int rights_check(const struct rights *rights, struct reason *reason)
 {
-    if (rights->is_for_url && (rights->is_admin || rights->may_monitor || rights->trim.count > 0 ||
-                               (rights->produce.count > 0) == (rights->consume.count > 0))) {
+    if (rights->may_delegate && !rights->is_admin && !rights_name_anything(rights)) {
+        return reason_set(reason, ERR_INVALID,
+                          "a token that delegates needs rights to pass on: name all its rights "
+                          "to produce and consume");
+    }
+    if (rights->is_for_url &&
+        (rights->is_admin || rights->may_monitor || rights->may_delegate ||
+         rights->trim.count > 0 || (rights->produce.count > 0) == (rights->consume.count > 0))) {
         return reason_set(reason, ERR_INVALID,
                           "others may see a token for URLs, so it can have rights either to "
                           "consume or to produce, and no others");
@@ -122,8 +134,9 @@ static bool list_equal(const struct rights_list *a, const struct rights_list *b)
 bool rights_equal(const struct rights *a, const struct rights *b)
 {
     return a->is_admin == b->is_admin && a->is_for_url == b->is_for_url &&
-           a->may_monitor == b->may_monitor && list_equal(&a->produce, &b->produce) &&
-           list_equal(&a->consume, &b->consume) && list_equal(&a->trim, &b->trim);
+           a->may_monitor == b->may_monitor && a->may_delegate == b->may_delegate &&
+           list_equal(&a->produce, &b->produce) && list_equal(&a->consume, &b->consume) &&
+           list_equal(&a->trim, &b->trim);
 }
 
 // --- Bytes -------------------------------------------------------------------------------------
@@ -156,7 +169,7 @@ int rights_encode(const struct rights *rights, struct buffer *out)
     length += rights->trim.count > 0 ? TRIM_HEAD_LENGTH + list_length(&rights->trim) : 0;
     bool has_url_tag = rights->is_for_url && rights->produce.count > 0;
     length += rights->may_monitor || has_url_tag;
-    int err = buffer_reserve(out, length);
+    int err = buffer_reserve(out, length + rights->may_delegate);
     if (err) {
         return err;
     }
@@ -174,6 +187,9 @@ int rights_encode(const struct rights *rights, struct buffer *out)
     out->length += length;
     if (rights->may_monitor || has_url_tag) {
         out->data[out->length - 1] = has_url_tag ? URL_TAG : MONITOR_TAG;
+    }
+    if (rights->may_delegate) {
+        out->data[out->length++] = DELEGATE_TAG;
     }
     return 0;
 }
@@ -216,6 +232,15 @@ static int load_trim(struct bytes *rest, struct rights_list *list)
     return load_list(rest, count, list);
 }
 
+static bool take_tag(struct bytes *rest, uint8_t tag)
+{
+    if (rest->length == 0 || rest->data[0] != tag) {
+        return false;
+    }
+    *rest = bytes_of(rest->data + 1, rest->length - 1);
+    return true;
+}
+
 int rights_decode(struct bytes *rest, struct rights *rights_out)
 {
     if (rest->length < HEAD_LENGTH || rest->data[0] > (FLAG_ADMIN | FLAG_URL)) {
@@ -228,16 +253,16 @@ int rights_decode(struct bytes *rest, struct rights *rights_out)
         load_list(&left, head[2], &rights_out->consume) || load_trim(&left, &rights_out->trim)) {
         return ERR_INVALID;
     }
-    rights_out->may_monitor = left.length > 0 && left.data[0] == MONITOR_TAG;
-    bool has_url_tag = left.length > 0 && left.data[0] == URL_TAG;
+    rights_out->may_monitor = take_tag(&left, MONITOR_TAG);
+    bool has_url_tag = !rights_out->may_monitor && take_tag(&left, URL_TAG);
+    rights_out->may_delegate = take_tag(&left, DELEGATE_TAG);
     rights_out->is_for_url = (head[0] & FLAG_URL) != 0 || has_url_tag;
     bool needs_url_tag = rights_out->is_for_url && rights_out->produce.count > 0;
     if (has_url_tag != needs_url_tag || (has_url_tag && head[0] != 0) ||
         rights_check(rights_out, NULL)) {
         return ERR_INVALID;
     }
-    size_t tag_length = rights_out->may_monitor || has_url_tag;
-    *rest = bytes_of(left.data + tag_length, left.length - tag_length);
+    *rest = left;
     return 0;
 }
 
@@ -284,6 +309,25 @@ static bool covers_prefix(const struct rights_list *list, struct bytes prefix, b
 bool rights_cover_name(const struct rights_list *list, struct bytes name)
 {
     return covers_prefix(list, name, true);
+}
+
+static bool covers_list(const struct rights_list *list, const struct rights_list *wanted)
+{
+    for (uint32_t i = 0; i < wanted->count; i++) {
+        const struct filter_entry *entry = &wanted->entries[i];
+        if (!covers_prefix(list, entry->is_exact ? entry->text : subtree_prefix(entry->text),
+                           entry->is_exact)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool rights_cover_lists(const struct rights *holder, const struct rights *wanted)
+{
+    return holder->is_admin || (covers_list(&holder->produce, &wanted->produce) &&
+                                covers_list(&holder->consume, &wanted->consume) &&
+                                covers_list(&holder->trim, &wanted->trim));
 }
 
 // Empty: it does not say.

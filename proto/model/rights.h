@@ -16,9 +16,10 @@ struct rights_list {
 
 // Views; whoever keeps one copies what it needs.
 struct rights {
-    bool is_admin;    // everything, whatever the lists say
-    bool is_for_url;  // the token may stand in URLs, so it may either consume or produce
-    bool may_monitor; // it may read metrics and status
+    bool is_admin;     // everything, whatever the lists say
+    bool is_for_url;   // the token may stand in URLs, so it may either consume or produce
+    bool may_monitor;  // it may read metrics and status
+    bool may_delegate; // it may sign derived tokens (derived_token.h)
     struct rights_list produce;
     struct rights_list consume;
     struct rights_list trim; // where produced events may have a time to live
@@ -30,6 +31,9 @@ struct filter_entry rights_entry(struct bytes text);
 // ERR_INVALID or ERR_LIMIT, with a reason that names the entry, unless each of them is a name or a
 // whole subtree, and none the system's; or if they are too much for a URL.
 int rights_check(const struct rights *rights, struct reason *reason) MUST_CHECK;
+
+// Whether any of the three lists has an entry.
+bool rights_name_anything(const struct rights *rights);
 
 bool rights_equal(const struct rights *a, const struct rights *b);
 
@@ -47,6 +51,9 @@ uint32_t rights_to_filter(const struct rights_list *list,
                           struct filter_entry out[2 * RIGHTS_ENTRIES_MAX]);
 
 bool rights_cover_name(const struct rights_list *list, struct bytes name);
+
+// Whether `holder` may produce, consume and trim wherever the lists of `wanted` say.
+bool rights_cover_lists(const struct rights *holder, const struct rights *wanted);
 
 // By its name; a parked event by the one that it had before.
 bool rights_cover_event(const struct rights_list *list, const struct event *event);

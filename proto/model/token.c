@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "proto/base/base64.h"
+#include "proto/model/derived_token.h"
 
 static const char PREFIX[] = "weir_";
 
@@ -14,6 +15,11 @@ int token_parse(const char *text, uint8_t token_out[TOKEN_LENGTH], struct reason
 {
     uint8_t token[TOKEN_LENGTH];
     size_t length = 0;
+    if (derived_token_has_prefix(bytes_of_text(text))) {
+        return reason_set(reason, ERR_INVALID,
+                          "this is a derived token: it works only over HTTP, and cannot make "
+                          "further tokens");
+    }
     if (strlen(text) != TOKEN_TEXT_LENGTH || memcmp(text, PREFIX, PREFIX_LENGTH) != 0 ||
         base64_take(BASE64_URL, bytes_of(text + PREFIX_LENGTH, DIGITS_COUNT), token, &length) !=
             0) {

@@ -8,6 +8,7 @@
 
 #include "proto/base/hmac.h"
 #include "proto/base/message.h"
+#include "proto/model/derived_token.h"
 #include "proto/model/event.h"
 #include "proto/model/rights.h"
 #include "replication/fitness.h"
@@ -177,19 +178,27 @@ static enum wire_error check_token(const struct cluster *cluster,
         return WIRE_INVALID_ARGUMENT;
     }
     if (next_named(cluster, request, &next, &token) == is_new) {
+        bool has_expired = token.expires_ms != 0 && token.expires_ms <= env->wall_ms(env->context);
         reason_set(reason, 0,
-                   is_new ? "there is a token %.*s already: change or remove it, or choose another "
-                            "name"
-                          : "there is no token %.*s",
-                   (int)request->name.length, (const char *)request->name.data);
+                   is_new ? "there is a token %.*s already%s: change or remove it, or choose "
+                            "another name"
+                          : "there is no token %.*s%s",
+                   (int)request->name.length, (const char *)request->name.data,
+                   is_new && has_expired ? ", which has expired" : "");
         return is_new ? WIRE_EXISTS : WIRE_NOT_FOUND;
     }
     if (request->which == ACCESS_REMOVE) {
         return 0;
     }
+    bool has_key = access_event_key(&token) != NULL;
+    token.rights = access_event_rights(&token);
     change_token(request, &token);
     if (rights_decode(&token.rights, &rights) || token.rights.length > 0) {
         reason_set(reason, 0, "these rights are not valid, or of a newer version of weir");
+    } else if (rights.may_delegate && !is_new && !has_key) {
+        reason_set(reason, 0,
+                   "this token has no key to delegate with, because it was not added with "
+                   "--delegate: add a new token");
     } else if (request->expires_ms != 0 && request->expires_ms <= env->wall_ms(env->context)) {
         reason_set(reason, 0, "the token would have expired already");
     } else if (rights.is_for_url && token.expires_ms == 0) {
@@ -237,6 +246,31 @@ static int add_end(struct access_change *change, const struct uuid *about)
     return add_event(change, &(struct access_event){.kind = ACCESS_ENDED, .about = *about});
 }
 
+// Adds a token as the request changes it. `key` may be NULL.
+static int add_token(struct access_change *change, struct access_event event, const uint8_t *key)
+{
+    struct buffer rights = {0};
+    event.rights = access_event_rights(&event);
+    change_token(&change->call->request.access, &event);
+    int err = buffer_append(&rights, event.rights);
+    if (err == 0 && key) {
+        err = access_key_append(&rights, key);
+    }
+    if (err == 0) {
+        event.rights = buffer_bytes(&rights);
+        err = add_event(change, &event);
+    }
+    buffer_deinit(&rights);
+    return err;
+}
+
+// Other tokens get no key: released nodes refuse to change the expiry of a token that has one.
+static bool needs_key(struct bytes encoded)
+{
+    struct rights rights;
+    return rights_decode(&encoded, &rights) == 0 && rights.may_delegate;
+}
+
 // The token itself is shown once, in the answer.
 static int add_new_token(struct access_change *change, struct access_event *event)
 {
@@ -244,16 +278,20 @@ static int add_new_token(struct access_change *change, struct access_event *even
     const struct node_env *env = &cluster->service->env;
     struct call *call = change->call;
     uint8_t token[TOKEN_LENGTH] = {0};
+    uint8_t key[ED25519_KEY_LENGTH];
+    bool has_key = needs_key(call->request.access.rights);
     event->kind = ACCESS_GRANTED;
     event->cluster = node_identity(cluster->node)->cluster;
     event->name = call->request.access.name;
-    change_token(&call->request.access, event);
     env->random(env->context, token, sizeof token);
     int err = sha256(bytes_of(token, sizeof token), event->hash);
+    if (err == 0 && has_key) {
+        err = derived_token_key(token, key);
+    }
     err = err ? err : buffer_append(&call->rows, bytes_of(token, sizeof token));
     call->reply.access.token = buffer_bytes(&call->rows);
     explicit_bzero(token, sizeof token);
-    return err ? err : add_event(change, event);
+    return err ? err : add_token(change, *event, has_key ? key : NULL);
 }
 
 // A node that holds what it names knows all that this node knows of access.
@@ -292,8 +330,7 @@ static int add_events(struct access_change *change)
     while (err == 0 && change->events_count < EVENTS_MAX &&
            next_named(change->cluster, request, &next, &event)) {
         if (request->which == ACCESS_CHANGE) {
-            change_token(request, &event);
-            err = add_event(change, &event);
+            err = add_token(change, event, access_event_key(&event));
         } else {
             err = add_end(change, &event.about);
         }
@@ -458,6 +495,7 @@ static int append_rows(const struct cluster *cluster, struct buffer *rows)
         size_t before = rows->length;
         uint8_t length[4] = {0};
         memset(event.hash, 0, sizeof event.hash);
+        event.rights = access_event_rights(&event);
         err = buffer_append(rows, bytes_of(length, sizeof length));
         err = err ? err : access_event_encode(&event, rows);
         if (err == 0) {

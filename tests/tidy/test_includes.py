@@ -169,8 +169,8 @@ LIBRARIES = {
     "lz4": (("proto/base/compress.c",), 1),
     "openssl/": (
         ("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c")
-        + ("client-cli/run/signature.c", "client-cli/bucket/s3_request.c"),
-        6,
+        + ("client-cli/run/signature.c", "client-cli/bucket/s3_request.c", "proto/base/ed25519.c"),
+        7,
     ),
     "curl/": (("client-cli/bucket/http.c",), 1),
     "systemd/": (("server/",), 2),

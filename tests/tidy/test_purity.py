@@ -19,7 +19,9 @@ import tidy
 
 # Static libraries, each with what it alone may use. Those of the others are no outside.
 LIBRARIES = {
-    "libweir-base.a": r"XXH\w+|LZ4_\w+|EVP_MAC\w*|SHA256_\w+|OSSL_PARAM_\w+|CRYPTO_memcmp",
+    "libweir-base.a": r"XXH\w+|LZ4_\w+|EVP_MAC\w*|SHA256_\w+|OSSL_PARAM_\w+|CRYPTO_memcmp"
+    r"|EVP_PKEY_(new_raw_\w+|get_raw_public_key|free)|EVP_MD_CTX_(new|free)"
+    r"|EVP_Digest(Sign|Verify)(Init)?|ERR_clear_error",  # Ed25519 uses no randomness
     "libweir-model.a": r"",
     "libweir-wire.a": r"msgpack_\w+",
     "libweir-text.a": r"json_\w+|strptime|localtime_r|mktime|strn?casecmp|__ctype_b_loc",
@@ -38,7 +40,7 @@ START_UP = re.compile(
 
 ALLOWED = re.compile(
     r"""
-    (__)?(mem(cpy|move|set|cmp|chr|rchr|mem)|bcmp)(_chk)?
+    (__)?(mem(cpy|move|set|cmp|chr|rchr|mem)|bcmp|explicit_bzero)(_chk)?
     | (__)?(str(len|cmp|ncmp|chr|rchr|str|nlen|spn|cspn))(_chk)?
     | (__)?v?snprintf(_chk)?
     | malloc | calloc | realloc | reallocarray | free | aligned_alloc | posix_memalign

@@ -270,6 +270,46 @@ START_TEST(the_right_to_monitor_comes_last)
 }
 END_TEST
 
+START_TEST(the_right_to_delegate_follows_all_that_released_versions_read)
+{
+    struct rights rights = {.may_monitor = true, .may_delegate = true, .consume = LIST("/b")};
+    struct rights decoded;
+    struct buffer out = {0};
+    ck_assert_int_eq(rights_encode(&rights, &out), 0);
+    assert_bytes_are(buffer_bytes(&out), "00 00 01  01 0002 2f62  6d  64");
+    struct bytes rest = buffer_bytes(&out);
+    ck_assert_int_eq(rights_decode(&rest, &decoded), 0);
+    ck_assert(rest.length == 0 && rights_equal(&rights, &decoded));
+    rest = bytes_of(out.data, out.length - 1);
+    ck_assert_int_eq(rights_decode(&rest, &decoded), 0);
+    ck_assert(!decoded.may_delegate && !rights_equal(&rights, &decoded));
+    buffer_deinit(&out);
+}
+END_TEST
+
+START_TEST(each_list_must_be_covered_by_the_same_list)
+{
+    const struct rights holder = {.produce = LIST("/a/**", "/b"), .consume = LIST("**")};
+    const struct rights covered[] = {
+        {.produce = LIST("/a/**", "/a/1", "/a/1/**", "/b")},
+        {.consume = LIST("**", "/**", "key")},
+    };
+    const struct rights uncovered[] = {
+        {.produce = LIST("/a")},  {.produce = LIST("/ab/**")}, {.produce = LIST("/b/**")},
+        {.produce = LIST("/**")}, {.produce = LIST("**")},     {.produce = LIST("/a/1", "/c")},
+        {.trim = LIST("/a/1")},
+    };
+    for (size_t i = 0; i < sizeof covered / sizeof *covered; i++) {
+        ck_assert(rights_cover_lists(&holder, &covered[i]));
+    }
+    for (size_t i = 0; i < sizeof uncovered / sizeof *uncovered; i++) {
+        ck_assert(!rights_cover_lists(&holder, &uncovered[i]));
+        ck_assert(rights_cover_lists(&(struct rights){.is_admin = true}, &uncovered[i]));
+    }
+    ck_assert(!rights_cover_lists(&covered[0], &covered[1]));
+}
+END_TEST
+
 START_TEST(a_url_token_that_produces_has_a_tag_instead_of_the_flag)
 {
     static const char *const wrong[] = {
@@ -305,6 +345,9 @@ START_TEST(what_is_not_understood_is_refused)
         "03 00 01 01 0002 2f61",                    // for URLs, and everything
         "02 00 01 01 0002 2f61 74 01 01 0002 2f61", // for URLs, and something to trim
         "02 00 01 01 0002 2f61 6d",                 // for URLs, and to monitor
+        "02 00 01 01 0002 2f61 64",                 // for URLs, and to delegate
+        "00 01 00 01 0002 2f61 75 64",              // the same
+        "00 00 00 6d 64",                           // nothing to delegate
         "00 00 00 74",                              // no count of rights to trim
         "00 00 00 74 01 01 0002 2f",                // a right to trim that is cut off
         "00 21 00",                                 // 33 entries
@@ -342,6 +385,8 @@ int main(void)
     suite_add(suite, bytes_are_the_published_ones_and_come_back);
     suite_add(suite, rights_to_trim_follow_the_bytes_that_released_versions_read);
     suite_add(suite, the_right_to_monitor_comes_last);
+    suite_add(suite, the_right_to_delegate_follows_all_that_released_versions_read);
+    suite_add(suite, each_list_must_be_covered_by_the_same_list);
     suite_add(suite, a_url_token_that_produces_has_a_tag_instead_of_the_flag);
     suite_add(suite, what_is_not_understood_is_refused);
     return check_main(suite);

@@ -2,6 +2,7 @@
 // stay.
 
 #include "proto/model/access_event.h"
+#include "proto/model/derived_token.h"
 #include "proto/model/rights.h"
 #include "server/cluster/cluster_state.h"
 #include "server/turn.h"
@@ -256,6 +257,62 @@ START_TEST(a_token_expires_also_where_the_cluster_has_failed)
 }
 END_TEST
 
+// `rights` NULL: only the expiry changes.
+static uint32_t grant(unsigned index, enum access_request_kind which, const char *name,
+                      const struct rights *rights)
+{
+    struct buffer encoded = {0};
+    ck_assert(!rights || rights_encode(rights, &encoded) == 0);
+    const struct request request = {
+        .kind = REQUEST_ACCESS,
+        .access = {which, bytes_of_text(name), buffer_bytes(&encoded), fixture.wall_ms + 999999},
+    };
+    uint32_t code = ask(index, request, ADMINISTRATOR);
+    buffer_deinit(&encoded);
+    return code;
+}
+
+// `key` NULL: the token has none.
+static void expect_token(const char *name, const struct rights *rights, const uint8_t *key)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        const struct access_fold *fold = &fixture.nodes[i].service->cluster->access.fold;
+        struct access_event event;
+        struct rights stored;
+        uint32_t next = 0;
+        ck_assert(access_fold_next_named(fold, bytes_of_text(name), &next, &event));
+        const uint8_t *stored_key = access_event_key(&event);
+        ck_assert(key ? stored_key && memcmp(stored_key, key, ED25519_KEY_LENGTH) == 0
+                      : !stored_key);
+        struct bytes rest = access_event_rights(&event);
+        ck_assert_int_eq(rights_decode(&rest, &stored), 0);
+        ck_assert(rest.length == 0 && rights_equal(&stored, rights));
+    }
+}
+
+START_TEST(only_a_token_added_as_a_maker_has_a_key_and_keeps_it_through_changes)
+{
+    const struct rights plain = {.is_admin = true};
+    const struct rights maker = {.is_admin = true, .may_delegate = true};
+    uint8_t key[ED25519_KEY_LENGTH];
+    cluster_fixture_init(&fixture, NODES, test_seed());
+    open_all(SECRET);
+    ck_assert_uint_eq(grant(0, ACCESS_ADD, "plain", &plain), 0);
+    ck_assert_uint_eq(grant(0, ACCESS_CHANGE, "plain", &maker), WIRE_INVALID_ARGUMENT);
+    expect_token("plain", &plain, NULL);
+    ck_assert_uint_eq(grant(0, ACCESS_ADD, "maker", &maker), 0);
+    ck_assert_int_eq(derived_token_key(token, key), 0);
+    expect_token("maker", &maker, key);
+    ck_assert_uint_eq(grant(1, ACCESS_CHANGE, "maker", NULL), 0);
+    expect_token("maker", &maker, key);
+    ck_assert_uint_eq(grant(0, ACCESS_CHANGE, "maker", &plain), 0);
+    expect_token("maker", &plain, key);
+    ck_assert_uint_eq(grant(1, ACCESS_CHANGE, "maker", &maker), 0);
+    expect_token("maker", &maker, key);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("access_members");
@@ -266,5 +323,6 @@ int main(void)
     suite_add(suite, turning_access_on_ends_a_wait_for_events_that_are_lost);
     suite_add(suite, a_token_expires_also_where_the_log_is_only_read);
     suite_add(suite, a_token_expires_also_where_the_cluster_has_failed);
+    suite_add(suite, only_a_token_added_as_a_maker_has_a_key_and_keeps_it_through_changes);
     return check_main(suite);
 }
