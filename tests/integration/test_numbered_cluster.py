@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Numbered produces in clusters of real nodes, while nodes fail, join and leave."""
 
+import itertools
 import json
 import os
 import shutil
@@ -115,12 +116,25 @@ def pipeline_keeps_its_order_through_a_follower(folder):
 
 @slow_test
 def largest_requests_pass_through_a_follower(folder):
-    _, follower, _ = start_members(folder, 3)
-    events = b"".join(wire.event("/large", os.urandom(1000 * 1000)) for _ in range(14))
-    with wire.Connection(follower) as connection:
-        for _ in range(2):
-            connection.send(NUMBERED, None, [ANY], None, 14, events)
-        verdicts = [outcome_and_number(connection.receive(30)) for _ in range(2)]
+    nodes = start_members(folder, 3)
+    names = (f"/large/{n}" for n in itertools.count())
+
+    # A busy machine can keep the leader silent for a second over so many bytes, and the outcome is
+    # then unknown. Such an attempt does not count: one must pass without any error.
+    def attempt():
+        leader = leader_of(*nodes)
+        name = next(names)
+        events = b"".join(wire.event(name, os.urandom(1000 * 1000)) for _ in range(14))
+        with wire.Connection(next(node for node in nodes if node is not leader)) as connection:
+            for _ in range(2):
+                connection.send(NUMBERED, None, [ANY], None, 14, events)
+            replies = [connection.receive(60) for _ in range(2)]
+        if any(reply[0] == wire.R_ERROR and reply[3] in RETRIED for reply in replies):
+            print(f"# {replies}")
+            return None
+        return [outcome_and_number(reply) for reply in replies]
+
+    verdicts = wait_until(attempt, "two requests pass under one leader", 90)
     expect_equal(verdicts, [(STORED, 1), (STORED, 15)], "verdicts")
 
 

@@ -6,6 +6,7 @@ Each run prints how long the clients paused. With WEIR_TEST_TIMED=1, more than 5
 
 import collections
 import contextlib
+import itertools
 import os
 import random
 import time
@@ -70,10 +71,20 @@ def damage(node):
     """The node finds the damage when it coordinates another node's consumer of the old events."""
     damage_tables(os.path.join(node.data, "log"))
     other = next(other for other in node.cluster.running() if other is not node)
-    name = place_subscription(other, node, lambda n: create_subscription(other, f"old{n}", "/old"))
-    options = ("--subscription", name, "--stop-when-empty", "--output", "raw")
-    lines = other.weir("consume", *options, seconds=PATIENCE).lines
-    expect_equal(len(set(lines)), OLD_EVENTS, "old events")
+    names = (f"old{n}" for n in itertools.count())
+
+    def create(_):
+        return create_subscription(other, next(names), "/old")
+
+    def finds_damage():
+        name = place_subscription(other, node, create)
+        options = ("--subscription", name, "--stop-when-empty", "--output", "raw")
+        lines = other.weir("consume", *options, seconds=PATIENCE).lines
+        expect_equal(len(set(lines)), OLD_EVENTS, "old events")
+        return "damaged" in node.process.stderr.text()
+
+    # On a busy machine the subscription can move to another node before it is read.
+    wait_until(finds_damage, "the node reads its damaged tables", PATIENCE)
 
 
 def revert_to_snapshot(node):
