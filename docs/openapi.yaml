@@ -386,7 +386,13 @@ paths:
     get:
       operationId: listSubscriptions
       summary: List the durable subscriptions
-      parameters: &wait_parameters
+      parameters:
+        - &after_name
+          name: after
+          in: query
+          description: Start after this name.
+          schema: {type: string, examples: [mail]}
+        - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
       responses:
@@ -408,7 +414,9 @@ paths:
     get:
       operationId: showSubscription
       summary: Show a subscription with its consumers
-      parameters: *wait_parameters
+      parameters: &wait_parameters
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
       responses: &subscription_responses
         "200": {$ref: "#/components/responses/Subscription"}
         default: *problem
@@ -671,6 +679,150 @@ paths:
                 properties:
                   policies: {type: array, items: {$ref: "#/components/schemas/Policy"}}
         default: *problem
+    put:
+      operationId: setPolicy
+      summary: Replace the policy of a pattern. It needs an administrator, and at least one limit
+      parameters:
+        - &policy_pattern
+          name: pattern
+          in: query
+          description: The pattern of the policy. It is required.
+          schema: {type: string, examples: [/logs/**]}
+        - name: age
+          in: query
+          description: Keep events for this long.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: events
+          in: query
+          description: Keep this many events of all matching namespaces together.
+          schema: {type: integer, minimum: 1}
+        - name: bytes
+          in: query
+          description: Keep the newest events up to this uncompressed size.
+          schema: {type: string, examples: [500M]}
+        - name: last
+          in: query
+          description: Keep this many events of each namespace.
+          schema: {type: integer, minimum: 1, maximum: 65536}
+        - name: done-by
+          in: query
+          description: Keep events until all these subscriptions have finished them.
+          schema: {type: array, items: {type: string, examples: [mail]}}
+        - name: keep
+          in: query
+          description: With done-by, keep finished events until they are this old.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - $ref: "#/components/parameters/dry-run"
+      requestBody: *options
+      responses:
+        "200":
+          description: The change, or after a dry run the events that would go now.
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/Change"
+                  - $ref: "#/components/schemas/PolicyPreview"
+        default: *problem
+    delete:
+      operationId: deletePolicy
+      summary: Delete the policy of a pattern. It needs an administrator
+      parameters: [*policy_pattern]
+      responses: &change_responses
+        "200":
+          description: The change is stored.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Change"}}}
+        default: *problem
+
+  /tokens:
+    get:
+      operationId: listTokens
+      summary: List the tokens by name. All operations on tokens need an administrator
+      parameters:
+        - *after_name
+        - $ref: "#/components/parameters/limit"
+        - {name: all, in: query, description: List expired tokens too., schema: {type: boolean}}
+      responses:
+        "200":
+          description: One token per line, or one document.
+          content:
+            application/x-ndjson: {schema: {$ref: "#/components/schemas/Token"}}
+            application/json:
+              schema:
+                type: object
+                required: [tokens]
+                properties:
+                  tokens: {type: array, items: {$ref: "#/components/schemas/Token"}}
+        default: *problem
+
+  /tokens/{name}:
+    parameters: &token_name
+      - {name: name, in: path, required: true, schema: {type: string, examples: [shop]}}
+    post:
+      operationId: addToken
+      summary: Make a token, and show its secret this once
+      parameters:
+        - &right_produce
+          name: produce
+          in: query
+          description: It may produce to these namespaces and whole subtrees.
+          schema: &rights {type: array, items: {type: string, examples: [/orders/**]}}
+        - &right_consume {name: consume, in: query, description: It may read these., schema: *rights}
+        - &right_trim {name: trim, in: query, description: It may trim these., schema: *rights}
+        - &right_monitor
+          name: monitor
+          in: query
+          description: It may read metrics and status.
+          schema: {type: boolean}
+        - &right_admin
+          name: admin
+          in: query
+          description: It may do everything.
+          schema: {type: boolean}
+        - &right_url
+          name: url
+          in: query
+          description: It may stand in a URL. It must expire, and either produce or consume.
+          schema: {type: boolean}
+        - &expires
+          name: expires
+          in: query
+          description: A duration from now, a time, or never. A new token never expires by default.
+          schema: {type: string, examples: [90d, "2027-01-31T10:00:00Z", never]}
+      requestBody: *options
+      responses:
+        "201":
+          description: The token is stored.
+          content: {application/json: {schema: {$ref: "#/components/schemas/NewToken"}}}
+        default: *problem
+    delete:
+      operationId: removeToken
+      summary: Make a token useless for good
+      responses: *change_responses
+
+  /tokens/{name}/rights:
+    parameters: *token_name
+    put:
+      operationId: setTokenRights
+      summary: Replace all rights of a token
+      parameters:
+        - *right_produce
+        - *right_consume
+        - *right_trim
+        - *right_monitor
+        - *right_admin
+        - *right_url
+      requestBody: *options
+      responses: *change_responses
+
+  /tokens/{name}/expiry:
+    parameters: *token_name
+    put:
+      operationId: setTokenExpiry
+      summary: Change when a token expires
+      parameters: [*expires]
+      requestBody: *options
+      responses: *change_responses
 
   /status:
     get:
@@ -1033,6 +1185,41 @@ components:
         done_by: {type: array, items: {type: string}}
         keep_ms: *integer_or_null
         obstacle: {type: string, description: Why done_by removes nothing now.}
+    PolicyPreview:
+      type: object
+      required: [events, bytes, at_least, text]
+      properties:
+        events: *integer
+        bytes: *integer
+        at_least: {type: boolean, description: Counting stopped early.}
+        text: &remark {type: string, description: A remark for people. It may be empty.}
+    Change:
+      type: object
+      required: [everywhere, text]
+      properties:
+        everywhere: &everywhere
+          type: boolean
+          description: All members have the change. Otherwise text names those that lack it.
+        text: *remark
+    NewToken:
+      type: object
+      required: [everywhere, text, token]
+      properties:
+        everywhere: *everywhere
+        text: *remark
+        token: {type: string, pattern: "^weir_", description: The secret.}
+    Token:
+      type: object
+      required: [name, produce, consume, trim, monitor, admin, url, expires]
+      properties:
+        name: {type: string}
+        produce: *rights
+        consume: *rights
+        trim: *rights
+        monitor: {type: boolean}
+        admin: {type: boolean}
+        url: {type: boolean}
+        expires: {type: [string, "null"], format: date-time}
     Subscription:
       description: The object of weir subscriptions show --output json.
       type: object

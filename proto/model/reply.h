@@ -208,8 +208,9 @@ struct reply_access {
     struct bytes text;  // for people: what was done, and which members know it; SOCKET: its path
     struct bytes token; // ADD: the new one, TOKEN_LENGTH bytes, shown only once; else empty
     bool is_on;
-    struct bytes rows; // LIST: back to back, each with its length before it (4 bytes, big-endian):
-                       // an event that grants the token (access_event.h), without the hash
+    bool has_unreached; // some members lack the change so far; not on the wire
+    struct bytes rows;  // LIST: back to back, each with its length before it (4 bytes, big-endian):
+                        // an event that grants the token (access_event.h), without the hash
 };
 
 // The events that a removal or a policy takes, counted before it takes them.
@@ -230,6 +231,7 @@ struct reply_retention {
     struct removal_count count; // SET
     struct bytes text;          // for people; may be empty
     struct bytes rows;          // LIST: policies back to back (policy_next)
+    bool has_unreached;         // as in reply_access
 };
 
 // The lease of an event is {generation, holder, the event's id}.

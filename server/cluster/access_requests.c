@@ -84,7 +84,8 @@ static bool is_told_to_close(const struct cluster *cluster, const struct replica
 }
 
 // "; 2 of 3 members know it. Until they are connected, these do not: actor 3 (db3:3000)"
-static void say_who_knows(const struct cluster *cluster, struct event_id id, bool is_removal,
+// Returns whether all members know it.
+static bool say_who_knows(const struct cluster *cluster, struct event_id id, bool is_removal,
                           struct buffer *out)
 {
     struct member_names others = {0};
@@ -116,6 +117,7 @@ static void say_who_knows(const struct cluster *cluster, struct event_id id, boo
     }
     buffer_deinit(&others.text);
     buffer_deinit(&full.text);
+    return missing == 0;
 }
 
 // Whether clients can need a token from now on: every member must be able to check them, and have
@@ -364,7 +366,8 @@ static void change_done(struct access_change *change)
     const struct request_access *request = &call->request.access;
     say_more(&call->details, "%s%.*s", done[request->which], (int)request->name.length,
              (const char *)request->name.data);
-    say_who_knows(change->cluster, change->last, request->which == ACCESS_REMOVE, &call->details);
+    call->reply.access.has_unreached = !say_who_knows(
+        change->cluster, change->last, request->which == ACCESS_REMOVE, &call->details);
     answer_call(change->cluster, call);
     change_free(change);
 }

@@ -58,6 +58,7 @@ static void answer_change(struct policy_request *request)
     const struct spreading_event change = {.id = request->writer.last};
     uint32_t next = 0;
     uint16_t actor = retention_next_unreached(request->retention, change, &next);
+    request->call->reply.retention.has_unreached = actor != 0;
     if (actor != 0) {
         bool has_more = retention_next_unreached(request->retention, change, &next);
         reason_set(&request->call->letter.reason, 0,

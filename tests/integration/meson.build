@@ -51,6 +51,7 @@ integration_tests = {
   'http_bodies': 120,
   'http_clients': 180,
   'http_gate': 60,
+  'http_manage': 120,
   'http_page': 120,
   'http_produce': 120,
   'http_read': 120,

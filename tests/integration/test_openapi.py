@@ -160,6 +160,10 @@ def try_parameters(server, method, path, operation, samples):
             query["timeout"] = "1ms"  # nobody answers
         if path == "/events" and method != "GET":
             query.setdefault("namespace", "/food/eggs")
+        if path == "/retention" and method != "GET":
+            query.setdefault("pattern", "/logs/**")
+        if path.startswith("/tokens/") and method != "DELETE":
+            query.setdefault(*(("expires", "1d") if "expiry" in path else ("consume", "/a")))
         answer = send(server, method, f"{target}?{urlencode(query)}", body)
         return answer.json()["detail"] if answer.status == 400 else ""
 
@@ -288,6 +292,18 @@ def work(call):
     call("POST", "/subscriptions/s/next")
 
 
+def manage(call):
+    call("POST", "/tokens/shop?produce=/a&consume=/a&trim=/a&expires=1d", status=201)
+    call("PUT", "/tokens/shop/expiry?expires=2d")
+    call("GET", "/tokens")
+    call("PUT", "/tokens/shop/rights?monitor")
+    call("GET", "/tokens", headers=DOCUMENT)
+    call("DELETE", "/tokens/shop")
+    call("PUT", "/retention?pattern=/old/**&age=1d&dry-run")
+    call("PUT", "/retention?pattern=/old/**&age=1d")
+    call("DELETE", "/retention?pattern=/old/**")
+
+
 def remove(call, first):
     call("DELETE", f"/event/{first['id']}?dry-run")
     removal = call("DELETE", "/events/a").json()["removal"]
@@ -307,6 +323,7 @@ def real_answers_match_their_descriptions(folder):
     server.weir("retention", "set", "/logs/**", "--age", "1d", "--yes")
     first = produce_and_read(call)
     work(call)
+    manage(call)
     for path in ("/namespaces", "/subscriptions", "/retention"):
         wait_until(lambda path=path: call("GET", path).body, f"a row in {path}")
         call("GET", path, headers=DOCUMENT)

@@ -19,6 +19,7 @@
 
 enum {
     TEXT_LENGTH_MAX = 511,
+    REMARK_LENGTH_MAX = 4095,
     PIECE_DIGITS = 6,
     PIECE_HEAD = PIECE_DIGITS + 2,
     PIECE_ROOM = 1024,
@@ -258,6 +259,16 @@ void http_answer_error(struct http *http, enum wire_error code, struct bytes tex
         http_add_header(http, "Retry-After", bytes_of("1", 1));
     }
     http_answer_problem(http, &problem, "%.*s", (int)text.length, (const char *)text.data);
+}
+
+void http_write_remark(struct json_writer *to, struct bytes remark)
+{
+    char text[REMARK_LENGTH_MAX + 1] = "";
+    if (remark.length > 0) {
+        memcpy(text, remark.data, remark.length < sizeof text ? remark.length : REMARK_LENGTH_MAX);
+    }
+    utf8_clean(text);
+    json_write_field(to, ",\"text\":", bytes_of_text(text));
 }
 
 // --- Answers in pieces -------------------------------------------------------------------------

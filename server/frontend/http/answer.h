@@ -42,6 +42,10 @@ void http_answer_error(struct http *http, enum wire_error code, struct bytes tex
 // The problem that an error of the service is.
 struct http_problem http_problem_of(enum wire_error code);
 
+// Writes the member "text", after a comma. Invalid UTF-8 in the service's remark is replaced, and a
+// very long remark is cut: neither may fail the answer to a change that is stored.
+void http_write_remark(struct json_writer *to, struct bytes remark);
+
 // An answer of unknown length: its head, then pieces, then the end. False: only the head is wanted,
 // and that was all.
 bool http_begin(struct http *http, unsigned status, const char *type);

@@ -103,6 +103,17 @@ int http_flag_read(struct http *http, struct http_target *target, const char *na
                : refuse_value(http, parameter, "true or false, or alone");
 }
 
+int http_strict_flag_read(struct http *http, struct http_target *target, const char *name,
+                          bool *out)
+{
+    const struct http_parameter *flag = http_parameter_find(target, name);
+    if (flag != NULL && flag->value.data != NULL && flag->value.length == 0) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "%s: the value is empty; write true or false, or no '='", name);
+    }
+    return http_flag_read(http, target, name, out);
+}
+
 bool http_is_number(struct bytes text, uint64_t min, uint64_t max, uint64_t *out)
 {
     char copy[VALUE_LENGTH_MAX + 1];
@@ -153,6 +164,41 @@ int http_moment_read(struct http *http, struct http_target *target, const char *
                                "%s: it is a time like 10m (ago), yesterday, 2026-11-21 or "
                                "2026-11-21T10:00:00Z; write + as %%2B",
                                name);
+}
+
+int http_size_read(struct http *http, struct http_target *target, const char *name,
+                   uint64_t *bytes_out)
+{
+    char text[VALUE_LENGTH_MAX + 1];
+    const struct http_parameter *parameter = http_parameter_find(target, name);
+    if (parameter == NULL ||
+        (parse_size(text_of(parameter->value, text), bytes_out) && *bytes_out > 0)) {
+        return 0;
+    }
+    return refuse_value(http, parameter, "a size above 0, like 4096, 500M or 10G");
+}
+
+int http_expiry_read(struct http *http, struct http_target *target, const char *name,
+                     uint64_t *ms_out)
+{
+    char text[VALUE_LENGTH_MAX + 1];
+    uint64_t now_ms = service_wall_ms(http->config.service);
+    const struct http_parameter *parameter = http_parameter_find(target, name);
+    if (parameter == NULL) {
+        return 0;
+    }
+    if (bytes_are(parameter->value, "never")) {
+        *ms_out = 0;
+        return 0;
+    }
+    if (parse_duration_ms(text_of(parameter->value, text), ms_out) && *ms_out < UINT64_MAX / 2) {
+        *ms_out += now_ms;
+    } else if (!moment_parse(text, now_ms, ms_out)) {
+        return refuse_value(
+            http, parameter,
+            "a time: use 90d, 2027-01-31, 2027-01-31T10:00:00Z or never; write + as %2B");
+    }
+    return *ms_out > now_ms ? 0 : refuse_value(http, parameter, "in the future");
 }
 
 bool http_moment_is_relative(const struct http_parameter *parameter)

@@ -40,11 +40,19 @@ bool http_is_number(struct bytes text, uint64_t min, uint64_t max, uint64_t *out
 // Each leaves *out as it is if the parameter is not there.
 int http_flag_read(struct http *http, struct http_target *target, const char *name,
                    bool *out) MUST_CHECK;
+// Also refuses "NAME=", which usually comes from an unset variable, and may mean true or false.
+int http_strict_flag_read(struct http *http, struct http_target *target, const char *name,
+                          bool *out) MUST_CHECK;
 int http_number_read(struct http *http, struct http_target *target, const char *name, uint64_t min,
                      uint64_t max, uint64_t *out) MUST_CHECK;
 int http_duration_read(struct http *http, struct http_target *target, const char *name,
                        uint64_t min_ms, uint64_t max_ms, uint64_t *ms_out) MUST_CHECK;
 int http_moment_read(struct http *http, struct http_target *target, const char *name,
+                     uint64_t *ms_out) MUST_CHECK;
+int http_size_read(struct http *http, struct http_target *target, const char *name,
+                   uint64_t *bytes_out) MUST_CHECK;
+// A moment in the future, or a duration from now; "never" gives 0.
+int http_expiry_read(struct http *http, struct http_target *target, const char *name,
                      uint64_t *ms_out) MUST_CHECK;
 
 // `wait-for` and `timeout`. The cursor is encoded into `encoded`, which must stay. ERR_MEMORY.

@@ -40,17 +40,6 @@ void http_remove_end(struct http *http)
     http->kept = NULL;
 }
 
-// "dry-run=" usually comes from an unset variable, which may have been meant as true or as false.
-static int read_dry_run(struct http *http, struct http_target *target, bool *out)
-{
-    const struct http_parameter *flag = http_parameter_find(target, "dry-run");
-    if (flag != NULL && flag->value.data != NULL && flag->value.length == 0) {
-        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
-                                   "dry-run: the value is empty; write true or false, or no '='");
-    }
-    return http_flag_read(http, target, "dry-run", out);
-}
-
 static int submit_removal(struct http *http, struct http_request *asked, struct request *request)
 {
     struct request_remove *remove = &request->remove;
@@ -60,7 +49,7 @@ static int submit_removal(struct http *http, struct http_request *asked, struct 
         err = http_flag_read(http, &asked->target, "now", &remove->is_now);
     }
     if (err == 0) {
-        err = read_dry_run(http, &asked->target, &remove->is_dry_run);
+        err = http_strict_flag_read(http, &asked->target, "dry-run", &remove->is_dry_run);
     }
     if (err == 0) {
         err = http_after_read(http, &asked->target, &cursor, &remove->after);

@@ -67,6 +67,23 @@ int http_return(struct http *http, struct http_request *request);
 void http_settle_take(struct http *http, struct session_item *item);
 void http_settle_end(struct http *http);
 
+// policies.c: PUT and DELETE /retention
+int http_policy_set(struct http *http, struct http_request *request);
+int http_policy_delete(struct http *http, struct http_request *request);
+void http_policy_take(struct http *http, struct session_item *item);
+
+// token_list.c: GET /tokens
+int http_tokens(struct http *http, struct http_request *request);
+void http_tokens_take(struct http *http, struct session_item *item);
+void http_tokens_end(struct http *http);
+
+// tokens.c: /tokens/NAME, its /rights and its /expiry
+int http_token_add(struct http *http, struct http_request *request);
+int http_token_set_rights(struct http *http, struct http_request *request);
+int http_token_set_expiry(struct http *http, struct http_request *request);
+int http_token_remove(struct http *http, struct http_request *request);
+void http_token_take(struct http *http, struct session_item *item);
+
 // metrics.c: GET /metrics
 int http_metrics(struct http *http, struct http_request *request);
 void http_metrics_take(struct http *http, struct session_item *item);

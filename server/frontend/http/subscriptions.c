@@ -19,6 +19,7 @@ struct managing {
     enum subscriptions_request_kind asked;
     enum subscriptions_request_kind waiting; // the request that is under way
     bool is_document;                        // LIST: one JSON document, not one object per line
+    uint64_t left;                           // LIST: rows that may still be sent
     bool has_existed;                        // CREATE
     struct buffer definition;                // CREATE: encoded
 };
@@ -69,6 +70,21 @@ static int read_change(struct http *http, struct http_request *asked,
                     : subscription_definition_encode(&change->definition, &managing->definition);
 }
 
+static int read_page(struct http *http, struct http_target *target, struct bytes *after_name_out)
+{
+    struct managing *managing = http->kept;
+    const struct http_parameter *after = http_parameter_find(target, "after");
+    struct reason reason;
+    if (after != NULL && after->value.length > 0) {
+        if (!subscription_name_is_valid(after->value, &reason)) {
+            return http_answer_problem(http, &HTTP_BAD_PARAMETER, "after: %s", reason.text);
+        }
+        *after_name_out = after->value;
+    }
+    managing->left = UINT64_MAX;
+    return http_number_read(http, target, "limit", 1, INT64_MAX, &managing->left);
+}
+
 static int ask_about(struct http *http, struct http_request *asked,
                      enum subscriptions_request_kind which)
 {
@@ -84,8 +100,9 @@ static int ask_about(struct http *http, struct http_request *asked,
     managing->asked = which;
     managing->waiting = which;
     managing->is_document = http_accepts(&asked->head, "application/json");
-    int err =
-        which == SUBSCRIPTIONS_LIST ? 0 : http_subscription_name_read(http, asked, &managing->name);
+    int err = which == SUBSCRIPTIONS_LIST
+                  ? read_page(http, &asked->target, &about->after_name)
+                  : http_subscription_name_read(http, asked, &managing->name);
     if (err != 0) {
         return err; // an answer has freed `managing`
     }
@@ -163,7 +180,8 @@ static void take_page(struct http *http, const struct reply *reply)
     }
     struct json_writer to = http_piece(http);
     json_write(&to, is_document && is_first ? "{\"subscriptions\":[" : "");
-    for (struct bytes rows = reply->subscriptions.rows; to.err == 0 && rows.length > 0;) {
+    for (struct bytes rows = reply->subscriptions.rows;
+         to.err == 0 && rows.length > 0 && managing->left > 0; managing->left--) {
         struct subscription_row row;
         to.err = subscription_row_next(&rows, &row);
         if (to.err != 0 || row.name.length > sizeof managing->name.bytes) {
@@ -176,7 +194,8 @@ static void take_page(struct http *http, const struct reply *reply)
         memcpy(managing->name.bytes, row.name.data, row.name.length);
         managing->name.length = row.name.length;
     }
-    json_write(&to, is_document && !reply->subscriptions.more ? "]}\n" : "");
+    bool has_more = reply->subscriptions.more && managing->left > 0;
+    json_write(&to, is_document && !has_more ? "]}\n" : "");
     http_piece_end(http, &to);
     const struct request next = {
         .kind = REQUEST_SUBSCRIPTIONS,
@@ -186,7 +205,7 @@ static void take_page(struct http *http, const struct reply *reply)
     };
     if (to.err != 0) {
         http_cut(http);
-    } else if (reply->subscriptions.more) {
+    } else if (has_more) {
         (void)http_submit_next(http, &next);
     } else {
         http_end(http);

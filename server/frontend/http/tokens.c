@@ -1,0 +1,159 @@
+// /tokens/NAME: adds, changes and removes a token. Rights and expiry have a route each: in a body,
+// an empty list or null counts as absent, so one route could not tell "none" from "as before".
+
+#include "proto/model/rights.h"
+#include "proto/model/token.h"
+#include "server/frontend/http/answer.h"
+#include "server/frontend/http/parameter.h"
+#include "server/frontend/http/routes.h"
+
+static int read_list(struct http *http, struct http_target *target, const char *name,
+                     struct rights_list *list)
+{
+    const struct http_parameter *entry = NULL;
+    while ((entry = http_parameter_next(target, name, entry)) != NULL) {
+        if (list->count == RIGHTS_ENTRIES_MAX) {
+            return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                       "%s: more than %d names and subtrees; use wider subtrees",
+                                       name, RIGHTS_ENTRIES_MAX);
+        }
+        list->entries[list->count++] = rights_entry(entry->value);
+    }
+    return 0;
+}
+
+static int parse_rights(struct http *http, struct http_target *target, struct rights *rights)
+{
+    int err = read_list(http, target, "produce", &rights->produce);
+    if (err == 0) {
+        err = read_list(http, target, "consume", &rights->consume);
+    }
+    if (err == 0) {
+        err = read_list(http, target, "trim", &rights->trim);
+    }
+    if (err == 0) {
+        err = http_strict_flag_read(http, target, "monitor", &rights->may_monitor);
+    }
+    if (err == 0) {
+        err = http_strict_flag_read(http, target, "admin", &rights->is_admin);
+    }
+    return err != 0 ? err : http_strict_flag_read(http, target, "url", &rights->is_for_url);
+}
+
+// It must read the last parameters, so that a misspelled right is reported as unknown.
+static int read_rights(struct http *http, struct http_target *target, struct buffer *encoded)
+{
+    struct rights rights = {0};
+    struct reason reason;
+    int err = parse_rights(http, target, &rights);
+    if (err == 0) {
+        err = http_parameters_end(http, target);
+    }
+    if (err != 0) {
+        return err;
+    }
+    if (!rights.is_admin && !rights.may_monitor &&
+        rights.produce.count + rights.consume.count + rights.trim.count == 0) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "a token needs a right: give it produce, consume, trim, monitor "
+                                   "or admin. To take all its rights, delete it");
+    }
+    if (rights_check(&rights, &reason) != 0) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER, "%s", reason.text);
+    }
+    return rights_encode(&rights, encoded);
+}
+
+// The service checks the name. A valid name needs no percent-encoding.
+static int submit_access(struct http *http, const struct http_request *asked,
+                         struct request_access access)
+{
+    access.name = asked->rest;
+    const struct request request = {
+        .kind = REQUEST_ACCESS, .id = http->request_id, .access = access};
+    return session_submit(http->session, &request, asked->now);
+}
+
+static int submit_rights(struct http *http, struct http_request *asked,
+                         struct request_access access)
+{
+    struct buffer rights = {0};
+    int err = read_rights(http, &asked->target, &rights);
+    if (err == 0) {
+        access.rights = buffer_bytes(&rights);
+        err = submit_access(http, asked, access);
+    }
+    buffer_deinit(&rights);
+    return err;
+}
+
+int http_token_add(struct http *http, struct http_request *asked)
+{
+    struct request_access access = {.which = ACCESS_ADD};
+    int err = http_body_parameters_read(http, asked, NULL, NULL);
+    if (err == 0) {
+        err = http_expiry_read(http, &asked->target, "expires", &access.expires_ms);
+    }
+    return err != 0 ? err : submit_rights(http, asked, access);
+}
+
+int http_token_set_rights(struct http *http, struct http_request *asked)
+{
+    const struct request_access access = {.which = ACCESS_CHANGE, .expires_ms = ACCESS_SAME_EXPIRY};
+    int err = http_body_parameters_read(http, asked, NULL, NULL);
+    return err != 0 ? err : submit_rights(http, asked, access);
+}
+
+int http_token_set_expiry(struct http *http, struct http_request *asked)
+{
+    struct request_access access = {.which = ACCESS_CHANGE, .expires_ms = ACCESS_SAME_EXPIRY};
+    int err = http_body_parameters_read(http, asked, NULL, NULL);
+    if (err == 0) {
+        err = http_expiry_read(http, &asked->target, "expires", &access.expires_ms);
+    }
+    if (err == 0) {
+        err = http_parameters_end(http, &asked->target);
+    }
+    if (err == 0 && access.expires_ms == ACCESS_SAME_EXPIRY) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "say when the token expires: expires=90d, expires=2027-01-31 or "
+                                   "expires=never");
+    }
+    return err != 0 ? err : submit_access(http, asked, access);
+}
+
+int http_token_remove(struct http *http, struct http_request *asked)
+{
+    const struct request_access access = {.which = ACCESS_REMOVE};
+    int err = http_body_refuse(http, asked);
+    if (err == 0) {
+        err = http_parameters_end(http, &asked->target);
+    }
+    return err != 0 ? err : submit_access(http, asked, access);
+}
+
+void http_token_take(struct http *http, struct session_item *item)
+{
+    const struct reply *reply = &item->head;
+    if (reply->kind == REPLY_ERROR) {
+        http_answer_error(http, reply->error.code, reply->error.text);
+        return;
+    }
+    const struct reply_access *done = &reply->access;
+    bool is_new = done->token.length == TOKEN_LENGTH;
+    if (!http_begin(http, is_new ? 201 : 200, "application/json")) {
+        return;
+    }
+    struct json_writer to = http_piece(http);
+    json_write_format(&to, "{\"everywhere\":%s", done->has_unreached ? "false" : "true");
+    http_write_remark(&to, done->text);
+    if (is_new) {
+        char secret[TOKEN_TEXT_LENGTH + 1];
+        token_format(done->token.data, secret);
+        json_write_field(&to, ",\"token\":", bytes_of_text(secret));
+        explicit_bzero(secret, sizeof secret);
+    }
+    json_write(&to, "}\n");
+    http_piece_end(http, &to);
+    http_end(http);
+}
