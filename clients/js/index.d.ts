@@ -251,6 +251,126 @@ export interface ReplyOptions extends Abortable {
   once?: boolean;
 }
 
+/** A duration from now, a time, or "never". */
+export type Expiry = number | Date | "never";
+
+/** Each list has namespaces and whole subtrees, such as "/orders/7" and "/orders/**". */
+export interface RightsOptions extends Abortable {
+  produce?: string | readonly string[];
+  consume?: string | readonly string[];
+  trim?: string | readonly string[];
+  monitor?: boolean;
+  admin?: boolean;
+  /** The token may stand in a URL. It must expire, and either produce or consume. */
+  url?: boolean;
+}
+
+export interface Token {
+  name: string;
+  produce: string[];
+  consume: string[];
+  trim: string[];
+  monitor: boolean;
+  admin: boolean;
+  url: boolean;
+  expires: Date | undefined;
+}
+
+/** A stored change. Unless it is `everywhere`, `text` names the members that still lack it. */
+export interface Change {
+  everywhere: boolean;
+  text: string;
+}
+
+export interface NewToken extends Change {
+  /** The secret, which no call shows again. */
+  token: string;
+}
+
+/** The limits of `weir retention set`. */
+export interface PolicyOptions extends Abortable {
+  age?: number;
+  events?: number;
+  bytes?: number;
+  last?: number;
+  doneBy?: string | readonly string[];
+  keep?: number;
+}
+
+export interface Policy {
+  pattern: string;
+  ageMs: number | undefined;
+  events: number | undefined;
+  bytes: number | undefined;
+  last: number | undefined;
+  doneBy?: string[];
+  keepMs?: number;
+  /** Why `doneBy` removes nothing now. */
+  obstacle?: string;
+}
+
+/** The events that a policy would remove now. With `atLeast`, counting has stopped early. */
+export interface PolicyPreview {
+  events: number;
+  bytes: number;
+  atLeast: boolean;
+  text: string;
+}
+
+export interface Namespace {
+  namespace: string;
+  events: number;
+  bytes: number;
+  first: { id: string; timestamp: Date };
+  last: { id: string; timestamp: Date };
+  version?: number;
+  /** The counts are upper bounds. */
+  atMost?: boolean;
+}
+
+/** Give one of these options. */
+export interface ResetOptions extends Abortable {
+  /** A cursor, an event's id, "beginning" or "end". */
+  start?: string;
+  since?: Date | string;
+  fromNumber?: number;
+}
+
+/** A number is undefined if the node cannot tell it. Lists have no `lagEvents`. */
+export interface Subscription {
+  name: string;
+  generation: string;
+  patterns: string[];
+  names: string[];
+  attributes: { key: string; value?: string; valueBase64?: string }[];
+  notBefore: Date | undefined;
+  order: "arrival" | "stable";
+  groupKey: string;
+  concurrency: number;
+  attempts: number;
+  ackWaitMs: number;
+  checkpointEvery: number;
+  checkpointAfterMs: number;
+  queue: number;
+  transient: boolean;
+  cursor: string;
+  lagEvents: number | undefined;
+  lagMs: number | undefined;
+  voidCreations: number;
+  voidLast: string | undefined;
+  coordinator: number | undefined;
+  consumers: number | undefined;
+  inFlight: number | undefined;
+  waiting: number | undefined;
+  delivered: number | undefined;
+  redelivered: number | undefined;
+  acknowledged: number | undefined;
+  parked: number | undefined;
+  atOpenLimit: boolean;
+  attached?: Record<string, string | number>[];
+  gone?: Record<string, unknown>;
+}
+
 export interface BlobOptions extends Abortable {
   onProgress?: (bytes: number, size: number) => void;
 }
@@ -427,6 +547,35 @@ export class Weir {
   work(name: string, options?: WorkOptions): AsyncGenerator<Job, void>;
   /** Runs `handler` for each job: if it returns, the job is done; if it throws, it has failed. */
   handle(name: string, handler: (job: Job) => unknown, options?: HandleOptions): Promise<void>;
+
+  /** Yields in byte order the namespaces that match, or all that the token may read. */
+  namespaces(
+    pattern?: string,
+    options?: Abortable & { after?: string },
+  ): AsyncGenerator<Namespace, void>;
+  /** Yields the durable subscriptions that the token may use. */
+  subscriptions(options?: Abortable): AsyncGenerator<Subscription, void>;
+  /** Resolves to a durable subscription with its lag and its consumers. Throws NotFound. */
+  subscription(name: string, options?: Abortable): Promise<Subscription>;
+  /** Moves a durable subscription to a new start. */
+  resetSubscription(name: string, options: ResetOptions): Promise<Subscription>;
+  /** Yields the tokens by name; with `expired`, also those that have expired. */
+  tokens(options?: Abortable & { expired?: boolean }): AsyncGenerator<Token, void>;
+  /** Makes a token, which by default never expires. Throws Conflict if the name is taken. */
+  addToken(name: string, options: RightsOptions & { expires?: Expiry }): Promise<NewToken>;
+  /** Replaces all rights of a token, also for the clients that use it now. */
+  setTokenRights(name: string, options: RightsOptions): Promise<Change>;
+  setTokenExpiry(name: string, expires: Expiry, options?: Abortable): Promise<Change>;
+  /** Makes a token useless for good. Throws NotFound. */
+  removeToken(name: string, options?: Abortable): Promise<Change>;
+  /** Resolves to all retention policies, or to those that match the namespace. */
+  policies(namespace?: string, options?: Abortable): Promise<Policy[]>;
+  /** Replaces the pattern's policy. All nodes then remove the events beyond it, for good. */
+  setPolicy(pattern: string, options: PolicyOptions): Promise<Change>;
+  /** Counts the events that `setPolicy` would remove now, and changes nothing. */
+  previewPolicy(pattern: string, options: PolicyOptions): Promise<PolicyPreview>;
+  /** Deletes the policy of exactly this pattern. Throws NotFound. */
+  deletePolicy(pattern: string, options?: Abortable): Promise<Change>;
 
   /** Stores the content unless it is there, and resolves to its name, "sha256-...". */
   putBlob(content: BlobContent, options?: BlobOptions & { type?: string }): Promise<string>;

@@ -87,6 +87,7 @@ integration_tests = {
   'openapi': 120,
   'operations': 120,
   'package_aggregates': 180,
+  'package_managing': 180,
   'package_processors': 300,
   'package_scenarios': 300,
   'package_transactions': 120,

@@ -46,6 +46,8 @@ def readme_program(server):
     The first of its two nodes is down.
     """
     program = "".join(readme_blocks("js"))
+    token = server.weir("access", "add", "backend", "--admin").lines[0]
+    program = program.replace("ADMIN_TOKEN", token)
     ports = {"3000": free_port(), "3001": server.port}
     program, count = re.subn(r"(?<=127\.0\.0\.1:)300[01]\b", lambda m: str(ports[m[0]]), program)
     expect_equal(program.count("http://"), count, "the nodes that the README names")

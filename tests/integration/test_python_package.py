@@ -72,7 +72,10 @@ def install_and_run_readme(folder, source):
     shutil.rmtree(os.path.join(folder, "checkout"))
 
     blocks = re.findall(r"(?ms)^```python\n(.*?)^```$", (PACKAGE / "README.md").read_text())
-    program = "\n".join(blocks).replace("localhost:3000", f"127.0.0.1:{Server(folder).port}")
+    node = Server(folder)
+    program = "\n".join(blocks).replace("localhost:3000", f"127.0.0.1:{node.port}")
+    token = node.weir("access", "add", "backend", "--admin").lines[0]
+    program = program.replace("ADMIN_TOKEN", token)
     expect(":3000" not in program, "the README names a node that this test has not started")
     pathlib.Path(folder, "readme.py").write_text(program)
     ended = call(folder, python, "-X", "dev", "readme.py")

@@ -18,6 +18,7 @@ const REFUSALS = ["no_leader", "busy", "shutting_down", "not_member", "disk_full
  * @property {string} [accept]
  * @property {boolean} [stores] The request stores events, so only a key makes a retry safe.
  * @property {boolean} [onlyTrims] It `stores`, but has no events, so it cannot have a key.
+ * @property {string} [remedy] It `stores` a change, not events: the advice after a lost answer.
  * @property {boolean} [isOptional] It gets one attempt, because the caller has better things to do.
  * @property {string} [key]
  * @property {number} [timeout] Replaces the client's timeout.
@@ -214,6 +215,10 @@ export class Nodes {
       const isSettled = error instanceof VersionConflict && error.expectation === "too_low";
       if (!mayBeStored || (isSettled && key !== undefined) || signal?.aborted) {
         throw error;
+      }
+      if (call.remedy) {
+        const doubt = `the change may have been stored (${error.message}); ${call.remedy}`;
+        throw new UnknownOutcome(doubt, { ...error, cause: error });
       }
       const remedy = key ? "repeat it with this error's key" : "a key makes a retry safe";
       const message = call.onlyTrims

@@ -4,6 +4,7 @@ import { Loader } from "./aggregate.js";
 import { getBlob, putBlob } from "./blobs.js";
 import { ErrorReply, Gone, NoReply, NotFound } from "./errors.js";
 import { WeirEvent } from "./event.js";
+import { Managing } from "./manage.js";
 import { Nodes, pause } from "./nodes.js";
 import {
   attributeList, checkOptions, checkText, checkTimeout, duration, namespaceTarget,
@@ -21,14 +22,16 @@ import { handle, work } from "./worker.js";
 
 const LAST_ATTEMPTS_MAX = 8;
 
-export class Weir {
+export class Weir extends Managing {
   #nodes;
   /** The target of the last replies that the client was allowed to read. */
   #readableReplies = "";
 
   /** @param {string | readonly string[]} urls @param {import("../index.js").WeirOptions} options */
   constructor(urls, options = {}) {
-    this.#nodes = new Nodes(urls, options);
+    const nodes = new Nodes(urls, options);
+    super(nodes);
+    this.#nodes = nodes;
   }
 
   /** @type {Declared["produce"]} */

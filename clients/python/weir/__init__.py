@@ -20,6 +20,7 @@ from ._errors import (
     WeirError,
 )
 from ._events import Event, NewEvent, Produced, Removal, pattern_of
+from ._managing import Change, Namespace, NewToken, Policy, PolicyPreview, Subscription, Token
 from ._reading import AsyncEvents
 from ._transacting import Append, Check, Committed, Part, PartResult, Trim
 from ._working import AsyncJob
@@ -32,6 +33,7 @@ __all__ = [
     "AsyncWeir",
     "BadBlob",
     "BadRequest",
+    "Change",
     "Check",
     "Committed",
     "Conflict",
@@ -43,15 +45,21 @@ __all__ = [
     "Job",
     "LeaseLost",
     "Loaded",
+    "Namespace",
     "NewEvent",
+    "NewToken",
     "NoReply",
     "NotFound",
     "NotReplicated",
     "Part",
     "PartResult",
+    "Policy",
+    "PolicyPreview",
     "Produced",
     "Removal",
     "Snapshots",
+    "Subscription",
+    "Token",
     "Trim",
     "Unavailable",
     "UnknownOutcome",

@@ -10,6 +10,8 @@ from ._blobs import Download
 from ._client import AsyncWeir, Source
 from ._events import Duration, Event, Produced
 from ._interrupts import SignalWatch, is_handling_interrupt
+from ._managing import Namespace, Subscription, Token
+from ._managing import namespace_pages, subscription_pages, token_pages
 from ._processing import Processor
 from ._reading import AsyncEvents, OnGone
 from ._runtime import BlockingRuntime, run
@@ -152,6 +154,30 @@ class Weir:
     retry = _blocking(AsyncWeir.retry)
     discard = _blocking(AsyncWeir.discard)
     put_blob = _blocking(AsyncWeir.put_blob)
+    subscription = _blocking(AsyncWeir.subscription)
+    reset_subscription = _blocking(AsyncWeir.reset_subscription)
+    add_token = _blocking(AsyncWeir.add_token)
+    set_token_rights = _blocking(AsyncWeir.set_token_rights)
+    set_token_expiry = _blocking(AsyncWeir.set_token_expiry)
+    remove_token = _blocking(AsyncWeir.remove_token)
+    policies = _blocking(AsyncWeir.policies)
+    set_policy = _blocking(AsyncWeir.set_policy)
+    preview_policy = _blocking(AsyncWeir.preview_policy)
+    delete_policy = _blocking(AsyncWeir.delete_policy)
+
+    def namespaces(
+        self, pattern: str | None = None, *, after: str | None = None
+    ) -> Generator[Namespace, None, None]:
+        """Iterates in byte order over the namespaces that match, or all that the token may read."""
+        return _generate(namespace_pages(self._inner._cluster, pattern, after))
+
+    def subscriptions(self) -> Generator[Subscription, None, None]:
+        """Iterates over the durable subscriptions that the token may use."""
+        return _generate(subscription_pages(self._inner._cluster))
+
+    def tokens(self, *, expired: bool = False) -> Generator[Token, None, None]:
+        """Iterates over the tokens by name; with `expired`, also over those that have expired."""
+        return _generate(token_pages(self._inner._cluster, expired))
 
     def load(self, namespace: str, aggregate: Aggregate[T]) -> Loaded[T]:
         """Returns the current state of the namespace's numbered events, and their version.

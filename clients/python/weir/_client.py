@@ -6,7 +6,7 @@ import os
 import ssl
 import time
 from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timedelta
 from typing import Any, BinaryIO, Literal, Protocol, Self, TypeVar
 from urllib.parse import quote
 
@@ -26,10 +26,12 @@ from ._events import (
     encode_data,
     pattern_of,
     seconds_of,
+    time_text,
     to_json,
 )
 from ._http import Node, Request
 from ._interrupts import is_handling_interrupt
+from ._managing import Managing
 from ._processing import Handler, Processor
 from ._producing import store
 from ._reading import AsyncEvents, OnGone
@@ -75,13 +77,7 @@ async def _generate_jobs(worker: Worker) -> AsyncGenerator[AsyncJob, None]:
         await worker.close(is_handling_interrupt() or (task is not None and task.cancelled()))
 
 
-def _time_text(when: datetime | str | None) -> str | None:
-    if isinstance(when, datetime):
-        return f"{when.astimezone(timezone.utc):%Y-%m-%dT%H:%M:%S.%f}"[:-3] + "Z"
-    return when
-
-
-class AsyncWeir:
+class AsyncWeir(Managing):
     """A client for the nodes at `urls`, which belong to one cluster. Tasks may share it.
 
     A call tries the nodes for about `timeout` seconds. `tls` is for https URLs, and defaults to
@@ -214,7 +210,7 @@ class AsyncWeir:
             "namespace": list(patterns),
             "follow": follow,
             "from": start,
-            "since": _time_text(since),
+            "since": time_text(since),
             "last": last,
             "from-number": from_number,
             "latest": latest,
@@ -358,7 +354,7 @@ class AsyncWeir:
         Further options are those of `weir subscriptions create`, such as `attempts` and
         `group_key`. Raises Conflict if the subscription exists with other options.
         """
-        options |= {"namespace": list(patterns) or None, "from": start, "since": _time_text(since)}
+        options |= {"namespace": list(patterns) or None, "from": start, "since": time_text(since)}
         options["ack_wait"] = duration_text(ack_wait)
         body = {
             option: duration_text(value) if isinstance(value, timedelta) else value

@@ -119,6 +119,17 @@ class Attempts:
             unknown.key = key
             raise unknown from error
 
+    async def change(self, request: Request, remedy: str) -> Any:
+        """Sends a request that must not be repeated, and returns its JSON."""
+        doubts: list[Exception] = []
+        self.silence = self._wait + self._timeout
+        try:
+            return (await self._send(request, doubts, once=True))[1]
+        except WeirError as error:
+            if not doubts:
+                raise
+            raise UnknownOutcome(f"the change may have been stored: {error}; {remedy}") from error
+
     async def _send(
         self,
         request: Request,

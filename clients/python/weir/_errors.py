@@ -70,7 +70,7 @@ class Unavailable(WeirError):
 
 
 class UnknownOutcome(WeirError):
-    """The events may have been stored. If `key` is set, it is safe to produce again with it."""
+    """The events or the change may be stored. If `key` is set, produce again with it."""
 
     key: str | None = None
 

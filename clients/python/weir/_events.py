@@ -5,7 +5,7 @@ import json
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, timezone
 from typing import Any, Literal
 
 Attributes = Mapping[str, object]
@@ -160,6 +160,12 @@ def seconds_of(duration: Duration) -> float:
 
 def duration_text(duration: Duration | None) -> str | None:
     return None if duration is None else f"{round(seconds_of(duration) * 1000)}ms"
+
+
+def time_text(when: datetime | str | None) -> str | None:
+    if isinstance(when, datetime):
+        return f"{when.astimezone(timezone.utc):%Y-%m-%dT%H:%M:%S.%f}"[:-3] + "Z"
+    return when
 
 
 def encode_data(data: object) -> bytes:

@@ -10,6 +10,7 @@ import {
 import { compilePattern } from "../../../clients/js/src/pattern.js";
 
 const milliseconds = (seconds) => (seconds === undefined ? undefined : seconds * 1000);
+const camelCase = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
 const keepUndefined = (_, value) => value ?? null;
 const print = (line) => process.stdout.write(JSON.stringify(line, keepUndefined) + "\n");
 const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
@@ -166,6 +167,22 @@ const commands = {
     const decided = { part: [new Append("/other", [1])], nothing: undefined, async: [1] }[mistake];
     const later = new Aggregate({ initial: () => 0, apply: async (state) => state });
     return weir.execute(namespace, mistake === "async" ? later : account(), () => decided);
+  },
+
+  // Calls any method, with the names and units of Python. An iterator becomes a list.
+  async manage({ method, arguments: given, options }) {
+    const isDuration = (key) => ["age", "keep", "expires"].includes(key);
+    const entries = Object.entries(options).map(([key, value]) =>
+      [camelCase(key), isDuration(key) ? milliseconds(value) : value]);
+    const value = await weir[camelCase(method)](...given, Object.fromEntries(entries));
+    if (!value?.[Symbol.asyncIterator]) {
+      return value;
+    }
+    const rows = [];
+    for await (const row of value) {
+      rows.push(row);
+    }
+    return rows;
   },
 
   matching: ({ pattern, names }) => names.filter((name) => compilePattern(pattern).test(name)),

@@ -214,6 +214,13 @@ async def get_blob(client, hash, path):
             file.write(piece)
 
 
+async def manage(client, method, arguments, options):
+    """Calls any method. An iterator becomes a list."""
+    value = await result(getattr(client, method)(*arguments, **options))
+    is_iterator = inspect.isgenerator(value) or inspect.isasyncgen(value)
+    return [item async for item in items(value)] if is_iterator else value
+
+
 def detail_of(error):
     return "; ".join([str(error), *getattr(error, "__notes__", [])])
 
