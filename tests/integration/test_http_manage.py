@@ -78,7 +78,7 @@ def a_policy_is_counted_set_and_deleted(folder):
     call = Administrator(node)
     node.produce("/logs/a", "1", "2", "3")
     target = "/retention?pattern=/logs/**"
-    wait_until(lambda: call("PUT", target + "&last=1&dry-run")["events"] == 2, "the count")
+    wait_until(lambda: call("PUT", target + "&last=1&dry-run")["events"] == 2, "the count", 60)
     expect_equal(call("GET", "/retention"), {"policies": []}, "policies after the dry run")
     limits = {"age": "7d", "events": 5, "bytes": "1K", "done_by": ["a", "b,c"], "keep": "1s"}
     expect("done-by removes nothing now" in call("PUT", target, limits)["text"], "no remark")

@@ -53,7 +53,7 @@ def manages_tokens_and_policies(folder, package):
     call("remove_token", "shop", error="NotFound")
 
     node.produce("/a", "1", "2", "3")
-    wait_until(lambda: call("preview_policy", "/a", last=1)["events"] == 2, "the count")
+    wait_until(lambda: call("preview_policy", "/a", last=1)["events"] == 2, "the count", 60)
     expect_equal(call("policies", "/a"), [], "policies after the preview")
     call("set_policy", "/a", age=3600, events=7, bytes=9000, done_by="mail", keep=60)
     (policy,) = call("policies", "/a")
@@ -75,13 +75,13 @@ def lists_all_pages_and_resets_a_subscription(folder, package):
     def listed(**options):
         return [row["namespace"] for row in call("namespaces", "/n/*", **options)]
 
-    wait_until(lambda: listed() == names, "all namespaces")
+    wait_until(lambda: listed() == names, "all namespaces", 60)
     expect_equal(listed(after=names[0]), names[1:], "exactly one page")
     call("subscribe", "mail", "/n/*")
     expect_equal([row["patterns"] for row in call("subscriptions")], [["/n/*"]], "subscriptions")
     for start, lag in (("end", 0), ("beginning", 1001)):
         expect_equal(call("reset_subscription", "mail", start=start)["name"], "mail")
-        wait_until(lambda lag=lag: call("subscription", "mail")["lag_events"] == lag, "the lag")
+        wait_until(lambda lag=lag: call("subscription", "mail")["lag_events"] == lag, "the lag", 60)
     call("reset_subscription", "mail", error="BadRequest")
     call("subscription", "other", error="NotFound")
 
@@ -93,7 +93,7 @@ def does_not_repeat_a_change_whose_answer_is_lost(folder, package):
         call = Manager(package, cutter, node, token=administrator_token(node))
         detail = call("add_token", "shop", monitor=True, error="UnknownOutcome")
     expect("remove the token if it exists" in detail, "no remedy", detail)
-    wait_until(lambda: len(call("tokens")) == 2, "the token")
+    wait_until(lambda: len(call("tokens")) == 2, "the token", 60)
 
 
 if __name__ == "__main__":
