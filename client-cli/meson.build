@@ -78,6 +78,7 @@ cli_library = static_library(
     'consume/read_start.c',
     'consume/trace.c',
     'link/copier.c',
+    'link/copier_echo.c',
     'link/copier_stall.c',
     'link/copier_start.c',
     'link/copier_state.c',

@@ -96,9 +96,8 @@ void copier_fail(struct copier *copier, int status, const char *text, struct ins
         copier_stop(copier, status, "%s", text);
         return;
     }
-    if (is_news(&copier->warned, text)) {
-        copier_say(copier, COPIER_WARNING, "%s (will retry)", text);
-    }
+    copier->has_failed = true;
+    copier_say_once(copier, COPIER_WARNING, "%s (will retry)", text);
     struct duration max = copier_interval(copier, PAUSE_MAX_MS);
     if (!copier->next.stuck[0] && instant_reached(instant_add(copier->subscribed_at, max), now)) {
         copier->pace.failures = 0;
@@ -141,7 +140,7 @@ static char *cursor_after_chosen(const struct copier *copier)
 // but not that a stall has ended.
 static const char *stuck_text(const struct copier *copier, bool has_copies)
 {
-    return copier->next.stuck[0] && !has_copies ? copier->next.stuck : copier_stall_text(copier);
+    return copier->next.stuck[0] && !has_copies ? copier->next.stuck : copier->stall.overdue;
 }
 
 static int prepare_transaction(struct copier *copier, struct instant now)
@@ -160,6 +159,7 @@ static int prepare_transaction(struct copier *copier, struct instant now)
     position.cursor = copier->sent_cursor;
     snprintf(position.stuck, sizeof position.stuck, "%s",
              stuck_text(copier, copier->batch.chosen > 0));
+    memcpy(position.partial, copier->stall.cut_off, sizeof position.partial);
     buffer_clear(&copier->sent_json);
     struct json_writer to = {.out = &copier->sent_json};
     json_write(&to, "{");
@@ -191,7 +191,8 @@ static int choose_step(struct copier *copier, struct instant now)
         memcpy(copier->next.stuck, obstacle.text, sizeof copier->next.stuck);
     }
     if (copier->batch.count > 0 || instant_reached(copier->write_at, now) ||
-        strcmp(stuck_text(copier, false), copier->stored.stuck) != 0) {
+        strcmp(stuck_text(copier, false), copier->stored.stuck) != 0 ||
+        strcmp(copier->stall.cut_off, copier->stored.partial) != 0) {
         return prepare_transaction(copier, now);
     }
     struct instant bookmark_at = is_bookmark_behind(copier) ? copier->bookmark_at : INSTANT_NEVER;
@@ -257,13 +258,14 @@ static void meet_misfit(struct copier *copier, struct weir_id id, struct weir_by
     utf8_clean(copier->obstacle.text);
 }
 
-int copier_on_event(struct copier *copier, const struct weir_event *event, uint64_t utc_ms)
+int copier_on_event(struct copier *copier, const struct weir_event *event,
+                    const struct weir_event *original, uint64_t utc_ms)
 {
     assert(copier_has_room(copier));
     copier_stall_note_passed(copier, event->id.counter);
     struct link_copy copy;
     struct reason reason;
-    int outcome = link_copy_init(&copy, &copier->config.rules, event, utc_ms, &reason);
+    int outcome = copier_echo_make_copy(copier, event, original, utc_ms, &copy, &reason);
     if (outcome == LINK_COPY_MISFIT) {
         meet_misfit(copier, event->id, event->name, reason.text);
     }
@@ -300,10 +302,11 @@ int copier_on_gone(struct copier *copier, const struct weir_gone *gone)
 
 static void note_working(struct copier *copier)
 {
-    if (copier->warned != 0) {
+    if (copier->has_failed) {
         copier_say(copier, COPIER_REMARK, "the link works again");
     }
-    copier->warned = 0;
+    copier->has_failed = false;
+    copier->said_count = 0;
     copier->setbacks = 0;
 }
 
@@ -362,6 +365,7 @@ static int on_stored(struct copier *copier, uint64_t version, struct instant now
     link_position_deinit(&copier->stored);
     copier->stored = copier->next;
     snprintf(copier->stored.stuck, sizeof copier->stored.stuck, "%s", stuck_text(copier, false));
+    memcpy(copier->stored.partial, copier->stall.cut_off, sizeof copier->stored.partial);
     copier->stored.cursor = copier->sent_cursor;
     copier->stored.patterns = strdup(copier->next.patterns);
     copier->sent_cursor = NULL;
@@ -413,7 +417,7 @@ static void on_failed(struct copier *copier, const struct weir_produced *answer,
     char text[COPIER_TEXT_SIZE];
     if (answer->err == WEIR_ERR_DENIED && answer->has_failed_part && !answer->is_plain_only) {
         message_format(text, sizeof text,
-                       "cannot write the position to %s at the target: the token needs --link %s",
+                       "cannot write the position to %s at the target: " LINK_RIGHT_ADVICE,
                        copier->name, copier->config.rules.name);
     } else {
         message_format(text, sizeof text, "cannot store at the target: %s", answer->text);

@@ -9,6 +9,8 @@
 #include "client-cli/link/link_pace.h"
 #include "client-cli/link/link_position.h"
 
+#define LINK_RIGHT_ADVICE "the token needs --link %s (weir access add)"
+
 enum copier_step {
     COPIER_CONNECT,       // close both connections; at `until`, open them: copier_on_connected
     COPIER_READ_POSITION, // at `until`, read it linearizably at the target: copier_on_position
@@ -25,6 +27,9 @@ enum copier_step {
 
 enum copier_tone { COPIER_REMARK, COPIER_WARNING };
 
+// What to do with an event that the target has produced, and has lost in a restore or a wipe.
+enum copier_on_lost { COPIER_LOST_WAIT, COPIER_LOST_RETURN, COPIER_LOST_SKIP };
+
 struct copier_config {
     struct link_copy_rules rules;
     const char *const *patterns;
@@ -34,6 +39,7 @@ struct copier_config {
     bool has_start;    // a reset replaces the cursor
     bool skips_misfits;
     bool fails_on_gone;
+    enum copier_on_lost on_lost;
     bool is_target_remote;
     bool has_several_sources; // addresses, so a foreign cluster may be the fault of only one
     struct duration heartbeat;
@@ -42,7 +48,7 @@ struct copier_config {
     void *context;
 };
 
-enum { COPIER_FORMER_MAX = 16 };
+enum { COPIER_FORMER_MAX = 16, COPIER_SAID_MAX = 64 };
 
 // The uuids of a cluster, and of those from whose backups it was restored.
 struct copier_cluster {
@@ -86,13 +92,16 @@ struct copier {
     struct copier_config config;
     char name[sizeof LINK_FOLDER "/" + LINK_NAME_BYTES_MAX]; // of the position's namespace
     struct copier_cluster source;
-    char target[WEIR_UUID_TEXT_SIZE];
+    struct copier_cluster target;
     struct link_pace pace;
     struct copier_stall stall;
-    struct instant subscribed_at; // INSTANT_NEVER: there is no subscription
-    uint64_t warned;              // hash of the last failure's text; 0: the link works
-    uint32_t setbacks;            // failed reads and batches since the link last worked
-    uint64_t remarked;            // hash of the last text that may recur while it works
+    struct instant subscribed_at;   // INSTANT_NEVER: there is no subscription
+    bool has_failed;                // since the link last worked
+    uint64_t said[COPIER_SAID_MAX]; // hashes of the newest messages since then, as a ring
+    size_t said_count;
+    uint32_t setbacks;  // failed reads and batches since the link last worked
+    uint64_t remarked;  // hash of the last text that may recur while it works
+    bool has_told_loss; // of the present target
 
     // The position that the target holds.
     uint64_t version;            // of the position's namespace
@@ -128,7 +137,7 @@ void copier_deinit(struct copier *copier);
 void copier_fail(struct copier *copier, int status, const char *text, struct instant now);
 
 void copier_on_connected(struct copier *copier, const struct copier_cluster *source,
-                         const char *target, struct instant now);
+                         const struct copier_cluster *target, struct instant now);
 
 // `newest` is the newest event of the position's namespace, or NULL. It must be read after
 // `version`.
@@ -143,8 +152,14 @@ int copier_on_subscribed(struct copier *copier, const char *cursor, struct insta
 
 // Whether COPIER_COLLECT takes another notice.
 bool copier_has_room(const struct copier *copier);
+
+// Whether the caller must get the event with this id from the target, before it reports `event`.
+bool copier_needs_original(const struct copier *copier, const struct weir_event *event,
+                           struct weir_id *id_out);
+
+// `original` is NULL unless the copier has needed it, and the target has it.
 int copier_on_event(struct copier *copier, const struct weir_event *event,
-                    uint64_t utc_ms) MUST_CHECK;
+                    const struct weir_event *original, uint64_t utc_ms) MUST_CHECK;
 int copier_on_gone(struct copier *copier, const struct weir_gone *gone) MUST_CHECK;
 
 // The marks with these names, in their order among the events.

@@ -1,6 +1,7 @@
 // A subscription can look idle while events are held back: its node is cut off from the cluster, or
 // stable order waits for a member. The copier goes on with the events that it gets, reports the
-// stall in its position, and tries the next node after growing pauses.
+// stall in its position, and tries the next node after growing pauses. A node that is cut off
+// still delivers its own events, so that makes the link partial, and not stuck.
 //
 // A barrier tells whether the node reaches a majority, and needs no right of the token. It is sent
 // only after the subscription has caught up, so that a change of nodes cannot interrupt the same
@@ -31,11 +32,6 @@ void copier_stall_note_subscribed(struct copier *copier)
 {
     copier->stall.probe_at = INSTANT_NEVER;
     copier->stall.leave_at = INSTANT_NEVER;
-}
-
-const char *copier_stall_text(const struct copier *copier)
-{
-    return copier->stall.cut_off[0] ? copier->stall.cut_off : copier->stall.overdue;
 }
 
 static void plan_leave(struct copier *copier, struct instant from)
@@ -133,8 +129,8 @@ void copier_on_probe(struct copier *copier, const char *refusal, struct instant 
     if (is_confirmed && !was_cut_off) {
         message_format(
             stall->cut_off, sizeof stall->cut_off,
-            "the source's node may be cut off from its cluster, and lack events of other "
-            "members. See `weir cluster status' there. It says: %s",
+            "copying goes on, but the source's node may be cut off from its cluster, and lack "
+            "events of other members. See `weir cluster status' there. It says: %s",
             refusal);
         utf8_clean(stall->cut_off);
         copier_say(copier, COPIER_WARNING, "%s", stall->cut_off);

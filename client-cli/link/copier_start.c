@@ -15,25 +15,27 @@ enum { STANDBY_MS = 30000, STANDBY_READS = 3, RESET_CONFLICTS_MAX = 10 };
     "run `weir link reset' with the options of this direction, and with --from or --since"
 
 void copier_on_connected(struct copier *copier, const struct copier_cluster *source,
-                         const char *target, struct instant now)
+                         const struct copier_cluster *target, struct instant now)
 {
     assert(copier->step == COPIER_CONNECT);
-    if (strcmp(source->id, target) == 0) {
+    if (strcmp(source->id, target->id) == 0) {
         copier_stop(copier, STATUS_FAILURE,
-                    "both ends are in the same cluster, %s: check --remote and --host", target);
+                    "both ends are in the same cluster, %s: check --remote and --host", target->id);
         return;
     }
-    if (strcmp(copier->target, target) != 0 || strcmp(copier->source.id, source->id) != 0) {
+    if (strcmp(copier->target.id, target->id) != 0 || strcmp(copier->source.id, source->id) != 0) {
         link_position_deinit(&copier->stored);
         (void)!copier_set_text(&copier->next.cursor, NULL);
         (void)!copier_set_text(&copier->bookmark, NULL);
+        copier->has_told_loss = false;
     }
     if (strcmp(copier->source.id, source->id) != 0) {
         copier_stall_clear(copier);
     }
     copier->source = *source;
     snprintf(copier->next.source, sizeof copier->next.source, "%s", source->id);
-    snprintf(copier->target, sizeof copier->target, "%s", target);
+    memcpy(copier->config.rules.source, source->id, LINK_CLUSTER_DIGITS);
+    copier->target = *target;
     copier->step = COPIER_READ_POSITION;
     copier->until = now;
 }
@@ -116,6 +118,17 @@ static bool check_stored(struct copier *copier, struct instant now)
     return false;
 }
 
+// Without `copied-from`, the other direction cannot notice what the source has lost.
+static void warn_if_bare(struct copier *copier)
+{
+    const struct link_copy_rules *rules = &copier->config.rules;
+    if (rules->is_bare && rules->has_both_directions && !rules->has_prefix) {
+        copier_say_once(copier, COPIER_WARNING,
+                        "the source may have lost events of which the target has copies. With "
+                        "--bare, the link can neither tell that nor return them");
+    }
+}
+
 static int go_on_from_stored(struct copier *copier, uint64_t age_ms, struct instant now)
 {
     if (!check_stored(copier, now)) {
@@ -125,11 +138,12 @@ static int go_on_from_stored(struct copier *copier, uint64_t age_ms, struct inst
     left.ns = age_ms < (uint64_t)left.ns / 1000000 ? left.ns - duration_ms((int64_t)age_ms).ns : 0;
     bool is_restored = strcmp(copier->stored.source, copier->source.id) != 0;
     if (is_restored) {
-        copier_say(copier, COPIER_REMARK, "the source was restored from a backup; going on");
+        copier_say_once(copier, COPIER_REMARK, "the source was restored from a backup; going on");
+        warn_if_bare(copier);
     }
     copier->write_at = is_restored || copier->config.is_reset ? now : instant_add(now, left);
     // The copier knows its own stall, whose text may change before the subscription catches up.
-    if (!copier->config.is_reset && strcmp(copier->stored.stuck, copier_stall_text(copier)) != 0) {
+    if (!copier->config.is_reset && strcmp(copier->stored.stuck, copier->stall.overdue) != 0) {
         memcpy(copier->next.stuck, copier->stored.stuck, sizeof copier->next.stuck);
     }
     copier->step = COPIER_SUBSCRIBE;
@@ -163,10 +177,10 @@ static int take_position(struct copier *copier, const struct weir_event *event,
     return go_on_from_stored(copier, age_ms, time.now);
 }
 
-static void say_first_run(const struct copier *copier)
+static void say_first_run(struct copier *copier)
 {
-    copier_say(copier, COPIER_REMARK, "the target has no position; starting at %s",
-               copier->config.start);
+    copier_say_once(copier, COPIER_REMARK, "the target has no position; starting at %s",
+                    copier->config.start);
 }
 
 // An unconfirmed first position may have been lost. Its cursor is kept, because "the end" has moved
@@ -174,9 +188,10 @@ static void say_first_run(const struct copier *copier)
 static int begin_at_start(struct copier *copier)
 {
     if (copier->config.is_reset && !copier->config.has_start) {
-        copier_say(copier, COPIER_REMARK,
-                   "the target has no position, so there is nothing to reset");
-        copier->step = COPIER_STOP;
+        copier_stop(copier, STATUS_NOT_FOUND,
+                    "nothing was reset, because the target has no position. If the target was "
+                    "wiped or replaced, add --from beginning or another start. A new direction "
+                    "needs no reset");
         return 0;
     }
     copier->step = COPIER_SUBSCRIBE;
@@ -196,9 +211,9 @@ static int begin_at_start(struct copier *copier)
 static int replace_removed(struct copier *copier, uint64_t version, struct instant now)
 {
     if (version == copier->version && copier->stored.cursor) {
-        copier_say(copier, COPIER_WARNING,
-                   "the position at the target was removed; this process still knows it. Keep "
-                   "policies and `weir rm' away from " LINK_FOLDER);
+        copier_say_once(copier, COPIER_WARNING,
+                        "the position at the target was removed; this process still knows it. Keep "
+                        "policies and `weir rm' away from " LINK_FOLDER);
         copier->step = COPIER_SUBSCRIBE;
         return check_stored(copier, now)
                    ? copier_set_text(&copier->next.cursor, copier->stored.cursor)
@@ -251,7 +266,7 @@ static void refuse_target(struct copier *copier, struct instant now)
     snprintf(text, sizeof text,
              "this link has run before, but the remote cluster %s has no position of it. Check "
              "--remote. If that cluster was wiped or replaces another, " ADVICE_FROM,
-             copier->target);
+             copier->target.id);
     copier_fail(copier, STATUS_FAILURE, text, now);
 }
 
@@ -264,9 +279,10 @@ int copier_on_bookmark(struct copier *copier, const char *cursor, struct instant
     }
     if (copier->version == 0) {
         if (cursor) {
-            copier_say(copier, COPIER_WARNING,
-                       "the target has no position, but this link has run before; going on from "
-                       "the bookmark. For another start, " ADVICE_FROM);
+            copier_say_once(
+                copier, COPIER_WARNING,
+                "the target has no position, but this link has run before; going on from "
+                "the bookmark. For another start, " ADVICE_FROM);
         } else {
             say_first_run(copier);
         }
@@ -279,10 +295,11 @@ int copier_on_bookmark(struct copier *copier, const char *cursor, struct instant
             "the position at the target was removed, and the source has no bookmark: " ADVICE_FROM);
         return 0;
     }
-    copier_say(copier, COPIER_WARNING,
-               "the position at the target was removed; going on from the bookmark, so the events "
-               "of the last minute may be copied twice. Keep policies and `weir rm' away "
-               "from " LINK_FOLDER);
+    copier_say_once(
+        copier, COPIER_WARNING,
+        "the position at the target was removed; going on from the bookmark, so the events "
+        "of the last minute may be copied twice. Keep policies and `weir rm' away "
+        "from " LINK_FOLDER);
     copier->step = COPIER_SUBSCRIBE;
     return copier_set_text(&copier->next.cursor, cursor);
 }

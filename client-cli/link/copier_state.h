@@ -8,6 +8,10 @@ enum { COPIER_TEXT_SIZE = 768 }; // of a message
 void copier_say(const struct copier *copier, enum copier_tone tone, const char *format, ...)
     PRINTF_LIKE(3, 4);
 
+// Says nothing if the same text was said since the link last worked. Each try would repeat it.
+void copier_say_once(struct copier *copier, enum copier_tone tone, const char *format, ...)
+    PRINTF_LIKE(3, 4);
+
 // Warns, and sets the step COPIER_STOP.
 void copier_stop(struct copier *copier, int status, const char *format, ...) PRINTF_LIKE(3, 4);
 
@@ -27,5 +31,8 @@ void copier_stall_note_subscribed(struct copier *copier);
 // The source has delivered an event with this counter.
 void copier_stall_note_passed(struct copier *copier, uint64_t counter);
 
-// Why the source holds events back, or "".
-const char *copier_stall_text(const struct copier *copier);
+// Makes the copy of an event, unless that has come from the target. The outcomes are those of
+// link_copy_init. It may also set the obstacle, and then returns LINK_COPY_LEFT_OUT.
+int copier_echo_make_copy(struct copier *copier, const struct weir_event *event,
+                          const struct weir_event *original, uint64_t utc_ms,
+                          struct link_copy *copy_out, struct reason *reason) MUST_CHECK;

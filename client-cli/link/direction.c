@@ -72,8 +72,8 @@ static int connect_ends(struct direction *direction)
             return report_failure(direction, ends[i], outcome);
         }
     }
-    copier_on_connected(&direction->copier, &direction->source.cluster,
-                        direction->target.cluster.id, clock_now());
+    copier_on_connected(&direction->copier, &direction->source.cluster, &direction->target.cluster,
+                        clock_now());
     return 0;
 }
 
@@ -86,6 +86,12 @@ static int read_position(struct direction *direction)
     uint64_t version = 0;
     const struct weir_event *newest = NULL;
     int outcome = link_end_read_newest(&direction->target, copier->name, &version, &newest);
+    if (outcome == WEIR_ERR_DENIED && connection_options_has_token(direction->target.options)) {
+        char text[LINK_STUCK_SIZE];
+        snprintf(text, sizeof text, "cannot read the position in %s: " LINK_RIGHT_ADVICE,
+                 copier->name, copier->config.rules.name);
+        link_end_fail(&direction->target, outcome, text);
+    }
     if (outcome != 0) {
         return report_failure(direction, &direction->target, outcome);
     }
@@ -223,6 +229,17 @@ static int take_mark(struct direction *direction, const struct weir_mark *mark)
     return mark->kind == WEIR_MARK_GONE ? copier_on_gone(&direction->copier, mark->gone) : 0;
 }
 
+// Returns the outcomes of the target's end, or ERR_MEMORY.
+static int take_event(struct direction *direction, const struct weir_event *event, uint64_t utc_ms)
+{
+    const struct weir_event *original = NULL;
+    struct weir_id id;
+    int outcome = copier_needs_original(&direction->copier, event, &id)
+                      ? link_end_get(&direction->target, id, &original)
+                      : 0;
+    return outcome != 0 ? outcome : copier_on_event(&direction->copier, event, original, utc_ms);
+}
+
 // Waits for the first notice, and then takes only those that have arrived.
 static int collect_notices(struct direction *direction)
 {
@@ -241,7 +258,7 @@ static int collect_notices(struct direction *direction)
         utc_ms = taken == 0 ? moment_now_ms() : utc_ms;
         int err = 0;
         if (notice->kind == WEIR_NOTICE_EVENT) {
-            err = copier_on_event(copier, notice->event, utc_ms);
+            err = take_event(direction, notice->event, utc_ms);
         } else if (notice->kind == WEIR_NOTICE_MARK) {
             has_caught_up |= notice->mark->kind == WEIR_MARK_CAUGHT_UP;
             err = take_mark(direction, notice->mark);
@@ -249,7 +266,7 @@ static int collect_notices(struct direction *direction)
             take_result(direction, notice->result);
         }
         if (err != 0) {
-            return err;
+            return report_failure(direction, &direction->target, err);
         }
     }
     const char *cursor = NULL;

@@ -7,10 +7,14 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "client-cli/common/confirm.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/link/direction.h"
+#include "client-cli/link/link_end.h"
 #include "client-cli/link/link_list.h"
+#include "proto/base/message.h"
+#include "proto/model/glob.h"
 
 enum {
     OPTION_REMOTE = 0x200,
@@ -27,6 +31,7 @@ enum {
     OPTION_ORDER,
     OPTION_BARE,
     OPTION_ON_MISFIT,
+    OPTION_ON_LOST,
     OPTION_HEARTBEAT,
     OPTION_STALE,
 };
@@ -44,6 +49,7 @@ struct options {
     struct weir_subscribe_options subscribe;
     struct copier_config copier;
     bool has_copy_option;
+    bool is_sure;
     uint64_t stale_ms;
     enum format format;
 };
@@ -64,12 +70,18 @@ static const struct argp_option option_table[] = {
      1},
     {"since", OPTION_SINCE, "TIME", 0, "Start it at a time: 10m (ago), yesterday or 2026-11-21", 1},
     {"order", OPTION_ORDER, "ORDER", 0, "arrival, or stable (default: arrival)", 1},
-    {"bare", OPTION_BARE, NULL, 0, "Add only the attribute copied-via, not original-*", 1},
+    {"bare", OPTION_BARE, NULL, 0,
+     "Add only the attribute copied-via, not original-* and copied-from", 1},
     {"on-misfit", OPTION_ON_MISFIT, "ACTION", 0,
      "If an event cannot be copied: wait, or skip (after a line on standard error) (default: wait)",
      1},
+    {"on-lost", OPTION_ON_LOST, "ACTION", 0,
+     "If a restored or wiped cluster lacks events that this link has copied from it: wait, return "
+     "them, or skip them (default: wait)",
+     1},
     {"heartbeat", OPTION_HEARTBEAT, "DURATION", 0,
      "How often an idle link writes its position (default: 5m)", 1},
+    {"yes", 'y', NULL, 0, "reset with a new start: do not ask; needed without a terminal", 1},
 
     {NULL, 0, NULL, 0, "The remote cluster:", 2},
     {"remote", OPTION_REMOTE, "HOST[,...]", 0, "Its nodes, as HOST or HOST:PORT", 2},
@@ -146,6 +158,20 @@ static bool parse_choice(const char *text, const char *option, const char *first
     return strcmp(text, second) == 0;
 }
 
+static enum copier_on_lost parse_on_lost(const char *text, struct argp_state *state)
+{
+    if (strcmp(text, "return") == 0) {
+        return COPIER_LOST_RETURN;
+    }
+    if (strcmp(text, "skip") == 0) {
+        return COPIER_LOST_SKIP;
+    }
+    if (strcmp(text, "wait") != 0) {
+        argp_error(state, "--on-lost: '%s' is not one of wait, return, skip", text);
+    }
+    return COPIER_LOST_WAIT;
+}
+
 static error_t parse_copy_option(int key, char *argument, struct argp_state *state)
 {
     struct options *options = state->input;
@@ -191,6 +217,9 @@ static error_t parse_copy_option(int key, char *argument, struct argp_state *sta
         options->copier.skips_misfits =
             parse_choice(argument, "--on-misfit", "wait", "skip", state);
         break;
+    case OPTION_ON_LOST:
+        options->copier.on_lost = parse_on_lost(argument, state);
+        break;
     case OPTION_HEARTBEAT:
         options->copier.heartbeat = duration_ms(
             (int64_t)option_duration_ms(argument, HEARTBEAT_MIN_MS, "--heartbeat", state));
@@ -206,7 +235,9 @@ static void check_together(const struct options *options, struct argp_state *sta
 {
     bool sends = options->patterns[SEND].count > 0;
     bool receives = options->patterns[RECEIVE].count > 0;
-    if (options->action == ACTION_LIST) {
+    if (options->is_sure && options->action != ACTION_RESET) {
+        argp_error(state, "--yes is only for reset");
+    } else if (options->action == ACTION_LIST) {
         if (options->has_copy_option || options->connection->has_on_gone) {
             argp_error(state, "list takes only --stale, --output and the local cluster's options");
         }
@@ -220,6 +251,9 @@ static void check_together(const struct options *options, struct argp_state *sta
         argp_error(state, "missing --send or --receive");
     } else if ((options->into[SEND] && !sends) || (options->into[RECEIVE] && !receives)) {
         argp_error(state, "--send-into needs --send, and --receive-into needs --receive");
+    } else if (options->copier.on_lost != COPIER_LOST_WAIT &&
+               (!sends || !receives || options->into[SEND] || options->into[RECEIVE])) {
+        argp_error(state, "--on-lost is only for a link with both directions and without a prefix");
     } else if (sends && receives && options->action == ACTION_RESET && options->copier.has_start) {
         argp_error(state, "a new start repeats or skips events, so reset one direction at a time: "
                           "give either --send or --receive");
@@ -236,6 +270,9 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
     case ARGP_KEY_INIT:
         state->child_inputs[0] = options->connection;
         state->child_inputs[1] = options->connection;
+        return 0;
+    case 'y':
+        options->is_sure = true;
         return 0;
     case OPTION_STALE:
         options->stale_ms = option_duration_ms(argument, 1, "--stale", state);
@@ -302,6 +339,7 @@ static size_t make_workers(const struct cli *cli, const struct options *options,
         copier.rules.name = options->name;
         copier.rules.into = options->into[i] ? options->into[i] : "";
         copier.rules.has_both_directions = options->patterns[i == SEND ? RECEIVE : SEND].count > 0;
+        copier.rules.has_prefix = options->into[SEND] || options->into[RECEIVE];
         copier.patterns = options->patterns[i].texts;
         copier.patterns_count = options->patterns[i].count;
         copier.is_reset = options->action == ACTION_RESET;
@@ -358,33 +396,86 @@ static int run_link(const struct cli *cli, const struct options *options)
     return status != 0 ? status : cli_status_of_signal(cli);
 }
 
+static int confirm_new_start(const struct cli *cli, const struct options *options)
+{
+    enum weir_start start = options->subscribe.start;
+    bool is_first = start == WEIR_START_BEGINNING;
+    char question[LINK_STUCK_SIZE];
+    message_format(question, sizeof question, "let link %s %s from %.200s? %s", options->name,
+                   options->patterns[SEND].count > 0 ? "send" : "receive", options->copier.start,
+                   is_first ? "Events that the target already has are then stored twice."
+                   : start == WEIR_START_END
+                       ? "Events that are not copied yet are then skipped for good."
+                       : "Earlier events that are not copied yet are then skipped for good, and "
+                         "later ones that the target already has are stored twice.");
+    return confirm(cli, question, options->is_sure);
+}
+
 static int reset_link(const struct cli *cli, const struct options *options)
 {
     struct worker workers[DIRECTIONS_COUNT];
     size_t count = make_workers(cli, options, cli->wake_fd, workers);
-    int status = 0;
+    int status = options->copier.has_start ? confirm_new_start(cli, options) : 0;
+    size_t missing = 0; // a direction that is being added has no position yet
     for (size_t i = 0; status == 0 && i < count; i++) {
         status = direction_run(&workers[i].config);
         status = *cli->signal ? cli_status_of_signal(cli) : status;
+        if (status == STATUS_NOT_FOUND && ++missing < count) {
+            status = 0;
+        }
     }
     return status;
 }
 
-// A running link would retry for ever, but at its start a missing file is a mistake.
+// A running link would retry for ever, but at its start a missing or malformed file is a mistake.
 static int check_files(const struct connection_options *connection)
 {
-    struct weir_options options = {0};
-    char token[CONNECTION_TOKEN_SIZE];
-    struct reason reason;
-    if (connection_options_secure(connection, &options, token, &reason) != 0) {
-        cli_say("%s", reason.text);
-        return STATUS_FAILURE;
-    }
-    if (options.tls_ca_file && access(options.tls_ca_file, R_OK) != 0) {
-        cli_say("cannot read the authorities in %s: %s", options.tls_ca_file, strerror(errno));
+    struct link_end end = {.options = connection};
+    if (link_end_check_files(&end) != 0) {
+        cli_say("%s", end.failure);
         return STATUS_FAILURE;
     }
     return 0;
+}
+
+// Returns whether the pattern is '**' or means the same.
+static bool inspect_pattern(const char *pattern, bool *has_wildcards_out)
+{
+    struct glob *glob;
+    if (glob_compile(bytes_of_text(pattern), &glob, NULL) != 0) {
+        return false;
+    }
+    bool is_exact;
+    (void)glob_prefix(glob, &is_exact);
+    *has_wildcards_out = !is_exact;
+    bool is_everything = glob_is_everything(glob);
+    glob_free(glob);
+    return is_everything;
+}
+
+static void tell_skipped_names(const struct cli *cli, const char *name, const char *word,
+                               const struct patterns *patterns)
+{
+    const char *example = NULL;
+    for (size_t i = 0; i < patterns->count; i++) {
+        bool has_wildcards = false;
+        if (inspect_pattern(patterns->texts[i], &has_wildcards)) {
+            return;
+        }
+        if (has_wildcards && (!example || strcmp(patterns->texts[i], "/**") == 0)) {
+            example = patterns->texts[i];
+        }
+    }
+    if (example && strcmp(example, "/**") == 0) {
+        cli_say("link %s, %s: '/**' does not copy everything. It skips name parts that begin with "
+                "a dot, such as /files/.env, and names without a leading slash, such as the Redis "
+                "key orders:eu. To copy all namespaces, use '**'",
+                name, word);
+    } else if (example && !cli->connection.is_quiet) {
+        cli_say("link %s, %s: the wildcards of '%s' skip name parts that begin with a dot, such as "
+                ".env. Those namespaces need a pattern of their own, or '**'",
+                name, word, example);
+    }
 }
 
 static int run_command(struct cli *cli, int argc, char **argv)
@@ -401,6 +492,8 @@ static int run_command(struct cli *cli, int argc, char **argv)
     if (check_files(&cli->connection) != 0 || check_files(&options.remote) != 0) {
         return STATUS_FAILURE;
     }
+    tell_skipped_names(cli, options.name, "send", &options.patterns[SEND]);
+    tell_skipped_names(cli, options.name, "receive", &options.patterns[RECEIVE]);
     return options.action == ACTION_RUN ? run_link(cli, &options) : reset_link(cli, &options);
 }
 

@@ -1,5 +1,6 @@
 // The attributes are first gathered as views, and then moved into one allocation together with the
 // name and the data. `copied-via` lists the links that an event has passed, separated by commas.
+// `copied-from` describes only the last link, as CLUSTER:ID:TIMESTAMP_MS.
 
 #include "client-cli/link/link_copy.h"
 
@@ -19,6 +20,7 @@ enum {
     ARRAY_HEAD_BYTES = 3,
     PAIR_HEAD_BYTES = 5, // at most, of a key and its value
     EVENT_HEAD_BYTES = 8,
+    FROM_SIZE = LINK_CLUSTER_DIGITS + sizeof ":18446744073709551615.65535:18446744073709551615",
 };
 
 struct attribute_list {
@@ -35,6 +37,7 @@ struct attribute_list {
     char id[WEIR_ID_TEXT_SIZE];
     char parent[WEIR_ID_TEXT_SIZE];
     char number[sizeof "18446744073709551615"];
+    char from[FROM_SIZE];
 };
 
 static bool has_key(const struct weir_attribute *attribute, const char *key)
@@ -58,6 +61,9 @@ static int read_attributes(struct attribute_list *list, const struct weir_event 
     while ((outcome = weir_event_attribute(event, &position, &attribute)) == 0) {
         if (has_key(&attribute, ATTRIBUTE_PARENT)) {
             continue; // the id means nothing in another cluster
+        }
+        if (has_key(&attribute, ATTRIBUTE_COPIED_FROM)) {
+            continue;
         }
         if (list->count == ATTRIBUTES_MAX) {
             return ERR_CORRUPT;
@@ -109,6 +115,14 @@ static void add_origin(struct attribute_list *list, const struct weir_event *eve
         snprintf(list->number, sizeof list->number, "%" PRIu64, event->number);
         add_attribute(list, ATTRIBUTE_ORIGINAL_NUMBER, list->number);
     }
+}
+
+static void add_from(struct attribute_list *list, const char *cluster,
+                     const struct weir_event *event)
+{
+    snprintf(list->from, sizeof list->from, "%s:%" PRIu64 ".%u:%" PRIu64, cluster,
+             event->id.counter, event->id.actor, event->timestamp_ms);
+    add_attribute(list, ATTRIBUTE_COPIED_FROM, list->from);
 }
 
 enum passage { PASSED_NEVER, PASSED_EARLIER, PASSED_LAST };
@@ -189,8 +203,9 @@ static int fill_copy(struct link_copy *copy, const struct link_copy_rules *rules
     return 0;
 }
 
-int link_copy_init(struct link_copy *copy, const struct link_copy_rules *rules,
-                   const struct weir_event *event, uint64_t now_ms, struct reason *reason)
+static int make_copy(struct link_copy *copy, const struct link_copy_rules *rules,
+                     const struct weir_event *event, bool is_returned, uint64_t now_ms,
+                     struct reason *reason)
 {
     assert(event->name.length > 0);
     if (link_folder_has(event->name.data, event->name.length)) {
@@ -199,6 +214,11 @@ int link_copy_init(struct link_copy *copy, const struct link_copy_rules *rules,
     struct attribute_list list;
     if (read_attributes(&list, event) != 0) {
         return reason_set(reason, LINK_COPY_MISFIT, "its attributes are damaged");
+    }
+    if (is_returned) {
+        assert(list.via);
+        list.bytes -= list.via->value.length;
+        list.via->value.length = 0;
     }
     enum passage passage =
         list.via ? find_passage(bytes_from(list.via->value), rules->name) : PASSED_NEVER;
@@ -214,10 +234,68 @@ int link_copy_init(struct link_copy *copy, const struct link_copy_rules *rules,
         return reason_set(reason, LINK_COPY_MISFIT,
                           "its attributes leave no room for " ATTRIBUTE_COPIED_VIA);
     }
+    if (!rules->is_bare && !rules->has_prefix) {
+        add_from(&list, rules->source, event);
+    }
     if (!rules->is_bare && !list.has_origin) {
         add_origin(&list, event);
     }
     return fill_copy(copy, rules, event, &list, now_ms);
+}
+
+int link_copy_init(struct link_copy *copy, const struct link_copy_rules *rules,
+                   const struct weir_event *event, uint64_t now_ms, struct reason *reason)
+{
+    return make_copy(copy, rules, event, false, now_ms, reason);
+}
+
+int link_copy_init_returned(struct link_copy *copy, const struct link_copy_rules *rules,
+                            const struct weir_event *event, uint64_t now_ms, struct reason *reason)
+{
+    return make_copy(copy, rules, event, true, now_ms, reason);
+}
+
+// Any producer can write the attribute.
+static bool parse_origin(struct bytes value, struct link_origin *origin)
+{
+    char text[FROM_SIZE];
+    if (value.length <= LINK_CLUSTER_DIGITS || value.length >= sizeof text ||
+        value.data[LINK_CLUSTER_DIGITS] != ':') {
+        return false;
+    }
+    memcpy(text, value.data, value.length);
+    text[value.length] = '\0';
+    memcpy(origin->cluster, text, LINK_CLUSTER_DIGITS);
+    origin->cluster[LINK_CLUSTER_DIGITS] = '\0';
+    char *id = text + LINK_CLUSTER_DIGITS + 1;
+    char *time = strchr(id, ':');
+    if (!time) {
+        return false;
+    }
+    *time++ = '\0';
+    char *end;
+    origin->timestamp_ms = strtoull(time, &end, 10);
+    return end != time && *end == '\0' && weir_id_parse(id, &origin->id, NULL) == 0;
+}
+
+bool link_copy_read_origin(const struct link_copy_rules *rules, const struct weir_event *event,
+                           struct link_origin *origin_out)
+{
+    struct bytes via = {0};
+    struct bytes from = {0};
+    size_t position = 0;
+    struct weir_attribute attribute;
+    while (!rules->has_prefix && weir_event_attribute(event, &position, &attribute) == 0) {
+        via = has_key(&attribute, ATTRIBUTE_COPIED_VIA) ? bytes_from(attribute.value) : via;
+        from = has_key(&attribute, ATTRIBUTE_COPIED_FROM) ? bytes_from(attribute.value) : from;
+    }
+    if (via.length == 0) {
+        return false;
+    }
+    bool is_own = rules->has_both_directions && bytes_equal(via, bytes_of_text(rules->name));
+    origin_out->kind = is_own ? LINK_ORIGIN_OWN : LINK_ORIGIN_OTHER_LINK;
+    return (is_own || find_passage(via, rules->name) == PASSED_NEVER) &&
+           parse_origin(from, origin_out);
 }
 
 void link_copy_deinit(struct link_copy *copy)

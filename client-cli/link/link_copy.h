@@ -5,13 +5,30 @@
 #include "proto/base/err.h"
 
 #define ATTRIBUTE_COPIED_VIA "copied-via"
+#define ATTRIBUTE_COPIED_FROM "copied-from"
 #define ATTRIBUTE_ORIGINAL_NUMBER "original-number"
+
+enum { LINK_CLUSTER_DIGITS = 8 }; // of a uuid, in `copied-from`
 
 struct link_copy_rules {
     const char *name; // of the link
     const char *into; // the prefix of the copies' namespaces; may be empty
-    bool is_bare;     // without the attributes original-*
+    bool is_bare;     // without the attributes original-* and copied-from
     bool has_both_directions;
+    bool has_prefix;                      // in any direction; then there is no `copied-from`
+    char source[LINK_CLUSTER_DIGITS + 1]; // the cluster from which the events are read
+};
+
+// The event from which a copy was made, as its `copied-from` names it. An id alone is ambiguous,
+// because a wiped or cloned cluster issues the same ids.
+struct link_origin {
+    char cluster[LINK_CLUSTER_DIGITS + 1];
+    struct weir_id id;
+    uint64_t timestamp_ms;
+    enum {
+        LINK_ORIGIN_OWN,        // the other direction of this link has copied an original
+        LINK_ORIGIN_OTHER_LINK, // the copy has never passed this link
+    } kind;
 };
 
 struct link_copy {
@@ -31,7 +48,17 @@ enum {
 int link_copy_init(struct link_copy *copy, const struct link_copy_rules *rules,
                    const struct weir_event *event, uint64_t now_ms,
                    struct reason *reason) MUST_CHECK;
+
+// Makes the copy that returns an event of the kind LINK_ORIGIN_OWN to its cluster. From then on,
+// the source's event counts as the original. The outcomes are those of link_copy_init.
+int link_copy_init_returned(struct link_copy *copy, const struct link_copy_rules *rules,
+                            const struct weir_event *event, uint64_t now_ms,
+                            struct reason *reason) MUST_CHECK;
 void link_copy_deinit(struct link_copy *copy);
+
+// Whether the event is a copy of one of these kinds, and names its origin.
+bool link_copy_read_origin(const struct link_copy_rules *rules, const struct weir_event *event,
+                           struct link_origin *origin_out);
 
 // The namespace of the original.
 const char *link_copy_original_name(const struct link_copy *copy,

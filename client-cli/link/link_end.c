@@ -3,22 +3,93 @@
 #include "client-cli/link/link_end.h"
 
 #include <assert.h>
+#include <ctype.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "proto/base/message.h"
+#include "proto/model/token.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, REQUEST_TIMEOUT_MS = 30000 };
+
+static bool begins_with_option(const char *text)
+{
+    static const char *const OPTIONS[] = {"--ca", "--tls", "--insecure", "--token-file"};
+    for (size_t i = 0; i < sizeof OPTIONS / sizeof *OPTIONS; i++) {
+        size_t length = strlen(OPTIONS[i]);
+        if (strncmp(text, OPTIONS[i], length) == 0 && !isalnum((unsigned char)text[length])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Nodes and libweir name the options of an ordinary client, which here belong to the local cluster.
+static void describe_remote_failure(char out[LINK_STUCK_SIZE], const char *text)
+{
+    if (strstr(text, "needs a token: set WEIR_TOKEN")) {
+        text = "this node needs a token: name a file that holds it with --token-file. An "
+               "administrator makes one with `weir access add NAME --link LINK'";
+    } else if (strstr(text, "token itself, set WEIR_TOKEN")) {
+        text = "--token-file wants the name of a file, and this one does not exist";
+    }
+    char renamed[2 * LINK_STUCK_SIZE];
+    size_t used = 0;
+    while (*text && used + sizeof "--remote-" < sizeof renamed) {
+        if (begins_with_option(text)) {
+            memcpy(renamed + used, "--remote", sizeof "--remote");
+            used += strlen("--remote");
+            text++;
+        }
+        renamed[used++] = *text++;
+    }
+    renamed[used] = '\0';
+    message_format(out, LINK_STUCK_SIZE, "remote cluster: %s", renamed);
+}
 
 int link_end_fail(struct link_end *end, int err, const char *text)
 {
     assert(err < 0);
-    bool is_remote = end->options->is_remote;
-    bool names_option = is_remote && (strstr(text, "--tls") || strstr(text, "--ca") ||
-                                      strstr(text, "--token-file"));
-    message_format(end->failure, sizeof end->failure, "%s cluster: %s%s",
-                   is_remote ? "remote" : "local", text,
-                   names_option ? " (for this cluster, the options begin with --remote-)" : "");
+    if (end->options->is_remote) {
+        describe_remote_failure(end->failure, text);
+    } else {
+        message_format(end->failure, sizeof end->failure, "local cluster: %s", text);
+    }
+    return err;
+}
+
+static int read_secrets(struct link_end *end, struct weir_options *options,
+                        char token[CONNECTION_TOKEN_SIZE])
+{
+    struct reason why;
+    int err = connection_options_secure(end->options, options, token, &why);
+    if (err != 0) {
+        return link_end_fail(end, err, why.text);
+    }
+    uint8_t parsed[TOKEN_LENGTH];
+    err = options->token ? token_parse(token, parsed, &why) : 0;
+    if (err != 0) {
+        const char *path = end->options->token_file;
+        char text[LINK_STUCK_SIZE];
+        message_format(text, sizeof text, "%s: %s", path ? path : "WEIR_TOKEN", why.text);
+        return link_end_fail(end, err, text);
+    }
+    return 0;
+}
+
+int link_end_check_files(struct link_end *end)
+{
+    struct weir_options options = {0};
+    char token[CONNECTION_TOKEN_SIZE];
+    int err = read_secrets(end, &options, token);
+    if (err == 0 && options.tls_ca_file && access(options.tls_ca_file, R_OK) != 0) {
+        char text[LINK_STUCK_SIZE];
+        message_format(text, sizeof text, "cannot read the authorities in %s: %s",
+                       options.tls_ca_file, strerror(errno));
+        return link_end_fail(end, ERR_IO, text);
+    }
     return err;
 }
 
@@ -62,10 +133,9 @@ static int open_any(struct link_end *end, const char *const *addresses, size_t c
         .on_gone = WEIR_ON_GONE_CONTINUE,
     };
     char token[CONNECTION_TOKEN_SIZE];
-    struct reason why;
-    int outcome = connection_options_secure(end->options, &options, token, &why);
+    int outcome = read_secrets(end, &options, token);
     if (outcome != 0) {
-        return link_end_fail(end, outcome, why.text);
+        return outcome;
     }
     struct weir_reason reason = {0};
     outcome = weir_open(&options, -1, &end->weir, &reason);
@@ -183,6 +253,20 @@ int link_end_read_newest(struct link_end *end, const char *name, uint64_t *versi
     outcome = read_newest_after(end, name, cursor, version_out, event_out);
     free(cursor);
     return outcome;
+}
+
+int link_end_get(struct link_end *end, struct weir_id id, const struct weir_event **event_out)
+{
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_get(end->weir, id, NULL, &ticket);
+    int outcome = link_end_result(end, err, ticket, &result);
+    *event_out = NULL;
+    if (outcome != 0) {
+        return outcome == WEIR_ERR_NOT_FOUND ? 0 : outcome;
+    }
+    err = weir_result_event(result, event_out);
+    return err < 0 ? link_end_fail(end, err, weir_err_text(err)) : 0;
 }
 
 int link_end_show(struct link_end *end, const char *name,

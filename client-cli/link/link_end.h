@@ -20,6 +20,9 @@ struct link_end {
 int link_end_open(struct link_end *end) MUST_CHECK;
 void link_end_close(struct link_end *end);
 
+// Fails if the token or the authorities cannot be read. It needs only `options`.
+int link_end_check_files(struct link_end *end) MUST_CHECK;
+
 // Fails if one of the addresses leads to another cluster than the open connection. Addresses that
 // cannot be reached are passed over.
 int link_end_check_addresses(struct link_end *end) MUST_CHECK;
@@ -35,6 +38,10 @@ int link_end_result(struct link_end *end, int err, uint64_t ticket,
 // valid until the next request.
 int link_end_read_newest(struct link_end *end, const char *name, uint64_t *version_out,
                          const struct weir_event **event_out) MUST_CHECK;
+
+// Reads an event, which is valid until the next request. NULL: the node does not have it.
+int link_end_get(struct link_end *end, struct weir_id id,
+                 const struct weir_event **event_out) MUST_CHECK;
 
 // Reads a durable subscription, which is valid until the next request. NULL: it does not exist.
 int link_end_show(struct link_end *end, const char *name,

@@ -62,8 +62,9 @@ static int print_human(struct listing *listing, const struct link_row *row)
         status_append_labelled(&output->buffer, " into ", weir_text(position->into)) != 0) {
         return ERR_MEMORY;
     }
-    if (row->is_valid && position->stuck[0] &&
-        status_append_labelled(&output->buffer, "\n  ", weir_text(position->stuck)) != 0) {
+    const char *why = position->stuck[0] ? position->stuck : position->partial;
+    if (row->is_valid && why[0] &&
+        status_append_labelled(&output->buffer, "\n  ", weir_text(why)) != 0) {
         return ERR_MEMORY;
     }
     return output_text(output, "\n");
@@ -85,12 +86,13 @@ static int print_link(struct listing *listing, const struct weir_event *event)
     int err = link_position_parse(bytes_from(event->data), &row.position, &ignored);
     row.is_valid = err == 0;
     bool is_stale = listing->stale_ms > 0 && row.age_ms > listing->stale_ms;
-    row.state = !row.is_valid           ? "invalid"
-                : is_stale              ? "stale"
-                : row.position.stuck[0] ? "stuck"
-                                        : "ok";
+    row.state = !row.is_valid             ? "invalid"
+                : is_stale                ? "stale"
+                : row.position.stuck[0]   ? "stuck"
+                : row.position.partial[0] ? "partial"
+                                          : "ok";
     listing->count++;
-    listing->unwell += strcmp(row.state, "ok") != 0;
+    listing->unwell += !row.is_valid || is_stale || row.position.stuck[0];
     if (err != ERR_MEMORY) {
         err =
             listing->format == FORMAT_JSON ? print_json(listing, &row) : print_human(listing, &row);

@@ -62,6 +62,9 @@ static int read_member(void *context, struct bytes name, struct bytes value)
     if (bytes_equal(name, bytes_of_text("stuck"))) {
         return read_text(value, position->stuck, sizeof position->stuck, reader->reason);
     }
+    if (bytes_equal(name, bytes_of_text("partial"))) {
+        return read_text(value, position->partial, sizeof position->partial, reader->reason);
+    }
     return 0;
 }
 
@@ -107,6 +110,9 @@ void link_position_write(const struct link_position *position, struct json_write
     json_write_field(to, ",\"run\":", bytes_of_text(position->run));
     if (position->stuck[0]) {
         json_write_field(to, ",\"stuck\":", bytes_of_text(position->stuck));
+    }
+    if (position->partial[0]) {
+        json_write_field(to, ",\"partial\":", bytes_of_text(position->partial));
     }
 }
 

@@ -17,6 +17,7 @@ struct link_position {
     char into[NAMESPACE_BYTES_MAX + 1]; // the prefix of the copies' namespaces
     char run[LINK_RUN_SIZE];            // the process that wrote it; empty after a reset
     char stuck[LINK_STUCK_SIZE];        // why the link cannot go on; empty if it can
+    char partial[LINK_STUCK_SIZE];      // why the source may deliver only some events; or empty
 };
 
 void link_position_deinit(struct link_position *position);

@@ -330,7 +330,7 @@ class LinkRun:
             yield
         site.kill_links()
         site.links = [None] * len(site.links)
-        yield from repeat_steps(lambda: site.start_link("reset", "--from", "beginning"))
+        yield from repeat_steps(lambda: site.start_link("reset", "--from", "beginning", "--yes"))
         self.log(f"the link of {site.name} is reset")
         site.is_wiped = site.has_asked_for_reset = False
 

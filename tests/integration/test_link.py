@@ -26,6 +26,8 @@ from weir_test import (
 
 FAILURE, USAGE, NOT_FOUND, GONE, NO_RESOURCES = 1, 2, 5, 12, 13
 SALES = ("--send", "/sales/**", "--send-into", "/shop")
+REGIONS = ("--send", "/x", "--receive", "/x")
+WELL = ("link", "list", "--stale", "1h")
 SECONDS = 30
 
 
@@ -47,6 +49,10 @@ def link(site, hub, *options, **more):
     return site.weir_start(*arguments("run", hub, *options), **more)
 
 
+def reset_to(site, hub, where, *options):
+    site.weir(*arguments("reset", hub, *options, "--from", where, "--yes"))
+
+
 def data(node, pattern, **more):
     return node.weir("consume", "-n", pattern, "--output", "raw", **more).lines
 
@@ -64,7 +70,7 @@ def position(node):
 def wait_for_state(node, state, words=""):
     def has_state():
         row = position(node)
-        return row.get("state") == state and words in row.get("stuck", "")
+        return row.get("state") == state and words in row.get(state, "")
 
     wait_until(has_state, f"the state {state} {words}", 2 * SECONDS)
 
@@ -221,7 +227,7 @@ def other_options_or_a_wiped_source_need_a_reset(folder):
     wiped.produce("/sales/a", "three")
     expect_stop(link(wiped, hub, *wider), FAILURE, "belongs to the cluster")
     wiped.weir(*arguments("reset", hub, *wider), status=FAILURE)
-    wiped.weir(*arguments("reset", hub, *wider, "--from", "beginning"))
+    reset_to(wiped, hub, "beginning", *wider)
     link(wiped, hub, *wider)
     wait_for(hub, "/shop/**", ["one", "two", "three"])
 
@@ -253,9 +259,103 @@ def a_link_goes_on_after_a_restore_of_its_source(folder):
     restore(site, backup)
     site.produce("/sales/a", "four")
     expect_stop(link(site, hub, *SALES), FAILURE, "restored once more")
-    site.weir(*arguments("reset", hub, *SALES, "--from", position(hub)["cursor"]))
+    reset_to(site, hub, position(hub)["cursor"], *SALES)
     link(site, hub, *SALES)
     wait_for(hub, "/shop/**", ["one", "two", "three", "four"])
+
+
+def exchange(east, west, before, first, second):
+    """Each region writes one event. Any echo or double would arrive before these."""
+    east.produce("/x", first)
+    wait_for(west, "/x", [*before[west], first])
+    west.produce("/x", second)
+    wait_for(east, "/x", [*before[east], first, second])
+    wait_for(west, "/x", [*before[west], first, second])
+
+
+@test
+def a_restored_region_gets_back_the_events_that_its_backup_lacks(folder):
+    east, west = start(folder, "east"), start(folder, "west")
+    backup = os.path.join(folder, "backup")
+    process = link(east, west, *REGIONS)
+    wait_until(lambda: bookmark(east) and bookmark(west), "the bookmarks", SECONDS)
+    end(process)
+    west.produce("/x", "saved")
+    west.weir("backup", backup)
+    west.produce("/x", "lost")
+    west.weir("produce", "-n", "/x", "-d", "imported", "--attr", "original-id=1.1")
+    process = link(east, west, *REGIONS)
+    old = ["saved", "lost", "imported"]
+    wait_for(east, "/x", old)
+    restore(west, backup)
+    wait_for_state(west, "stuck", "--on-lost return")
+    expect_equal(data(west, "/x"), ["saved"])
+    end(process)
+    link(east, west, *REGIONS, "--on-lost", "return")
+    wait_for(west, "/x", old)
+    exchange(east, west, {east: old, west: old}, "a", "b")
+    wait_for_state(west, "ok")
+
+
+@test
+def each_region_in_turn_is_wiped_and_gets_all_events_back(folder):
+    east, west = start(folder, "east"), start(folder, "west")
+    process = link(east, west, *REGIONS)
+    exchange(east, west, {east: [], west: []}, "a", "b")
+    end(process)
+    west = start(folder, "new-west")
+    reset_to(east, west, "beginning", "--send", "/x")
+    reset_to(east, west, "beginning", "--receive", "/x")
+    process = link(east, west, *REGIONS, "--on-lost", "return")
+    wait_for(west, "/x", ["a", "b"])
+    exchange(east, west, {east: ["a", "b"], west: ["a", "b"]}, "c", "d")
+    end(process)
+    for name, action, old in (("new", "return", ["a", "b", "c", "d"]), ("last", "skip", ["d", "f"])):
+        east = start(folder, f"{name}-east")
+        held = data(west, "/x")
+        reset_to(east, west, "beginning", "--send", "/x")
+        process = link(east, west, *REGIONS, "--on-lost", action)
+        process.stderr.wait_line(f"receive: the target has lost .*--on-lost {action}", SECONDS)
+        wait_for(east, "/x", old)
+        exchange(east, west, {east: old, west: held}, "e", "f")
+        end(process)
+
+
+@test
+def two_opposite_links_with_different_names_do_not_echo(folder):
+    east, west = start(folder, "east"), start(folder, "west")
+    east.produce("/x", "a")
+    link(east, west, "--send", "/x")
+    wait_for(west, "/x", ["a"])
+    east.weir_start("link", "run", "back", "--remote", f"127.0.0.1:{west.port}", "--receive", "/x")
+    wait_for_state(east, "stuck", "one link with both --send and --receive")
+    expect_equal(data(east, "/x"), ["a"])
+
+
+@test
+def a_link_tells_which_names_its_patterns_skip(folder):
+    site = start(folder, "site")
+    for pattern, words in (("/**", "use '**'"), ("/a/**", "begin with a dot")):
+        expect_stop(link(site, site, "--receive", pattern), FAILURE, words)
+    said = site.weir(*arguments("run", site, "--send", "**", "--send", "/a/*"), status=FAILURE)
+    expect("dot" not in said.stderr, "a needless warning", said)
+
+
+@test
+def a_refusal_names_the_option_that_mends_it(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    token = os.path.join(folder, "token")
+    with_token = (*SALES, "--remote-token-file", token)
+    with open(token, "w", encoding="ascii") as file:
+        file.write("hello\n")
+    expect_stop(link(site, hub, *with_token), FAILURE, f"{token}: the token is not valid")
+    with open(token, "w", encoding="ascii") as file:
+        file.write(hub.weir("access", "add", "shop", "--produce", "/shop/**").stdout)
+    admin = {"WEIR_TOKEN": hub.weir("access", "add", "admin", "--admin").lines[0]}
+    hub.weir("access", "on", env=admin)
+    link(site, hub, *SALES).stderr.wait_line("needs a token: .*--remote-token-file", SECONDS)
+    link(site, hub, *with_token).stderr.wait_line("the token needs --link shop", SECONDS)
+    link(site, hub, *SALES, "--remote-tls").stderr.wait_line("without --remote-tls,", SECONDS)
 
 
 @test
@@ -295,8 +395,12 @@ def another_remote_cluster_gets_nothing_until_a_reset(folder):
     wait_until(lambda: bookmark(site), "the bookmark", SECONDS)
     end(process)
     link(site, other, *SALES).stderr.wait_line("has run before.*weir link reset", SECONDS)
+    said = site.weir(*arguments("reset", other, *SALES), status=NOT_FOUND).stderr
+    expect("--from beginning" in said, "no way out", said)
+    said = site.weir(*arguments("reset", other, *SALES, "--from", "beginning"), status=USAGE).stderr
+    expect("twice" in said and "--yes" in said, "no question", said)
     expect_equal(other.events(), [])
-    site.weir(*arguments("reset", other, *SALES, "--from", "beginning"))
+    reset_to(site, other, "beginning", *SALES)
     wait_for(other, "/shop/**", ["one"])
 
 
@@ -335,9 +439,10 @@ def a_source_node_that_is_cut_off_is_shown_and_left(folder):
         wait_for_state(site, "ok")
         hub.proxy.part([1], [2, 3])
         hub[2].produce("/prices/a", "far")
-        wait_for_state(site, "stuck", "cut off")
+        wait_for_state(site, "partial", "cut off")
         hub[1].produce("/prices/a", "near")
         wait_for(site, "/prices/**", ["near"])
+        wait_until(lambda: site.weir(*WELL, status=None).status == 0, "no error", SECONDS)
         line.set_target(2, hub[2].port)
         wait_for(site, "/prices/**", ["near", "far"])
         wait_for_state(site, "ok")

@@ -121,7 +121,7 @@ static int collect(struct world *world, struct process *process)
                                              .name = weir_text("/a"),
                                              .data = {&id, sizeof id},
                                              .number = actor == 0 ? id.counter : 0};
-            require(world, copier_on_event(copier, &event, 0) == 0, "no memory");
+            require(world, copier_on_event(copier, &event, NULL, 0) == 0, "no memory");
         }
     }
     char cursor[TEXT_SIZE];
@@ -196,7 +196,8 @@ static int do_step(struct world *world, struct process *process)
     switch (copier->step) {
     case COPIER_CONNECT:
         if (is_due) {
-            copier_on_connected(copier, &(struct copier_cluster){.id = "site"}, "hub", world->now);
+            copier_on_connected(copier, &(struct copier_cluster){.id = "site"},
+                                &(struct copier_cluster){.id = "hub"}, world->now);
         }
         return 0;
     case COPIER_READ_POSITION:
@@ -410,7 +411,7 @@ START_TEST(a_run_of_misfits_is_skipped_without_sending_the_batch_again_for_each)
     ck_assert_int_eq(move_bookmark(&world, copier), 0);
     for (uint64_t i = 1; i <= MISFITS; i++) {
         const struct weir_event event = {.id = {i, 1}, .name = weir_text("/a")};
-        ck_assert_int_eq(copier_on_event(copier, &event, 0), 0);
+        ck_assert_int_eq(copier_on_event(copier, &event, NULL, 0), 0);
     }
     ck_assert_int_eq(copier_on_collected(copier, "@500.1", false, world.now), 0);
     const struct weir_produced refusal = {
@@ -449,7 +450,7 @@ static void answer_probe(struct world *world, const char *refusal)
     ck_assert(is_answered);
 }
 
-START_TEST(only_a_second_refused_probe_in_a_row_makes_a_link_stuck)
+START_TEST(only_a_second_refused_probe_in_a_row_makes_a_link_partial)
 {
     struct world world = {0};
     random_init(&world.random, 1);
@@ -457,11 +458,106 @@ START_TEST(only_a_second_refused_probe_in_a_row_makes_a_link_stuck)
     for (int i = 0; i < 2; i++) {
         answer_probe(&world, NULL);
         answer_probe(&world, "no leader");
-        ck_assert_ptr_null(strstr(world.position, "stuck"));
+        ck_assert_ptr_null(strstr(world.position, "no leader"));
     }
     answer_probe(&world, "no leader");
-    ck_assert_ptr_nonnull(strstr(world.position, "no leader"));
+    ck_assert_ptr_nonnull(strstr(world.position, "\"partial\":"));
+    ck_assert_ptr_null(strstr(world.position, "stuck"));
+    answer_probe(&world, NULL);
+    ck_assert_ptr_null(strstr(world.position, "partial"));
     copier_deinit(&world.processes[0].copier);
+}
+END_TEST
+
+static void count_message(void *context, enum copier_tone tone, const char *text)
+{
+    ++*(int *)context;
+}
+
+START_TEST(tries_that_fail_in_the_same_ways_say_each_message_once)
+{
+    static const char *const FAILURES[] = {"node 1 refuses", "node 2 refuses", "node 3 refuses"};
+    struct world world = {0};
+    struct process *process = &world.processes[0];
+    int messages = 0;
+    random_init(&world.random, 1);
+    start(&world, process);
+    process->copier.config.say = count_message;
+    process->copier.config.context = &messages;
+    for (int i = 0; i < 30; i++) {
+        world.now = instant_add(world.now, duration_ms(60000));
+        while (process->copier.step != COPIER_SUBSCRIBE) {
+            ck_assert_int_eq(do_step(&world, process), 0);
+        }
+        copier_fail(&process->copier, 1, FAILURES[i % 3], world.now);
+    }
+    ck_assert_int_eq(messages, 4); // the start, and the failures
+    world.produced[0] = 1;
+    while (world.copied[0] == 0) {
+        run_until_send(&world);
+        store_transaction(&world);
+    }
+    messages = 0;
+    copier_fail(&process->copier, 1, FAILURES[0], world.now);
+    ck_assert_int_eq(messages, 1);
+    copier_deinit(&process->copier);
+}
+END_TEST
+
+enum fate { LEFT_OUT, COPIED, WAITS };
+
+// What a link with both directions and --on-lost return does with a copy at its source.
+static enum fate fate_of(const char *via, const char *from, const struct copier_cluster *target,
+                         const struct weir_event *original)
+{
+    struct world world = {0};
+    struct copier *copier = &world.processes[0].copier;
+    random_init(&world.random, 1);
+    start(&world, &world.processes[0]);
+    copier->config.rules.has_both_directions = true;
+    copier->config.on_lost = COPIER_LOST_RETURN;
+    copier->config.skips_misfits = false;
+    copier_on_connected(copier, &(struct copier_cluster){.id = "site"}, target, world.now);
+    run_until_send(&world);
+    store_transaction(&world);
+    ck_assert_int_eq(move_bookmark(&world, copier), 0);
+    char encoded[TEXT_SIZE];
+    int length =
+        snprintf(encoded, sizeof encoded, "\x94\xaa%s\xd9%c%s\xab%s\xd9%c%s", ATTRIBUTE_COPIED_VIA,
+                 (int)strlen(via), via, ATTRIBUTE_COPIED_FROM, (int)strlen(from), from);
+    const struct weir_event event = {
+        .id = {1, 1}, .name = weir_text("/a"), .attributes = {encoded, (size_t)length}};
+    struct weir_id id;
+    bool is_needed = copier_needs_original(copier, &event, &id);
+    ck_assert(!original || (is_needed && id.counter == 7 && id.actor == 1));
+    ck_assert_int_eq(copier_on_event(copier, &event, original, 0), 0);
+    enum fate fate = copier->obstacle.text[0] ? WAITS : copier->batch.count > 0 ? COPIED : LEFT_OUT;
+    copier_deinit(copier);
+    return fate;
+}
+
+START_TEST(a_copy_goes_back_only_if_the_target_lacks_its_original)
+{
+    const struct copier_cluster same = {.id = "aaaaaaaa"};
+    const struct copier_cluster wiped = {.id = "bbbbbbbb"};
+    const struct copier_cluster restored = {.id = "bbbbbbbb", .former_count = 1};
+    const struct copier_cluster behind = {.id = "bbbbbbbb", .may_lack_former = true};
+    const struct weir_event original = {.timestamp_ms = 1000};
+    const struct weir_event with_same_id = {.timestamp_ms = 2000};
+    const char *from = "aaaaaaaa:7.1:1000";
+    ck_assert_int_eq(fate_of("test", from, &same, NULL), LEFT_OUT);
+    ck_assert_int_eq(fate_of("test", from, &wiped, NULL), COPIED);
+    ck_assert_int_eq(fate_of("test", from, &restored, &original), LEFT_OUT);
+    ck_assert_int_eq(fate_of("test", from, &restored, &with_same_id), COPIED);
+    ck_assert_int_eq(fate_of("test", from, &behind, NULL), WAITS);
+    ck_assert_int_eq(fate_of("other,test", from, &wiped, NULL), LEFT_OUT);
+    ck_assert_int_eq(fate_of("other", from, &same, &original), WAITS);
+    ck_assert_int_eq(fate_of("other", from, &same, &with_same_id), COPIED); // a cloned disk
+    const char *const malformed[] = {"aaaaaaaa",      "aaaaaaaa:",      "aaaaaaaa:7.1",
+                                     "aaaaaaaa:7.1:", "aaaaaaaa:0.0:1", "aaaaaaaa:7.1:1x"};
+    for (size_t i = 0; i < sizeof malformed / sizeof *malformed; i++) {
+        ck_assert_int_eq(fate_of("test", malformed[i], &wiped, NULL), LEFT_OUT);
+    }
 }
 END_TEST
 
@@ -473,6 +569,8 @@ int main(void)
     suite_add(suite, a_position_names_the_member_for_which_stable_order_has_long_waited);
     suite_add(suite, a_position_tells_that_copies_keep_failing);
     suite_add(suite, a_run_of_misfits_is_skipped_without_sending_the_batch_again_for_each);
-    suite_add(suite, only_a_second_refused_probe_in_a_row_makes_a_link_stuck);
+    suite_add(suite, only_a_second_refused_probe_in_a_row_makes_a_link_partial);
+    suite_add(suite, tries_that_fail_in_the_same_ways_say_each_message_once);
+    suite_add(suite, a_copy_goes_back_only_if_the_target_lacks_its_original);
     return check_main(suite);
 }

@@ -1,0 +1,96 @@
+// A copy at the source may have come from the target, and its `copied-from` then names the
+// original.
+//
+// If the other direction of this link has made it, it is left out. But if it names another cluster
+// than the present target, that was restored or wiped, and may have lost the original. The copy is
+// then returned like any other, in one transaction with the position, and so exactly once. That
+// needs the operator's consent, because the old event becomes the newest at the target.
+//
+// If another link has made it, copying it would be an echo. Clusters on cloned disks share their
+// uuid, so at a local target only the original itself proves that. A remote token may lack the
+// right to read the original, so there the uuid must do.
+
+#include <assert.h>
+#include <inttypes.h>
+
+#include "client-cli/link/copier_state.h"
+#include "proto/base/message.h"
+
+static bool is_doubtful(const struct copier *copier, const struct weir_event *event,
+                        struct link_origin *origin_out)
+{
+    if (!link_copy_read_origin(&copier->config.rules, event, origin_out)) {
+        return false;
+    }
+    bool names_target = strncmp(origin_out->cluster, copier->target.id, LINK_CLUSTER_DIGITS) == 0;
+    return origin_out->kind == LINK_ORIGIN_OWN ? !names_target : names_target;
+}
+
+bool copier_needs_original(const struct copier *copier, const struct weir_event *event,
+                           struct weir_id *id_out)
+{
+    struct link_origin origin;
+    if (!is_doubtful(copier, event, &origin)) {
+        return false;
+    }
+    *id_out = origin.id;
+    // Only a restore gives a cluster the events of another one.
+    return origin.kind == LINK_ORIGIN_OWN ? copier->target.former_count > 0
+                                          : !copier->config.is_target_remote;
+}
+
+// Returns whether the event goes back to the target.
+static bool meet_lost(struct copier *copier, struct weir_id id)
+{
+    enum copier_on_lost action = copier->config.on_lost;
+    struct copier_obstacle *obstacle = &copier->obstacle;
+    if (copier->target.may_lack_former) {
+        message_format(obstacle->text, sizeof obstacle->text,
+                       "the target's node is catching up, and cannot tell yet whether its cluster "
+                       "has lost events");
+        return false;
+    }
+    if (action == COPIER_LOST_WAIT) {
+        message_format(
+            obstacle->text, sizeof obstacle->text,
+            "the target was restored or wiped, and has lost events that it had produced. "
+            "The source has their copies, from event %" PRIu64 ".%u on. Run the link "
+            "with --on-lost return to copy them back, or with --on-lost skip to go on "
+            "without them",
+            id.counter, id.actor);
+        return false;
+    }
+    if (!copier->has_told_loss) {
+        copier_say(copier, COPIER_WARNING,
+                   "the target has lost events that it had produced; %s, from event %" PRIu64
+                   ".%u of the source on",
+                   action == COPIER_LOST_RETURN ? "--on-lost return copies them back"
+                                                : "--on-lost skip leaves them out",
+                   id.counter, id.actor);
+    }
+    copier->has_told_loss = true;
+    return action == COPIER_LOST_RETURN;
+}
+
+int copier_echo_make_copy(struct copier *copier, const struct weir_event *event,
+                          const struct weir_event *original, uint64_t utc_ms,
+                          struct link_copy *copy_out, struct reason *reason)
+{
+    assert(!copier->obstacle.text[0]);
+    const struct link_copy_rules *rules = &copier->config.rules;
+    struct link_origin origin;
+    if (is_doubtful(copier, event, &origin)) {
+        bool is_at_target = original && original->timestamp_ms == origin.timestamp_ms;
+        if (origin.kind == LINK_ORIGIN_OTHER_LINK &&
+            (is_at_target || copier->config.is_target_remote)) {
+            return reason_set(reason, LINK_COPY_MISFIT,
+                              "another link has copied it from the target, so it would echo. Use "
+                              "one link with both --send and --receive, or patterns that do not "
+                              "overlap");
+        }
+        if (origin.kind == LINK_ORIGIN_OWN && !is_at_target && meet_lost(copier, event->id)) {
+            return link_copy_init_returned(copy_out, rules, event, utc_ms, reason);
+        }
+    }
+    return link_copy_init(copy_out, rules, event, utc_ms, reason);
+}
