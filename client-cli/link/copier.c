@@ -361,7 +361,9 @@ static int on_stored(struct copier *copier, uint64_t version, struct instant now
     link_batch_drop_chosen(&copier->batch);
     copier->version = version;
     copier->has_waited = false;
-    copier->write_at = instant_add(now, copier->config.heartbeat);
+    // A second position could conflict with the running link, and the reset would then start anew.
+    copier->write_at =
+        copier->config.is_reset ? INSTANT_NEVER : instant_add(now, copier->config.heartbeat);
     link_position_deinit(&copier->stored);
     copier->stored = copier->next;
     snprintf(copier->stored.stuck, sizeof copier->stored.stuck, "%s", stuck_text(copier, false));

@@ -504,6 +504,23 @@ START_TEST(tries_that_fail_in_the_same_ways_say_each_message_once)
 }
 END_TEST
 
+START_TEST(a_slow_reset_writes_only_one_position)
+{
+    struct world world = {0};
+    struct copier *copier = &world.processes[0].copier;
+    random_init(&world.random, 1);
+    start(&world, &world.processes[0]);
+    copier->config.is_reset = copier->config.has_start = true;
+    run_until_send(&world);
+    store_transaction(&world);
+    world.now = instant_add(world.now, copier->config.heartbeat);
+    ck_assert_int_eq(move_bookmark(&world, copier), 0);
+    ck_assert_int_eq(copier->step, COPIER_STOP);
+    ck_assert_int_eq(copier->status, 0);
+    copier_deinit(copier);
+}
+END_TEST
+
 enum fate { LEFT_OUT, COPIED, WAITS };
 
 // What a link with both directions and --on-lost return does with a copy at its source.
@@ -571,6 +588,7 @@ int main(void)
     suite_add(suite, a_run_of_misfits_is_skipped_without_sending_the_batch_again_for_each);
     suite_add(suite, only_a_second_refused_probe_in_a_row_makes_a_link_partial);
     suite_add(suite, tries_that_fail_in_the_same_ways_say_each_message_once);
+    suite_add(suite, a_slow_reset_writes_only_one_position);
     suite_add(suite, a_copy_goes_back_only_if_the_target_lacks_its_original);
     return check_main(suite);
 }
