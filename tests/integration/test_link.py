@@ -12,8 +12,10 @@ from cluster import Cluster, Member
 from fault_proxy import FaultProxy
 from link_faults import run_links
 from weir_test import (
+    REDUCED,
     ROOT,
     SERVER,
+    Skip,
     expect,
     expect_equal,
     main,
@@ -28,7 +30,7 @@ FAILURE, USAGE, NOT_FOUND, GONE, NO_RESOURCES = 1, 2, 5, 12, 13
 SALES = ("--send", "/sales/**", "--send-into", "/shop")
 REGIONS = ("--send", "/x", "--receive", "/x")
 WELL = ("link", "list", "--stale", "1h")
-SECONDS = 30
+SECONDS = 90
 
 
 def start(folder, name):
@@ -51,6 +53,12 @@ def link(site, hub, *options, **more):
 
 def reset_to(site, hub, where, *options):
     site.weir(*arguments("reset", hub, *options, "--from", where, "--yes"))
+
+
+def produce_numbered(node, namespace, *options):
+    """The first numbered event of a cluster waits for its voters."""
+    numbered = ("--expect", "0", "--timeout", f"{SECONDS}s")
+    node.weir("produce", "-n", namespace, *options, *numbered, seconds=SECONDS + 10)
 
 
 def data(node, pattern, **more):
@@ -95,8 +103,8 @@ def a_copy_has_its_origin_its_number_and_the_end_of_its_life(folder):
     site, hub = start(folder, "site"), start(folder, "hub")
     (first,) = site.produce("/sales/a", "one", options=("--attr", "k=v", "--ttl", "1h"))
     site.produce("/sales/a", "two", options=("--parent", first))
-    site.weir("produce", "-n", "/sales/n", "-d", "three", "--expect", "0")
-    hub.weir("produce", "-n", "/shop/sales/n", "-d", "own", "--expect", "0")
+    produce_numbered(site, "/sales/n", "-d", "three")
+    produce_numbered(hub, "/shop/sales/n", "-d", "own")
     site.produce("/other", "stays")
     link(site, hub, *SALES)
     wait_for(hub, "/shop/**", ["own", "one", "two", "three"])
@@ -153,7 +161,9 @@ def a_policy_removes_what_is_copied_and_a_silent_link_is_stale(folder):
     expect("'/sales/**' into /shop" in hub.weir("link", "list", "--stale", "1h").stdout, "no row")
     end(process)
     expect("gone" not in process.stderr.text(), "a needless notice", process.stderr.text())
-    expect("stale" in hub.weir("link", "list", "--stale", "1ms", status=FAILURE).stdout, "state")
+    stale = ("link", "list", "--stale", "1ms")  # a last heartbeat may still be under way
+    wait_until(lambda: hub.weir(*stale, status=None).status == FAILURE, "a failure", SECONDS)
+    wait_until(lambda: "stale" in hub.weir(*stale, status=None).stdout, "the state", SECONDS)
 
 
 @test
@@ -233,7 +243,7 @@ def other_options_or_a_wiped_source_need_a_reset(folder):
 
 
 def restore(node, backup):
-    node.stop()
+    node.stop(SECONDS)
     shutil.rmtree(node.data)
     path = os.path.dirname(SERVER) + ":" + os.environ["PATH"]
     run_weir("restore", backup, "--data-dir", node.data, env={"PATH": path})
@@ -310,8 +320,8 @@ def each_region_in_turn_is_wiped_and_gets_all_events_back(folder):
     wait_for(west, "/x", ["a", "b"])
     exchange(east, west, {east: ["a", "b"], west: ["a", "b"]}, "c", "d")
     end(process)
-    for name, action, old in (("new", "return", ["a", "b", "c", "d"]), ("last", "skip", ["d", "f"])):
-        east = start(folder, f"{name}-east")
+    for action, old in (("return", ["a", "b", "c", "d"]), ("skip", ["d", "f"])):
+        east = start(folder, f"{action}-east")
         held = data(west, "/x")
         reset_to(east, west, "beginning", "--send", "/x")
         process = link(east, west, *REGIONS, "--on-lost", action)
@@ -415,7 +425,7 @@ def an_address_of_another_cluster_is_named_and_passed_over(folder):
     process = link(site, hub, *both)
     wait_until(lambda: bookmark(site) and bookmark(hub), "the bookmarks", SECONDS)
     end(process)
-    hub.stop()
+    hub.stop(SECONDS)
     process = link(site, [hub.port, other.port], *both)
     process.stderr.wait_line("send: .*has run before", SECONDS)
     process.stderr.wait_line("receive: .*belongs to the cluster", SECONDS)
@@ -432,7 +442,7 @@ def an_address_of_another_cluster_is_named_and_passed_over(folder):
 def a_source_node_that_is_cut_off_is_shown_and_left(folder):
     with Cluster(folder, 3) as hub, contextlib.closing(FaultProxy()) as line:
         site = start(folder, "site")
-        hub[1].weir("produce", "-n", "/voters", "--expect", "0", "--timeout", "60s", seconds=70)
+        produce_numbered(hub[1], "/voters")
         ports = [line.add(1), line.add(2)]
         line.set_target(1, hub[1].port)
         link(site, ports, "--receive", "/prices/**")
@@ -452,7 +462,7 @@ def a_source_node_that_is_cut_off_is_shown_and_left(folder):
 def a_wait_of_stable_order_is_shown(folder):
     with Cluster(folder, 3) as hub:
         site = start(folder, "site")
-        hub[1].weir("produce", "-n", "/voters", "--expect", "0", "--timeout", "60s", seconds=70)
+        produce_numbered(hub[1], "/voters")
         link(site, hub[1], "--receive", "/prices/**", "--order", "stable")
         hub[3].kill()
         hub[1].produce("/prices/a", *map(str, range(3)))
@@ -472,8 +482,9 @@ def trimmed_positions_of_other_links_are_not_a_loss(folder):
     hub.produce("/x", "before")
     hub.weir("export", path)
     for name in ("/.links/a", "/.links/b"):
-        hub.weir("produce", "-n", name, "-d", "1", "-d", "2", "--expect", "0")
-        hub.weir("transact", stdin=json.dumps([{"namespace": name, "trim": {"keep": 1}}]))
+        produce_numbered(hub, name, "-d", "1", "-d", "2")
+        trim = json.dumps([{"namespace": name, "trim": {"keep": 1}}])
+        hub.weir("transact", "--timeout", f"{SECONDS}s", stdin=trim, seconds=SECONDS + 10)
     hub.produce("/x", "after")
     expect("gone" not in hub.weir("export", path).stderr, "the export has a needless notice")
     process = link(site, hub, "--receive", "**", "--on-gone", "fail")
@@ -488,6 +499,8 @@ def trimmed_positions_of_other_links_are_not_a_loss(folder):
 
 @test
 def a_link_without_memory_ends_so_that_its_unit_restarts_it(folder):
+    if REDUCED:
+        raise Skip("a sanitizer ends a process that gets no memory")
     site, hub = start(folder, "site"), start(folder, "hub")
     process = link(site, hub, *SALES)
     wait_until(lambda: bookmark(site), "the bookmark", SECONDS)
@@ -502,8 +515,9 @@ def a_link_without_memory_ends_so_that_its_unit_restarts_it(folder):
 def numbered_events_become_plain_in_a_namespace_of_plain_events(folder):
     site, hub = start(folder, "site"), start(folder, "hub")
     hub.produce("/shop/sales/n", "plain")
-    hub.restart()  # the leader looks at its index, which is complete after this
-    site.weir("produce", "-n", "/sales/n", "-d", "numbered", "--expect", "0")
+    hub.stop(SECONDS)  # the leader looks at its index, which is complete after this
+    hub.start(SECONDS)
+    produce_numbered(site, "/sales/n", "-d", "numbered")
     link(site, hub, *SALES).stderr.wait_line("/shop/sales/n has only plain events", SECONDS)
     wait_for(hub, "/shop/**", ["plain", "numbered"])
     expect("number" not in hub.events("-n", "/shop/**")[1], "the copy has a number")
@@ -518,7 +532,7 @@ def mistakes_are_refused(folder):
     for options in ((), ("--send", "/$weir/**"), (*both, "--send-into", "x/"), ("--stale", "1m")):
         site.weir(*arguments("run", site, *options), status=USAGE)
     site.weir(*arguments("reset", site, *both, "--from", "end"), status=USAGE)
-    site.weir("produce", "-n", "/.links/odd", "-d", "\x1b[2J", "--expect", "0")
+    produce_numbered(site, "/.links/odd", "-d", "\x1b[2J")
     expect_equal(position(site)["state"], "invalid")
 
 

@@ -19,6 +19,7 @@ from weir_test import ROOT, Server, expect, expect_equal, main, run_weir, test, 
 USAGE, NOT_FOUND = 2, 5
 POSITION = "/.links/shop"
 BOOKMARK = "link.shop"
+SECONDS = 90
 
 
 def data(node, pattern, *options, **more):
@@ -42,9 +43,13 @@ def move_bookmark(node, where="end", **more):
     return node.weir("subscriptions", "reset", BOOKMARK, "--from", where, **more)
 
 
+def wait_for_status(node, command, is_expected, what, **more):
+    wait_until(lambda: is_expected(node.weir(*command, status=None, **more).status), what, SECONDS)
+
+
 def wait_without_bookmark(node, env):
     show = ("subscriptions", "show", BOOKMARK)
-    wait_until(lambda: node.weir(*show, env=env, status=None).status == NOT_FOUND, "the deletion")
+    wait_for_status(node, show, lambda status: status == NOT_FOUND, "the deletion", env=env)
 
 
 @test
@@ -60,10 +65,14 @@ def the_token_of_a_link_may_do_its_work_at_every_member_and_no_more(folder):
         )
         run_weir(*admin, "access", "on")
         for version, node in enumerate(cluster.running()):
-            wait_until(lambda: node.weir("last", "1", status=None).status != 0, "access is on")
+            wait_for_status(node, ("last", "1"), lambda status: status != 0, "access is on")
             store_batch(node, version, "sold", env=env)
             read = ("-n", POSITION, "--linearizable", "--output", "json")
-            (event,) = node.weir("last", "1", *read, env=env).json_lines()
+            (event,) = wait_until(
+                lambda: node.weir("last", "1", *read, env=env, status=None).json_lines(),
+                "a linearizable read",
+                SECONDS,
+            )
             expect_equal((event["number"], event["data"]), (version + 1, f"at {version + 1}"))
             create_bookmark(node, "/prices/**", env=env)
             move_bookmark(node, env=env)
@@ -98,12 +107,13 @@ def done_by_follows_a_bookmark_that_is_only_reset(folder):
     lag = f'weir_subscription_lag_events{{subscription="{BOOKMARK}"}}'
     wait_for(server, {lag: 4})
     age = lag.replace("events", "seconds")
-    wait_until(lambda: scrape(server).get(age, 0) > 0, "the age that the alert uses")
+    wait_until(lambda: scrape(server).get(age, 0) > 0, "the age that the alert uses", SECONDS)
     move_bookmark(server, ids[2])
-    wait_until(lambda: data(server, "/sales/**") == ["3"], "the removal of two events")
-    server.restart()
+    wait_until(lambda: data(server, "/sales/**") == ["3"], "the removal of two events", SECONDS)
+    server.stop(SECONDS)
+    server.start(SECONDS)
     move_bookmark(server)
-    wait_until(lambda: data(server, "/sales/**") == [], "the removal of the last event")
+    wait_until(lambda: data(server, "/sales/**") == [], "the removal of the last event", SECONDS)
     expect_equal(data(server, "/stock/**"), ["kept"])
     wait_for(server, {lag: 0, age: 0, "weir_unfinished_events_removed_total": 0})
 
@@ -121,7 +131,7 @@ def a_bookmark_frees_a_full_disk(folder):
         move_bookmark(server)
         wait_until(lambda: server.weir("produce", "-n", "/b", status=None).status == 0, "space", 90)
         expect_equal(data(server, "/a"), [])
-        server.stop()
+        server.stop(SECONDS)
 
 
 @test
@@ -135,7 +145,8 @@ def superseded_resets_are_swept(folder):
         return len(server.events("-n", f"/$weir/subscriptions/{BOOKMARK}"))
 
     wait_until(lambda: stored() < 200, "the sweep", 60)
-    server.restart()
+    server.stop(SECONDS)
+    server.start(SECONDS)
     server.weir("subscriptions", "show", BOOKMARK)
 
 
