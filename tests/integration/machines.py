@@ -76,6 +76,16 @@ class Network:
         ip("-n", space, "address", "add", f"10.0.0.{number}/24", "dev", "eth0")
         ip("-n", space, "link", "set", "eth0", "up")
 
+    def move(self, machines, offset):
+        """Gives each machine the address that is `offset` above its first one."""
+        hosts = "127.0.0.1 localhost\n"
+        for number, (name, machine) in enumerate(machines.items(), 1 + offset):
+            ip("-n", machine.space, "address", "flush", "dev", "eth0")
+            ip("-n", machine.space, "address", "add", f"10.0.0.{number}/24", "dev", "eth0")
+            hosts += f"10.0.0.{number} {name}\n"
+        for machine in machines.values():
+            machine.write("hosts", hosts)
+
     def __enter__(self):
         if os.getuid() != 0 or not shutil.which("ip") or not shutil.which("unshare"):
             raise Skip("needs root, ip and unshare, for machines of its own")

@@ -1,0 +1,9 @@
+# Numbered events need two of the three nodes.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: weir
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app.kubernetes.io/name: weir }
