@@ -59,11 +59,13 @@ nav:
           - JavaScript: repository/clients/js/README.md
   - Operate:
       - Installing: install.md
+      - Containers: containers.md
       - Operations: operations.md
       - Backups: backups.md
       - Buckets: buckets.md
       - Links between clusters: links.md
       - Upgrading: upgrading.md
+      - Compatibility: compatibility.md
       - Access: access.md
       - Monitoring: monitoring.md
       - Console: console.md
