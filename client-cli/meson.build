@@ -11,6 +11,7 @@ cli_library = static_library(
     'completion_names.c',
     'help.c',
     'admin/access.c',
+    'admin/access_derive.c',
     'admin/cluster.c',
     'admin/cluster_options.c',
     'admin/cluster_print.c',

@@ -192,6 +192,7 @@ node_sources = files(
   'retention/tally_scan.c',
   'retention/unfinished.c',
   'session/access.c',
+  'session/derived_access.c',
   'session/alarms.c',
   'session/ask.c',
   'session/ask_call.c',

@@ -19,6 +19,7 @@
 #include "server/retention/retention.h"
 #include "server/session/access.h"
 #include "server/session/consumer.h"
+#include "server/session/derived_access.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
 #include "server/session/numbered.h"
@@ -95,7 +96,20 @@ static void adopt_chunks(struct service *service)
     frontier_wake(service, true);
 }
 
-// Each session is looked up in the node's access, and what is no longer allowed ends at once.
+// Looks the session up in the node's access. What is no longer allowed ends at once.
+static void apply_access(struct session *session)
+{
+    if (!session_look_up(session) || IS_PLANTED(PLANTED_RIGHTS_STAY)) {
+        return;
+    }
+    for (uint32_t i = 0; i < session->subscriptions_count; i++) {
+        subscription_check_rights(session->subscriptions[i]);
+    }
+    produces_deny(session);
+    consumers_attach_anew(session);
+    session_mark_ready(session); // its connection may have to end
+}
+
 void service_adopt_access(struct service *service)
 {
     if (atomic_load_explicit(&service->node->access_version, memory_order_acquire) ==
@@ -105,18 +119,31 @@ void service_adopt_access(struct service *service)
     struct access *before = service_take_access(service); // still has what sessions point to
     LIST_FOR_EACH(&service->sessions, link)
     {
-        struct session *session = container_of(link, struct session, link);
-        if (!session_look_up(session) || IS_PLANTED(PLANTED_RIGHTS_STAY)) {
-            continue;
-        }
-        for (uint32_t i = 0; i < session->subscriptions_count; i++) {
-            subscription_check_rights(session->subscriptions[i]);
-        }
-        produces_deny(session);
-        consumers_attach_anew(session);
-        session_mark_ready(session); // its connection may have to end
+        apply_access(container_of(link, struct session, link));
     }
     access_unref(before);
+}
+
+static void expiry_due(struct timer *timer)
+{
+    int err = session_check_expiry(container_of(timer, struct derived_access, expiry)->session);
+    assert(err == 0); // the timer's place in the heap is still free
+}
+
+int session_check_expiry(struct session *session)
+{
+    enum { LOOK_MS_MAX = 10000 }; // the wall clock may be set
+    struct service *service = session->service;
+    struct derived_access *derived = session->derived;
+    assert(derived);
+    // The timer goes on after the expiry, because a clock that is set back revives the token.
+    uint64_t left_ms = derived_access_left_ms(derived);
+    int64_t wait_ms = left_ms > 0 && left_ms < LOOK_MS_MAX ? (int64_t)left_ms : LOOK_MS_MAX;
+    derived->expiry.expired = expiry_due;
+    int err = timer_set(&service->timers, &derived->expiry,
+                        instant_add(service->env.now(service->env.context), duration_ms(wait_ms)));
+    apply_access(session);
+    return err;
 }
 
 // Subscriptions that are waiting for events end when the node gets stuck.
@@ -456,6 +483,7 @@ void service_free(struct service *service)
     version_vector_deinit(&service->parents);
     buffer_deinit(&service->cursor);
     access_unref(service->access);
+    free(service->signatures);
     buffer_deinit(&service->alarms);
     free(service->compress_state);
     node_return_counters(service->counters);

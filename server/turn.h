@@ -4,10 +4,12 @@
 
 #include <stdbool.h>
 
+#include "proto/base/err.h"
 #include "proto/base/instant.h"
 
 struct read;
 struct service;
+struct session;
 
 // Call after env->wake asked for it, and at the end of every loop turn in which requests were
 // submitted: takes completions, advances subscriptions, hands new appends to the commit.
@@ -31,6 +33,10 @@ bool service_has_new_requests(const struct service *service);
 // Applies the node's current tokens and rights to all sessions. Every turn does this too, but a new
 // session may receive requests before the next turn.
 void service_adopt_access(struct service *service);
+
+// Checks the session's derived token against the clock, now and from now on: when it expires, the
+// session's subscriptions end. ERR_MEMORY.
+int session_check_expiry(struct session *session) MUST_CHECK;
 
 // When service_tick wants to be called next (heartbeats, `after` that times out).
 struct instant service_deadline(const struct service *service);

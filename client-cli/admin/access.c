@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client-cli/admin/access_derive.h"
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/link_name.h"
@@ -24,8 +25,10 @@ enum {
     OPTION_URL,
     OPTION_LINK,
     OPTION_DELEGATE,
+    OPTION_ALL,
 };
-enum { RIGHTS_MAX = 32 }; // what libweir takes
+enum { RIGHTS_MAX = 32 };                     // what libweir takes
+enum { ACTION_DERIVE = WEIR_ACCESS_OFF + 1 }; // not a request
 
 struct options {
     struct connection_options *connection;
@@ -36,15 +39,19 @@ struct options {
     char positions[RIGHTS_MAX][sizeof LINK_FOLDER "/" + LINK_NAME_BYTES_MAX]; // of --link
     size_t positions_count;
     enum format format;
+    bool is_derive; // then action.kind means nothing
+    bool shows_expired;
     const char *word;  // the action's; NULL: not given
-    const char *given; // an option that only add and change take; NULL: none
+    const char *given; // an option that only add, change and derive take; NULL: none
 };
 
 static const struct argp_option option_table[] = {
     {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (one object per line) (default: human)",
      0},
 
-    {NULL, 0, NULL, 0, "For add and change:", 1},
+    {"all", OPTION_ALL, NULL, 0, "For list: show expired tokens too, as JSON always does", 0},
+
+    {NULL, 0, NULL, 0, "For add, change and derive:", 1},
     {"produce", OPTION_PRODUCE, "NAMES", 0,
      "It may produce there: one namespace (/orders/7), a whole subtree ('/orders/**') or '**'; "
      "repeatable",
@@ -58,12 +65,12 @@ static const struct argp_option option_table[] = {
      1},
     {"monitor", OPTION_MONITOR, NULL, 0, "It may read metrics and status, but no events", 1},
     {"delegate", OPTION_DELEGATE, NULL, 0,
-     "It may sign short-lived tokens with some of its rights. A token can only get this if it was "
-     "added with it",
-     1},
+     "It may derive tokens. Only a token that was added with this right can have it", 1},
     {"admin", OPTION_ADMIN, NULL, 0, "It may do everything, also change the cluster and tokens", 1},
+    {"a", OPTION_ADMIN, NULL, OPTION_HIDDEN, NULL, 1},
     {"expires", OPTION_EXPIRES, "WHEN", 0,
-     "After a time, such as 90d or 12h; on a day, such as 2027-01-31; or never (default: never)",
+     "After a time, such as 90d or 12h; on a day, such as 2027-01-31; or never (default: never; "
+     "for derive 10m)",
      1},
 
     {"url", OPTION_URL, NULL, 0,
@@ -76,13 +83,10 @@ static const struct argp_option option_table[] = {
 };
 
 static const struct action actions[] = {
-    [WEIR_ACCESS_LIST] = {"list"},
-    [WEIR_ACCESS_ADD] = {"add"},
-    [WEIR_ACCESS_CHANGE] = {"change"},
-    [WEIR_ACCESS_REMOVE] = {"remove"},
-    [WEIR_ACCESS_ON] = {"on"},
-    [WEIR_ACCESS_OFF] = {"off"},
-    {0},
+    [WEIR_ACCESS_LIST] = {"list"},     [WEIR_ACCESS_ADD] = {"add"},
+    [WEIR_ACCESS_CHANGE] = {"change"}, [WEIR_ACCESS_REMOVE] = {"remove"},
+    [WEIR_ACCESS_ON] = {"on"},         [WEIR_ACCESS_OFF] = {"off"},
+    [ACTION_DERIVE] = {"derive"},      {0},
 };
 
 static bool has_name(const struct options *options)
@@ -94,7 +98,9 @@ static bool has_name(const struct options *options)
 static void set_word(struct options *options, const char *text, struct argp_state *state)
 {
     if (!options->word) {
-        options->action.kind = (enum weir_access_kind)actions_parse(actions, text, state);
+        int index = actions_parse(actions, text, state);
+        options->is_derive = index == ACTION_DERIVE;
+        options->action.kind = options->is_derive ? WEIR_ACCESS_LIST : (enum weir_access_kind)index;
         options->word = text;
     } else if (has_name(options) && !options->action.name) {
         options->action.name = text;
@@ -148,11 +154,33 @@ static uint64_t expiry(const char *text, struct argp_state *state)
     return ms;
 }
 
+static void check_derive(const struct options *options, struct argp_state *state)
+{
+    const struct weir_access_action *action = &options->action;
+    if (action->is_for_url) {
+        argp_error(state, "derive needs no --url: every derived token works in URLs");
+    }
+    if (action->is_admin || action->may_monitor || action->may_delegate ||
+        options->positions_count > 0) {
+        argp_error(state, "derive takes only the rights --produce, --consume and --trim");
+    }
+    if (action->produce_count + action->consume_count + action->trim_count == 0) {
+        argp_error(state, "derive: missing rights: --produce or --consume");
+    }
+}
+
 static void check_together(const struct options *options, struct argp_state *state)
 {
     const struct weir_access_action *action = &options->action;
     bool takes_rights = action->kind == WEIR_ACCESS_ADD || action->kind == WEIR_ACCESS_CHANGE;
     if (!options->word) {
+        return;
+    }
+    if (options->shows_expired && (options->is_derive || action->kind != WEIR_ACCESS_LIST)) {
+        argp_error(state, "--all cannot be used with %s", options->word);
+    }
+    if (options->is_derive) {
+        check_derive(options, state);
         return;
     }
     if (has_name(options) && !action->name) {
@@ -202,6 +230,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         options->given = "--delegate";
         action->may_delegate = true;
         return 0;
+    case OPTION_ALL:
+        options->shows_expired = true;
+        return 0;
     case OPTION_ADMIN:
         options->given = "--admin";
         action->is_admin = true;
@@ -231,22 +262,26 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 static const struct argp access_argp = {
     .options = option_table,
     .parser = parse,
-    .args_doc = "list\n"
+    .args_doc = "list [--all]\n"
                 "add NAME RIGHTS [--expires WHEN]\n"
                 "change NAME [RIGHTS] [--expires WHEN]\n"
                 "remove NAME\n"
+                "derive RIGHTS [--expires WHEN]\n"
                 "on|off",
     .doc = "Say who may do what: make tokens for clients, and require them.\v"
-           "list    list the tokens and their rights\n"
+           "list    list the tokens that have not expired, and their rights\n"
            "add     make a token, and print it, this once\n"
            "change  replace its rights with those given, or its expiry, for all who use it\n"
            "remove  no node accepts it any more; this cannot be undone\n"
+           "derive  print a short-lived token for HTTP, with some of your token's rights\n"
            "on      from now on, clients of all nodes need a token\n"
            "off     from now on, everyone who can reach a node may do "
-           "everything\n\n" ADMINISTRATOR_HELP "\n\n"
+           "everything\n\n" ADMINISTRATOR_HELP
+           " Only derive needs no node, but a token with --delegate.\n\n"
            "Examples:\n"
            "  weir access add shop --produce '/orders/**' --expires 90d\n"
            "  weir access on\n"
+           "  WEIR_TOKEN=weir_... weir access derive --consume /sessions/7 --expires 10m\n"
            "  WEIR_TOKEN=weir_... weir produce -n /orders/7 -d paid",
     .children = connection_children,
 };
@@ -264,6 +299,11 @@ static int print_rights(struct output *output, const char *head, const struct we
     return err;
 }
 
+static bool has_expired(const struct weir_token *token)
+{
+    return token->expires_ms > 0 && token->expires_ms <= moment_now_ms();
+}
+
 static int print_token(struct output *output, const struct weir_token *token)
 {
     char expires[TIMESTAMP_TEXT_LENGTH + 1] = "never";
@@ -276,7 +316,7 @@ static int print_token(struct output *output, const struct weir_token *token)
     err = err != 0 ? err
                    : output_text(output, "%*s  %-*s", length < 16 ? (int)(16 - length) : 0, "",
                                  TIMESTAMP_TEXT_LENGTH, expires);
-    if (err == 0 && token->expires_ms > 0 && token->expires_ms <= moment_now_ms()) {
+    if (err == 0 && has_expired(token)) {
         err = output_text(output, "  expired");
     }
     err = err != 0 || !token->is_admin ? err : output_text(output, "  everything");
@@ -324,18 +364,30 @@ static int print_token_json(struct output *output, const struct weir_token *toke
     return to.err;
 }
 
-static int print_list(const struct cli *cli, struct output *output, enum format format,
+static int print_list(const struct cli *cli, struct output *output, const struct options *options,
                       const struct weir_result *result)
 {
+    enum format format = options->format;
+    size_t hidden_count = 0;
     const struct weir_token *token;
     int outcome;
     int err = format == FORMAT_JSON ? 0
                                     : output_text(output, "%-16s  %-*s  %s\n", "NAME",
                                                   TIMESTAMP_TEXT_LENGTH, "EXPIRES", "RIGHTS");
     while (err == 0 && (outcome = weir_result_token(result, &token)) != WEIR_NOTHING) {
-        err = outcome != 0            ? outcome
-              : format == FORMAT_JSON ? print_token_json(output, token)
-                                      : print_token(output, token);
+        if (outcome != 0) {
+            err = outcome;
+        } else if (format == FORMAT_JSON) {
+            err = print_token_json(output, token);
+        } else if (options->shows_expired || !has_expired(token)) {
+            err = print_token(output, token);
+        } else {
+            hidden_count++;
+        }
+    }
+    if (err == 0 && hidden_count > 0) {
+        cli_remark(cli, "%zu expired %s not shown: use --all", hidden_count,
+                   hidden_count == 1 ? "token is" : "tokens are");
     }
     if (err == 0 && format != FORMAT_JSON) {
         cli_remark(cli, result->access->is_on
@@ -381,6 +433,9 @@ static int run(struct cli *cli, int argc, char **argv)
     action->produce = options.produce;
     action->consume = options.consume;
     action->trim = options.trim;
+    if (options.is_derive) {
+        return access_derive(cli, action, options.format);
+    }
     if (action->kind != WEIR_ACCESS_CHANGE && action->expires_ms == WEIR_SAME_EXPIRY) {
         action->expires_ms = 0;
     }
@@ -396,9 +451,8 @@ static int run(struct cli *cli, int argc, char **argv)
     if (status == 0) {
         struct output output;
         output_init(&output, cli->signal);
-        int err = action->kind == WEIR_ACCESS_LIST
-                      ? print_list(cli, &output, options.format, result)
-                      : print_done(cli, &output, &options, result);
+        int err = action->kind == WEIR_ACCESS_LIST ? print_list(cli, &output, &options, result)
+                                                   : print_done(cli, &output, &options, result);
         bool has_token = result->access->token != NULL;
         status = has_token ? output_end_strictly(&output, err) : output_end(&output, err);
         if (status != 0 && has_token) {

@@ -11,6 +11,7 @@
 #include "proto/model/namespace.h"
 #include "proto/model/request_type.h"
 #include "proto/model/subscription_event.h"
+#include "server/session/derived_access.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
@@ -33,6 +34,10 @@ static const struct denial UNKNOWN_TOKEN = {
     WIRE_DENIED,
     "this token is not valid here: it was removed, has expired or is of another cluster; ask an "
     "administrator of the cluster for a new one (weir access add)"};
+static const struct denial UNKNOWN_MAKER = {
+    WIRE_DENIED,
+    "the maker of this derived token is not valid here: it lacks the right --delegate, "
+    "was removed, has expired or is of another cluster"};
 static const struct denial ACCESS_CLOSED = {
     WIRE_BUSY, // another node may know it
     "this node has not caught up with the cluster, and does not know yet who may do what: use "
@@ -54,6 +59,7 @@ struct access_token {
     uint8_t hash[HMAC_LENGTH]; // SHA-256 of the token's bytes
     struct bytes data;         // of its event, which follows the struct
     struct bytes name;
+    const uint8_t *key; // for derived tokens, in `data`; NULL: it may not delegate
     struct rights rights;
 };
 
@@ -66,6 +72,7 @@ struct access {
     size_t count;
     size_t slots_count;            // a power of two, above the count
     struct access_token **by_hash; // a hash table, in the same allocation
+    struct access_token **by_key;  // another, of the tokens that may delegate
     struct access_token *tokens[]; // sorted by id
 };
 
@@ -80,10 +87,22 @@ static struct access_token **slot_of(const struct access *access, const uint8_t 
     }
 }
 
+// The same for the start of a key.
+static struct access_token **slot_of_maker(const struct access *access,
+                                           const uint8_t maker[DERIVED_TOKEN_MAKER_LENGTH])
+{
+    for (uint64_t at = load_be64(maker);; at++) {
+        struct access_token **slot = &access->by_key[at & (access->slots_count - 1)];
+        if (!*slot || memcmp((*slot)->key, maker, DERIVED_TOKEN_MAKER_LENGTH) == 0) {
+            return slot;
+        }
+    }
+}
+
 // Sets *token_out to NULL if the rights are of a newer version. ERR_MEMORY.
 static int token_new(const struct access_entry *entry, struct access_token **token_out)
 {
-    struct access_event event;
+    struct access_event event = {0};
     struct access_token *token = malloc(sizeof *token + entry->data.length);
     *token_out = NULL;
     if (!token) {
@@ -91,14 +110,16 @@ static int token_new(const struct access_entry *entry, struct access_token **tok
     }
     token->data =
         bytes_of(memcpy(token + 1, entry->data.data, entry->data.length), entry->data.length);
-    if (access_event_decode(token->data, &event) != 0 ||
-        rights_decode(&event.rights, &token->rights) != 0) {
+    int err = access_event_decode(token->data, &event);
+    struct bytes rights = err == 0 ? event.rights : (struct bytes){0};
+    if (rights_decode(&rights, &token->rights) != 0) {
         free(token);
         return 0;
     }
     atomic_init(&token->references, 1);
     token->id = entry->id;
     token->name = event.name;
+    token->key = token->rights.may_delegate ? access_event_key(&event) : NULL;
     memcpy(token->hash, event.hash, sizeof token->hash);
     *token_out = token;
     return 0;
@@ -133,13 +154,14 @@ static struct access *access_new(const struct access_fold *fold, const struct ac
         slots_count *= 2;
     }
     struct access *access =
-        calloc(1, sizeof *access + (fold->count + slots_count) * sizeof(struct access_token *));
+        calloc(1, sizeof *access + (fold->count + 2 * slots_count) * sizeof(struct access_token *));
     if (!access) {
         return NULL;
     }
     atomic_init(&access->references, 1);
     access->slots_count = slots_count;
     access->by_hash = access->tokens + fold->count;
+    access->by_key = access->by_hash + slots_count;
     size_t next = 0;
     for (uint32_t i = 0; i < fold->count; i++) {
         const struct access_entry *entry = &fold->entries[i];
@@ -156,6 +178,9 @@ static struct access *access_new(const struct access_fold *fold, const struct ac
         if (token) {
             access->tokens[access->count++] = token;
             *slot_of(access, token->hash) = token;
+        }
+        if (token && token->key) {
+            *slot_of_maker(access, token->key) = token;
         }
     }
     return access;
@@ -210,6 +235,17 @@ static const struct access_token *find_token(const struct access *access,
     return access ? *slot_of(access, hash) : NULL;
 }
 
+// Returns why the session's derived token is not valid now, or NULL.
+static const struct denial *check_derived(const struct access *access,
+                                          struct derived_access *derived)
+{
+    const struct access_token *maker = access ? *slot_of_maker(access, derived->token.maker) : NULL;
+    if (!maker) {
+        return access && access->may_lack_tokens ? &ACCESS_CLOSED : &UNKNOWN_MAKER;
+    }
+    return derived_access_check(derived, &maker->rights, maker->key);
+}
+
 static void judge(struct session *session)
 {
     const struct access *access = session->service->access;
@@ -217,8 +253,8 @@ static void judge(struct session *session)
         session->has_token ? find_token(access, session->token_hash) : NULL;
     session->rights = NULL;
     session->denied = NULL;
-    session->is_admin = session->is_from_socket;
-    if (session->is_inside || session->is_from_socket) {
+    session->is_admin = session->is_from_socket && !session->derived;
+    if (session->is_inside || session->is_admin) {
         return;
     }
     if (access && access->is_closed && access->is_retired) {
@@ -226,6 +262,9 @@ static void judge(struct session *session)
     } else if (access && access->is_closed) {
         bool is_full = store_refusal(session->service->node->store, NULL) == ERR_FULL;
         session->denied = is_full ? &ACCESS_CLOSED_AND_FULL : &ACCESS_CLOSED;
+    } else if (session->derived) {
+        session->denied = check_derived(access, session->derived);
+        session->rights = &session->derived->token.rights;
     } else if (token) {
         session->is_admin = token->rights.is_admin;
         session->rights = token->rights.is_admin ? NULL : &token->rights;
@@ -249,6 +288,11 @@ bool session_look_up(struct session *session)
         token_log_refusal(session->service, session->client,
                           "it was removed, has expired or is of another cluster");
     }
+    // Every derived token expires, so these refusals would crowd out the others.
+    if (session->derived && session->denied && session->denied != denied_before &&
+        session->denied->code == WIRE_DENIED && derived_access_left_ms(session->derived) > 0) {
+        token_log_refusal(session->service, session->client, session->denied->text);
+    }
     return before != session->rights &&
            !(before && session->rights && rights_equal(before, session->rights));
 }
@@ -261,6 +305,21 @@ int session_set_token(struct session *session, struct bytes token)
         (void)session_look_up(session);
     }
     return err;
+}
+
+int session_set_derived_token(struct session *session, struct bytes token)
+{
+    assert(!session->has_token && !session->derived && !session->is_inside);
+    int err = derived_access_new(session, token, &session->derived);
+    if (err == 0) {
+        (void)session_look_up(session);
+    }
+    return err;
+}
+
+struct bytes session_derived_token(const struct session *session)
+{
+    return session->derived ? session->derived->bytes : (struct bytes){0};
 }
 
 void session_set_inside(struct session *session)
@@ -351,6 +410,9 @@ const struct denial *access_refuses(const struct session *session, const struct 
     static const struct denial NEEDS_MONITOR = {
         WIRE_DENIED, "only administrators may do that, and tokens with the right --monitor: use "
                      "such a token, or none on the node's own machine, as its user or as root"};
+    // A visitor could take the events of its maker's workers, or leave subscriptions behind.
+    static const struct denial NEEDS_ORDINARY_TOKEN = {
+        WIRE_DENIED, "a derived token cannot use durable subscriptions: use an ordinary token"};
     enum request_permission permission = request_type_of(request->kind)->permission;
     bool is_monitoring =
         (request->kind == REQUEST_RETENTION && request->retention.which == RETENTION_LIST) ||
@@ -361,6 +423,9 @@ const struct denial *access_refuses(const struct session *session, const struct 
     }
     if (session->denied) {
         return session->denied;
+    }
+    if (session->derived && request_type_of(request->kind)->rights_offset != 0) {
+        return &NEEDS_ORDINARY_TOKEN;
     }
     if (is_monitoring) {
         return session_may_monitor(session) || asks_for_own_policies(session, request)
@@ -374,6 +439,9 @@ const struct denial *access_refuses(const struct session *session, const struct 
 
 bool access_shows(const struct session *session, const struct event *event)
 {
+    if (session->derived && namespace_is_system(event->name)) {
+        return false;
+    }
     return !namespace_is_hidden(event->name) &&
            (!session->rights || rights_cover_event(&session->rights->consume, event));
 }
@@ -384,7 +452,8 @@ static bool covers(const struct session *session, const struct filter *filter,
     bool is_exact;
     struct bytes prefix = glob_prefix(glob, &is_exact);
     const struct rights_list *within = filter_within(filter); // of parked events
-    if (is_exact && namespace_is_hidden(prefix)) {
+    if ((is_exact && namespace_is_hidden(prefix)) ||
+        (session->derived && namespace_is_system(prefix))) {
         return false;
     }
     if (is_exact && namespace_is_imports(prefix) && session->rights) {
@@ -462,8 +531,8 @@ int access_filter(const struct session *session, const struct filter_entry *entr
     // A token reads only the import records that count for it.
     struct attribute_match writer = {.name = bytes_of_text(IMPORT_RECORD_WRITER)};
     bool may_read_imports = !consume || selects_writer(&own, IMPORT_WRITER_UNLIMITED);
-    if (consume && !session->denied && count == 1 && namespace_is_imports(entries->text) &&
-        selects_writer(&own, IMPORT_WRITER_OWN)) {
+    if (consume && !session->denied && !session->derived && count == 1 &&
+        namespace_is_imports(entries->text) && selects_writer(&own, IMPORT_WRITER_OWN)) {
         writer.value = session_token_name(session);
         own.attributes = &writer;
         may_read_imports = true;

@@ -57,6 +57,10 @@ enum wire_error import_record_check(struct session *session, const struct produc
         reason_set(reason, 0, IMPORTS_NAMESPACE " is reserved for weir import: nothing was stored");
         return WIRE_INVALID_NAMESPACE;
     }
+    if (session->derived) {
+        reason_set(reason, 0, "a derived token cannot import: nothing was stored");
+        return WIRE_DENIED;
+    }
     if (rights && (rights->produce.count == 0 || rights->consume.count == 0)) {
         reason_set(reason, 0, "an import needs a token with rights to produce and to consume");
         return WIRE_DENIED;

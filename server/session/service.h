@@ -93,6 +93,13 @@ void session_set_protocol(struct session *session, enum protocol protocol);
 // The client's token, which decides what it may do; empty: none. Once, at hello. ERR_MEMORY.
 int session_set_token(struct session *session, struct bytes token) MUST_CHECK;
 
+// The same for the bytes of a derived token, on a session without a token. Call
+// session_check_expiry before each request. ERR_INVALID: they are not a derived token. ERR_MEMORY.
+int session_set_derived_token(struct session *session, struct bytes token) MUST_CHECK;
+
+// Returns the bytes of the client's derived token; empty: it has none.
+struct bytes session_derived_token(const struct session *session);
+
 // Replaces the text of the TIMEOUT for an `after` that was not reached, because that parameter has
 // another name in the client's protocol. The text must be static. Call it before any request.
 void session_set_late_text(struct session *session, const char *text);

@@ -15,6 +15,7 @@ struct access;
 struct cluster;
 struct node;
 struct node_counters;
+struct signatures;
 
 // Runs of the largest produce: each but the last is full of events, or with its successor's first
 // event above CHUNK_BODY_BYTES_CLOSE.
@@ -32,11 +33,12 @@ struct service {
     uint64_t ordinal;       // of the newest chunk that this turn knows
     uint64_t tails_version; // the port's, adopted together with the ordinal
     bool is_shutting_down;
-    bool is_retired;            // the view's, as this loop has adopted it
-    atomic_bool is_catching_up; // the view's, read before the port was refreshed
-    uint64_t in_flight;         // appends and reads in the store
-    struct access *access;      // of the node, as this loop knows it; NULL: off, without tokens
-    unsigned access_version;    // of the node's, when it was taken
+    bool is_retired;               // the view's, as this loop has adopted it
+    atomic_bool is_catching_up;    // the view's, read before the port was refreshed
+    uint64_t in_flight;            // appends and reads in the store
+    struct access *access;         // of the node, as this loop knows it; NULL: off, without tokens
+    unsigned access_version;       // of the node's, when it was taken
+    struct signatures *signatures; // of derived tokens, verified; NULL until the first one
 
     struct buffer cursor; // the node's vector, encoded
     bool is_stuck;        // as the cluster's view said at the start of the turn

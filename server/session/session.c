@@ -139,6 +139,7 @@ static void session_free(struct session *session)
     free(session->answers);
     letter_free(session->takes_cancel);
     free(session->subscriptions);
+    free(session->derived);
     free(session);
 }
 

@@ -13,6 +13,7 @@
 
 struct call;
 struct letter;
+struct derived_access;
 struct rights;
 struct subscription;
 
@@ -80,6 +81,7 @@ struct session {
     bool is_local;       // the client is on this machine
     bool has_token;
     uint8_t token_hash[HMAC_LENGTH];
+    struct derived_access *derived; // the client's token if it is a derived one; owned
 
     uint32_t in_flight; // appends and reads in the store
 

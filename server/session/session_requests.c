@@ -7,6 +7,7 @@
 #include "server/session/access.h"
 #include "server/session/ask.h"
 #include "server/session/consumer.h"
+#include "server/session/derived_access.h"
 #include "server/session/numbered.h"
 #include "server/session/produce.h"
 #include "server/session/produce_queue.h"
@@ -150,6 +151,9 @@ void session_close(struct session *session)
     session->service->in_flight++;
     while (session->subscriptions_count > 0) {
         subscription_close(session->subscriptions[session->subscriptions_count - 1]);
+    }
+    if (session->derived) {
+        timer_clear(&session->service->timers, &session->derived->expiry);
     }
     consumers_close(session);
     queries_close(session);

@@ -9,6 +9,7 @@ fuzz_targets = {
   'backup_object': [text],
   'chunk': [model],
   'client': [client_core],
+  'derived_token': [model],
   'event': [model],
   'event_id': [model],
   'event_json': [text],

@@ -154,7 +154,12 @@ def a_token_expires(folder):
     tail = server.weir_start("consume", "--tail", env=token)
     expect_equal(tail.wait(20), FAILED, "exit")
     refused(server, token, "has expired", "status")
-    expect("Z  expired  produce /orders/**" in server.weir("access", "list").stdout, "in the list")
+    listed = server.weir("access", "list")
+    expect("shop" not in listed.stdout and "1 expired token is" in listed.stderr, "listed", listed)
+    expect("Z  expired  produce /orders/**" in server.weir("access", "list", "--all").stdout, "all")
+    rows = server.weir("access", "list", "--output", "json").json_lines()
+    expect_equal([row["name"] for row in rows], ["shop"], "for scripts")
+    refused(server, {}, "which has expired", "access", "add", "shop", *ORDERS)
 
 
 @test

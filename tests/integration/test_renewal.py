@@ -92,7 +92,7 @@ def commands_survive_the_rotation_of_the_manual_and_an_expiry(folder):
     clients.expect_working()
     add_token(server, path, "shop-3")
     server.weir("access", "change", "shop-2", "--expires", "1s")
-    wait_until(lambda: "expired" in server.weir("access", "list").stdout, "the expiry")
+    wait_until(lambda: "expired" in server.weir("access", "list", "--all").stdout, "the expiry")
     clients.expect_working()
     server.weir("access", "remove", "shop-3")
     for process in (clients.tail, *clients.workers):

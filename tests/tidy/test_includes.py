@@ -107,7 +107,9 @@ TABLE = {
     "client/core": PROTO + ["client/weir.h", "client/weir/"],
     "client/blocking": PROTO + ["proto/tls/", "client/"],
     "client-cli": PROGRAM + ["client-cli/"],
-    "client-cli/admin": COMMAND + ["proto/model/glob.h"],  # which policies overlap
+    "client-cli/admin": COMMAND
+    + ["proto/model/glob.h"]  # which policies overlap
+    + ["proto/model/derived_token.h", "proto/model/token.h"],  # signing needs no client
     "client-cli/common": PROGRAM + ["proto/model/number_range.h"],  # notices name numbers
     "client-cli/archive": COMMAND
     + ["client-cli/bucket/bucket.h"]

@@ -222,6 +222,23 @@ unit_tests += {
 
 # Several nodes with everything that is real.
 unit_tests += {
+  'proto/model/signed': {
+    'folder': 'proto/model',
+    'dependencies': [
+      model,
+      dependency('jansson'),
+      declare_dependency(
+        compile_args: '-DVECTORS_FILE="' + meson.project_source_root() / 'tests/data/derived_tokens.json"',
+      ),
+    ],
+    'names': ['derived_token'],
+  },
+  'server/frontend/http/signed': {
+    'folder': 'server/frontend/http',
+    'dependencies': [frontend, storage, declare_dependency(link_args: '-Wl,--wrap=ed25519_verify')],
+    'names': ['derived_tokens'],
+    'sources': files('server/native_fixture.c', 'server/node_fixture.c', 'storage/log_fixture.c'),
+  },
   'server/cluster': {
     'dependencies': [frontend, node, storage, replication, wire, model, base],
     'names': ['access_members', 'cluster'],

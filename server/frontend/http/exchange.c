@@ -5,6 +5,7 @@
 
 #include "proto/base/hash.h"
 #include "server/frontend/http/http.h"
+#include "server/turn.h"
 
 enum {
     RETRY_MS_MIN = 1000,
@@ -23,7 +24,7 @@ int http_use_token(struct http *http, struct bytes token)
 {
     const struct frontend_config *config = &http->config;
     assert(token.length == 0 || token.length == TOKEN_LENGTH);
-    if (http->session != NULL &&
+    if (http->session != NULL && session_derived_token(http->session).length == 0 &&
         bytes_equal(token, bytes_of(http->token, http->has_token ? TOKEN_LENGTH : 0))) {
         return 0;
     }
@@ -41,6 +42,27 @@ int http_use_token(struct http *http, struct bytes token)
     session_set_unpipelined(http->session);
     session_set_features(http->session, FEATURE_NUMBERS);
     return 0;
+}
+
+int http_use_derived_token(struct http *http, struct bytes token)
+{
+    int err = 0;
+    if (http->session == NULL || token.length == 0 ||
+        !bytes_equal(token, session_derived_token(http->session))) {
+        http_close_session(http); // one that has served without a token is not used again
+        err = http_use_token(http, bytes_of(NULL, 0));
+        if (err == 0) {
+            err = session_set_derived_token(http->session, token);
+        }
+    }
+    if (err == 0) {
+        err = session_check_expiry(http->session);
+    }
+    if (err != 0) {
+        http_close_session(http);
+    }
+    http->has_token = err == 0;
+    return err;
 }
 
 void http_end_route(struct http *http)

@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "proto/base/base64.h"
+#include "proto/model/derived_token.h"
 #include "proto/model/token.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
@@ -256,18 +257,46 @@ static bool is_stream(const struct http *http, struct http_request *request)
            (http->is_event_source || http_parameter_find(&request->target, "follow") != NULL);
 }
 
+static void log_malformed_token(const struct http *http)
+{
+    const char *client = http->config.peer_name ? http->config.peer_name : "";
+    token_log_refusal(http->config.service, client, "it does not have the form of a token");
+}
+
+static int use_derived_token(struct http *http, struct bytes given)
+{
+    uint8_t token[DERIVED_TOKEN_BYTES_MAX];
+    size_t length = 0;
+    int err = derived_token_parse(given, token, &length);
+    if (err == 0) {
+        err = http_use_derived_token(http, bytes_of(token, length));
+    }
+    if (err == ERR_INVALID) {
+        log_malformed_token(http);
+        return http_answer_problem(http, &HTTP_NO_TOKEN,
+                                   "this derived token is not valid: it is cut off, malformed, or "
+                                   "of a newer version of weir");
+    }
+    if (err == 0 && session_denial(http->session) != NULL) {
+        http->keeps_alive = false; // so each forged signature costs its sender a connection
+    }
+    return err;
+}
+
 // Makes the session of the client with that token; length 0: without one.
 static int use_token(struct http *http, struct bytes given)
 {
     uint8_t token[TOKEN_LENGTH];
     char text[TOKEN_TEXT_LENGTH + 1] = "";
     struct reason reason;
+    if (derived_token_has_prefix(given)) {
+        return use_derived_token(http, given);
+    }
     if (given.length == TOKEN_TEXT_LENGTH) {
         memcpy(text, given.data, given.length);
     }
     if (given.length > 0 && token_parse(text, token, &reason) != 0) {
-        const char *client = http->config.peer_name ? http->config.peer_name : "";
-        token_log_refusal(http->config.service, client, "it does not have the form of a token");
+        log_malformed_token(http);
         return http_answer_problem(http, &HTTP_NO_TOKEN, "%s", reason.text);
     }
     return http_use_token(http, bytes_of(token, given.length > 0 ? sizeof token : 0));
@@ -291,6 +320,9 @@ static int refuse_token_in_url(struct http *http)
 
 static int judge_token_in_url(struct http *http, struct http_request *request)
 {
+    if (session_derived_token(http->session).length > 0) {
+        return 0;
+    }
     if (!session_has_url_token(http->session)) {
         return http_answer_problem(
             http, &HTTP_FORBIDDEN,

@@ -68,7 +68,7 @@ struct http {
     struct frontend_config config;
     const struct http_settings *settings; // never NULL
     struct session *session; // of one client: another token, another session. NULL: none yet
-    uint8_t token[32];
+    uint8_t token[32];       // unless the session has a derived one
     bool has_token;
 
     struct http_receiver receiver;
@@ -137,3 +137,5 @@ unsigned http_retry_ms(const struct http *http);
 
 // The session of a client with that token; data NULL: none. ERR_MEMORY.
 int http_use_token(struct http *http, struct bytes token) MUST_CHECK;
+// The same for the bytes of a derived token. ERR_INVALID: they are not one. ERR_MEMORY.
+int http_use_derived_token(struct http *http, struct bytes token) MUST_CHECK;

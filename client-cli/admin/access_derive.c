@@ -1,0 +1,80 @@
+#include "client-cli/admin/access_derive.h"
+
+#include <assert.h>
+
+#include "client-cli/common/option_values.h"
+#include "proto/model/derived_token.h"
+#include "proto/model/token.h"
+#include "proto/text/calendar.h"
+
+enum { DEFAULT_LIFE_MS = 10 * 60 * 1000 };
+
+static void fill_list(struct rights_list *list, const char *const *texts, size_t count)
+{
+    assert(count <= RIGHTS_ENTRIES_MAX);
+    for (size_t i = 0; i < count; i++) {
+        list->entries[list->count++] = rights_entry(bytes_of_text(texts[i]));
+    }
+}
+
+static int read_maker(const struct cli *cli, uint8_t maker_out[TOKEN_LENGTH], struct reason *reason)
+{
+    struct weir_options options = {0};
+    char text[CONNECTION_TOKEN_SIZE];
+    int err = connection_options_secure(&cli->connection, &options, text, reason);
+    if (err != 0) {
+        return err;
+    }
+    if (!options.token) {
+        return reason_set(reason, ERR_INVALID,
+                          "derive needs a token with the right --delegate: set WEIR_TOKEN, or use "
+                          "--token-file");
+    }
+    return token_parse(text, maker_out, reason);
+}
+
+static int print_derived(const struct cli *cli, const char *text, uint64_t expires_ms,
+                         enum format format)
+{
+    char expires[TIMESTAMP_TEXT_LENGTH + 1];
+    struct output output;
+    timestamp_format(expires_ms, expires);
+    output_init(&output, cli->signal);
+    int err = format == FORMAT_JSON ? output_text(&output, "{\"token\":\"") : 0;
+    if (err == 0) {
+        err = buffer_append(&output.buffer, bytes_of_text(text));
+    }
+    if (err == 0) {
+        err = format == FORMAT_JSON ? output_text(&output, "\",\"expires\":\"%s\"}\n", expires)
+                                    : output_text(&output, "\n");
+    }
+    int status = output_end_strictly(&output, err);
+    output_deinit(&output);
+    return status;
+}
+
+int access_derive(const struct cli *cli, const struct weir_access_action *action,
+                  enum format format)
+{
+    uint8_t maker[TOKEN_LENGTH];
+    char text[DERIVED_TOKEN_TEXT_LENGTH_MAX + 1];
+    struct reason reason = {0};
+    struct derived_token token = {.made_ms = moment_now_ms(), .expires_ms = action->expires_ms};
+    if (action->expires_ms == WEIR_SAME_EXPIRY) {
+        token.expires_ms = token.made_ms + DEFAULT_LIFE_MS;
+    }
+    fill_list(&token.rights.produce, action->produce, action->produce_count);
+    fill_list(&token.rights.consume, action->consume, action->consume_count);
+    fill_list(&token.rights.trim, action->trim, action->trim_count);
+    int err = read_maker(cli, maker, &reason);
+    if (err != 0) {
+        cli_say("%s", reason.text);
+        return cli_status(err);
+    }
+    err = derived_token_make(maker, &token, text, &reason);
+    if (err != 0) {
+        cli_say("%s", reason.text);
+        return err == ERR_MEMORY ? STATUS_FAILURE : STATUS_USAGE;
+    }
+    return print_derived(cli, text, token.expires_ms, format);
+}
