@@ -99,3 +99,4 @@ nav:
           - internals/decisions/08-backup.md
           - internals/decisions/09-numbered-events.md
           - internals/decisions/10-removals.md
+          - internals/decisions/11-derived-tokens.md

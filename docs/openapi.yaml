@@ -907,7 +907,7 @@ paths:
 
 components:
   securitySchemes:
-    bearer: {type: http, scheme: bearer, description: A token of weir access add.}
+    bearer: {type: http, scheme: bearer, description: A token of weir access add or weir access derive.}
     basic:
       type: http
       scheme: basic
@@ -916,7 +916,7 @@ components:
       type: apiKey
       in: query
       name: token
-      description: A token that was made with --url, either to follow streams or to produce. Also named access_token.
+      description: A derived token, or one that was made with --url, to follow streams or to produce. Also named access_token.
 
   parameters:
     namespace:

@@ -455,6 +455,21 @@ export class Aggregate<State> {
   readonly snapshots: Snapshots<State> | undefined;
 }
 
+/** Each right is a name or a subtree (`/orders/**`). */
+export interface DeriveOptions {
+  produce?: string | readonly string[];
+  consume?: string | readonly string[];
+  trim?: string | readonly string[];
+  /** In milliseconds, at most 7 days. The default is 10 minutes. */
+  lifetime?: number;
+}
+
+/**
+ * Returns a short-lived token for HTTP, signed by `maker`, a token with the right `--delegate`. No
+ * node is asked: nodes refuse the token when it is used, if the maker lacks one of its rights.
+ */
+export function deriveToken(maker: string, options: DeriveOptions): Promise<string>;
+
 /** Returns the pattern that matches only this namespace. */
 export function patternOf(namespace: string): string;
 

@@ -31,6 +31,7 @@ integration_tests = {
   'containers': 120,
   'crowding': 120,
   'damage': 180,
+  'derived_tokens': 180,
   'directory': 180,
   'done_by': 240,
   'example': 180,

@@ -10,9 +10,13 @@ async function nodeCrypto() {
 /** @param {Uint32Array} words */
 const hexOfWords = (words) => Array.from(words, (w) => w.toString(16).padStart(8, "0")).join("");
 
+/** @returns {Promise<Crypto>} */
+export async function webCrypto() {
+  return globalThis.crypto ?? (await nodeCrypto()).webcrypto; // Node 18 has no global.
+}
+
 export async function randomKey() {
-  const source = globalThis.crypto ?? (await nodeCrypto()).webcrypto; // Node 18 has no global.
-  return hexOfWords(source.getRandomValues(new Uint32Array(4)));
+  return hexOfWords((await webCrypto()).getRandomValues(new Uint32Array(4)));
 }
 
 /** @typedef {{update(bytes: Uint8Array): unknown, digest(encoding: "hex"): string}} Hash */

@@ -1,5 +1,6 @@
 export { Weir } from "./weir.js";
 export { Aggregate } from "./aggregate.js";
+export { deriveToken } from "./derive.js";
 export { patternOf } from "./options.js";
 export { NewEvent } from "./produce.js";
 export { Append, Check, Trim } from "./transact.js";

@@ -3,6 +3,7 @@
 from ._aggregates import Aggregate, Loaded, Snapshots
 from ._blocking import Events, Job, Weir
 from ._client import AsyncWeir
+from ._deriving import derive_token
 from ._errors import (
     BadBlob,
     BadRequest,
@@ -66,5 +67,6 @@ __all__ = [
     "VersionConflict",
     "Weir",
     "WeirError",
+    "derive_token",
     "pattern_of",
 ]

@@ -1,0 +1,77 @@
+"""Derived tokens. weir's docs/protocol.md has their layout."""
+
+import base64
+import functools
+import hmac
+import re
+import struct
+import time
+from collections.abc import Iterable
+
+from ._ed25519 import SigningKey
+from ._events import Duration, seconds_of
+
+PREFIX = "weir_d."
+LENGTH_MAX = 4096
+LIFETIME_MS_MAX = 7 * 24 * 3600 * 1000
+ENTRIES_MAX = 32
+NAME_BYTES_MAX = 1024
+
+PLAIN = r"[^*?\[\\\x00-\x1f\x7f-\x9f]"
+RIGHT = re.compile(rf"(?!/\$)({PLAIN}+|({PLAIN}*/)?\*\*)")
+
+
+@functools.lru_cache(maxsize=16)
+def signing_key(maker: str) -> SigningKey:
+    if maker.startswith(PREFIX):
+        raise ValueError("a derived token cannot make further tokens")
+    if not re.fullmatch(r"weir_[A-Za-z0-9_-]{42}[AEIMQUYcgkosw048]", maker):
+        raise ValueError("the maker must be a token as `weir access add --delegate` printed it")
+    secret = base64.urlsafe_b64decode(maker.removeprefix("weir_") + "=")
+    return SigningKey(hmac.digest(secret, b"weir: key for derived tokens", "sha256"))
+
+
+def encode_entries(rights: str | Iterable[str]) -> list[bytes]:
+    entries = []
+    for right in [rights] if isinstance(rights, str) else rights:
+        if not RIGHT.fullmatch(right) or len(text := right.encode()) > NAME_BYTES_MAX:
+            raise ValueError(
+                "a right is a name or a whole subtree outside /$, such as /orders/7 or /orders/**, "
+                f"not {right[:100]!r}"
+            )
+        entries.append(struct.pack(">?H", not right.endswith("**"), len(text)) + text)
+    if len(entries) > ENTRIES_MAX:
+        raise ValueError(f"a list of rights has at most {ENTRIES_MAX} names and subtrees")
+    return entries
+
+
+def derive_token(
+    maker: str,
+    *,
+    produce: str | Iterable[str] = (),
+    consume: str | Iterable[str] = (),
+    trim: str | Iterable[str] = (),
+    lifetime: Duration = 600,
+) -> str:
+    """Returns a short-lived token for HTTP, signed by `maker`, a token with the right --delegate.
+
+    Each right is a name or a subtree ("/orders/**"). No node is asked: nodes refuse the token when
+    it is used, if the maker lacks one of its rights. Raises ValueError.
+    """
+    key = signing_key(maker.strip())
+    lifetime_ms = seconds_of(lifetime) * 1000
+    if not 1 <= lifetime_ms <= LIFETIME_MS_MAX:
+        raise ValueError("the lifetime of a derived token must be from 1 ms to 7 days")
+    produced, consumed, trimmed = map(encode_entries, (produce, consume, trim))
+    if not (produced or consumed or trimmed):
+        raise ValueError("a derived token needs rights: pass produce= or consume=")
+    now_ms = time.time_ns() // 1_000_000
+    body = struct.pack(">B16sQQ", 1, key.public[:16], now_ms, now_ms + round(lifetime_ms))
+    body += bytes([0, len(produced), len(consumed)]) + b"".join(produced + consumed)
+    if trimmed:
+        body += b"t" + bytes([len(trimmed)]) + b"".join(trimmed)
+    signed = body + key.sign(b"weir: derived token" + body)
+    token = PREFIX + base64.urlsafe_b64encode(signed).decode().rstrip("=")
+    if len(token) > LENGTH_MAX:
+        raise ValueError(f"a derived token has at most {LENGTH_MAX} characters: give fewer rights")
+    return token
