@@ -126,6 +126,7 @@ static int parse_cursor(struct bytes text, struct version_vector *out, struct re
 int archive_file_parse(struct archive_file *file, struct bytes text, struct reason *reason)
 {
     struct bytes cluster;
+    struct bytes id;
     struct bytes first;
     struct bytes folder;
     if (text.length == 0 || text.data[text.length - 1] != '\n' ||
@@ -138,6 +139,8 @@ int archive_file_parse(struct archive_file *file, struct bytes text, struct reas
     file->patterns = take_bytes(&text, export_marks_patterns(text));
     file->reads = take_bytes(&text, export_marks_reads(text));
     if ((file->patterns.length == 0) == (file->reads.length == 0) ||
+        export_mark_read(archive_take_line(&text), &id) != EXPORT_MARK_ARCHIVE ||
+        id.length != sizeof file->id - 1 ||
         export_mark_read(archive_take_line(&text), &first) != EXPORT_MARK_CURSOR) {
         return reason_set(reason, ERR_CORRUPT, "a mark at its start is missing");
     }
@@ -146,6 +149,8 @@ int archive_file_parse(struct archive_file *file, struct bytes text, struct reas
         !parse_folder(folder, &file->next_day)) {
         return reason_set(reason, ERR_CORRUPT, "a mark at its end is missing");
     }
+    memcpy(file->id, id.data, id.length);
+    file->id[id.length] = '\0';
     file->body = text;
     int err = parse_cursor(first, &file->first, reason);
     return err != 0 ? err : parse_cursor(file->last_text, &file->last, reason);

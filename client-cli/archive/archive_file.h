@@ -12,7 +12,7 @@
 #define ARCHIVE_FOLDER_PREFIX "day="
 #define ARCHIVE_DAY_MS ((uint64_t)24 * 3600 * 1000)
 
-enum { ARCHIVE_KEY_SIZE = 48 };
+enum { ARCHIVE_KEY_SIZE = 48, ARCHIVE_ID_SIZE = 17 };
 
 // Number 0 is the file `_start`, which has no folder and no events, and only names file 1.
 struct archive_name {
@@ -29,7 +29,8 @@ bool archive_name_parse(const char *key, struct archive_name *name_out);
 // Zero-initialised is valid. The views point into the text that was parsed.
 struct archive_file {
     char cluster[EXPORT_CLUSTER_SIZE];
-    struct bytes patterns; // the lines of these marks
+    char id[ARCHIVE_ID_SIZE]; // of the archive: random hexadecimal digits
+    struct bytes patterns;    // the lines of these marks
     struct bytes reads;
     struct bytes body; // the lines of events and `gone` marks
     struct version_vector first;

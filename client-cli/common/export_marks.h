@@ -17,6 +17,7 @@ enum export_mark_kind {
     EXPORT_MARK_PATTERN,
     EXPORT_MARK_READS,
     EXPORT_MARK_READS_ALL,
+    EXPORT_MARK_ARCHIVE, // only in an archive: its id
     EXPORT_MARK_CURSOR,
     EXPORT_MARK_NEXT, // only in an archive: the folder of the next file
     EXPORT_MARK_END,

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/random.h>
 
 #include "client-cli/archive/archive.h"
 #include "client-cli/archive/gzip.h"
@@ -37,9 +38,10 @@ struct exporter {
     struct archive archive;
     struct bookmark bookmark;
     char cluster[EXPORT_CLUSTER_SIZE]; // "": not known yet
-    struct buffer patterns;            // their marks
-    struct buffer reads;               // the marks of the token's rights; empty: not known yet
-    uint64_t exported;                 // events in the files that we have put
+    char id[ARCHIVE_ID_SIZE];
+    struct buffer patterns; // the marks of the patterns
+    struct buffer reads;    // the marks of the token's rights; empty: not known yet
+    uint64_t exported;      // events in the files that we have put
 
     struct weir *weir;
     uint64_t subscription;
@@ -113,6 +115,7 @@ static int compress_head(struct exporter *exporter)
     bool is_done = export_mark_append(&head, EXPORT_MARK_BEGIN, exporter->cluster) == 0 &&
                    buffer_append(&head, buffer_bytes(&exporter->patterns)) == 0 &&
                    buffer_append(&head, buffer_bytes(&exporter->reads)) == 0 &&
+                   export_mark_append(&head, EXPORT_MARK_ARCHIVE, exporter->id) == 0 &&
                    export_mark_append(&head, EXPORT_MARK_CURSOR, exporter->cursor) == 0 &&
                    buffer_append(&head, bytes_of(exporter->marks.data, exporter->repeated)) == 0 &&
                    gzip_writer_begin(&exporter->gzip) == 0 &&
@@ -158,21 +161,6 @@ static int put_file(struct exporter *exporter, const char *cursor, uint32_t next
     return begin_file(exporter, next, bytes_of_text(cursor), buffer_bytes(&exporter->marks));
 }
 
-// `_start` waits for the day of the first event. Its cursor passes no event, but has the accounted
-// removals, so an export that continues there is told of all later ones.
-static int put_start(struct exporter *exporter, uint32_t day)
-{
-    const char *text = "";
-    char *cursor;
-    if (weir_resume_cursor(exporter->weir, exporter->subscription, &text) < 0 ||
-        asprintf(&cursor, "@%s", strchrnul(text, RESUME_CURSOR_SEPARATOR)) < 0) {
-        return check_memory(exporter, ERR_MEMORY);
-    }
-    int outcome = put_file(exporter, cursor, day);
-    free(cursor);
-    return outcome;
-}
-
 // The archive matters more than the bookmark, so a failure is only said, and the move is repeated.
 static int move_bookmark(struct exporter *exporter)
 {
@@ -189,6 +177,21 @@ static int move_bookmark(struct exporter *exporter)
                      reason.text);
     }
     return is_final ? err : 0;
+}
+
+// `_start` waits for the day of the first event. Its cursor passes no event, but has the accounted
+// removals, so an export that continues there is told of all later ones.
+static int put_start(struct exporter *exporter, uint32_t day)
+{
+    const char *text = "";
+    char *cursor;
+    if (weir_resume_cursor(exporter->weir, exporter->subscription, &text) < 0 ||
+        asprintf(&cursor, "@%s", strchrnul(text, RESUME_CURSOR_SEPARATOR)) < 0) {
+        return check_memory(exporter, ERR_MEMORY);
+    }
+    int outcome = put_file(exporter, cursor, day);
+    free(cursor);
+    return outcome != 0 ? outcome : move_bookmark(exporter);
 }
 
 // Writes the subscription's cursor with a NUL. If `held` is not NULL, the cursor ends before this
@@ -504,6 +507,17 @@ static int check_empty(struct exporter *exporter)
     return err;
 }
 
+// Of rivals for a new archive, the one that puts `_start` gives it its id.
+static int begin_archive(struct exporter *exporter)
+{
+    uint64_t id;
+    if (getrandom(&id, sizeof id, 0) != sizeof id) {
+        return archive_fail(&exporter->archive, ERR_IO, "the system has no random numbers");
+    }
+    snprintf(exporter->id, sizeof exporter->id, "%016" PRIx64, id);
+    return begin_file(exporter, (struct archive_name){0}, bytes_of_text("@"), (struct bytes){0});
+}
+
 static int continue_last(struct exporter *exporter)
 {
     struct archive *archive = &exporter->archive;
@@ -514,6 +528,7 @@ static int continue_last(struct exporter *exporter)
                             location_of(exporter), file->cluster);
     }
     memcpy(exporter->cluster, file->cluster, sizeof exporter->cluster);
+    memcpy(exporter->id, file->id, sizeof exporter->id);
     if (!export_marks_equal(file->patterns, buffer_bytes(&exporter->patterns))) {
         return archive_fail(archive, ERR_INVALID,
                             "%s has other namespaces: repeat the -n options that began it, or "
@@ -534,8 +549,7 @@ static int find_place(struct exporter *exporter)
     if (outcome == 0) {
         outcome = continue_last(exporter);
     } else if (outcome == ARCHIVE_END && (outcome = check_empty(exporter)) == 0) {
-        outcome =
-            begin_file(exporter, (struct archive_name){0}, bytes_of_text("@"), (struct bytes){0});
+        outcome = begin_archive(exporter);
     }
     buffer_deinit(&exporter->archive.text);
     return outcome;
@@ -544,7 +558,8 @@ static int find_place(struct exporter *exporter)
 static int catch_up_with_rival(struct exporter *exporter)
 {
     uint64_t number = exporter->name.number;
-    if (weir_unsubscribe(exporter->weir, exporter->subscription) != 0) {
+    if (exporter->subscription != 0 &&
+        weir_unsubscribe(exporter->weir, exporter->subscription) != 0) {
         return check_memory(exporter, ERR_MEMORY);
     }
     gzip_writer_deinit(&exporter->gzip);
@@ -611,11 +626,28 @@ static int ask_for_cluster(struct exporter *exporter)
     return 0;
 }
 
+// A new archive creates its bookmark only after `_start`, and does not begin if the name is taken.
+// But a rival may have put `_start` and created the bookmark since we found the location empty.
+static int check_new_bookmark(struct exporter *exporter)
+{
+    struct reason reason = {0};
+    if (bookmark_check(&exporter->bookmark, exporter->weir, &reason) != ERR_INVALID) {
+        return 0; // the first move reports other errors
+    }
+    int outcome = check_overtaken(exporter);
+    if (outcome != 0) {
+        return outcome == OVERTAKEN ? catch_up_with_rival(exporter) : outcome;
+    }
+    return archive_fail(&exporter->archive, ERR_INVALID, "cannot use the bookmark %s: %s",
+                        exporter->bookmark.name, reason.text);
+}
+
 static int export_events(struct exporter *exporter)
 {
     bool continues = exporter->name.number > 1;
     progress_init(&exporter->archive.progress, exporter->cli->connection.is_quiet, clock_now());
-    int outcome = move_bookmark(exporter);
+    int outcome =
+        exporter->name.number == 0 ? check_new_bookmark(exporter) : move_bookmark(exporter);
     while (outcome == 0 && (outcome = follow_node(exporter)) == OVERTAKEN) {
         outcome = catch_up_with_rival(exporter);
     }
@@ -660,6 +692,7 @@ int archive_export_run(const struct cli *cli, const struct archive_export_option
         .options = options,
         .bookmark = {.name = options->bookmark, .patterns = options->patterns},
     };
+    exporter.bookmark.archive_id = exporter.id;
     int err = open_archive(&exporter, &bucket);
     int status =
         err != 0 ? archive_status(&exporter.archive, err) : choose_node(&exporter, freshness);

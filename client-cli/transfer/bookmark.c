@@ -1,8 +1,10 @@
-// Each move first looks at the subscription. One with other patterns belongs to somebody else, and
-// moving it would let a policy remove events that this archive does not have.
+// Each move first looks at the subscription. Moving that of another archive would let a policy
+// remove events which the other archive lacks. A subscription has no field for an owner, so the
+// archive's id is kept as its group key, which has no effect without consumers.
 
 #include "client-cli/transfer/bookmark.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -23,44 +25,58 @@ static int await_result(struct weir *weir, int err, uint64_t ticket,
     return result->err == 0 ? 0 : reason_set(reason, result->err, "%s", result->text);
 }
 
-static bool has_patterns_of(const struct weir_definition *a, const struct weir_definition *b)
+struct owner {
+    char text[64];
+};
+
+static struct owner owner_of(const struct bookmark *bookmark)
 {
-    for (size_t i = 0; i < b->patterns_count; i++) {
-        size_t j = 0;
-        while (j < a->patterns_count && strcmp(a->patterns[j], b->patterns[i]) != 0) {
-            j++;
-        }
-        if (j == a->patterns_count) {
-            return false;
-        }
-    }
-    return true;
+    struct owner owner;
+    snprintf(owner.text, sizeof owner.text, "archive-%s", bookmark->archive_id);
+    return owner;
 }
 
-static int reset_or_create(const char *name, struct weir *weir,
-                           const struct weir_definition *wanted, struct reason *reason)
+// ERR_NOT_FOUND: the subscription does not exist.
+static int check_owner(const struct bookmark *bookmark, struct weir *weir, struct reason *reason)
 {
     const struct weir_result *result = NULL;
     const struct weir_subscription_row *row;
     uint64_t ticket = 0;
-    int err = weir_subscriptions_show(weir, name, NULL, &ticket);
+    int err = weir_subscriptions_show(weir, bookmark->name, NULL, &ticket);
     err = await_result(weir, err, ticket, &result, reason);
-    if (err == ERR_NOT_FOUND) {
-        err = weir_subscriptions_create(weir, name, wanted, NULL, &ticket);
-        return await_result(weir, err, ticket, &result, reason);
-    }
     if (err != 0) {
         return err;
     }
     if (weir_result_subscription(result, &row) != 0) {
         return reason_set(reason, ERR_CORRUPT, "the node's answer cannot be read");
     }
-    if (!has_patterns_of(row->definition, wanted) || !has_patterns_of(wanted, row->definition)) {
-        return reason_set(reason, ERR_INVALID,
-                          "a subscription of that name has other patterns; choose another name, or "
-                          "delete it with `weir subscriptions delete'");
+    const char *key = row->definition->key_attribute;
+    if (key && strcmp(key, owner_of(bookmark).text) == 0) {
+        return 0;
     }
-    err = weir_subscriptions_reset(weir, name, wanted, NULL, &ticket);
+    return reason_set(reason, ERR_INVALID,
+                      "it belongs to another archive, or to a consumer. Choose another name, or "
+                      "if it is no longer needed, run `weir subscriptions delete %s'",
+                      bookmark->name);
+}
+
+int bookmark_check(const struct bookmark *bookmark, struct weir *weir, struct reason *reason)
+{
+    int err = bookmark->name ? check_owner(bookmark, weir, reason) : 0;
+    return err == ERR_NOT_FOUND ? 0 : err;
+}
+
+static int reset_or_create(const struct bookmark *bookmark, struct weir *weir,
+                           const struct weir_definition *wanted, struct reason *reason)
+{
+    const struct weir_result *result = NULL;
+    uint64_t ticket = 0;
+    int err = check_owner(bookmark, weir, reason);
+    if (err != 0 && err != ERR_NOT_FOUND) {
+        return err;
+    }
+    err = err == 0 ? weir_subscriptions_reset(weir, bookmark->name, wanted, NULL, &ticket)
+                   : weir_subscriptions_create(weir, bookmark->name, wanted, NULL, &ticket);
     return await_result(weir, err, ticket, &result, reason);
 }
 
@@ -74,16 +90,19 @@ int bookmark_move(struct bookmark *bookmark, struct weir *weir, const char *curs
     if (!bare) {
         return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
     }
+    const struct owner owner = owner_of(bookmark);
     const struct weir_definition definition = {
         .size = sizeof definition,
         .patterns = bookmark->patterns->texts,
         .patterns_count = bookmark->patterns->count,
+        .key = WEIR_KEY_ATTRIBUTE,
+        .key_attribute = owner.text,
         .start = WEIR_START_CURSOR,
         .start_cursor = bare,
     };
-    int err = reset_or_create(bookmark->name, weir, &definition, reason);
+    int err = reset_or_create(bookmark, weir, &definition, reason);
     if (err == ERR_DENIED) { // a rival may have created it between our two requests
-        err = reset_or_create(bookmark->name, weir, &definition, reason);
+        err = reset_or_create(bookmark, weir, &definition, reason);
     }
     free(bare);
     bookmark->has_failed = err != 0;

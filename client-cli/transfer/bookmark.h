@@ -8,10 +8,15 @@
 struct bookmark {
     const char *name; // NULL: none, and moving it does nothing
     const struct patterns *patterns;
+    const char *archive_id;
     bool has_failed; // the last move
 };
 
 // Resets the subscription to the cursor, or creates it there. Waits for a limited time. Fails with
-// an error of libweir and a reason; ERR_INVALID: a subscription of that name has other patterns.
+// an error of libweir and a reason; ERR_INVALID: the subscription is not this archive's.
 int bookmark_move(struct bookmark *bookmark, struct weir *weir, const char *cursor,
                   struct reason *reason) MUST_CHECK;
+
+// Fails as a move would, but changes nothing.
+int bookmark_check(const struct bookmark *bookmark, struct weir *weir,
+                   struct reason *reason) MUST_CHECK;

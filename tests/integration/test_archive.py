@@ -173,6 +173,28 @@ def a_follower_outlasts_its_node_and_lets_a_policy_remove_what_it_has(folder):
 
 
 @test
+def a_bookmark_belongs_to_one_archive(folder):
+    server, first = setting(folder)
+    second = os.path.join(folder, "second") + "/"
+    options = ("--bookmark", "export.clicks", *CLICKS)
+    policy = ("retention", "set", "/clicks/**", "--done-by", "export.clicks", "--dry-run")
+    server.weir("export", first, *options)
+    server.produce("/clicks/a", "1")
+    says(server.weir("export", second, *options, status=1), "belongs to another archive")
+    expect_equal(os.listdir(second), [], "the files of a refused archive")
+    server.weir("export", second, *CLICKS)
+    for more in (), ("--follow",):
+        says(server.weir("export", second, *options, *more, status=1), "subscriptions delete")
+    expect_equal(server.weir(*policy, "--output", "json").json_lines()[0]["events"], 0)
+    moved = os.path.join(folder, "moved") + "/"
+    os.rename(first, moved)
+    server.weir("export", moved, *options)
+    server.weir("subscriptions", "delete", "export.clicks", "--yes")
+    server.weir("export", second, *options)
+    says(server.weir("export", moved, *options, status=1), "belongs to another archive")
+
+
+@test
 def removed_events_leave_a_mark(folder):
     server, archive = setting(folder)
     server.produce("/clicks/a", "removed before the archive began")
@@ -245,7 +267,7 @@ def an_export_that_does_not_fit_the_archive_is_refused(folder):
     says(server.weir("export", folder + "/", status=1), "is not an archive")
     server.weir("subscriptions", "create", "export.a", "-n", "/a")
     taken = server.weir("export", archive, *CLICKS, "--bookmark", "export.a", status=1)
-    says(taken, "other patterns")
+    says(taken, "belongs to another archive, or to a consumer")
     for arguments in (
         ("export", archive.rstrip("/"), "--follow"),
         ("export", archive, "--bookmark", "export.b"),

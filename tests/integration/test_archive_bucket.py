@@ -36,9 +36,9 @@ def wait_archived(s3, data):
 class Hold:
     """Holds the next such request until the `with` block ends, and then applies the action."""
 
-    def __init__(self, s3, method, key, action=None):
+    def __init__(self, s3, method, key, action=None, skip=0):
         self.reached, self.released, self.action = threading.Event(), threading.Event(), action
-        s3.inject(self.hold, method, key)
+        s3.inject(self.hold, method, key, skip=skip)
 
     def hold(self, _):
         self.reached.set()
@@ -111,6 +111,25 @@ def the_loser_of_a_race_continues_after_the_winner(folder):
             expect("gone" not in loser.stderr.text(), "a notice", loser.stderr.text())
         expect_equal(data_of(events_in(s3)), data)
         expect("gone" not in str(files_of(s3)), "a notice", files_of(s3))
+
+
+@test
+def new_exports_share_a_bookmark_only_if_they_write_one_archive(folder):
+    server = Server(folder)
+    server.produce("/clicks/a", "1")
+    with S3Server() as s3:
+        env = s3.env(WEIR_S3_TIMEOUT_MS="600000")
+        # One export finds its location empty, and then another one creates the bookmark.
+        for name, rival, method, key, status in (
+            ("a", "a", "GET", "^$", 0),
+            ("b", "c", "PUT", "_start", 1),
+        ):
+            options = ("--bookmark", f"export.{name}", *CLICKS)
+            with Hold(s3, method, key, skip=int(method == "GET")) as hold:
+                late = server.weir_start("export", s3.url(name), *options, env=env)
+                hold.wait()
+                server.weir("export", s3.url(rival), *options, env=env)
+            expect_equal(late.wait(LIMIT), status, f"the exit status with rival {rival}")
 
 
 @test
