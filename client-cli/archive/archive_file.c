@@ -10,12 +10,14 @@
 
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/views.h"
+#include "proto/model/accounted.h"
 #include "proto/model/resume_cursor.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json_members.h"
 #include "proto/text/json_writer.h"
 
 #define GONE_HEAD "{\"mark\":\"gone\""
+#define EARLIER_HEAD "{\"mark\":\"earlier\""
 #define REPEATED_HEAD GONE_HEAD ",\"type\":\"repeated\""
 
 enum { DATE_LENGTH = 10, FOLDER_LENGTH = sizeof ARCHIVE_FOLDER_PREFIX - 1 + DATE_LENGTH };
@@ -127,7 +129,6 @@ int archive_file_parse(struct archive_file *file, struct bytes text, struct reas
 {
     struct bytes cluster;
     struct bytes id;
-    struct bytes first;
     struct bytes folder;
     if (text.length == 0 || text.data[text.length - 1] != '\n' ||
         export_mark_read(archive_take_line(&text), &cluster) != EXPORT_MARK_BEGIN ||
@@ -141,7 +142,7 @@ int archive_file_parse(struct archive_file *file, struct bytes text, struct reas
     if ((file->patterns.length == 0) == (file->reads.length == 0) ||
         export_mark_read(archive_take_line(&text), &id) != EXPORT_MARK_ARCHIVE ||
         id.length != sizeof file->id - 1 ||
-        export_mark_read(archive_take_line(&text), &first) != EXPORT_MARK_CURSOR) {
+        export_mark_read(archive_take_line(&text), &file->first_text) != EXPORT_MARK_CURSOR) {
         return reason_set(reason, ERR_CORRUPT, "a mark at its start is missing");
     }
     if (export_mark_read(take_last_line(&text), &file->last_text) != EXPORT_MARK_END ||
@@ -152,7 +153,7 @@ int archive_file_parse(struct archive_file *file, struct bytes text, struct reas
     memcpy(file->id, id.data, id.length);
     file->id[id.length] = '\0';
     file->body = text;
-    int err = parse_cursor(first, &file->first, reason);
+    int err = parse_cursor(file->first_text, &file->first, reason);
     return err != 0 ? err : parse_cursor(file->last_text, &file->last, reason);
 }
 
@@ -164,11 +165,14 @@ int archive_file_append_end(struct buffer *out, uint32_t next_day, const char *c
     return err != 0 ? err : export_mark_append(out, EXPORT_MARK_END, cursor);
 }
 
-int archive_append_gone(struct buffer *out, const struct weir_gone *gone)
+static int append_notice(struct buffer *out, const struct weir_gone *gone, const char *start)
 {
     struct buffer detail = {0};
     struct json_writer to = {.out = out, .err = gone_append_text(&detail, gone)};
-    json_write(&to, GONE_HEAD);
+    json_write(&to, start ? EARLIER_HEAD : GONE_HEAD);
+    if (start) {
+        json_write_field(&to, ",\"cursor\":", bytes_of_text(start));
+    }
     if (!gone->has_others) {
         json_write_field(&to, ",\"pattern\":", bytes_from(gone->names));
     }
@@ -177,6 +181,17 @@ int archive_append_gone(struct buffer *out, const struct weir_gone *gone)
     json_write(&to, "}\n");
     buffer_deinit(&detail);
     return to.err;
+}
+
+int archive_append_gone(struct buffer *out, const struct weir_gone *gone)
+{
+    return append_notice(out, gone, NULL);
+}
+
+int archive_append_earlier(struct buffer *out, const struct weir_gone *gone, const char *start)
+{
+    assert(start);
+    return append_notice(out, gone, start);
 }
 
 static void copy_text(char *to, size_t size, struct bytes text)
@@ -191,6 +206,9 @@ static int take_member(void *context, struct bytes name, struct bytes value)
     struct archive_mark *mark = context;
     if (bytes_equal(name, bytes_of_text("mark"))) {
         mark->is_gone = bytes_equal(value, bytes_of_text("gone"));
+        mark->is_earlier = bytes_equal(value, bytes_of_text("earlier"));
+    } else if (bytes_equal(name, bytes_of_text("cursor"))) {
+        copy_text(mark->cursor, sizeof mark->cursor, value);
     } else if (bytes_equal(name, bytes_of_text("type"))) {
         mark->is_repeated = bytes_equal(value, bytes_of_text("repeated"));
     } else if (bytes_equal(name, bytes_of_text("pattern"))) {
@@ -224,6 +242,19 @@ bool archive_mark_is_passed(const struct archive_mark *mark, const struct versio
     return is_passed;
 }
 
+bool archive_mark_is_accounted(const struct archive_mark *mark, struct bytes accounted)
+{
+    struct version_vector start = {0};
+    struct buffer removals = {0};
+    struct reason reason;
+    bool is_accounted =
+        resume_cursor_parse(bytes_of_text(mark->cursor), &start, &removals, &reason) == 0 &&
+        accounted_includes(accounted, buffer_bytes(&removals));
+    version_vector_deinit(&start);
+    buffer_deinit(&removals);
+    return is_accounted;
+}
+
 int archive_repeat_gone(struct buffer *out, struct bytes lines, struct bytes cursor)
 {
     struct version_vector vector = {0};
@@ -233,10 +264,11 @@ int archive_repeat_gone(struct buffer *out, struct bytes lines, struct bytes cur
         struct archive_mark mark;
         struct bytes line = archive_take_line(&lines);
         struct bytes rest = bytes_of(line.data, line.length + 1);
-        if ((take_text(&rest, REPEATED_HEAD) || take_text(&rest, GONE_HEAD)) &&
+        if ((take_text(&rest, REPEATED_HEAD) || take_text(&rest, GONE_HEAD) ||
+             take_text(&rest, EARLIER_HEAD)) &&
             archive_mark_read(line, &mark) && strlen(mark.at) > strlen("@") &&
             !archive_mark_is_passed(&mark, &vector)) {
-            err = buffer_append(out, bytes_of_text(REPEATED_HEAD));
+            err = buffer_append(out, bytes_of_text(mark.is_earlier ? EARLIER_HEAD : REPEATED_HEAD));
             err = err != 0 ? err : buffer_append(out, rest);
         }
     }

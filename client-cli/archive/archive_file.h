@@ -32,10 +32,11 @@ struct archive_file {
     char id[ARCHIVE_ID_SIZE]; // of the archive: random hexadecimal digits
     struct bytes patterns;    // the lines of these marks
     struct bytes reads;
-    struct bytes body; // the lines of events and `gone` marks
+    struct bytes body; // the lines of events, and of `gone` and `earlier` marks
     struct version_vector first;
     struct version_vector last;
-    struct bytes last_text; // as weir_resume_cursor gave it
+    struct bytes first_text; // as weir_resume_cursor gave them
+    struct bytes last_text;
     uint32_t next_day;
 };
 
@@ -54,17 +55,24 @@ struct bytes archive_take_line(struct bytes *lines);
 // Appends the mark for a notice. ERR_MEMORY.
 int archive_append_gone(struct buffer *out, const struct weir_gone *gone) MUST_CHECK;
 
+// The same for events that were removed before the archive began, at the cursor `start`.
+int archive_append_earlier(struct buffer *out, const struct weir_gone *gone,
+                           const char *start) MUST_CHECK;
+
 // A node reports removed events before the cursor reaches them, perhaps many files earlier. Appends
 // the `gone` marks among the lines whose events the cursor has not passed, as repeated marks for
-// the file that begins there. ERR_MEMORY.
+// the file that begins there, and such `earlier` marks as they are. ERR_MEMORY.
 int archive_repeat_gone(struct buffer *out, struct bytes lines, struct bytes cursor) MUST_CHECK;
 
-// The texts of a `pattern`, `reads` or `gone` mark; "" if it lacks the key or the text is too long.
+// The texts of a `pattern`, `reads`, `gone` or `earlier` mark; "" if it lacks the key or the text
+// is too long.
 struct archive_mark {
     bool is_gone;
+    bool is_earlier;                     // it has the members of a `gone` mark, and `cursor`
     bool is_repeated;                    // the file before this one has the mark too
     char pattern[PATTERN_BYTES_MAX + 1]; // gone: a namespace or a pattern; "": several
     char at[4096];                       // gone: the cursor up to which events are gone
+    char cursor[4096];                   // at which the archive began
     char detail[8192];                   // gone: the notice, for people
 };
 
@@ -73,6 +81,10 @@ bool archive_mark_read(struct bytes line, struct archive_mark *mark_out);
 
 // Whether the cursor has passed all events of a `gone` mark. False if the mark does not tell.
 bool archive_mark_is_passed(const struct archive_mark *mark, const struct version_vector *cursor);
+
+// Whether a reader with these accounted removals (resume_cursor.h) knows those of an `earlier`
+// mark.
+bool archive_mark_is_accounted(const struct archive_mark *mark, struct bytes accounted);
 
 // The keys with which the line of an event begins.
 struct archive_line {

@@ -48,7 +48,8 @@ struct replay {
     struct attribute_match matches[ATTRIBUTE_MATCHES_MAX];
     char time_min[TIMESTAMP_TEXT_LENGTH + 1]; // such texts sort like their times
 
-    bool has_position; // otherwise the first file that is read gives it
+    bool has_position;   // otherwise the first file that is read gives it
+    bool is_from_cursor; // which the user gave, and no file was printed yet
     struct version_vector position;
     struct buffer accounted; // the removals that the position has accounted for
     struct buffer cursor;    // both as text, with a NUL that does not count
@@ -206,6 +207,21 @@ static int on_mark(struct replay *replay, struct bytes line)
     return concerns_us ? tell_gone(replay, mark.detail, " (before they were archived)") : 0;
 }
 
+// A new archive is not told of earlier removals, but a reader with an older cursor has missed them.
+static int tell_earlier(struct replay *replay)
+{
+    int outcome = 0;
+    for (struct bytes lines = replay->archive.file.body; outcome == 0 && lines.length > 0;) {
+        struct archive_mark mark;
+        if (archive_mark_read(archive_take_line(&lines), &mark) && mark.is_earlier &&
+            may_want(replay, mark.pattern) && !archive_mark_is_passed(&mark, &replay->position) &&
+            !archive_mark_is_accounted(&mark, buffer_bytes(&replay->accounted))) {
+            outcome = tell_gone(replay, mark.detail, " (before the archive began)");
+        }
+    }
+    return outcome;
+}
+
 static int fail_at_line(struct replay *replay, struct bytes line, const char *text)
 {
     uint64_t number = 1;
@@ -340,9 +356,14 @@ static int print_file(struct replay *replay)
                             location_of(replay), replay->archive.key);
     }
     int outcome = tell_missing_files(replay);
+    if (outcome == 0 && replay->is_from_cursor) {
+        outcome = tell_earlier(replay);
+        replay->is_from_cursor = false;
+    }
     if (outcome == 0) {
-        replay->has_position = true;
-        outcome = check_memory(replay, version_vector_merge(&replay->position, &file->first));
+        outcome = replay->has_position
+                      ? check_memory(replay, version_vector_merge(&replay->position, &file->first))
+                      : advance_to(replay, file->first_text);
     }
     for (struct bytes lines = file->body; outcome == 0 && lines.length > 0;) {
         outcome = on_line(replay, archive_take_line(&lines));
@@ -555,6 +576,7 @@ static int choose_start(struct replay *replay, struct buffer *last_out)
     if (err == 0 && !replay->has_position && subscribe->start == WEIR_START_CURSOR) {
         err = advance_to(replay, bytes_of_text(subscribe->start_cursor));
     }
+    replay->is_from_cursor = replay->has_position;
     if (!replay->has_position && subscribe->start == WEIR_START_TIME &&
         subscribe->start_time_ms > subscribe->time_min_ms) {
         subscribe->time_min_ms = subscribe->start_time_ms;

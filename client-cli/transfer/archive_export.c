@@ -54,7 +54,7 @@ struct exporter {
     struct archive_name name;
     char *cursor;        // at which it begins
     struct buffer lines; // not compressed yet
-    struct buffer marks; // its `gone` marks
+    struct buffer marks; // its `gone` and `earlier` marks
     size_t repeated;     // bytes at their start that are from earlier files, and not in `lines`
     struct gzip_writer gzip;
     uint64_t compressed; // bytes of text in `gzip`; 0: that has not begun
@@ -179,6 +179,66 @@ static int move_bookmark(struct exporter *exporter)
     return is_final ? err : 0;
 }
 
+static bool is_left_out(const struct exporter *exporter, struct weir_bytes names)
+{
+    return exporter->options->skips_links && link_folder_has(names.data, names.length);
+}
+
+// Appends the notices that a subscription from the empty cursor gets. They precede its first event.
+static int read_earlier(struct exporter *exporter, struct weir *weir, const char *start)
+{
+    const struct weir_subscribe_options options = {
+        .size = sizeof options,
+        .patterns = exporter->options->patterns->texts,
+        .patterns_count = exporter->options->patterns->count,
+        .start = WEIR_START_CURSOR,
+        .start_cursor = "@",
+        .stop = WEIR_STOP_NOW,
+        .limit = 1,
+    };
+    uint64_t subscription;
+    const struct weir_notice *notice;
+    int outcome = weir_subscribe(weir, &options, &subscription);
+    while (outcome == 0 && (outcome = weir_wait_next(weir, -1, &notice)) == 0) {
+        if (notice->kind == WEIR_NOTICE_END) {
+            const struct weir_end *end = notice->end;
+            return end->err == 0 ? 0
+                                 : archive_fail(&exporter->archive, end->err, "%s",
+                                                end->text ? end->text : err_text(end->err));
+        }
+        const struct weir_gone *gone = notice->kind == WEIR_NOTICE_MARK ? notice->mark->gone : NULL;
+        if (gone && (gone->has_others || !is_left_out(exporter, gone->names)) &&
+            (archive_append_earlier(&exporter->lines, gone, start) != 0 ||
+             archive_append_earlier(&exporter->marks, gone, start) != 0)) {
+            return check_memory(exporter, ERR_MEMORY);
+        }
+    }
+    return outcome > 0 ? ERR_CLOSED
+                       : archive_fail(&exporter->archive, outcome, "%s", weir_reason_text(weir));
+}
+
+// Notes the removals from before the archive, for readers with an older cursor. This needs another
+// connection to the same node: with --on-gone fail, ours gets no notices.
+static int note_earlier(struct exporter *exporter, const char *start)
+{
+    if (!strchr(start, RESUME_CURSOR_SEPARATOR)) {
+        return 0; // the node has never removed anything
+    }
+    const char *address = weir_address(exporter->weir);
+    struct weir_options options = {.reconnect = WEIR_RECONNECT_NEVER, .cluster = exporter->cluster};
+    struct cli cli = *exporter->cli;
+    struct weir *weir = NULL;
+    cli.connection.fails_on_gone = false;
+    if (address && address[0]) {
+        options.addresses = &address;
+        options.addresses_count = 1;
+    }
+    int err = cli_open_with(&cli, &options, &weir) == 0 ? read_earlier(exporter, weir, start)
+                                                        : ERR_CONNECT;
+    weir_free(weir);
+    return err;
+}
+
 // `_start` waits for the day of the first event. Its cursor passes no event, but has the accounted
 // removals, so an export that continues there is told of all later ones.
 static int put_start(struct exporter *exporter, uint32_t day)
@@ -189,7 +249,10 @@ static int put_start(struct exporter *exporter, uint32_t day)
         asprintf(&cursor, "@%s", strchrnul(text, RESUME_CURSOR_SEPARATOR)) < 0) {
         return check_memory(exporter, ERR_MEMORY);
     }
-    int outcome = put_file(exporter, cursor, day);
+    int outcome = note_earlier(exporter, cursor);
+    if (outcome == 0) {
+        outcome = put_file(exporter, cursor, day);
+    }
     free(cursor);
     return outcome != 0 ? outcome : move_bookmark(exporter);
 }
@@ -252,11 +315,6 @@ static int commit_if_needed(struct exporter *exporter)
 }
 
 // --- Notices -----------------------------------------------------------------------------------
-
-static bool is_left_out(const struct exporter *exporter, struct weir_bytes names)
-{
-    return exporter->options->skips_links && link_folder_has(names.data, names.length);
-}
 
 // An event must not lie in a folder before its day, unless its clock was ahead.
 static int reach_day(struct exporter *exporter, const struct weir_event *event)

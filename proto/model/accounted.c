@@ -55,3 +55,20 @@ int accounted_decode(struct bytes encoded, uint32_t filter_hash, struct accounte
     out->losses = load_be32(encoded.data + 4);
     return version_vector_decode(&rest, &out->removals);
 }
+
+static bool decode_any(struct bytes encoded, struct accounted *out)
+{
+    return accounted_is_well_formed(encoded) &&
+           accounted_decode(encoded, load_be32(encoded.data), out) == 0;
+}
+
+bool accounted_includes(struct bytes encoded, struct bytes other)
+{
+    struct accounted all = {0};
+    struct accounted part = {0};
+    bool includes = decode_any(encoded, &all) && (other.length == 0 || decode_any(other, &part)) &&
+                    version_vector_includes(&all.removals, &part.removals);
+    accounted_deinit(&all);
+    accounted_deinit(&part);
+    return includes;
+}

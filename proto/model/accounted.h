@@ -29,6 +29,10 @@ int accounted_encode(const struct accounted *accounted, uint32_t filter_hash,
 
 bool accounted_is_well_formed(struct bytes encoded);
 
+// Whether the bytes account for all removals of `other`, whatever their filters. False if `encoded`
+// is not well formed, or memory is short.
+bool accounted_includes(struct bytes encoded, struct bytes other);
+
 // Reads the bytes into an empty `out`. It stays empty if they are empty, or belong to another
 // filter, whose reader was not told of this filter's losses. ERR_INVALID, ERR_MEMORY.
 int accounted_decode(struct bytes encoded, uint32_t filter_hash, struct accounted *out) MUST_CHECK;

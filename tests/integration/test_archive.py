@@ -234,6 +234,29 @@ def an_export_that_lacks_its_first_file_is_told_of_removals_since_its_start(fold
 
 
 @test
+def a_cursor_from_before_the_archive_is_told_of_earlier_removals(folder):
+    times = [f"{day_of(days)}T12:00:00.000Z" for days in (9, 9, 8, 7, 7)]
+    server, archive = node_with_times(folder, *times, last_name="/clicks/b")
+    old, new = (("--cursor-file", os.path.join(folder, name)) for name in ("old", "new"))
+    server.produce("/other", "so that each cursor accounts for some removal")
+    remove(server, "/other")
+    server.weir("consume", *CLICKS, *old, "--limit", "1")
+    remove(server, "/clicks/b")
+    server.weir("export", archive, *CLICKS, "--on-gone", "fail")
+    for start in ("--from", "@1.1"), old:
+        says(replay(server, archive, *start, "--on-gone", "fail", status=GONE), "/clicks/b")
+        told = replay(server, archive, *start)
+        expect_equal((told.lines, told.stderr.count("the archive began")), (list("234"), 1))
+    replay(server, archive, "--from", "@1.1", "-n", "/clicks/a", "--on-gone", "fail")
+    for data in "1234":  # a replay that began at the archive's start has missed nothing
+        result = replay(server, archive, *new, "--limit", "1", "--on-gone", "fail")
+        expect_equal(result.lines, [data])
+    for key in "_start", keys(archive)[0]:
+        os.remove(os.path.join(archive, key))
+    says(replay(server, archive, "--from", "@3.1"), "the archive began")
+
+
+@test
 def a_reader_that_starts_after_a_mark_but_before_its_events_is_told(folder):
     times = [f"{day_of(days)}T12:00:00.000Z" for days in (9, 8, 7, 6, 6)]
     server, archive = node_with_times(folder, *times, last_name="/clicks/b")

@@ -113,6 +113,7 @@ TABLE = {
     "client-cli/common": PROGRAM + ["proto/model/number_range.h"],  # notices name numbers
     "client-cli/archive": COMMAND
     + ["client-cli/bucket/bucket.h"]
+    + ["proto/model/accounted.h"]  # whether a reader knows of earlier removals
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # files end at cursors
     "client-cli/bench": COMMAND,
     "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
