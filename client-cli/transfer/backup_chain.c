@@ -45,6 +45,29 @@ int backup_chain_catch_up(struct backup_chain *chain, struct reason *reason)
     return 0;
 }
 
+int backup_chain_check(const struct backup_chain *chain, bool lists, struct reason *reason)
+{
+    uint64_t generation = chain->head.generation;
+    uint64_t number = 1;
+    if (chain->head.number == 0) {
+        return 0;
+    }
+    int outcome = backup_object_probe(chain->bucket, generation, number, reason);
+    if (outcome == 0 && chain->head.number > 1) {
+        number = chain->head.number;
+        outcome = backup_object_probe(chain->bucket, generation, number, reason);
+    }
+    if (outcome == 0 && lists) {
+        struct backup_extent extent = {0};
+        outcome = backup_extent_scan(chain->bucket, generation, &extent, reason);
+        number = extent.missing;
+        outcome = outcome == 0 && number != 0 ? BUCKET_MISSING : outcome;
+    }
+    return outcome == BUCKET_MISSING
+               ? backup_object_missing(chain->bucket, generation, number, reason)
+               : outcome;
+}
+
 int backup_chain_rewind(struct backup_chain *chain)
 {
     buffer_deinit(&chain->pending);

@@ -29,6 +29,11 @@ void backup_chain_deinit(struct backup_chain *chain);
 // object in between is missing.
 int backup_chain_catch_up(struct backup_chain *chain, struct reason *reason) MUST_CHECK;
 
+// Checks that the first and the last object still exist; if `lists`, also those between them.
+// ERR_CORRUPT names a missing one.
+int backup_chain_check(const struct backup_chain *chain, bool lists,
+                       struct reason *reason) MUST_CHECK;
+
 // Drops the pending chunks, and makes `list` that of the last object. ERR_MEMORY.
 int backup_chain_rewind(struct backup_chain *chain) MUST_CHECK;
 

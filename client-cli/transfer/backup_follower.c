@@ -28,7 +28,7 @@
 
 enum {
     IDLE_MS = 10 * 60 * 1000, // between points without new events
-    REVIEW_MS = 3600 * 1000,  // between checks that the first object still exists
+    REVIEW_MS = 3600 * 1000,  // between checks that all objects still exist
     COMPARE_MS = 60 * 1000,   // between comparisons with members that have problems
     RETRY_MS_MIN = 100,
     RETRY_MS_MAX = 10 * 1000,
@@ -136,30 +136,6 @@ static int abandon_if_damaged(struct follower *follower, const struct backup_cha
     return 0;
 }
 
-// Learns the cluster of a backup whose newest generation is damaged, from any readable object.
-static int find_owner(struct follower *follower, const struct backup_generations *generations,
-                      struct reason *reason)
-{
-    int err = ERR_CORRUPT;
-    for (size_t i = generations->count; err == ERR_CORRUPT && i > 0; i--) {
-        uint64_t generation = generations->numbers[i - 1];
-        struct backup_extent extent = {0};
-        struct backup_head head;
-        err = backup_extent_scan(follower->bucket, generation, &extent, reason);
-        if (err) {
-            return err;
-        }
-        const uint64_t numbers[] = {extent.last, 1};
-        err = ERR_CORRUPT;
-        for (size_t j = 0; err == ERR_CORRUPT && j < sizeof numbers / sizeof numbers[0]; j++) {
-            backup_list_deinit(&follower->owner);
-            err = backup_object_read(follower->bucket, generation, numbers[j], &head,
-                                     &follower->owner, reason);
-        }
-    }
-    return err == ERR_CORRUPT ? 0 : err;
-}
-
 // Opens the newest generation, and the one that it is to replace if it has no point yet.
 static int open_chains(struct follower *follower, const struct backup_generations *generations,
                        struct reason *reason)
@@ -170,7 +146,8 @@ static int open_chains(struct follower *follower, const struct backup_generation
     int err = backup_chain_catch_up(current, reason);
     if (err == ERR_CORRUPT) {
         err = abandon_if_damaged(follower, current, err, reason);
-        return err ? err : find_owner(follower, generations, reason);
+        return err ? err
+                   : backup_owner_find(follower->bucket, generations, &follower->owner, reason);
     }
     if (err || current->head.first_ms != 0 || count < 2) {
         return err;
@@ -223,41 +200,37 @@ static int read_location(struct follower *follower, struct reason *reason)
     return err;
 }
 
-static int has_first_object(struct follower *follower, uint64_t generation, bool *has_out,
-                            struct reason *reason)
-{
-    struct buffer start = {0};
-    int outcome =
-        bucket_get_start(follower->bucket, backup_key(generation, 1).text, 1, &start, reason);
-    buffer_deinit(&start);
-    *has_out = outcome == 0;
-    return outcome == BUCKET_MISSING ? 0 : outcome;
-}
-
-// Whether a rival has begun a newer generation, or the current one was deleted. After a long
-// pause both may have happened, and a put would then succeed where nobody can restore it.
+// Whether a rival has begun a newer generation, or objects were deleted. After a long pause both
+// may have happened, and a put would then succeed where nobody can restore it.
 static int is_outdated(struct follower *follower, bool *is_outdated_out, struct reason *reason)
 {
-    const struct backup_head *head = &follower->current.head;
     uint64_t pause_ms = moment_now_ms() - follower->looked_ms;
-    *is_outdated_out = !is_open(&follower->current) || pause_ms > REVIEW_MS;
-    if (*is_outdated_out) {
+    *is_outdated_out = true;
+    if (!is_open(&follower->current) || pause_ms > REVIEW_MS) {
         return 0;
     }
-    uint64_t newer = newest_chain(follower)->head.generation + 1;
-    int err = has_first_object(follower, newer, is_outdated_out, reason);
-    bool is_due =
-        instant_reached(follower->review_at, clock_now()) || follower->plan->keep_ms < REVIEW_MS;
-    if (err || *is_outdated_out || head->number == 0 || !is_due) {
-        return err;
+    const struct backup_chain *newest = newest_chain(follower);
+    int outcome = backup_object_probe(follower->bucket, newest->head.generation + 1, 1, reason);
+    if (outcome != BUCKET_MISSING) {
+        return outcome;
     }
-    bool has_first = false;
-    err = has_first_object(follower, head->generation, &has_first, reason);
-    *is_outdated_out = !has_first;
-    if (!err) {
+    bool reviews = instant_reached(follower->review_at, clock_now());
+    int err = backup_chain_check(newest, reviews, reason);
+    if (err == ERR_CORRUPT) {
+        cli_say("%s: something has deleted objects of this backup, and the points that need them "
+                "are lost",
+                reason->text);
+        close_chains(follower);
+        bucket_close(follower->bucket); // a directory may have been deleted too
+        follower->bucket = NULL;
+    } else if (!err && newest != &follower->current) {
+        err = backup_chain_check(&follower->current, reviews, reason); // a rival may delete it
+    }
+    if (!err && reviews) {
         follower->review_at = instant_add(clock_now(), duration_ms(REVIEW_MS));
     }
-    return err;
+    *is_outdated_out = err != 0;
+    return err == ERR_CORRUPT ? 0 : err;
 }
 
 // Whether to leave the chain to another process, which has added objects since the last run.
@@ -291,11 +264,10 @@ static int prepare_chains(struct follower *follower)
     struct reason reason = {0};
     uint64_t now_ms = moment_now_ms();
     bool must_read = false;
-    int err = 0;
-    if (!follower->bucket) {
+    int err = is_outdated(follower, &must_read, &reason);
+    if (!err && !follower->bucket) {
         err = bucket_open(follower->cli, plan->location, &plan->bucket, &follower->bucket, &reason);
     }
-    err = err ? err : is_outdated(follower, &must_read, &reason);
     if (!err && must_read) {
         err = read_location(follower, &reason);
     }

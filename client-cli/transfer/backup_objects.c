@@ -178,6 +178,15 @@ static int judge(struct bucket *bucket, uint64_t generation, uint64_t number, in
                       outcome == ERR_CORRUPT ? "is damaged" : "cannot be read", why.text);
 }
 
+int backup_object_probe(struct bucket *bucket, uint64_t generation, uint64_t number,
+                        struct reason *reason)
+{
+    struct buffer start = {0};
+    int outcome = bucket_get_start(bucket, backup_key(generation, number).text, 1, &start, reason);
+    buffer_deinit(&start);
+    return outcome;
+}
+
 int backup_head_read(struct bucket *bucket, uint64_t generation, uint64_t number,
                      struct backup_head *head_out, struct reason *reason)
 {
@@ -212,6 +221,28 @@ int backup_object_read(struct bucket *bucket, uint64_t generation, uint64_t numb
         backup_list_deinit(list_out);
     }
     return err;
+}
+
+int backup_owner_find(struct bucket *bucket, const struct backup_generations *generations,
+                      struct backup_list *list_out, struct reason *reason)
+{
+    int err = ERR_CORRUPT;
+    for (size_t i = generations->count; err == ERR_CORRUPT && i > 0; i--) {
+        uint64_t generation = generations->numbers[i - 1];
+        struct backup_extent extent = {0};
+        struct backup_head head;
+        err = backup_extent_scan(bucket, generation, &extent, reason);
+        if (err) {
+            return err;
+        }
+        const uint64_t numbers[] = {extent.last, 1};
+        err = ERR_CORRUPT;
+        for (size_t j = 0; err == ERR_CORRUPT && j < sizeof numbers / sizeof numbers[0]; j++) {
+            backup_list_deinit(list_out);
+            err = backup_object_read(bucket, generation, numbers[j], &head, list_out, reason);
+        }
+    }
+    return err == ERR_CORRUPT ? 0 : err;
 }
 
 // --- Finding a point ---------------------------------------------------------------------------

@@ -48,6 +48,10 @@ int backup_extent_scan(struct bucket *bucket, uint64_t generation, struct backup
 int backup_object_missing(struct bucket *bucket, uint64_t generation, uint64_t number,
                           struct reason *reason);
 
+// Returns 0 if the object exists, and otherwise BUCKET_MISSING.
+int backup_object_probe(struct bucket *bucket, uint64_t generation, uint64_t number,
+                        struct reason *reason) MUST_CHECK;
+
 // Reads only the head of an object.
 int backup_head_read(struct bucket *bucket, uint64_t generation, uint64_t number,
                      struct backup_head *head_out, struct reason *reason) MUST_CHECK;
@@ -56,6 +60,11 @@ int backup_head_read(struct bucket *bucket, uint64_t generation, uint64_t number
 int backup_object_read(struct bucket *bucket, uint64_t generation, uint64_t number,
                        struct backup_head *head_out, struct backup_list *list_out,
                        struct reason *reason) MUST_CHECK;
+
+// Reads the list of any readable object, which names the cluster of a damaged backup. Replaces
+// *list_out, which stays empty if there is no such object.
+int backup_owner_find(struct bucket *bucket, const struct backup_generations *generations,
+                      struct backup_list *list_out, struct reason *reason) MUST_CHECK;
 
 // Finds the latest point whose time is at most `until_ms`. ERR_NOT_FOUND: there is none. With
 // ERR_CORRUPT, *point_out is the latest point before the damage; its `point` is 0 if there is none.

@@ -73,6 +73,35 @@ def a_follower_outlasts_its_node_and_restores_the_time_before_a_removal(folder):
 
 
 @test
+def a_follower_begins_again_when_its_objects_are_deleted(folder):
+    node, path = start(folder)
+    follower, produced = follow(node, path), []
+
+    def add_event():
+        produced.append(str(len(produced)))
+        node.produce("/a", produced[-1])
+        wait_for_backup(node, path)
+
+    add_event()
+    for count, name in enumerate(("000001/0000000001", "000002"), 1):
+        add_event()
+        follower.signal(signal.SIGSTOP)
+        if name == "000002":
+            shutil.rmtree(path)
+        else:
+            os.remove(os.path.join(path, name))
+        follower.signal(signal.SIGCONT)
+        follower.stderr.wait(
+            lambda n=count: follower.stderr.text().count("has deleted") >= n, "a warning", LONG
+        )
+        if name != "000002":
+            follower.stderr.wait_line("point 000002/", LONG)
+            shutil.rmtree(os.path.join(path, "000001"), ignore_errors=True)
+    wait_until(lambda: [row["state"] for row in generations(path)][-1:] == ["ok"], "a point", LONG)
+    expect_equal(data(restored_events(folder, path)), produced, "events")
+
+
+@test
 def a_restore_names_its_point_and_warns_of_what_it_undoes(folder):
     node, path = start(folder)
     new = os.path.join(folder, "new")
