@@ -31,6 +31,7 @@ struct bucket_options {
     bool writes;         // create the directory, or check that the store has conditional puts
     bool is_private;     // only the owner may read new files and directories
     bool follows;        // once open, retry through an outage without end, and say so on stderr
+    bool is_retried;     // once open, the caller tries again after ERR_CONNECT, so give no advice
     bool bypasses_cache; // read the files of a directory from the disk, not from the page cache
 };
 

@@ -167,6 +167,9 @@ static int run_request(struct bucket *bucket, const struct s3_request *request, 
             return outcome;
         }
         uint32_t attempts_max = bucket->ignores_signal ? ATTEMPTS_QUIET : s3->attempts_max;
+        if (attempt >= attempts_max && bucket->options.is_retried && bucket->is_open) {
+            return reason_set(reason, outcome, "%s", why.text);
+        }
         if (attempt >= attempts_max && !(bucket->options.follows && s3->has_answered)) {
             return reason_set(reason, outcome, "%s; gave up: check %s, and run the command again",
                               why.text,

@@ -289,6 +289,7 @@ static int run_backup(struct cli *cli, int argc, char **argv)
         return add_files(cli, &options);
     }
     plan->bucket.writes = plan->bucket.is_private = true;
+    plan->bucket.is_retried = plan->follows;
     return backup_follow(cli, plan);
 }
 

@@ -89,7 +89,8 @@ static struct backup_chain *newest_chain(struct follower *follower)
 
 static int store_failed(struct follower *follower, int err, const struct reason *reason)
 {
-    follower->ending = err == ERR_CONNECT ? ENDING_PLAIN : ENDING_REFUSED;
+    // If the store has never answered, its address is probably wrong.
+    follower->ending = err == ERR_CONNECT && follower->bucket ? ENDING_PLAIN : ENDING_REFUSED;
     return bucket_failed(follower->cli, err, reason);
 }
 

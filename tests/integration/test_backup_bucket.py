@@ -15,13 +15,13 @@ from backups import (
     restored_events, run_restore, time_text, verified,
 )  # fmt: skip
 from cluster import Cluster, secret_env
-from s3_server import S3Server
+from s3_server import S3Server, store_env
 from weir_test import (
     READY, SERVER, Process, Server, expect, expect_equal, free_port, main, run_weir, slow_test,
     test, test_seed, wait_until,
 )  # fmt: skip
 
-FAILED, NOT_FOUND, NOT_REACHED = 1, 5, 9
+FAILED, CANNOT_CONNECT, NOT_FOUND, NOT_REACHED = 1, 3, 5, 9
 LONG = 60
 URL = "s3://acme/weir"
 
@@ -51,6 +51,7 @@ def a_follower_outlasts_the_store_and_a_rival(folder):
         follower.stderr.wait_line("has stopped following", LONG)
         s3.heal()
         follower.stderr.wait_line("following: ", LONG)
+        expect("run the command again" not in follower.stderr.text(), "the advice is wrong")
         for action in (403, "close", "stored_then_close"):
             fault = s3.inject(action, "PUT")
             node.produce("/a", str(action))
@@ -76,6 +77,13 @@ def a_follower_outlasts_the_store_and_a_rival(folder):
         s3.objects["weir/000002/0000000002"] = b""
         result = run_weir("backup", "--list", URL, env=env, status=FAILED)
         expect("lifecycle rule" in result.stderr, "the likely cause is not named", result)
+
+
+@test
+def a_follower_ends_if_the_store_has_never_answered(folder):
+    env = {**store_env(f"http://127.0.0.1:{free_port()}"), "AWS_MAX_ATTEMPTS": "1"}
+    result = Server(folder).weir("backup", URL, "--follow", env=env, status=CANNOT_CONNECT)
+    expect("check AWS_ENDPOINT_URL" in result.stderr, "no remedy", result)
 
 
 @test
