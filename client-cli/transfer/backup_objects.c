@@ -203,6 +203,22 @@ int backup_head_read(struct bucket *bucket, uint64_t generation, uint64_t number
     return judge(bucket, generation, number, outcome, reason);
 }
 
+static int take_chunks(struct bytes object, struct bytes chunks, struct backup_list *seen,
+                       uint64_t *events_out, struct reason *reason)
+{
+    for (struct bytes rest = chunks; rest.length > 0;) {
+        struct chunk_header header;
+        struct reason why = {0};
+        size_t offset = object.length - rest.length;
+        int err = backup_take_chunk(seen, &rest, &header, &why);
+        if (err) {
+            return reason_set(reason, err, "the chunk at byte %zu: %s", offset, why.text);
+        }
+        *events_out += chunk_events(&header);
+    }
+    return 0;
+}
+
 int backup_object_read(struct bucket *bucket, uint64_t generation, uint64_t number,
                        struct backup_head *head_out, struct backup_list *list_out,
                        struct reason *reason)
@@ -213,6 +229,12 @@ int backup_object_read(struct bucket *bucket, uint64_t generation, uint64_t numb
     int outcome = bucket_get(bucket, backup_key(generation, number).text, &object, reason);
     if (outcome == 0) {
         outcome = backup_object_parse(buffer_bytes(&object), head_out, list_out, &chunks, reason);
+    }
+    if (outcome == 0) {
+        struct backup_list seen = {0};
+        uint64_t events = 0;
+        outcome = take_chunks(buffer_bytes(&object), chunks, &seen, &events, reason);
+        backup_list_deinit(&seen);
     }
     buffer_deinit(&object);
     outcome = outcome ? outcome : check_name(head_out, generation, number, reason);
@@ -324,19 +346,11 @@ int backup_point_find(struct bucket *bucket, uint64_t until_ms, struct backup_he
 static int check_chunks(struct bytes object, struct bytes chunks, const struct backup_list *list,
                         struct backup_list *seen, uint64_t *events_out, struct reason *reason)
 {
-    for (struct bytes rest = chunks; rest.length > 0;) {
-        struct chunk_header header;
-        struct reason why = {0};
-        size_t offset = object.length - rest.length;
-        int err = backup_take_chunk(seen, &rest, &header, &why);
-        if (err) {
-            return reason_set(reason, err, "the chunk at byte %zu: %s", offset, why.text);
-        }
-        *events_out += chunk_events(&header);
+    int err = take_chunks(object, chunks, seen, events_out, reason);
+    if (err || backup_list_has_same_strands(list, seen)) {
+        return err;
     }
-    return backup_list_has_same_strands(list, seen)
-               ? 0
-               : reason_set(reason, ERR_CORRUPT, "it does not continue the objects before it");
+    return reason_set(reason, ERR_CORRUPT, "it does not continue the objects before it");
 }
 
 int backup_objects_walk(struct bucket *bucket, uint64_t generation, uint64_t last,

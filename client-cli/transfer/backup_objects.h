@@ -56,7 +56,8 @@ int backup_object_probe(struct bucket *bucket, uint64_t generation, uint64_t num
 int backup_head_read(struct bucket *bucket, uint64_t generation, uint64_t number,
                      struct backup_head *head_out, struct reason *reason) MUST_CHECK;
 
-// Reads the head and the list of an object. *list_out must be empty, and stays so on failure.
+// Reads the head and the list of an object, and checks the checksums of its chunks. *list_out must
+// be empty, and stays so on failure.
 int backup_object_read(struct bucket *bucket, uint64_t generation, uint64_t number,
                        struct backup_head *head_out, struct backup_list *list_out,
                        struct reason *reason) MUST_CHECK;

@@ -161,23 +161,40 @@ static int summarize_point(const struct cli *cli, struct bucket *bucket, enum fo
     return status;
 }
 
+static int report_replaced(const struct reason *reason, const struct backup_head *intact,
+                           uint64_t whole)
+{
+    cli_say("%s. Generation %" PRIu64 " is whole and replaces that generation, which `weir backup' "
+            "deletes after the time of --keep",
+            reason->text, whole);
+    if (intact->point != 0) {
+        cli_say("its points up to %s can be restored", backup_time(intact->point_ms).text);
+    }
+    return STATUS_FAILURE;
+}
+
+// The newest generation comes first, because it decides what to do about damage in older ones.
 static int verify_objects(const struct cli *cli, struct bucket *bucket, enum format format)
 {
     struct backup_generations generations = {0};
     struct backup_head newest = {0};
+    uint64_t whole = 0; // the newest intact generation with a point that is not partial
     struct reason reason = {0};
     int err = backup_generations_require(bucket, &generations, &reason);
     int status = err ? bucket_failed(cli, err, &reason) : 0;
-    for (size_t i = 0; (!err || err == ERR_CORRUPT) && i < generations.count; i++) {
+    for (size_t i = generations.count; (!err || err == ERR_CORRUPT) && i > 0; i--) {
         struct backup_head intact;
-        err = verify_generation(cli, bucket, generations.numbers[i], i + 1 == generations.count,
-                                &intact, &reason);
-        if (err) {
+        uint64_t generation = generations.numbers[i - 1];
+        err = verify_generation(cli, bucket, generation, i == generations.count, &intact, &reason);
+        if (err == ERR_CORRUPT && whole != 0) {
+            status = report_replaced(&reason, &intact, whole);
+        } else if (err) {
             status = backup_objects_failed(cli, err, &reason, &intact);
         } else if (status != 0) {
-            cli_say("generation %" PRIu32 " is whole", generations.numbers[i]);
+            cli_say("generation %" PRIu64 " is whole", generation);
         }
-        newest = intact.point != 0 ? intact : newest;
+        whole = whole == 0 && !err && intact.first_ms != 0 ? generation : whole;
+        newest = newest.point == 0 ? intact : newest;
     }
     backup_generations_deinit(&generations);
     return status != 0 ? status : summarize_point(cli, bucket, format, &newest);
@@ -210,6 +227,7 @@ struct showing {
     size_t rows;
     struct backup_head newest; // names the point that a restore would take
     bool is_damaged;           // that point cannot be restored
+    struct reason damage;      // of the newest generation that has any
 };
 
 static struct backup_time time_or_none(uint64_t ms, enum format format)
@@ -232,7 +250,7 @@ static void add_row(struct showing *showing, const struct backup_head *head, boo
     const char *state = is_damaged         ? "damaged"
                         : head->point == 0 ? "unfinished"
                         : head->is_partial ? "partial"
-                                           : "ok";
+                                           : "complete";
     if (head->point != 0 || is_damaged) {
         showing->newest = *head;
         showing->is_damaged = is_damaged;
@@ -281,7 +299,7 @@ static int show_files(struct showing *showing, const char *path, struct reason *
     return err;
 }
 
-// A damaged generation is shown up to the object before the damage.
+// Reads only the last object. A damaged generation is shown up to the object before the damage.
 static int show_generation(struct showing *showing, struct bucket *bucket, uint64_t generation,
                            struct reason *reason)
 {
@@ -292,13 +310,15 @@ static int show_generation(struct showing *showing, struct bucket *bucket, uint6
         return err;
     }
     uint64_t number = extent.missing != 0 ? extent.missing : extent.last;
-    err = backup_head_read(bucket, generation, number, &head, reason);
+    struct backup_list list = {0};
+    err = backup_object_read(bucket, generation, number, &head, &list, reason);
+    backup_list_deinit(&list);
     if (err == ERR_CORRUPT) {
         struct reason ignored = {0};
         if (backup_head_read(bucket, generation, number - 1, &head, &ignored) != 0) {
             head = (struct backup_head){.generation = generation};
         }
-        (void)backup_objects_failed(showing->cli, err, reason, &head);
+        showing->damage = *reason;
     } else if (err) {
         return err;
     }
@@ -315,6 +335,9 @@ static int show_objects(struct showing *showing, const char *location,
     err = err ? err : backup_generations_require(bucket, &generations, reason);
     for (size_t i = 0; !err && i < generations.count; i++) {
         err = show_generation(showing, bucket, generations.numbers[i], reason);
+    }
+    if (!err && showing->is_damaged) {
+        (void)backup_objects_failed(showing->cli, ERR_CORRUPT, &showing->damage, &showing->newest);
     }
     backup_generations_deinit(&generations);
     bucket_close(bucket);
@@ -351,6 +374,9 @@ int backup_show(const struct cli *cli, const char *location, const struct bucket
     int err = backup_has_objects(location) ? show_objects(&showing, location, options, &reason)
                                            : show_files(&showing, location, &reason);
     int status = err ? files_failed(cli, err, &reason) : output_end(&showing.output, showing.err);
+    if (status == 0 && showing.output.is_terminal && format != FORMAT_JSON) {
+        cli_remark(cli, "only `weir backup --verify' checks the contents of all objects");
+    }
     output_deinit(&showing.output);
     if (status != 0 || showing.is_damaged) {
         return status != 0 ? status : STATUS_FAILURE;

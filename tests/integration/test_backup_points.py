@@ -97,7 +97,7 @@ def a_follower_begins_again_when_its_objects_are_deleted(folder):
         if name != "000002":
             follower.stderr.wait_line("point 000002/", LONG)
             shutil.rmtree(os.path.join(path, "000001"), ignore_errors=True)
-    wait_until(lambda: [row["state"] for row in generations(path)][-1:] == ["ok"], "a point", LONG)
+    wait_until(lambda: "complete" in str(generations(path)[-1:]), "a point", LONG)
     expect_equal(data(restored_events(folder, path)), produced, "events")
 
 
@@ -125,7 +125,7 @@ def a_list_fails_when_the_last_point_is_stale(folder):
     last = add_point(node, path)
     (row,) = generations(path)
     expected = {"generation": 1, "first_point": first, "last_point": last["timestamp"]}
-    expect_equal(row, {**expected, "objects": 2, "bytes": last["bytes"], "state": "ok"}, "row")
+    expect_equal(row, {**expected, "objects": 2, "bytes": last["bytes"], "state": "complete"})
     files = os.path.join(folder, "files")
     node.weir("backup", files)
     for location in (path, files):
@@ -273,6 +273,7 @@ def damage_is_named_with_the_last_point_before_it(folder):
         (2, first, "is damaged: it is a copy of 000001/0000000001"),
         (3, flip(30), "is damaged: its head"),
         (3, flip(300), "is damaged: its list"),
+        (3, flip(-1), "is damaged: the chunk at byte"),
         (3, lambda old: old[:-1], "bytes instead of"),
     ):
         shutil.rmtree(path, ignore_errors=True)
@@ -287,11 +288,17 @@ def damage_is_named_with_the_last_point_before_it(folder):
         said = (name, cause, f"--until {times[number - 2]}", "--renew now")
         expect_said(run_weir("backup", "--verify", path, status=FAILED), *said)
         expect_said(run_restore(path, new, status=FAILED), *said)
-        if not change:
+        if not change or number == 3:
             expect_said(run_weir("backup", "--list", path, status=FAILED), *said)
+        if not change:
             expect_equal(data(restored_events(folder, path, "--until", times[0])), ["0"], "events")
     expect_said(node.weir("backup", path), "bytes instead of", "beginning generation 2")
     expect_equal(data(restored_events(folder, path)), ["0", "1", "2"], "events")
+    expect_equal([row["state"] for row in generations(path)], ["damaged", "complete"], "states")
+    expect_equal(run_weir("backup", "--list", path).stderr, "", "the advice after a renewal")
+    result = run_weir("backup", "--verify", path, status=FAILED)
+    expect_said(result, "bytes instead of", "Generation 2 is whole")
+    expect("--renew now" not in result.stderr, "the remedy is advised again", result)
 
 
 @slow_test
@@ -306,7 +313,7 @@ def an_unfinished_generation_is_continued_and_not_restored(folder):
     expect(others and head["point"] == 0, "the first object is a point", head)
     for name in others:
         os.remove(name)
-    expect_equal([row["state"] for row in generations(path)], ["ok", "unfinished"], "states")
+    expect_equal([row["state"] for row in generations(path)], ["complete", "unfinished"], "states")
     until = time_text(head["time"])
     expect_said(run_restore(path, path + "-new", "--until", until), "from generation 1")
     added = add_point(node, path, "--keep", "0s")
