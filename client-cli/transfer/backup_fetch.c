@@ -19,6 +19,7 @@ enum { STRANDS_AT_ONCE = 4, ROUNDS_MAX = 16 };
 
 struct strand {
     uint16_t actor;
+    uint64_t from;  // where the backup ended at first
     uint64_t up_to; // the end of a produce
     uint64_t ticket;
 };
@@ -46,6 +47,7 @@ static int refuse_strand(struct backup_fetch *fetch, const struct strand *strand
     fetch->obstacle = BACKUP_NODE_DIFFERS;
     fetch->broken.actor = strand->actor;
     fetch->broken.last = held_up_to(fetch, strand->actor);
+    fetch->has_continued = fetch->broken.last > strand->from;
     return STATUS_FAILURE;
 }
 
@@ -158,7 +160,9 @@ static int fetch_vector(struct backup_fetch *fetch, const struct version_vector 
         for (; count < STRANDS_AT_ONCE && next < vector->count; next++) {
             const struct version_entry *entry = &vector->entries[next];
             if (held_up_to(fetch, entry->actor) < entry->counter) {
-                strands[count] = (struct strand){.actor = entry->actor, .up_to = entry->counter};
+                strands[count] = (struct strand){.actor = entry->actor,
+                                                 .from = held_up_to(fetch, entry->actor),
+                                                 .up_to = entry->counter};
                 int status = ask_strand(fetch, &strands[count++]);
                 if (status != 0) {
                     return status;

@@ -41,8 +41,9 @@ struct backup_fetch {
     uint64_t events; // that were fetched
     enum backup_obstacle obstacle;
     struct backup_held broken;
-    bool has_holes;    // this round has brought a thin chunk
-    struct buffer cut; // scratch
+    bool has_continued; // the node did continue `broken` at first, so it contradicts itself
+    bool has_holes;     // this round has brought a thin chunk
+    struct buffer cut;  // scratch
 };
 
 // 0: the backup has everything that the source has, and its list names the source. Otherwise says

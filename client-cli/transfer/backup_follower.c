@@ -70,7 +70,8 @@ struct follower {
 
     struct instant next_run;
     enum ending ending;
-    enum shortage shortage; // as last reported for `next`
+    enum shortage shortage;    // as last reported for `next`
+    struct backup_held broken; // where the node did not continue a generation last
     uint64_t log_bytes;
     struct backup_summary added; // by this process, to the newest generation
     bool has_begun;              // a run has succeeded
@@ -425,17 +426,22 @@ static int append_chunks(struct backup_fetch *fetch, struct bytes chunks, uint64
     return status;
 }
 
+// A new generation helps only if the node differs from the backup, and not from itself.
 static void meet_obstacle(struct follower *follower, const struct backup_chain *chain,
                           const struct backup_fetch *fetch)
 {
+    bool is_repeated = chain->head.first_ms == 0 && fetch->broken.actor == follower->broken.actor &&
+                       fetch->broken.last == follower->broken.last;
     if (fetch->obstacle == BACKUP_NODE_LOST) {
         follower->ending = ENDING_LOST;
-    } else if (fetch->obstacle == BACKUP_NODE_DIFFERS && chain->head.number > 0) {
+    } else if (fetch->obstacle == BACKUP_NODE_DIFFERS && chain->head.number > 0 &&
+               !fetch->has_continued && !is_repeated) {
         cli_say("generation %" PRIu64 " ends with event %" PRIu64 ".%u, and this node does not "
                 "continue from there: it was restored or repaired. That generation may have events "
                 "that no node has: restore it with --until %s before --keep deletes it",
                 chain->head.generation, fetch->broken.last, fetch->broken.actor,
                 backup_time(chain->head.time_ms).text);
+        follower->broken = fetch->broken;
         abandon_chain(follower, chain);
         follower->ending = ENDING_AGAIN;
     } else if (fetch->obstacle == BACKUP_NODE_DIFFERS) {

@@ -1,13 +1,17 @@
 #!/usr/bin/env python3
 """Backups with points, in directories: following, restoring to a time, generations and damage."""
 
+import contextlib
 import glob
 import os
 import random
 import re
+import select
 import shutil
 import signal
+import socket
 import tempfile
+import threading
 
 from backups import (
     add_point, administrator, events_of, fill, follow, generations, head_of, points,
@@ -333,6 +337,49 @@ def a_damaged_node_gives_a_partial_point(folder):
     expect_equal([row["state"] for row in generations(path)], ["partial"], "states")
     expect_said(run_weir("backup", "--list", path, "--stale", "1h", status=NOT_CURRENT), "damaged")
     expect_said(run_restore(path, path + "-new"), "lacks events that were damaged")
+
+
+def relay_and_spoil(listener, port, text):
+    """Passes connections on to the port, one at a time, and changes the last byte of the text."""
+    with contextlib.suppress(OSError):
+        while True:
+            client, _ = listener.accept()
+            with client, socket.create_connection(("127.0.0.1", port)) as node:
+                before = b""
+                with contextlib.suppress(OSError):
+                    while ready := select.select([client, node], [], [])[0][0]:
+                        if not (piece := ready.recv(65536)):
+                            break
+                        if ready is client:
+                            node.sendall(piece)
+                            continue
+                        both = (before + piece).replace(text, text[:-1] + b"?")
+                        client.sendall(both[len(before) :])
+                        before = both[-len(text) :]
+
+
+@slow_test
+def a_strand_that_always_breaks_does_not_begin_generations_without_end(folder):
+    node, path = Server(folder, env={"WEIR_COMPRESSION": "none"}), os.path.join(folder, "backup")
+    fill(node, 12)
+    add_point(node, path)
+    text = random.Random(2).randbytes(16).hex()
+    node.produce("/a", text)
+    root = administrator(node)  # without a token, the backup would change to the Unix socket
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        arguments = (listener, node.port, text.encode())
+        threading.Thread(target=relay_and_spoil, args=arguments, daemon=True).start()
+        follower = follow(node, path, "-H", f"127.0.0.1:{listener.getsockname()[1]}", env=root)
+
+        def is_settled():
+            said = follower.stderr.text()
+            return said.count("do not continue after") >= 3 or "generation 3" in said
+
+        follower.stderr.wait(is_settled, "three failures", LONG)
+        follower.kill()
+    expect("generation 3" not in follower.stderr.text(), "the generations do not end")
+    add_point(node, path, env=root)
+    wait_for_backup(node, path, root)
 
 
 @test
