@@ -88,7 +88,10 @@ static struct backup_head next_head(const struct backup_chain *chain, enum backu
         head.point_ms = head.time_ms;
         head.is_partial = mark == BACKUP_PARTIAL_POINT;
     }
-    if (mark == BACKUP_POINT && head.first_ms == 0) {
+    if (mark == BACKUP_CURRENT_POINT) {
+        head.current_ms = head.time_ms;
+    }
+    if (mark != BACKUP_UNFINISHED && !head.is_partial && head.first_ms == 0) {
         head.first_ms = head.time_ms;
         head.first_bytes = head.bytes + chain->pending.length;
         head.first_log_bytes = log_bytes;

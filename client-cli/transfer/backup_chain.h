@@ -6,7 +6,8 @@
 
 enum backup_mark {
     BACKUP_UNFINISHED,    // more objects are needed for the next point
-    BACKUP_POINT,         // the backup has everything that the node had
+    BACKUP_CURRENT_POINT, // the backup has everything that any member had
+    BACKUP_POINT,         // everything that the node had
     BACKUP_PARTIAL_POINT, // everything except damaged events and those after them
 };
 

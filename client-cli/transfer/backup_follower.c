@@ -475,13 +475,17 @@ static int check_cluster(struct follower *follower, const struct backup_chain *c
 static int commit_point(struct follower *follower, struct backup_chain *chain, bool is_partial)
 {
     const struct backup_head *head = &chain->head;
+    bool is_current = !is_partial && follower->freshness.report.problems == 0;
     bool is_same = chain->pending.length == 0 && head->point != 0 && head->point == head->number &&
-                   head->is_partial == is_partial;
+                   head->is_partial == is_partial &&
+                   (!is_current || head->current_ms == head->point_ms);
     if (is_same && follower->plan->follows && (follower->has_begun || is_partial) &&
         moment_now_ms() - head->point_ms < IDLE_MS) {
         return 0;
     }
-    enum backup_mark mark = is_partial ? BACKUP_PARTIAL_POINT : BACKUP_POINT;
+    enum backup_mark mark = is_partial   ? BACKUP_PARTIAL_POINT
+                            : is_current ? BACKUP_CURRENT_POINT
+                                         : BACKUP_POINT;
     if (is_partial && chain == &follower->next) {
         if (chain->pending.length == 0) {
             return 0;

@@ -227,6 +227,7 @@ struct showing {
     size_t rows;
     struct backup_head newest; // names the point that a restore would take
     bool is_damaged;           // that point cannot be restored
+    uint64_t current_ms;       // of the newest generation that has such a point
     struct reason damage;      // of the newest generation that has any
 };
 
@@ -254,6 +255,9 @@ static void add_row(struct showing *showing, const struct backup_head *head, boo
     if (head->point != 0 || is_damaged) {
         showing->newest = *head;
         showing->is_damaged = is_damaged;
+    }
+    if (head->current_ms != 0) {
+        showing->current_ms = head->current_ms;
     }
     int err = 0;
     if (showing->format == FORMAT_JSON) {
@@ -291,6 +295,7 @@ static int show_files(struct showing *showing, const char *path, struct reason *
                                          .bytes = backup_list_bytes(&list),
                                          .point = 1,
                                          .point_ms = list.time_ms,
+                                         .current_ms = list.time_ms,
                                          .first_ms = list.time_ms};
         add_row(showing, &head, is_damaged);
     }
@@ -344,8 +349,9 @@ static int show_objects(struct showing *showing, const char *location,
     return err;
 }
 
-static int judge_age(const struct backup_head *newest, uint64_t stale_ms)
+static int judge_age(const struct showing *showing, uint64_t stale_ms)
 {
+    const struct backup_head *newest = &showing->newest;
     uint64_t now_ms = moment_now_ms();
     if (newest->point == 0) {
         cli_say("the backup has no point yet: wait for `weir backup', or start it again");
@@ -359,6 +365,11 @@ static int judge_age(const struct backup_head *newest, uint64_t stale_ms)
         cli_say("the backup has stopped: its last point is %" PRIu64 " s old. See the messages of "
                 "`weir backup', or start it again",
                 (now_ms - newest->point_ms) / 1000);
+    } else if (showing->current_ms + stale_ms < now_ms) {
+        cli_say("the backup may lack the events of other members%s%s: its node cannot reach them, "
+                "or is behind. See `weir cluster status', or name more nodes with -H",
+                showing->current_ms ? " since " : "",
+                showing->current_ms ? backup_time(showing->current_ms).text : "");
     } else {
         return STATUS_OK;
     }
@@ -381,5 +392,5 @@ int backup_show(const struct cli *cli, const char *location, const struct bucket
     if (status != 0 || showing.is_damaged) {
         return status != 0 ? status : STATUS_FAILURE;
     }
-    return stale_ms > 0 ? judge_age(&showing.newest, stale_ms) : STATUS_OK;
+    return stale_ms > 0 ? judge_age(&showing, stale_ms) : STATUS_OK;
 }

@@ -22,6 +22,6 @@ int backup_verify(const struct cli *cli, const char *location, const struct buck
                   enum format format);
 
 // Prints a line for each generation. If `stale_ms` is not 0, fails with STATUS_NOT_CURRENT unless
-// the last point is at most that old.
+// a point with the events of all members is at most that old.
 int backup_show(const struct cli *cli, const char *location, const struct bucket_options *options,
                 enum format format, uint64_t stale_ms);

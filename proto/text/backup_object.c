@@ -29,6 +29,7 @@ static const struct field {
     {"point", offsetof(struct backup_head, point), 0, BACKUP_OBJECTS_MAX},
     {"point-time", offsetof(struct backup_head, point_ms), 0, TIME_MS_MAX},
     {"partial", offsetof(struct backup_head, is_partial), 0, 1},
+    {"current-time", offsetof(struct backup_head, current_ms), 0, TIME_MS_MAX},
     {"first-time", offsetof(struct backup_head, first_ms), 0, TIME_MS_MAX},
     {"first-bytes", offsetof(struct backup_head, first_bytes), 0, TOTAL_MAX},
     {"first-log", offsetof(struct backup_head, first_log_bytes), 0, UINT64_MAX},

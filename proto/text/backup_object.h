@@ -18,6 +18,7 @@ struct backup_head {
     uint64_t point;   // the number of the latest point, perhaps this object; 0: none yet
     uint64_t point_ms;
     uint64_t is_partial; // 1: that point lacks events that were damaged on the node
+    uint64_t current_ms; // of the last point whose node had the events of all members; 0: none
     // Of the first point that is not partial; 0: none yet.
     uint64_t first_ms;
     uint64_t first_bytes;     // `bytes` then

@@ -39,7 +39,7 @@ static int put_point(struct splitting *splitting)
 {
     struct backup_head *head = &splitting->head;
     head->point = ++head->number;
-    splitting->list.time_ms = head->point_ms = head->time_ms += EVERY_MS;
+    splitting->list.time_ms = head->point_ms = head->current_ms = head->time_ms += EVERY_MS;
     head->first_ms = head->first_ms ? head->first_ms : head->time_ms;
     int err = backup_object_wrap(&splitting->pending, head, &splitting->list);
     if (!err && head->number % splitting->parts == splitting->part) {

@@ -255,6 +255,27 @@ def a_node_that_lacks_saved_events_does_not_replace_their_generation(folder):
         wait_until(lambda: data(events_of(restored)) == ["1"], "the restored event", LONG)
 
 
+@slow_test
+def a_backup_of_a_node_that_is_cut_off_becomes_stale(folder):
+    path = os.path.join(folder, "backup")
+    once = ("backup", path, "--keep", "7d")
+    stale = ("backup", "--list", path, "--stale")
+    with Cluster(folder, 2) as cluster:
+        cluster.wait_equal(LONG)
+        node = cluster[1]
+        wait_until(lambda: node.weir(*once, status=None, seconds=LONG).status == 0, "a run", LONG)
+        shift_times(os.path.join(path, "000001"), -1)
+        cluster[2].kill()
+        follower = follow(node, path)
+        follower.stderr.wait_line("following: ", LONG)
+        expect_said(run_weir(*stale, "1h", status=NOT_CURRENT), "other members")
+        run_weir(*stale, "2d")
+        follower.kill()
+        cluster[2].start()
+        wait_until(lambda: node.weir(*once, status=None, seconds=LONG).status == 0, "a run", LONG)
+        run_weir(*stale, "1h")
+
+
 @test
 def damage_is_named_with_the_last_point_before_it(folder):
     node, whole = start(folder)

@@ -20,6 +20,7 @@ static void write_object(void)
                                    .point = 5,
                                    .point_ms = 6,
                                    .is_partial = 1,
+                                   .current_ms = 4,
                                    .first_ms = 2,
                                    .first_bytes = 3,
                                    .first_log_bytes = UINT64_MAX};
