@@ -610,9 +610,18 @@ static int run_once(struct follower *follower)
 static int prune(struct follower *follower)
 {
     struct reason reason = {0};
+    bool was_whole = follower->pruner.damaged == 0; // a store that spoils all must not be filled
     int err = backup_pruner_run(&follower->pruner, follower->cli, follower->bucket,
                                 follower->next_run, &reason);
-    if (err && !*follower->cli->signal) {
+    if (err == ERR_CORRUPT) {
+        bool renews = follower->plan->follows && was_whole &&
+                      follower->pruner.damaged == follower->current.head.generation;
+        cli_say("%s. The older generations stay until a newer one is whole%s", reason.text,
+                renews ? "" : ": run `weir backup --renew now'");
+        if (renews) {
+            abandon_chain(follower, &follower->current);
+        }
+    } else if (err && !*follower->cli->signal) {
         cli_say("the backup is current, but an old generation was not deleted: %s",
                 reason.text[0] ? reason.text : err_text(err));
     }
@@ -716,6 +725,7 @@ int backup_follow(const struct cli *cli, const struct backup_plan *plan)
     connection_options_addresses(&cli->connection, &follower.addresses);
     int status = plan->follows ? add_without_end(&follower) : add_once(&follower);
     close_chains(&follower);
+    backup_pruner_deinit(&follower.pruner);
     backup_list_deinit(&follower.owner);
     bucket_close(follower.bucket);
     return status;

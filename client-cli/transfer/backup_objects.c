@@ -353,16 +353,15 @@ static int check_chunks(struct bytes object, struct bytes chunks, const struct b
     return reason_set(reason, ERR_CORRUPT, "it does not continue the objects before it");
 }
 
-int backup_objects_walk(struct bucket *bucket, uint64_t generation, uint64_t last,
-                        backup_sink *sink, void *context, struct backup_head *intact_out,
-                        struct reason *reason)
+int backup_reading_continue(struct backup_reading *reading, struct bucket *bucket,
+                            backup_sink *sink, void *context, struct reason *reason)
 {
-    struct backup_list seen = {0};
+    uint64_t generation = reading->generation;
+    uint64_t last = reading->last;
     struct buffer object = {0};
-    uint64_t asked = 0;
+    uint64_t asked = reading->intact.number;
     int err = 0;
-    *intact_out = (struct backup_head){0};
-    for (uint64_t number = 1; !err && number <= last; number++) {
+    for (uint64_t number = asked + 1; !err && number <= last; number++) {
         struct backup_head head = {0};
         struct backup_list list = {0};
         struct bytes chunks = {0};
@@ -374,18 +373,34 @@ int backup_objects_walk(struct bucket *bucket, uint64_t generation, uint64_t las
         struct bytes whole = buffer_bytes(&object);
         err = err ? err : backup_object_parse(whole, &head, &list, &chunks, reason);
         err = err ? err : check_name(&head, generation, number, reason);
-        err = err ? err : check_chunks(whole, chunks, &list, &seen, &events, reason);
+        err = err ? err : check_chunks(whole, chunks, &list, &reading->seen, &events, reason);
         err = judge(bucket, generation, number, err, reason);
         backup_list_deinit(&list);
         if (!err) {
-            *intact_out = head;
+            reading->intact = head;
             err = sink(context, chunks, events);
         }
     }
     bucket_fetch_cancel(bucket);
     buffer_deinit(&object);
-    backup_list_deinit(&seen);
     return err == ERR_MEMORY ? reason_set(reason, err, "%s", err_text(err)) : err;
+}
+
+void backup_reading_deinit(struct backup_reading *reading)
+{
+    backup_list_deinit(&reading->seen);
+    *reading = (struct backup_reading){0};
+}
+
+int backup_objects_walk(struct bucket *bucket, uint64_t generation, uint64_t last,
+                        backup_sink *sink, void *context, struct backup_head *intact_out,
+                        struct reason *reason)
+{
+    struct backup_reading reading = {.generation = generation, .last = last};
+    int err = backup_reading_continue(&reading, bucket, sink, context, reason);
+    *intact_out = reading.intact;
+    backup_reading_deinit(&reading);
+    return err;
 }
 
 int backup_objects_failed(const struct cli *cli, int err, const struct reason *reason,

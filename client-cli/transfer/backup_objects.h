@@ -79,6 +79,21 @@ int backup_objects_walk(struct bucket *bucket, uint64_t generation, uint64_t las
                         backup_sink *sink, void *context, struct backup_head *intact_out,
                         struct reason *reason) MUST_CHECK;
 
+// Such a walk in several steps. Zero-initialised, with `generation` and `last` set, is at the
+// start.
+struct backup_reading {
+    uint64_t generation;
+    uint64_t last;
+    struct backup_head intact; // of the last good object
+    struct backup_list seen;
+};
+
+// Reads on, until the sink returns a positive outcome. After ERR_CORRUPT or ERR_MEMORY, the reading
+// can only be freed.
+int backup_reading_continue(struct backup_reading *reading, struct bucket *bucket,
+                            backup_sink *sink, void *context, struct reason *reason) MUST_CHECK;
+void backup_reading_deinit(struct backup_reading *reading);
+
 // Says the reason. For damage it adds the remedies, with the point that `intact` names. Returns the
 // exit status.
 int backup_objects_failed(const struct cli *cli, int err, const struct reason *reason,

@@ -1,5 +1,6 @@
 // A generation is deleted from its last object to its first, so that the rest is a valid backup
-// at every moment, and the next run finds it.
+// at every moment, and the next run finds it. Before that, every byte of the newest generation is
+// read, because the old one may be the only one that can be restored.
 //
 // A generation may have been written with a wrong clock. So times in the future do not count where
 // there is another, and no generation was replaced before its own last object.
@@ -16,12 +17,13 @@ enum { DELETES_MIN = 4 }; // a follower without spare time still deletes faster 
 
 // The time of the generation's first point; 0 if it has none, or lacks an object.
 static int find_first_ms(struct bucket *bucket, uint64_t generation, uint64_t *ms_out,
-                         struct reason *reason)
+                         uint64_t *last_out, struct reason *reason)
 {
     struct backup_extent extent = {0};
     struct backup_head head;
     *ms_out = 0;
     int err = backup_extent_scan(bucket, generation, &extent, reason);
+    *last_out = extent.last;
     if (err || extent.last == 0 || extent.missing != 0) {
         return err;
     }
@@ -42,6 +44,36 @@ static int raise_to_object(struct bucket *bucket, uint64_t generation, uint64_t 
     return err == ERR_CORRUPT ? 0 : err;
 }
 
+// Begins to check the newest generation that has a point. A check that is under way or done stays,
+// or frequent renewals would keep any check from ending.
+static int choose_check(struct backup_pruner *pruner, struct bucket *bucket,
+                        const struct backup_generations *generations, struct reason *reason)
+{
+    uint64_t first_ms = 0;
+    uint64_t last = 0;
+    if (pruner->check.generation > pruner->generation) {
+        int err = find_first_ms(bucket, pruner->check.generation, &first_ms, &last, reason);
+        if (err || (first_ms == pruner->check_first_ms && last >= pruner->check.last)) {
+            return err;
+        }
+    }
+    backup_reading_deinit(&pruner->check);
+    for (size_t i = generations->count; i > 0 && generations->numbers[i - 1] > pruner->generation;
+         i--) {
+        uint64_t generation = generations->numbers[i - 1];
+        int err = find_first_ms(bucket, generation, &first_ms, &last, reason);
+        if (err) {
+            return err;
+        }
+        if (first_ms != 0) {
+            pruner->check = (struct backup_reading){.generation = generation, .last = last};
+            pruner->check_first_ms = first_ms;
+            return 0;
+        }
+    }
+    return reason_set(reason, ERR_NOT_FOUND, "the newer generation was deleted a moment ago");
+}
+
 // Chooses the oldest generation if it is due, and otherwise sets the time to look again.
 static int choose_generation(struct backup_pruner *pruner, struct bucket *bucket,
                              struct reason *reason)
@@ -54,15 +86,15 @@ static int choose_generation(struct backup_pruner *pruner, struct bucket *bucket
     size_t count = generations.count > 1 ? generations.count : 0;
     for (size_t i = 0; !err && i < count && replaced_ms > moment_now_ms(); i++) {
         uint64_t first_ms = 0;
+        uint64_t last;
         if (extent.last == 0) { // a folder may hold only foreign files
             oldest = generations.numbers[i];
             err = backup_extent_scan(bucket, oldest, &extent, reason);
         } else {
-            err = find_first_ms(bucket, generations.numbers[i], &first_ms, reason);
+            err = find_first_ms(bucket, generations.numbers[i], &first_ms, &last, reason);
         }
         replaced_ms = first_ms != 0 && first_ms < replaced_ms ? first_ms : replaced_ms;
     }
-    backup_generations_deinit(&generations);
     if (!err && replaced_ms != UINT64_MAX) {
         err = raise_to_object(bucket, oldest, extent.last, &replaced_ms, reason);
     }
@@ -70,8 +102,55 @@ static int choose_generation(struct backup_pruner *pruner, struct bucket *bucket
     if (!err && moment_now_ms() >= pruner->due_ms) {
         pruner->generation = oldest;
         pruner->left = extent.last;
+        err = choose_check(pruner, bucket, &generations, reason);
+    } else if (!err) {
+        backup_reading_deinit(&pruner->check);
     }
+    backup_generations_deinit(&generations);
     return err;
+}
+
+struct checking {
+    struct instant deadline;
+    struct progress progress;
+    uint64_t objects;
+};
+
+enum { CHECK_PAUSED = 1 };
+
+static int count_checked(void *context, struct bytes chunks, uint64_t events)
+{
+    struct checking *checking = context;
+    struct instant now = clock_now();
+    (void)chunks;
+    (void)events;
+    progress_update(&checking->progress, ++checking->objects, now);
+    return instant_reached(checking->deadline, now) ? CHECK_PAUSED : 0;
+}
+
+// CHECK_PAUSED at the deadline, after at least one object, unless that was the last.
+static int continue_check(struct backup_pruner *pruner, struct bucket *bucket,
+                          struct instant deadline, struct reason *reason)
+{
+    struct checking checking = {.deadline = deadline};
+    progress_init_count(&checking.progress, "objects checked", clock_now());
+    int outcome = backup_reading_continue(&pruner->check, bucket, count_checked, &checking, reason);
+    progress_clear(&checking.progress);
+    if (outcome == ERR_CORRUPT) {
+        pruner->damaged = pruner->check.generation;
+    } else if (pruner->check.intact.number == pruner->check.last) {
+        pruner->damaged = 0;
+        outcome = 0;
+    }
+    if (outcome < 0 && outcome != ERR_CONNECT) {
+        backup_reading_deinit(&pruner->check);
+    }
+    return outcome;
+}
+
+void backup_pruner_deinit(struct backup_pruner *pruner)
+{
+    backup_reading_deinit(&pruner->check);
 }
 
 int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struct bucket *bucket,
@@ -89,6 +168,10 @@ int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struc
             err = choose_generation(pruner, bucket, reason);
             continue;
         }
+        if (pruner->check.intact.number < pruner->check.last) {
+            err = continue_check(pruner, bucket, deadline, reason);
+            continue;
+        }
         err = bucket_delete(bucket, backup_key(pruner->generation, pruner->left).text, reason);
         progress_update(&progress, ++deleted, clock_now());
         if (!err && --pruner->left == 0) {
@@ -101,9 +184,9 @@ int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struc
         }
     }
     progress_clear(&progress);
-    if (err) {
+    if (err < 0) {
         pruner->generation = 0; // the newer generation may not outlast the pause
         pruner->due_ms = moment_now_ms() + (err == ERR_CONNECT ? 0 : PAUSE_MS);
     }
-    return err;
+    return err < 0 ? err : 0;
 }

@@ -9,9 +9,14 @@ struct backup_pruner {
     uint64_t due_ms;     // UTC; nothing is deleted before. Set it to 0 when a generation is added
     uint64_t generation; // that is being deleted; 0: none
     uint64_t left;       // the highest number that it may still have
+    struct backup_reading check; // of the newest generation with a point; deleting waits for it
+    uint64_t check_first_ms;     // tells that generation from a later one with the same number
+    uint64_t damaged;            // the generation in which the last check has found damage; 0: none
 };
 
-// Deletes what is due: a few objects, and more until the deadline. Errors of bucket.h, after
-// which it pauses for an hour.
+void backup_pruner_deinit(struct backup_pruner *pruner);
+
+// Checks and deletes what is due: a few objects, and more until the deadline. Errors of
+// backup_objects.h, after which it pauses for an hour.
 int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struct bucket *bucket,
                       struct instant deadline, struct reason *reason) MUST_CHECK;

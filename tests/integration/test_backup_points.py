@@ -183,6 +183,23 @@ def a_new_generation_lacks_removed_events_and_the_old_one_is_deleted_later(folde
 
 
 @test
+def an_old_generation_stays_until_a_newer_one_is_whole(folder):
+    node, path = start(folder)
+    node.produce("/a", "1")
+    for options in (), ("--renew", "now"), ():
+        add_point(node, path, *options)
+    with open(os.path.join(path, "000002/0000000001"), "r+b") as file:
+        file.seek(-4, os.SEEK_END)
+        file.write(b"rust")
+    result = node.weir("backup", path, "--keep", "0s", status=FAILED, seconds=LONG)
+    expect_said(result, "000002/0000000001 is damaged", "--renew now")
+    expect_equal(numbers(path), [1, 2], "generations")
+    follow(node, path, "--keep", "0s").stderr.wait_line("deleted generation 2", LONG)
+    expect_equal(numbers(path), [3], "generations")
+    expect_equal(data(restored_events(folder, path)), ["1"], "events")
+
+
+@test
 def a_wrong_clock_neither_hastens_nor_stops_deletions(folder):
     node, path = start(folder)
     for location, days in ((path, -30), (path + "2", 3650)):
