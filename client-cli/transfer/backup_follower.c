@@ -15,6 +15,8 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
 
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/clock.h"
@@ -30,6 +32,7 @@ enum {
     IDLE_MS = 10 * 60 * 1000, // between points without new events
     REVIEW_MS = 3600 * 1000,  // between checks that all objects still exist
     COMPARE_MS = 60 * 1000,   // between comparisons with members that have problems
+    LAST_POINT_SECONDS = 10,  // after a signal; the systemd unit waits for 15
     RETRY_MS_MIN = 100,
     RETRY_MS_MAX = 10 * 1000,
 };
@@ -76,6 +79,7 @@ struct follower {
     struct backup_summary added; // by this process, to the newest generation
     bool has_begun;              // a run has succeeded
     bool has_met_rival;
+    bool is_stopping; // the run adds only to the current generation
 };
 
 static bool is_open(const struct backup_chain *chain)
@@ -588,10 +592,11 @@ static int run_once(struct follower *follower)
     status = connect_node(follower, &weir);
     struct instant began = clock_now();
     status = status ? status : add_point(follower, &follower->current, weir);
-    if (status == 0) {
+    bool may_renew = status == 0 && !follower->is_stopping;
+    if (may_renew) {
         renew_if_due(follower);
     }
-    if (status == 0 && is_open(&follower->next) && !has_rival(follower, &follower->next)) {
+    if (may_renew && is_open(&follower->next) && !has_rival(follower, &follower->next)) {
         // With no more time than the old generation, the new one might never catch up.
         struct instant now = clock_now();
         struct instant share = instant_add(now, (struct duration){.ns = 2 * (now.ns - began.ns)});
@@ -718,12 +723,42 @@ static int add_without_end(struct follower *follower)
     return cli_status_of_signal(cli);
 }
 
+// In `cli`, which the follower and its bucket use, a timer takes the place of the signal.
+static void add_last_point(struct follower *follower, struct cli *cli)
+{
+    const struct cli before = *cli;
+    const sig_atomic_t no_signal = 0;
+    const struct itimerspec limit = {.it_value.tv_sec = LAST_POINT_SECONDS};
+    int timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+    cli->signal = &no_signal;
+    cli->wake_fd = timer;
+    follower->is_stopping = true;
+    bool has_run =
+        timer >= 0 && timerfd_settime(timer, 0, &limit, NULL) == 0 && run_once(follower) == 0;
+    if (follower->ending == ENDING_RIVAL) {
+        cli_remark(cli, "stopped; another weir backup adds the points");
+    } else if (has_run) {
+        cli_remark(cli, "stopped; the last point is of %s",
+                   backup_time(follower->current.head.point_ms).text);
+    } else {
+        cli_say("stopped without a last point: run `weir backup' to save the newest events");
+    }
+    *cli = before;
+    if (timer >= 0) {
+        close(timer);
+    }
+}
+
 int backup_follow(const struct cli *cli, const struct backup_plan *plan)
 {
+    struct cli own = *cli;
     struct follower follower = {
-        .cli = cli, .plan = plan, .pruner.keep_ms = plan->keep_ms, .next_run = INSTANT_NEVER};
+        .cli = &own, .plan = plan, .pruner.keep_ms = plan->keep_ms, .next_run = INSTANT_NEVER};
     connection_options_addresses(&cli->connection, &follower.addresses);
     int status = plan->follows ? add_without_end(&follower) : add_once(&follower);
+    if (plan->follows && *cli->signal && follower.current.head.point != 0) {
+        add_last_point(&follower, &own);
+    }
     close_chains(&follower);
     backup_pruner_deinit(&follower.pruner);
     backup_list_deinit(&follower.owner);

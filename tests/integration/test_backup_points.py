@@ -106,6 +106,33 @@ def a_follower_begins_again_when_its_objects_are_deleted(folder):
 
 
 @test
+def a_follower_adds_a_last_point_when_it_is_stopped(folder):
+    node, path = start(folder)
+
+    def stops_in_time():
+        follower = follow(node, path, "--every", "1h")
+        follower.stderr.wait_line("following: ", LONG)
+        node.produce("/a", "last")
+        follower.signal(signal.SIGTERM)
+        expect_equal(follower.wait(LONG), TERMINATED, "exit status")
+        return "without a last point" not in follower.stderr.text()
+
+    wait_until(stops_in_time, "a last point", 5 * LONG)
+    expect_equal(verified(path)["events"], node.status()["events"], "events")
+
+
+@slow_test
+def a_follower_stops_although_its_node_hangs(folder):
+    node, path = start(folder)
+    follower = follow(node, path, "--every", "1h")
+    follower.stderr.wait_line("following: ", LONG)
+    node.process.signal(signal.SIGSTOP)
+    follower.signal(signal.SIGTERM)
+    expect_equal(follower.wait(LONG), TERMINATED, "exit status")
+    follower.stderr.wait_line("without a last point", LONG)
+
+
+@test
 def a_restore_names_its_point_and_warns_of_what_it_undoes(folder):
     node, path = start(folder)
     new = os.path.join(folder, "new")
