@@ -9,7 +9,6 @@ struct bucket {
     char *location;
     struct progress *progress;
     bool is_open; // bucket_open has succeeded
-    bool ignores_signal;
     const struct backend *backend;
     void *state; // the backend's
     // The queue of keys to fetch, each with its NUL. The first `taken` bytes are done.
@@ -42,5 +41,5 @@ extern const struct backend backend_s3;
 
 static inline bool bucket_is_stopped(const struct bucket *bucket)
 {
-    return *bucket->cli->signal && !bucket->ignores_signal;
+    return *bucket->cli->signal;
 }

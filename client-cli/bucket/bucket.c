@@ -126,12 +126,6 @@ void bucket_set_progress(struct bucket *bucket, struct progress *progress)
     bucket->progress = progress;
 }
 
-void bucket_ignore_signal(struct bucket *bucket)
-{
-    bucket->ignores_signal = true;
-    bucket->options.follows = false;
-}
-
 int bucket_failed(const struct cli *cli, int err, const struct reason *reason)
 {
     assert(err != 0);

@@ -57,9 +57,6 @@ const char *bucket_location(const struct bucket *bucket);
 // The line of progress to clear before the bucket reports an outage. NULL: none.
 void bucket_set_progress(struct bucket *bucket, struct progress *progress);
 
-// For a last put after a signal: later calls ignore the signal, and no longer outlast an outage.
-void bucket_ignore_signal(struct bucket *bucket);
-
 // Says the reason, unless a signal caused the error. Returns the exit status.
 int bucket_failed(const struct cli *cli, int err, const struct reason *reason);
 

@@ -43,11 +43,6 @@ struct s3 {
     size_t ahead_count;
 };
 
-static int wake_fd_of(const struct bucket *bucket)
-{
-    return bucket->ignores_signal ? -1 : bucket->cli->wake_fd;
-}
-
 static void clear_progress(const struct bucket *bucket)
 {
     if (bucket->progress) {
@@ -65,7 +60,7 @@ static int renew_keys(struct bucket *bucket, struct reason *reason)
         return 0;
     }
     clear_progress(bucket);
-    int err = credentials_from_command(bucket->options.credentials_command, wake_fd_of(bucket),
+    int err = credentials_from_command(bucket->options.credentials_command, bucket->cli->wake_fd,
                                        &s3->credentials, reason);
     uint64_t now_ms = moment_now_ms();
     uint64_t expires_ms = s3->credentials.expires_ms;
@@ -108,7 +103,7 @@ static int finish_request(struct bucket *bucket, const struct s3_request *reques
         .credentials = &s3->credentials,
         .has_command = bucket->options.credentials_command != NULL,
     };
-    int outcome = http_exchange_wait(exchange, wake_fd_of(bucket));
+    int outcome = http_exchange_wait(exchange, bucket->cli->wake_fd);
     outcome = outcome ? outcome : s3_verdict_of(&verdict, request, exchange, reason);
     s3->has_answered |= outcome >= 0 && outcome != S3_KEYS_REFUSED;
     if (outcome == 0 && out && exchange->status != 416) { // an empty object has no first byte
@@ -137,7 +132,7 @@ static void back_off(const struct bucket *bucket, uint32_t attempt)
 {
     int64_t pause_ms = (int64_t)BACKOFF_FIRST_MS << (attempt < 16 ? attempt - 1 : 15);
     pause_ms = pause_ms < BACKOFF_MAX_MS ? pause_ms : BACKOFF_MAX_MS;
-    struct pollfd wake = {.fd = wake_fd_of(bucket), .events = POLLIN};
+    struct pollfd wake = {.fd = bucket->cli->wake_fd, .events = POLLIN};
     (void)poll(&wake, 1, (int)(pause_ms / 2 + clock_now().ns / 1000 % (pause_ms / 2)));
 }
 
@@ -166,11 +161,10 @@ static int run_request(struct bucket *bucket, const struct s3_request *request, 
             }
             return outcome;
         }
-        uint32_t attempts_max = bucket->ignores_signal ? ATTEMPTS_QUIET : s3->attempts_max;
-        if (attempt >= attempts_max && bucket->options.is_retried && bucket->is_open) {
+        if (attempt >= s3->attempts_max && bucket->options.is_retried && bucket->is_open) {
             return reason_set(reason, outcome, "%s", why.text);
         }
-        if (attempt >= attempts_max && !(bucket->options.follows && s3->has_answered)) {
+        if (attempt >= s3->attempts_max && !(bucket->options.follows && s3->has_answered)) {
             return reason_set(reason, outcome, "%s; gave up: check %s, and run the command again",
                               why.text,
                               s3->has_answered ? "the store and the network"

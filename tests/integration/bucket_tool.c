@@ -3,7 +3,7 @@
 //   bucket_tool [OPTION...] LOCATION STEP...
 //
 // A step is one of: put KEY FILE, get KEY, start KEY LENGTH, delete KEY, list|fold PREFIX AFTER
-// MAX, add KEY, next, cancel, wait (for a line on stdin), finish, follow (only as the first step).
+// MAX, add KEY, next, cancel, wait (for a line on stdin), follow (only as the first step).
 // Each prints one line; objects are printed as their length and SHA-256.
 
 #include <assert.h>
@@ -100,8 +100,6 @@ static int run_step(struct bucket *bucket, char ***words_io, struct buffer *data
         bucket_fetch_cancel(bucket);
     } else if (strcmp(words[0], "wait") == 0) {
         (void)getchar();
-    } else if (strcmp(words[0], "finish") == 0) {
-        bucket_ignore_signal(bucket);
     }
     return 0;
 }

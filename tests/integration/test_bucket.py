@@ -129,8 +129,7 @@ def a_follower_outlasts_an_outage_and_says_so(folder):
 
 
 @test
-def a_signal_ends_every_wait_but_allows_a_last_put(folder):
-    data = write(folder, "data", b"x")
+def a_signal_ends_every_wait(folder):
     with S3Server() as s3:
         env = s3.env(WEIR_S3_TIMEOUT_MS="600000")
         waits = (("hang", "get", "a"), ("hang", "add", "a", "next"), (503, "get", "a"))
@@ -147,11 +146,6 @@ def a_signal_ends_every_wait_but_allows_a_last_put(folder):
         tool.stderr.wait_line("began", 120)
         tool.signal(signal.SIGTERM)
         expect_equal(tool.wait(30), 143, "exit status")
-        tool = start(s3.url(), "get", "a", "wait", "finish", "put", "a", data, env=env)
-        tool.stdout.wait_count(1, 120)
-        tool.signal(signal.SIGTERM)
-        tool.popen.stdin.close()
-        expect_equal((tool.wait(60), s3.names()), (0, ["a"]), "exit status and objects")
 
 
 @test
