@@ -53,6 +53,7 @@ cli_library = static_library(
     'common/command.c',
     'common/confirm.c',
     'common/connection_options.c',
+    'common/environment.c',
     'common/export_marks.c',
     'common/format_options.c',
     'common/gone_notices.c',

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/environment.h"
 #include "proto/text/json_members.h"
 #include "proto/text/moment.h"
 
@@ -113,10 +114,14 @@ static int spawn_shell(const char *command, int output_fd, bool has_group, pid_t
                                                     ? POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP
                                                     : POSIX_SPAWN_SETSIGDEF);
     const char *const argv[] = {"sh", "-c", command, NULL};
-    if (!(error = posix_spawn_file_actions_adddup2(&actions, output_fd, STDOUT_FILENO)) &&
+    char **variables =
+        environment_without((const char *[]){"WEIR_TOKEN=", "WEIR_ADMIN_TOKEN=", NULL});
+    error = variables ? 0 : ENOMEM;
+    if (!error && !(error = posix_spawn_file_actions_adddup2(&actions, output_fd, STDOUT_FILENO)) &&
         !(error = posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0))) {
-        error = posix_spawn(pid_out, "/bin/sh", &actions, &attributes, (char **)argv, environ);
+        error = posix_spawn(pid_out, "/bin/sh", &actions, &attributes, (char **)argv, variables);
     }
+    free(variables);
     posix_spawnattr_destroy(&attributes);
     posix_spawn_file_actions_destroy(&actions);
     return error;

@@ -9,10 +9,12 @@
 #include <limits.h>
 #include <spawn.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/environment.h"
 #include "client-cli/common/format_options.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/transfer/backup_objects.h"
@@ -136,7 +138,11 @@ static int start_server(const struct options *options, pid_t *pid_out, int *inpu
     posix_spawnattr_init(&attributes);
     posix_spawnattr_setsigdefault(&attributes, &signals);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF);
-    int error = posix_spawnp(pid_out, find_server(path), &actions, &attributes, words, environ);
+    char **variables = environment_without((const char *[]){"AWS_", "WEIR_TOKEN=", NULL});
+    int error = variables ? posix_spawnp(pid_out, find_server(path), &actions, &attributes, words,
+                                         variables)
+                          : ENOMEM;
+    free(variables);
     posix_spawnattr_destroy(&attributes);
     posix_spawn_file_actions_destroy(&actions);
     close(ends[0]);

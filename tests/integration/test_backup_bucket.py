@@ -15,7 +15,7 @@ from backups import (
     restored_events, run_restore, time_text, verified,
 )  # fmt: skip
 from cluster import Cluster, secret_env
-from s3_server import S3Server, store_env
+from s3_server import ACCESS_KEY, SECRET_KEY, S3Server, store_env
 from weir_test import (
     READY, SERVER, Process, Server, expect, expect_equal, free_port, main, run_weir, slow_test,
     test, test_seed, wait_until,
@@ -99,6 +99,28 @@ def an_interrupted_deletion_spares_a_backup_that_was_begun_again(folder):
         node.produce("/a", "1")
         wait_until(lambda: len(points(follower)) > count, "another point", LONG)
         expect_equal([r.method for r in s3.requests].count("DELETE"), 1, "deletions")
+
+
+@test
+def other_programs_get_no_secrets_that_they_do_not_need(folder):
+    node = Server(folder)
+    seen, keys = os.path.join(folder, "seen"), os.path.join(folder, "keys")
+
+    def names():
+        with open(seen, encoding="utf-8", errors="replace") as file:
+            return set(re.findall(r"(?m)^(WEIR_TOKEN|AWS_SECRET_ACCESS_KEY|KEPT)=", file.read()))
+
+    with open(keys, "w", encoding="ascii") as file:
+        json.dump({"AccessKeyId": ACCESS_KEY, "SecretAccessKey": SECRET_KEY}, file)
+    with open(os.path.join(folder, "weir-server"), "w", encoding="ascii") as file:
+        file.write(f'#!/bin/sh\nenv > {seen}\nexec {SERVER} "$@"\n')
+        os.fchmod(file.fileno(), 0o700)
+    with S3Server() as s3:
+        env = s3.env(KEPT="1", PATH=f"{folder}:{os.environ['PATH']}", **administrator(node))
+        add_point(node, URL, "--credentials-command", f"env > {seen}; cat {keys}", env=env)
+        expect_equal(names(), {"KEPT", "AWS_SECRET_ACCESS_KEY"}, "the command's variables")
+        run_restore(URL, os.path.join(folder, "new"), env=env)
+        expect_equal(names(), {"KEPT"}, "the server's variables")
 
 
 @test
