@@ -11,7 +11,8 @@
 
 #define UNIX_SECONDS_MAX 253402300799 // the end of the year 9999
 
-static bool parse_local(const char *text, struct tm *out)
+// A date, perhaps with a time, and then `zone`.
+static bool parse_date(const char *text, const char *zone, struct tm *out)
 {
     static const char *const formats[] = {"%Y-%m-%d", "%Y-%m-%d%n%H:%M", "%Y-%m-%d%n%H:%M:%S",
                                           "%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S"};
@@ -21,7 +22,7 @@ static bool parse_local(const char *text, struct tm *out)
         struct calendar day = {.year = (unsigned)tm.tm_year + 1900,
                                .month = (unsigned)tm.tm_mon + 1,
                                .day = (unsigned)tm.tm_mday};
-        if (end && *end == '\0' && calendar_is_valid(&day)) {
+        if (end && strcmp(end, zone) == 0 && calendar_is_valid(&day)) {
             *out = tm;
             return true;
         }
@@ -82,11 +83,12 @@ bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ms_out)
     if (parse_timestamp_ms(text, ms_out)) {
         return true;
     }
-    if (!parse_day(text, now_ms, &local) && !parse_clock(text, now_ms, &local) &&
-        !parse_local(text, &local)) {
+    bool is_utc = parse_date(text, " UTC", &local);
+    if (!is_utc && !parse_day(text, now_ms, &local) && !parse_clock(text, now_ms, &local) &&
+        !parse_date(text, "", &local)) {
         return false;
     }
-    time_t seconds = mktime(&local);
+    time_t seconds = is_utc ? timegm(&local) : mktime(&local);
     if (seconds < 0) {
         return false;
     }

@@ -13,7 +13,8 @@
     "2026-11-21T10:00:00Z"
 
 // "10m" (ago), "now", "today", "yesterday", "10:00" (today), "2026-11-21", "2026-11-21 10:00", all
-// in the local time zone, RFC 3339 with its own, or "@" and Unix seconds: UTC milliseconds.
+// in the local time zone, the last two with " UTC", RFC 3339 with its own zone, or "@" and Unix
+// seconds: UTC milliseconds.
 bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ms_out);
 
 // Whether `text` is a moment that depends on the clock, such as "10m" or "today".

@@ -37,6 +37,8 @@ START_TEST(times_without_a_zone_are_local)
     expect_moment("2026-11-21T10:00:30", midnight_ms + 10 * HOUR_MS + 30000);
     expect_moment("2026-11-21T10:00:00Z", midnight_ms + 11 * HOUR_MS);
     expect_moment("2026-11-21 10:00:00+02:00", midnight_ms + 9 * HOUR_MS);
+    expect_moment("2026-11-21 10:00:00 UTC", midnight_ms + 11 * HOUR_MS);
+    expect_moment("2026-11-21 UTC", midnight_ms + HOUR_MS);
     expect_moment("14:00", midnight_ms + 14 * HOUR_MS);
     expect_moment("9:00:30", midnight_ms + 9 * HOUR_MS + 30000);
 }
