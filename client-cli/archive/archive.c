@@ -5,6 +5,7 @@
 
 #include "client-cli/archive/archive.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -337,6 +338,16 @@ bool archive_is_new_gone(const struct archive *archive, struct bytes line,
            !(mark_out->is_repeated && archive->follows_previous);
 }
 
+void archive_remark_start(struct archive *archive)
+{
+    if (archive->name.number > 1) {
+        progress_clear(&archive->progress);
+        cli_remark(archive->cli,
+                   "%s begins with file %" PRIu64 ": the earlier ones have expired or were deleted",
+                   bucket_location(archive->bucket), archive->name.number);
+    }
+}
+
 int archive_follows_gap(struct archive *archive, bool *follows_gap_out)
 {
     struct bucket_listing files = {0};
@@ -345,6 +356,9 @@ int archive_follows_gap(struct archive *archive, bool *follows_gap_out)
     *follows_gap_out = err == 0 && files.count > 0 &&
                        archive_name_parse(files.entries[files.count - 1].key, &before) &&
                        before.number + 1 < archive->name.number;
+    if (err == 0 && files.count == 0) {
+        archive_remark_start(archive);
+    }
     bucket_listing_deinit(&files);
     return err;
 }

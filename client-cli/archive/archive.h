@@ -67,8 +67,11 @@ int archive_read_next(struct archive *archive) MUST_CHECK;
 bool archive_is_new_gone(const struct archive *archive, struct bytes line,
                          struct archive_mark *mark_out);
 
+// Remarks that the files before the current one have expired, unless it is file 1.
+void archive_remark_start(struct archive *archive);
+
 // Finds out whether files are missing between the current file, which must be the first of its
-// folder, and an earlier one. Keeps the current file.
+// folder, and an earlier one. If there is no earlier one, remarks that. Keeps the current file.
 int archive_follows_gap(struct archive *archive, bool *follows_gap_out) MUST_CHECK;
 
 // Lists all files, and finds the numbers on both sides of the first gap. ARCHIVE_END: no gap.

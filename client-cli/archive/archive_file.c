@@ -157,6 +157,20 @@ int archive_file_parse(struct archive_file *file, struct bytes text, struct reas
     return err != 0 ? err : parse_cursor(file->last_text, &file->last, reason);
 }
 
+struct archive_options archive_file_options(const struct archive_file *file)
+{
+    struct archive_options options = {"no -n"};
+    size_t length = 0;
+    for (struct bytes lines = file->patterns; lines.length > 0 && length < sizeof options.text;) {
+        struct archive_mark mark;
+        if (archive_mark_read(archive_take_line(&lines), &mark)) {
+            length += (size_t)snprintf(options.text + length, sizeof options.text - length,
+                                       "%s-n '%s'", length > 0 ? " " : "", mark.pattern);
+        }
+    }
+    return options;
+}
+
 int archive_file_append_end(struct buffer *out, uint32_t next_day, const char *cursor)
 {
     char folder[FOLDER_LENGTH + 1];

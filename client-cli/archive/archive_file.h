@@ -46,6 +46,12 @@ void archive_file_deinit(struct archive_file *file);
 int archive_file_parse(struct archive_file *file, struct bytes text,
                        struct reason *reason) MUST_CHECK;
 
+// The patterns as options, for a message: "-n '/a/**' -n '/b'", or "no -n". A long text is cut.
+struct archive_options {
+    char text[2048];
+};
+struct archive_options archive_file_options(const struct archive_file *file);
+
 // Appends the two marks that end a file. ERR_MEMORY.
 int archive_file_append_end(struct buffer *out, uint32_t next_day, const char *cursor) MUST_CHECK;
 

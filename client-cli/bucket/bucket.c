@@ -43,7 +43,8 @@ const struct argp bucket_reader_argp = {.options = option_table + 1, .parser = p
 bool bucket_is_url(const char *location)
 {
     size_t length = strspn(location, "abcdefghijklmnopqrstuvwxyzS3");
-    return length > 0 && strncmp(location + length, "://", 3) == 0;
+    return (length > 0 && strncmp(location + length, "://", 3) == 0) ||
+           strncmp(location, "s3:/", strlen("s3:/")) == 0;
 }
 
 // Gives a reason to the outcomes that backends return without one.

@@ -42,7 +42,7 @@ extern const struct argp bucket_writer_argp;
 
 struct bucket;
 
-// True for s3://..., and for other URLs, which bucket_open refuses. Anything else is a path.
+// True for s3://..., and for other URLs and s3:/, which bucket_open refuses. The rest are paths.
 bool bucket_is_url(const char *location);
 
 // Opens s3://BUCKET[/PREFIX] or a directory. `cli` and the texts must outlive the bucket.

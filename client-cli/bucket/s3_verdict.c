@@ -81,6 +81,12 @@ static int judge_refusal(const struct s3_verdict *verdict, const struct s3_reque
     if (has_code(&refusal, "NoSuchKey") && request->key && !request->md5[0]) {
         return BUCKET_MISSING;
     }
+    if (has_code(&refusal, "NoSuchKey") && !request->key) {
+        return reason_set(reason, ERR_INVALID,
+                          "%s: the store takes the bucket for an object: leave the bucket's name "
+                          "out of AWS_ENDPOINT_URL",
+                          verdict->location);
+    }
     if (request->is_conditional && (status == 501 || has_code(&refusal, "NotImplemented"))) {
         return S3_NO_CONDITIONS;
     }

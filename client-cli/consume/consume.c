@@ -264,15 +264,13 @@ static void set_order(struct weir_subscribe_options *subscribe, const char *text
     }
 }
 
-static void set_until(struct options *options, const char *text, struct argp_state *state)
+static void set_until(struct options *options, struct argp_state *state)
 {
-    struct weir_id until = read_options_end_id(text, "--until", state);
+    struct weir_id until = read_options_end_id(options->until_text, "--until", state);
     struct event_id before =
         event_id_successor((struct event_id){.counter = until.counter, .actor = until.actor});
     options->consumer.subscribe.before_id =
         (struct weir_id){.counter = before.counter, .actor = before.actor};
-    options->has_until = true;
-    options->until_text = text;
 }
 
 // Options that say how events come, not which.
@@ -312,7 +310,8 @@ static error_t parse_delivery(int key, char *argument, struct options *options,
         subscribe->is_latest = true;
         return 0;
     case OPTION_UNTIL:
-        set_until(options, argument, state);
+        options->has_until = true;
+        options->until_text = argument;
         return 0;
     case OPTION_SHORT_USAGE:
         argp_state_help(state, state->out_stream, ARGP_HELP_USAGE | ARGP_HELP_EXIT_OK);
@@ -531,6 +530,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case ARGP_KEY_END:
         check_archive(options, state);
+        if (options->has_until) {
+            set_until(options, state);
+        }
         if (options->is_backwards) {
             check_backwards(options, state);
         }

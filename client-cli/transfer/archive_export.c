@@ -589,9 +589,9 @@ static int continue_last(struct exporter *exporter)
     memcpy(exporter->id, file->id, sizeof exporter->id);
     if (!export_marks_equal(file->patterns, buffer_bytes(&exporter->patterns))) {
         return archive_fail(archive, ERR_INVALID,
-                            "%s has other namespaces: repeat the -n options that began it, or "
-                            "choose another location",
-                            location_of(exporter));
+                            "%s has other namespaces: it was begun with %s. Repeat that, or choose "
+                            "another location",
+                            location_of(exporter), archive_file_options(file).text);
     }
     int err = match_reads(exporter, file->reads);
     if (err != 0) {
@@ -706,7 +706,9 @@ static int export_events(struct exporter *exporter)
     progress_init(&exporter->archive.progress, exporter->cli->connection.is_quiet, clock_now());
     int outcome =
         exporter->name.number == 0 ? check_new_bookmark(exporter) : move_bookmark(exporter);
+    bool is_new = exporter->name.number == 0;
     while (outcome == 0 && (outcome = follow_node(exporter)) == OVERTAKEN) {
+        is_new = false;
         outcome = catch_up_with_rival(exporter);
     }
     progress_clear(&exporter->archive.progress);
@@ -714,6 +716,12 @@ static int export_events(struct exporter *exporter)
         cli_remark(exporter->cli, "%" PRIu64 "%s event%s exported%s", exporter->exported,
                    continues ? " new" : "", exporter->exported == 1 ? "" : "s",
                    outcome == FINISHED ? "" : "; the same command continues");
+    }
+    if (outcome == FINISHED && is_new && exporter->exported == 0 && exporter->patterns.length > 0) {
+        cli_remark(exporter->cli,
+                   "no event matches -n yet. If that is a mistake, delete %s: an archive keeps its "
+                   "patterns",
+                   location_of(exporter));
     }
     if (outcome == FINISHED && exporter->bookmark.has_failed) {
         cli_say(

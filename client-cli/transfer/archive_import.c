@@ -71,6 +71,10 @@ static int read_file(struct archive_import *import)
     if (outcome != 0) {
         return outcome;
     }
+    if (!import->has_begun) {
+        archive_remark_start(archive);
+        import->has_begun = true;
+    }
     import->previous = archive->name;
     bool has_gap = before.number > 0 && archive->name.number > before.number + 1;
     return has_gap && !import->is_forced ? report_gap(archive, before, archive->name, false) : 0;

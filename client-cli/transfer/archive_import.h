@@ -9,6 +9,7 @@ struct archive_import {
     struct archive archive;
     struct bytes rest; // of the current file's text
     bool has_file;     // archive.key names the file whose lines are being read
+    bool has_begun;    // a file was read, perhaps in an earlier pass
     bool is_forced;
     struct archive_name previous; // the file that was supplied last; number 0: none
 };

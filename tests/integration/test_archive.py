@@ -84,7 +84,7 @@ def produce_every_form(server):
 @test
 def an_archive_continues_and_is_imported(folder):
     server, archive = setting(folder)
-    says(server.weir("export", archive, *CLICKS), "0 events exported")
+    says(server.weir("export", archive, *CLICKS), "0 events exported", "no event matches")
     produce_every_form(server)
     says(server.weir("export", archive, *CLICKS), "9 new events exported")
     server.produce("/clicks/n", "three", options=("--expect", "2"))
@@ -132,11 +132,15 @@ def events_lie_in_the_folder_of_their_day_or_a_later_one(folder):
     os.remove(os.path.join(archive, "_start"))
     server.produce("/clicks/a", "8")
     server.weir("export", archive)
-    expect_equal(replay(server, archive, "--on-gone", "fail").lines, list("345678"))
+    result = replay(server, archive, "--on-gone", "fail")
+    expect_equal(result.lines, list("345678"))
+    says(result, "begins with file 2")
     says(replay(server, archive, "--from", "@1.1", "--on-gone", "fail", status=GONE), "missing")
     cursor = lines_of(archive, keys(archive)[0])[-1]["cursor"]
     expect_equal(replay(server, archive, "--from", cursor, "--on-gone", "fail").lines, list("5678"))
-    run_weir("import", archive, "--data-dir", os.path.join(folder, "new"), env=WITH_SERVER)
+    new = ("--data-dir", os.path.join(folder, "new"))
+    result = run_weir("import", archive, *new, env=WITH_SERVER)
+    expect_equal(result.stderr.count("begins with file 2"), 1, "remarks")
 
 
 @test
@@ -283,7 +287,9 @@ def a_reader_that_starts_after_a_mark_but_before_its_events_is_told(folder):
 def an_export_that_does_not_fit_the_archive_is_refused(folder):
     server, archive = setting(folder)
     export_each(server, archive, "1")
-    says(server.weir("export", archive, status=1), "has other namespaces")
+    says(server.weir("export", archive, status=1), "has other namespaces", "-n '/clicks/**'")
+    says(server.weir("export", archive.rstrip("/"), status=1), "add a slash")
+    says(replay(server, archive, "--until", "1s", status=USAGE), "cannot be combined")
     other = node_in(folder, "other")
     says(other.weir("export", archive, *CLICKS, status=1), "needs another location")
     says(replay(other, archive, status=1), "--archive-only")

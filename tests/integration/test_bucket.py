@@ -178,6 +178,7 @@ def wrong_settings_get_cause_and_remedy(folder):
             expect_said(run(s3.url(), "get", "a", env=s3.env(**{name: value}), status=1), *phrases)
         for location in ("s3://user:hunter2@acme/p", "s3://acme/p?key=hunter2", "gs://hunter2"):
             expect_said(run(location, "get", "a", env=s3.env(), status=1), "s3://BUCKET/PREFIX")
+        expect_said(run("s3:/acme/p", "get", "a", env=s3.env(), status=1), "s3://BUCKET/PREFIX")
         for step in (("get", "a"), ("delete", "a"), ("list", "", "", "0")):
             result = run("s3://other/p", *step, env=s3.env(), status=5)
             expect_said(result, "s3://other/p: the bucket does not exist", "create it")
@@ -204,6 +205,7 @@ def refusals_are_not_taken_for_missing_objects_or_empty_lists(folder):
             (error(400, "ExpiredToken"), get, "have expired", "--credentials-command"),
             (error(403, "Cold", "<Message>Thaw it</Message>"), get, "acme/a", "403 Cold, Thaw it"),
             (error(400, "Odd", f"<Message>Not {ACCESS_KEY}</Message>"), get, "(400 Odd)"),
+            (error(404, "NoSuchKey"), listing, "leave the bucket's name out"),
             (501, get, "501"),
         ):
             s3.inject(action, times=None)
