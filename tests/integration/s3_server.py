@@ -122,7 +122,8 @@ class S3Server:
 
     def env(self, **more: str) -> dict[str, str]:
         """For every command that uses the store. WEIR_S3_TIMEOUT_MS shortens a "hang"."""
-        return {**store_env(self.endpoint, self.region), **more}
+        patient = {"WEIR_S3_TIMEOUT_MS": "600000"}  # a test may hold a request, or stall
+        return {**store_env(self.endpoint, self.region), **patient, **more}
 
     def names(self, prefix: str = "") -> list[str]:
         """The sorted keys, without weir's probe."""

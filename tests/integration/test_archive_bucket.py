@@ -118,7 +118,7 @@ def new_exports_share_a_bookmark_only_if_they_write_one_archive(folder):
     server = Server(folder)
     server.produce("/clicks/a", "1")
     with S3Server() as s3:
-        env = s3.env(WEIR_S3_TIMEOUT_MS="600000")
+        env = s3.env()
         # One export finds its location empty, and then another one creates the bookmark.
         for name, rival, method, key, status in (
             ("a", "a", "GET", "^$", 0),

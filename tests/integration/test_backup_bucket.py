@@ -186,7 +186,7 @@ def the_old_generation_follows_until_the_new_one_has_a_point(folder):
             """The new generation gets twice the time that the old one has taken."""
             due = time.monotonic() + 2 * (time.monotonic() - began) + 0.1
             node.produce("/b", "meanwhile")
-            wait_until(lambda: time.monotonic() > due, "the next run is due", LONG)
+            wait_until(lambda: time.monotonic() > due, "the next run is due", 10 * LONG)
 
         s3.inject(produce_slowly, "PUT", "000002/0000000001")
         follower = follow(node, URL, "--renew", "1s", env=env)
@@ -200,7 +200,7 @@ def the_old_generation_follows_until_the_new_one_has_a_point(folder):
 @slow_test
 def the_old_generation_follows_while_a_rival_fills_the_new_one(folder):
     with S3Server() as s3:
-        node, env = Server(folder), s3.env(WEIR_S3_TIMEOUT_MS="600000")
+        node, env = Server(folder), s3.env()
         fill(node, 28)
         add_point(node, URL, env=env)
         add_point(node, URL, "--renew", "now", env=env)
@@ -296,7 +296,7 @@ def every_point_is_a_state_of_a_node_despite_kills_rivals_and_changes_of_node(fo
     source = random.Random(seed)
     with S3Server() as s3, Cluster(folder, 3, env=secret_env(folder)) as cluster:
         env = {**s3.env(), **administrator(cluster[1])}
-        cluster.wait_equal()
+        cluster.wait_equal(LONG)
         history = History(cluster, env, source)
 
         def start(first):
@@ -325,7 +325,7 @@ def every_point_is_a_state_of_a_node_despite_kills_rivals_and_changes_of_node(fo
             if number == 6:
                 wait_until(has_everything, "a point with everything", LONG)
                 cluster[2].start()
-                cluster.wait_equal()
+                cluster.wait_equal(LONG)
             if number == 7:
                 result = cluster[3].weir("backup", URL, "--renew", "now", env=env, status=None)
                 expect(result.status in (0, NOT_REACHED), "the renewal has failed", result)

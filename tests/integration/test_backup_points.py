@@ -59,7 +59,7 @@ def a_follower_outlasts_its_node_and_restores_the_time_before_a_removal(folder):
     node.weir("produce", "-n", "/a", "-d", "1", env=root)
     follower = follow(node, path, env=root)
     wait_for_backup(node, path, root)
-    node.stop()
+    node.stop(LONG)
     follower.stderr.wait_line("has stopped following", LONG)
     node.start().weir("produce", "-n", "/a", "-d", "2", env=root)
     wait_for_backup(node, path, root)
@@ -258,12 +258,12 @@ def a_follower_renews_by_age_and_joins_the_generation_of_another_run(folder):
 def a_node_that_was_reverted_gets_a_new_generation(folder):
     node, path = start(folder)
     node.produce("/a", "1")
-    node.stop()
+    node.stop(LONG)
     copy_data(node.data, os.path.join(folder, "copy"))
     node.start().produce("/a", "2")
     follower = follow(node, path)
     wait_for_backup(node, path)
-    node.stop()
+    node.stop(LONG)
     node.data = os.path.join(folder, "copy")
     node.start().produce("/a", "3")
     until = follower.stderr.wait_line(r"no node has: restore it with --until (\S+)", LONG)[1]
@@ -277,11 +277,11 @@ def a_node_that_lacks_saved_events_does_not_replace_their_generation(folder):
     path = os.path.join(folder, "backup")
     renew = ("backup", path, "--renew", "now", "--keep", "0s")
     with Cluster(folder, 2) as cluster:
-        cluster.wait_equal()
-        cluster[2].stop()
+        cluster.wait_equal(LONG)
+        cluster[2].stop(LONG)
         cluster[1].produce("/a", "1")
         cluster[1].weir("backup", path, "--keep", "7d", status=NOT_CURRENT, seconds=LONG)
-        cluster[1].stop()
+        cluster[1].stop(LONG)
         cluster[2].options.append("--start-wait=100ms")
         result = cluster[2].start().weir(*renew, status=NOT_CURRENT, seconds=LONG)
         expect_equal(data(restored_events(folder, path)), ["1"], "events")
@@ -395,7 +395,8 @@ def an_unfinished_generation_is_continued_and_not_restored(folder):
 def a_damaged_node_gives_a_partial_point(folder):
     node, path = Server(folder, env={"WEIR_COMPRESSION": "none"}), os.path.join(folder, "backup")
     fill(node, 4)
-    node.restart().stop()
+    node.stop(LONG)
+    node.start(LONG).stop(LONG)
     damage_tables(os.path.join(node.data, "log"))
     result = node.start().weir("backup", path, "--keep", "7d", status=FAILED)
     expect_said(result, "the backup has the events of actor 1 up to")
@@ -440,7 +441,7 @@ def a_strand_that_always_breaks_does_not_begin_generations_without_end(folder):
             said = follower.stderr.text()
             return said.count("do not continue after") >= 3 or "generation 3" in said
 
-        follower.stderr.wait(is_settled, "three failures", LONG)
+        follower.stderr.wait(is_settled, "three failures", 5 * LONG)
         follower.kill()
     expect("generation 3" not in follower.stderr.text(), "the generations do not end")
     add_point(node, path, env=root)

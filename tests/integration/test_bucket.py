@@ -84,7 +84,7 @@ def fetches_run_sixteen_at_a_time_and_arrive_in_order(folder):
         released = threading.Event()
         s3.inject(lambda request: released.wait() and None, "GET", times=None)
         adds = [word for key in s3.objects for word in ("add", key)]
-        tool = start(s3.url(), *adds, *["next"] * 50, env=s3.env(WEIR_S3_TIMEOUT_MS="600000"))
+        tool = start(s3.url(), *adds, *["next"] * 50, env=s3.env())
         wait_until(lambda: len(s3.requests) >= 16, "sixteen requests", 120)
         expect_equal({r.key for r in s3.requests}, {f"k{i}" for i in range(16)}, "requested")
         released.set()
@@ -131,7 +131,7 @@ def a_follower_outlasts_an_outage_and_says_so(folder):
 @test
 def a_signal_ends_every_wait(folder):
     with S3Server() as s3:
-        env = s3.env(WEIR_S3_TIMEOUT_MS="600000")
+        env = s3.env()
         waits = (("hang", "get", "a"), ("hang", "add", "a", "next"), (503, "get", "a"))
         for action, *steps in waits:
             s3.inject(action, key="^a$", times=None)
