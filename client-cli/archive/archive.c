@@ -121,7 +121,12 @@ static int take_object(struct archive *archive, const char *key, int outcome, st
     }
     archive_name_format(archive->name, archive->key);
     int err = gzip_read(buffer_bytes(&archive->object), TEXT_BYTES_MAX, &archive->text, reason);
-    buffer_deinit(&archive->object); // or it would stay in memory beside the next one
+    buffer_deinit(&archive->object);            // or it would stay in memory beside the next one
+    const struct buffer *text = &archive->text; // an edit may have dropped the last newline
+    if (err == 0 && text->length > 0 && text->data[text->length - 1] != '\n' &&
+        buffer_append(&archive->text, bytes_of_text("\n")) != 0) {
+        err = reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    }
     if (err == 0) {
         err = archive_file_parse(&archive->file, buffer_bytes(&archive->text), reason);
     }

@@ -18,6 +18,7 @@
 
 #define GONE_HEAD "{\"mark\":\"gone\""
 #define EARLIER_HEAD "{\"mark\":\"earlier\""
+#define KEEP_MARKS " (an edit must keep the marks byte for byte)"
 #define REPEATED_HEAD GONE_HEAD ",\"type\":\"repeated\""
 
 enum { DATE_LENGTH = 10, FOLDER_LENGTH = sizeof ARCHIVE_FOLDER_PREFIX - 1 + DATE_LENGTH };
@@ -95,6 +96,23 @@ struct bytes archive_take_line(struct bytes *lines)
     return line;
 }
 
+static void skip_blank_lines(struct bytes *lines)
+{
+    for (struct bytes rest = *lines;
+         rest.length > 0 && export_line_is_blank(archive_take_line(&rest));) {
+        *lines = rest;
+    }
+}
+
+// Takes the first line that is not blank, and the blank lines around it.
+static struct bytes take_first_mark(struct bytes *lines)
+{
+    skip_blank_lines(lines);
+    struct bytes line = archive_take_line(lines);
+    skip_blank_lines(lines);
+    return line;
+}
+
 static struct bytes take_last_line(struct bytes *lines)
 {
     if (lines->length == 0) {
@@ -104,6 +122,15 @@ static struct bytes take_last_line(struct bytes *lines)
     size_t start = before ? (size_t)(before - lines->data) + 1 : 0;
     struct bytes line = bytes_of(lines->data + start, lines->length - 1 - start);
     lines->length = start;
+    return line;
+}
+
+static struct bytes take_last_mark(struct bytes *lines)
+{
+    struct bytes line;
+    do {
+        line = take_last_line(lines);
+    } while (lines->length > 0 && export_line_is_blank(line));
     return line;
 }
 
@@ -131,24 +158,25 @@ int archive_file_parse(struct archive_file *file, struct bytes text, struct reas
     struct bytes id;
     struct bytes folder;
     if (text.length == 0 || text.data[text.length - 1] != '\n' ||
-        export_mark_read(archive_take_line(&text), &cluster) != EXPORT_MARK_BEGIN ||
+        export_mark_read(take_first_mark(&text), &cluster) != EXPORT_MARK_BEGIN ||
         cluster.length != sizeof file->cluster - 1) {
-        return reason_set(reason, ERR_CORRUPT, "it is not a whole export");
+        return reason_set(reason, ERR_CORRUPT,
+                          "it does not begin with the mark of an export" KEEP_MARKS);
     }
     memcpy(file->cluster, cluster.data, cluster.length);
     file->cluster[cluster.length] = '\0';
     file->patterns = take_bytes(&text, export_marks_patterns(text));
     file->reads = take_bytes(&text, export_marks_reads(text));
     if ((file->patterns.length == 0) == (file->reads.length == 0) ||
-        export_mark_read(archive_take_line(&text), &id) != EXPORT_MARK_ARCHIVE ||
+        export_mark_read(take_first_mark(&text), &id) != EXPORT_MARK_ARCHIVE ||
         id.length != sizeof file->id - 1 ||
-        export_mark_read(archive_take_line(&text), &file->first_text) != EXPORT_MARK_CURSOR) {
-        return reason_set(reason, ERR_CORRUPT, "a mark at its start is missing");
+        export_mark_read(take_first_mark(&text), &file->first_text) != EXPORT_MARK_CURSOR) {
+        return reason_set(reason, ERR_CORRUPT, "a mark at its start is missing" KEEP_MARKS);
     }
-    if (export_mark_read(take_last_line(&text), &file->last_text) != EXPORT_MARK_END ||
-        export_mark_read(take_last_line(&text), &folder) != EXPORT_MARK_NEXT ||
+    if (export_mark_read(take_last_mark(&text), &file->last_text) != EXPORT_MARK_END ||
+        export_mark_read(take_last_mark(&text), &folder) != EXPORT_MARK_NEXT ||
         !parse_folder(folder, &file->next_day)) {
-        return reason_set(reason, ERR_CORRUPT, "a mark at its end is missing");
+        return reason_set(reason, ERR_CORRUPT, "a mark at its end is missing" KEEP_MARKS);
     }
     memcpy(file->id, id.data, id.length);
     file->id[id.length] = '\0';
@@ -307,5 +335,7 @@ bool archive_line_read(struct bytes line, struct archive_line *line_out)
         return false;
     }
     line_out->timestamp = take_bytes(&line, TIMESTAMP_TEXT_LENGTH);
-    return take_text(&line, "\",");
+    const uint8_t *time = line_out->timestamp.data; // other forms do not sort like their times
+    return time[DATE_LENGTH] == 'T' && time[TIMESTAMP_TEXT_LENGTH - 1] == 'Z' &&
+           take_text(&line, "\",");
 }

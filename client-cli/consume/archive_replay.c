@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "client-cli/archive/archive.h"
 #include "client-cli/common/clock.h"
@@ -21,6 +22,7 @@
 #include "proto/model/ttl.h"
 #include "proto/text/calendar.h"
 #include "proto/text/event_json.h"
+#include "proto/text/parse.h"
 
 enum {
     CURSOR_FILE_PERIOD_MS = 100,
@@ -243,11 +245,18 @@ static int parse_line(struct replay *replay, struct bytes line, uint64_t *timest
     if (outcome != 0) {
         return outcome > 0 ? outcome : fail_at_line(replay, line, reason.text);
     }
-    if (event_id_is_none(json->id) || !json->name.data ||
-        !timestamp_parse(json->timestamp, timestamp_ms_out)) {
+    if (event_id_is_none(json->id) || !json->name.data || !json->timestamp.data) {
         return fail_at_line(replay, line, "an event needs an id, a namespace and a timestamp");
     }
-    return 0;
+    if (timestamp_parse(json->timestamp, timestamp_ms_out)) {
+        return 0;
+    }
+    char text[64]; // a script may have written it in another form
+    snprintf(text, sizeof text, "%.*s", (int)json->timestamp.length,
+             (const char *)json->timestamp.data);
+    return parse_timestamp_ms(text, timestamp_ms_out)
+               ? 0
+               : fail_at_line(replay, line, "the timestamp is not RFC 3339 with a zone");
 }
 
 // Encodes the attributes as a node has them. Only JSON output reads the number from there.
@@ -317,8 +326,10 @@ static int on_line(struct replay *replay, struct bytes line)
         return 0;
     }
     int err = 0;
-    bool prints = is_wanted(replay, head.name) &&
-                  memcmp(head.timestamp.data, replay->time_min, TIMESTAMP_TEXT_LENGTH) >= 0;
+    bool prints =
+        is_wanted(replay, head.name) &&
+        (is_usual ? memcmp(head.timestamp.data, replay->time_min, TIMESTAMP_TEXT_LENGTH) >= 0
+                  : timestamp_ms >= replay->options.subscribe.time_min_ms);
     if (prints && is_usual && copies_lines(replay)) {
         replay->printed++;
         err = buffer_append(&replay->output.buffer, bytes_of(line.data, line.length + 1));

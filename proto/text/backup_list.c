@@ -367,6 +367,11 @@ int backup_list_parse(struct bytes text, struct backup_list *out, struct reason 
         digits < sizeof number) {
         memcpy(number, text.data + sizeof title - 1, digits);
     }
+    if (strchr(number, '\r')) {
+        return reason_set(reason, ERR_CORRUPT,
+                          "the line ends of the list were changed to CRLF: copy the backup again, "
+                          "in binary mode");
+    }
     if (!parse_number(number, 1, UINT64_MAX, &format)) {
         return reason_set(reason, ERR_FOREIGN, "this is not the list of a backup of weir");
     }

@@ -457,6 +457,30 @@ def damaged_and_missing_files_are_named_with_a_remedy(folder):
 
 
 @test
+def a_file_that_a_script_has_rewritten_is_replayed(folder):
+    day = day_of(2)
+    server, archive = node_with_times(folder, f"{day}T10:00:00.000Z", f"{day}T12:00:00.000Z")
+    server.weir("export", archive)
+    path = os.path.join(archive, keys(archive)[0])
+    with gzip.open(path, "rt") as file:
+        text = file.read()
+
+    def replay_with(changed, **more):
+        with gzip.open(path, "wt", newline="") as file:
+            file.write(changed)
+        return replay(server, archive, "--archive-only", "--since", f"{day}T11:00:00Z", **more)
+
+    for changed in (
+        text.rstrip(),
+        "\n" + text.replace("\n", "\r\n \r\n"),
+        text.replace("T12:00", " 12:00"),
+        text.replace("10:00:00.000Z", "12:00:00+02:00").replace("12:00:00.000Z", "09:00:00-03:00"),
+    ):
+        expect_equal(replay_with(changed).lines, ["2"], changed)
+    says(replay_with(text.replace('":"', '": "'), status=1), "byte for byte")
+
+
+@test
 def a_replay_since_a_time_is_told_that_its_first_file_is_missing(folder):
     times = [f"{day_of(days)}T12:00:00.000Z" for days in (9, 5, 2)]
     server, archive = node_with_times(folder, *times)
