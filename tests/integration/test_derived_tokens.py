@@ -14,7 +14,7 @@ from http_requests import ask, post
 from pages import Section
 from released import Programs
 from weir_test import ROOT, SLOWNESS, Failure, Process, Server
-from weir_test import expect, expect_equal, main, run_weir, slow_test, test
+from weir_test import expect, expect_equal, main, run_weir, slow_test, test, wait_until
 
 sys.path.insert(0, os.path.join(ROOT, "clients", "python"))
 
@@ -138,6 +138,9 @@ def a_visitor_is_served_until_its_maker_is_removed(folder):
     server.restart()
     post(server, "/events/sessions/7", b"hello", bearer(writer))
     post(server, "/events/sessions/8", b"hello", bearer(writer), 403)
+    both = weir.derive_token(maker, produce="/sessions/7", consume="/sessions/7", lifetime=3600)
+    for token, status in ((maker, 201), (both, 403)):
+        post(server, "/events?namespace=/$weir/imports", b"1", bearer(token), status)
     post(server, "/events/a", b"", bearer(weir.derive_token(plain, produce="/sessions/7")), 401)
     said = server.weir("consume", env={"WEIR_TOKEN": reader}, status=FAILED).stderr
     expect("only over HTTP" in said, "the native protocol", said)
@@ -162,6 +165,21 @@ def the_example_of_the_manual_works(folder):
     with Section("access.md", "Tokens for one visitor", folder, {3000: server.port}) as section:
         printed = [section.run(line) for line in section.block("sh").splitlines()][-1]
     expect('"hello"' in printed, "the event was not read", printed)
+
+
+@test
+def a_visitor_sees_neither_parked_events_nor_tokens(folder):
+    server = Server(folder)
+    maker = server.weir("access", "add", "web", "--admin", "--delegate").stdout.strip()
+    visitor = bearer(weir.derive_token(maker, consume="**", lifetime=3600))
+    [job] = server.produce("/jobs", "one")
+    server.weir("subscriptions", "create", "jobs", "-n", "/jobs", "--attempts", "1")
+    server.weir_start("exec", "--subscription", "jobs", "--", "false")
+    [parked] = wait_until(lambda: server.events("-n", "/$weir/parked/jobs"), "the parked event")
+    ask(server, "GET", f"/event/{job}", None, visitor)
+    ask(server, "GET", f"/event/{parked['id']}", None, bearer(maker))
+    ask(server, "GET", f"/event/{parked['id']}", None, visitor, 404)
+    ask(server, "GET", "/tokens", None, visitor, 403)
 
 
 @slow_test
