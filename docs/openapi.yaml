@@ -382,6 +382,43 @@ paths:
                   namespaces: {type: array, items: {$ref: "#/components/schemas/Namespace"}}
         default: *problem
 
+  /namespaces/total:
+    get:
+      operationId: totalNamespaces
+      summary: Count namespaces, and add up their events and bytes
+      parameters:
+        - name: namespace
+          in: query
+          description: Only namespaces that match this pattern.
+          schema: {type: string, examples: [/food/**]}
+        - name: after
+          in: query
+          description: Start after this name.
+          schema: {type: string, examples: [/food]}
+        - name: before
+          in: query
+          description: End before this name.
+          schema: {type: string, examples: [/games]}
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200":
+          description: The sums.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [namespaces, events, bytes]
+                properties:
+                  namespaces: {type: integer}
+                  events: {type: integer}
+                  bytes: {type: integer}
+                  last_timestamp: {type: string, format: date-time, description: Absent without namespaces.}
+                  at_most: {type: boolean, description: The counts are upper bounds.}
+        default: *problem
+
   /subscriptions:
     get:
       operationId: listSubscriptions

@@ -281,6 +281,7 @@ frontend_sources = files(
   'frontend/http/info_json.c',
   'frontend/http/media.c',
   'frontend/http/metrics.c',
+  'frontend/http/namespace_total.c',
   'frontend/http/next.c',
   'frontend/http/next_request.c',
   'frontend/http/notes.c',

@@ -375,6 +375,24 @@ def a_node_that_was_away_hands_out_nothing_before_it_has_compared(folder):
 
 
 @test
+def namespaces_are_added_up_over_several_pages(folder):
+    server = Server(folder)
+    names = [f"/n/{i:04}" for i in range(2100)] + ["/n/0007", "/n/.dot", "/m", "/o"]
+    body = "".join(json.dumps({"namespace": name, "data": "abc"}) + "\n" for name in names)
+    post(server, "/events", body, {"Content-Type": "application/x-ndjson"})
+    for query in ("", "namespace=/n/*", "after=/n/0006&limit=1000", "limit=1001"):
+        rows = lines(server, f"/namespaces?{query}")
+        wanted = {key: sum(row[key] for row in rows) for key in ("events", "bytes")}
+        wanted["namespaces"] = len(rows)
+        wanted["last_timestamp"] = max(row["last"]["timestamp"] for row in rows)
+        expect_equal(lines(server, f"/namespaces/total?{query}"), [wanted], query)
+    expect_equal(lines(server, "/namespaces/total?after=/m&before=/o")[0]["namespaces"], 2101)
+    nothing = {"namespaces": 0, "events": 0, "bytes": 0}
+    expect_equal(lines(server, "/namespaces/total?before=/m"), [nothing])
+    ask(server, "GET", "/namespaces/total?namespace=/a**", status=400)
+
+
+@test
 def pages_parents_and_policies_can_be_read(folder):
     server = Server(folder)
     body = "".join(json.dumps({"namespace": f"/n/{i:03}", "data": ""}) + "\n" for i in range(150))

@@ -330,6 +330,7 @@ def real_answers_match_their_descriptions(folder):
     for path in "status cluster metrics livez readyz openapi.json console/style.css".split():
         call("GET", "/" + path)
     call("GET", "/")
+    call("GET", "/namespaces/total")
     remove(call, first)
     expect_no_faults(call.faults)
     expect_equal(set(call.operations) - call.succeeded, set(), "operations that this test lacks")

@@ -21,6 +21,8 @@ static const struct http_route routes[] = {
     {"/erasures/", HTTP_VERB_POST, http_erase, http_erase_take},
     {"/namespaces", HTTP_VERB_GET, http_namespaces, http_namespaces_take, NULL, http_namespaces_end,
      true},
+    {"/namespaces/total", HTTP_VERB_GET, http_namespace_total, http_namespace_total_take, NULL,
+     http_namespace_total_end, true},
     {"/subscriptions", HTTP_VERB_GET, http_subscriptions_list, http_subscriptions_take, NULL,
      http_subscriptions_end},
     {"/subscriptions/", HTTP_VERB_GET, http_subscription_show, http_subscriptions_take, NULL,

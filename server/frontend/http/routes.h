@@ -104,5 +104,10 @@ int http_namespaces(struct http *http, struct http_request *request);
 void http_namespaces_take(struct http *http, struct session_item *item);
 void http_namespaces_end(struct http *http);
 
+// namespace_total.c: GET /namespaces/total
+int http_namespace_total(struct http *http, struct http_request *request);
+void http_namespace_total_take(struct http *http, struct session_item *item);
+void http_namespace_total_end(struct http *http);
+
 // console.c: GET / and /console/FILE
 int http_console(struct http *http, struct http_request *request);

@@ -172,6 +172,7 @@ static const struct {
     {"GET /event/201.1" HOST "\r\n", "\"namespace\":\"/a\""},
     {"GET /event/1.1?raw&wait-for=@" HOST "\r\n", "some text, and a bit more of it"},
     {"GET /namespaces?namespace=/kind1/*" HOST "\r\n", "\"events\":200,"},
+    {"GET /namespaces/total?namespace=/kind1/*&before=/l" HOST "\r\n", "\"last_timestamp\":"},
     {"GET /metrics" HOST "\r\n", "\nweir_memory_budget_bytes "},
 };
 
