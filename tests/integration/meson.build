@@ -27,7 +27,7 @@ integration_tests = {
   'cluster_cli': 60,
   'command_line_page': 60,
   'consistency': 120,
-  'console': 180,
+  'console': 300,
   'containers': 120,
   'crowding': 120,
   'damage': 180,

@@ -7,6 +7,7 @@ import os
 from browser import Browser
 from cluster import Cluster, secret_env
 from http_requests import ask, post
+from resp_client import Resp
 from weir_test import Server, expect, expect_equal, main, run_weir, slow_test, test, wait_until
 
 MARKUP = '<img src="x" onerror="document.title=1"><b>bold</b>'
@@ -186,6 +187,157 @@ def enter_a_token(browser, node, url):
     browser.new_tab()
     browser.open(url)
     browser.wait_for("dialog", "Enter a token")
+
+
+def wait_for_numbers(browser, numbers):
+    wanted = [str(number) for number in numbers]
+    wait_until(lambda: browser.texts(".row .number") == wanted, f"the rows {numbers}", 60)
+
+
+def enter(browser, name, text):
+    browser.fill(f"[name={name}]", text)
+    browser.press("Enter")
+
+
+def wait_for_address(browser, part):
+    wait_until(lambda: part in browser.evaluate("location.hash"), f"an address with {part}", 60)
+
+
+def turn_pages(browser):
+    wait_for_numbers(browser, range(700, 600, -1))
+    expect_equal(browser.texts(".headings span"), ["Time", "Namespace", "Number", "Type", "Data"])
+    for link, first in (("older", 600), ("older", 500), ("newer", 600), ("oldest", 100)):
+        browser.click(f"#{link}")
+        wait_for_numbers(browser, range(first, first - 100, -1))
+    expect_equal(browser.texts(".pager a[href]"), ["« Live", "‹ Newer"], "links of the first page")
+
+
+def jump(browser, events):
+    enter(browser, "at", "350")
+    wait_for_numbers(browser, range(399, 299, -1))
+    expect_equal(browser.texts(".target .number"), ["350"], "the marked row")
+    enter(browser, "at", events[19]["id"])
+    wait_for_numbers(browser, range(69, 0, -1))
+    enter(browser, "at", "2001-02-03 04:05")
+    wait_for_numbers(browser, range(50, 0, -1))
+    wait_for_address(browser, "at=2001-02-03T03%3A05")  # the same moment in every time zone
+    enter(browser, "at", "701")
+    browser.wait_for(".note", "no event at or after number 701")
+
+
+def filter_and_search(browser):
+    browser.click("#oldest")
+    wait_for_numbers(browser, range(100, 0, -1))
+    enter(browser, "attr", "type=<b>fifth")
+    wait_for_numbers(browser, range(500, 0, -5))
+    browser.click("#newer")
+    wait_for_numbers(browser, range(700, 500, -5))
+    browser.fill("[name=search]", "55")
+    wait_for_numbers(browser, [655, 555, 550])
+    address = browser.evaluate("location.href")
+    browser.new_tab()
+    browser.open(address)
+    browser.wait_for(".row")
+    wait_for_numbers(browser, [655, 555, 550])
+    browser.click(".chip", "type=<b>fifth")
+    wait_for_numbers(browser, [655, *range(559, 549, -1)])
+    browser.fill("[name=search]", "0000")  # only the ids contain this
+    browser.wait_for(".empty", "No event of this page")
+    browser.click("#oldest")
+    browser.wait_for(".tail header", "0 of 700 events")
+    browser.fill("[name=search]", "NEEDLE")
+    wait_for_numbers(browser, [600, 300])
+    expect_equal(browser.texts(".row mark"), ["needle"] * 2, "the matches, deep in the data")
+
+
+def produce_at_a_version(browser):
+    def has_reached(version):
+        """Submits again after another error, such as a missing leader."""
+        error = "".join(browser.texts(".form-error"))
+        if f"version {version}" in error or str(version) in browser.texts(".facts dd"):
+            return True
+        if error:
+            browser.press("Enter")
+        return False
+
+    browser.click("#produce")
+    browser.fill("[name=namespace]", "/numbers")
+    enter(browser, "expect", "699")
+    wait_until(lambda: has_reached(700), "a conflict", 60)
+    enter(browser, "expect", "700")
+    wait_until(lambda: has_reached(701), "the new event", 60)
+    browser.press("Escape")
+
+
+def change_a_subscription(browser, server, url):
+    def lag():
+        return ask(server, "GET", "/subscriptions/%3Cb%3Email").json()["lag_events"]
+
+    browser.open(url + "#subscriptions")
+    browser.click("#create")
+    browser.fill("[name=subscription]", "<b>mail")
+    browser.fill("[name=patterns]", "/numbers")
+    enter(browser, "start", "691")
+    browser.wait_for(".plan", "11 stored events")
+    browser.fill("[name=start]", "692")
+    expect_equal(browser.texts("[name=confirm]"), [], "confirmations of a plan that was edited")
+    browser.press("Enter")
+    browser.wait_for(".plan", "10 stored events")
+    ask(server, "GET", "/subscriptions/%3Cb%3Email", status=404)
+    browser.click("[name=confirm]", "Create")
+    browser.click("#reset")
+    enter(browser, "start", "beginning")
+    browser.wait_for(".plan", "701 stored events")
+    wait_until(lambda: lag() == 10, "the lag before the reset", 60)
+    browser.click("[name=confirm]", "Reset")
+    browser.wait_for("body:not(:has(dialog[open])) .stat strong", "701")
+    browser.click("#delete")
+    browser.wait_for(".plan", "701 unfinished events")
+    expect_equal(browser.texts("b"), [], "elements from a name")
+    browser.click("[name=confirm]", "Delete")
+    browser.wait_for(".empty", "No subscriptions to show")
+
+
+def read_odd_names(browser, server, url):
+    fill_namespaces(server, [*(f"/many/{n}" for n in range(2500)), "/many0", "/\u202etxt.exe"])
+    browser.open(url + "#namespaces")
+    browser.wait_for(".tree .branch", "2,500")
+    browser.click(".tree a.leaf", "/\\u202Etxt.exe")
+    browser.wait_for(".row .namespace", "/\\u202Etxt.exe")
+    enter(browser, "pattern", "/\\u202E*")
+    wait_for_address(browser, "pattern=%2F%E2%80%AE*")
+    with Resp(server.port, 60) as redis:
+        create = ("XGROUP", "CREATE", "/numbers", "g1", "0")
+        wait_until(lambda: redis.call(*create).startswith(("OK", "BUSYGROUP")), "a group", 60)
+    browser.open(url + "#subscriptions")
+    browser.wait_for(".titled", "Redis group of /numbers")
+    expect_equal(browser.texts(".titled strong"), ["g1"], "the group's name")
+
+
+@slow_test
+def a_user_looks_back_and_changes_a_subscription(folder):
+    server = Server(folder)
+    lines = (
+        {
+            "data": "x" * 900 + "needle" if number % 300 == 0 else "x",
+            "attributes": {"type": "<b>fifth" if number % 5 == 0 else "other"},
+        }
+        for number in range(1, 701)
+    )
+    body = "".join(json.dumps(line) + "\n" for line in lines).encode()
+    request = ("POST", "/events/numbers?expect=none", body, {**LINES, "Idempotency-Key": "k"})
+    wait_until(lambda: ask(server, *request, status=None).status == 201, "the events", 60)
+    with Browser(folder) as browser:
+        url = f"http://127.0.0.1:{server.port}/"
+        browser.call("Emulation.setTimezoneOverride", timezoneId="Europe/Berlin")
+        browser.open(url + "#events?pattern=/numbers")
+        turn_pages(browser)
+        jump(browser, server.events("-n", "/numbers"))
+        filter_and_search(browser)
+        produce_at_a_version(browser)
+        change_a_subscription(browser, server, url)
+        read_odd_names(browser, server, url)
+        expect_equal(browser.errors, [], "exceptions and violations of the security policy")
 
 
 @slow_test

@@ -39,13 +39,22 @@ export function switchToken(token) {
 }
 
 /**
- * Returns the path with a query. Empty parameters are left out.
+ * Lists the keys with their values. A list repeats its key, and empty values are left out.
+ * @param {Query} parameters
+ */
+export function pairsOf(parameters) {
+  return Object.entries(parameters).flatMap(([key, values]) =>
+    [values].flat().filter((value) => value !== "").map((value) => [key, String(value)]));
+}
+
+/**
+ * Returns the path with a query, or with more of it.
  * @param {string} path
- * @param {Record<string, string | number>} parameters
+ * @param {Query} parameters
  */
 export function withQuery(path, parameters) {
-  const pairs = Object.entries(parameters).filter(([, value]) => value !== "");
-  return `${path}?${pairs.map(([key, value]) => `${key}=${encodeURIComponent(value)}`).join("&")}`;
+  const query = String(new URLSearchParams(pairsOf(parameters))).replaceAll("+", "%20");
+  return query ? `${path}${path.includes("?") ? "&" : "?"}${query}` : path;
 }
 
 /**
@@ -98,6 +107,21 @@ export async function* streamLines(path, signal) {
 }
 
 /**
+ * Like streamLines, but throws a Problem at the mark of an error.
+ * @param {string} path
+ * @param {AbortSignal} signal
+ */
+export async function* checkedLines(path, signal) {
+  for await (const batch of streamLines(path, signal)) {
+    const failure = batch.find((line) => line.mark === "error");
+    if (failure) {
+      throw new Problem(500, failure.detail);
+    }
+    yield batch;
+  }
+}
+
+/**
  * Returns the first `limit` objects of an answer that has one per line, without the marks.
  * @param {string} path
  * @param {AbortSignal} signal
@@ -105,11 +129,7 @@ export async function* streamLines(path, signal) {
  */
 export async function getLines(path, signal, limit = Infinity) {
   const found = [];
-  for await (const batch of streamLines(path, signal)) {
-    const failure = batch.find((line) => line.mark === "error");
-    if (failure) {
-      throw new Problem(500, failure.detail);
-    }
+  for await (const batch of checkedLines(path, signal)) {
     found.push(...batch.filter((line) => !line.mark));
     if (found.length >= limit) {
       break;

@@ -1,35 +1,131 @@
-// The two forms of index.html: entering a token and producing an event.
+// The forms of index.html: how they open and submit, entering a token, and producing an event.
 
 import { Problem, request, switchToken, toProblem, withQuery } from "./api.js";
-import { byId } from "./dom.js";
+import { byId, h, patch } from "./dom.js";
 import { sentence } from "./format.js";
 
+/** @typedef {(name: string) => string} Fields returns the text of a form's field */
+
 /**
- * Shows a dialog until `submit` succeeds or the user cancels.
- * @param {string} id
- * @param {(field: (name: string) => string) => Promise<void>} submit
+ * @typedef {object} Plan a change that waits for confirmation
+ * @property {Child[]} effects one sentence each
+ * @property {() => Promise<void>} apply
  */
-function showDialog(id, submit) {
+
+/**
+ * Opens a dialog. `attempt` runs one task at a time, and shows its failure in the form.
+ * @param {string} id
+ */
+function openDialog(id) {
   const dialog = /** @type {HTMLDialogElement} */ (byId(id));
   const form = /** @type {HTMLFormElement} */ (dialog.querySelector("form"));
   const message = /** @type {HTMLElement} */ (form.querySelector(".form-error"));
   let isBusy = false;
-  message.textContent = "";
-  form.cancel.onclick = () => dialog.close();
-  form.onsubmit = (event) => {
-    event.preventDefault();
+  /** @param {() => Promise<void>} task */
+  const attempt = async (task) => {
     if (isBusy) {
       return;
     }
     isBusy = true;
-    submit((name) => form[name].value)
-      .then(() => dialog.close())
-      .catch((error) => (message.textContent = sentence(toProblem(error).message)))
-      .finally(() => (isBusy = false));
+    patch(message, []);
+    await task().catch((error) => patch(message, [sentence(toProblem(error).message)]));
+    isBusy = false;
   };
+  patch(message, []);
+  form.cancel.onclick = () => dialog.close();
   if (!dialog.open) {
     dialog.showModal();
   }
+  /** @type {Fields} */
+  const field = (name) => form[name].value;
+  return { dialog, form, field, attempt };
+}
+
+/**
+ * Shows a dialog until `submit` succeeds or the user cancels.
+ * @param {string} id
+ * @param {(field: Fields) => Promise<void>} submit
+ */
+function showDialog(id, submit) {
+  const { dialog, form, field, attempt } = openDialog(id);
+  form.onsubmit = (event) => {
+    event.preventDefault();
+    attempt(() => submit(field).then(() => dialog.close()));
+  };
+}
+
+/**
+ * Shows a dialog that says what a change will do, and makes the change only after a confirmation.
+ * Editing a field withdraws the plan. A form without fields shows its plan at once.
+ * @param {string} id
+ * @param {string} title
+ * @param {(field: Fields, signal: AbortSignal) => Promise<Plan>} makePlan
+ */
+export function showPlanDialog(id, title, makePlan) {
+  const { dialog, form, field, attempt } = openDialog(id);
+  const list = /** @type {HTMLElement} */ (form.querySelector(".plan"));
+  let controller = new AbortController();
+  /** @param {Plan} [plan] */
+  const setPlan = (plan) => {
+    controller.abort();
+    controller = new AbortController();
+    patch(list, (plan?.effects ?? []).filter(Boolean).map((effect) => h("li", {}, effect)));
+    form.review.hidden = Boolean(plan);
+    form.confirm.hidden = !plan;
+    form.confirm.onclick = (/** @type {MouseEvent} */ event) => {
+      if (plan && event.detail < 2) { // a double click is not a confirmation
+        attempt(() => plan.apply().then(() => dialog.close(), (error) => {
+          setPlan(); // the change may have happened, so the plan may be out of date
+          throw error;
+        }));
+      }
+    };
+  };
+  const review = () => attempt(async () => {
+    setPlan();
+    const { signal } = controller;
+    patch(list, [h("li.muted", {}, "Looking…")]);
+    try {
+      const plan = await makePlan(field, signal);
+      signal.throwIfAborted();
+      setPlan(plan);
+      list.focus(); // not the button, which a held Enter key would press
+    } catch (error) {
+      if (!signal.aborted) {
+        setPlan();
+        throw error;
+      }
+    }
+  });
+  patch(/** @type {Element} */ (form.querySelector("h2")), [title]);
+  setPlan();
+  form.oninput = () => setPlan();
+  // This event comes late, perhaps after the dialog has been opened again.
+  dialog.onclose = () => dialog.open || setPlan();
+  form.onsubmit = (event) => {
+    event.preventDefault();
+    review();
+  };
+  if (!form.querySelector("input")) {
+    review();
+  }
+}
+
+/**
+ * Sends a request that changes something. Without an answer, its outcome is unknown.
+ * @param {string} path
+ * @param {RequestInit} options
+ */
+export function change(path, options, doubt = "The change may have been made") {
+  return request(path, options).catch((error) => {
+    throw error instanceof Problem
+      ? error : new Problem(0, `The node did not answer. ${doubt}: look before you try again`);
+  });
+}
+
+/** @param {string} text */
+export function linesOf(text) {
+  return text.split("\n").filter((line) => line.trim());
 }
 
 export function askForToken() {
@@ -46,17 +142,15 @@ export function askForToken() {
 /** @param {(id: string) => void} done gets the id of the new event */
 export function askForEvent(done) {
   showDialog("produce-dialog", async (field) => {
-    const attributes = field("attr").split("\n").filter((line) => line.trim());
     const path = withQuery("events", {
       namespace: field("namespace").trim(),
       parent: field("parent").trim(),
-    }) + attributes.map((line) => `&attr=${encodeURIComponent(line)}`).join("");
+      attr: linesOf(field("attr")),
+      expect: field("expect").trim(),
+    });
     // Bytes are sent without a Content-Type, which would become an attribute.
     const body = new TextEncoder().encode(field("data"));
-    const answer = await request(path, { method: "POST", body }).catch((error) => {
-      throw error instanceof Problem ? error : new Problem(0,
-        "The node did not answer. The event may be stored: look for it before you try again");
-    });
+    const answer = await change(path, { method: "POST", body }, "The event may be stored");
     done((await answer.json()).id);
   });
 }

@@ -1,7 +1,11 @@
-// Builds elements and updates the page. Strings always become text nodes, never markup.
+// Builds elements and updates the page. Strings always become text nodes, never markup, and
+// their invisible characters are written out.
 //
 // A view describes its whole content on each redraw. `patch` then changes only the differences,
 // so that focus, selection, scroll position and typed text survive.
+
+import { pairsOf } from "./api.js";
+import { reveal } from "./format.js";
 
 const SVG_TAGS = new Set(["svg", "g", "path", "line", "circle", "rect", "text"]);
 const HANDLERS = /** @type {const} */ (
@@ -39,7 +43,7 @@ export function h(selector, attributes = {}, ...children) {
  * @param {Child} child
  */
 function toNode(child) {
-  return child instanceof Node ? child : document.createTextNode(child || "");
+  return child instanceof Node ? child : document.createTextNode(reveal(child || ""));
 }
 
 /**
@@ -104,9 +108,9 @@ export function redraw() {
 /**
  * Returns the address of a view. Empty parameters are left out.
  * @param {string} view
- * @param {Record<string, string>} [parameters]
+ * @param {Query} [parameters]
  */
 export function addressOf(view, parameters = {}) {
-  const query = new URLSearchParams(Object.entries(parameters).filter(([, value]) => value));
+  const query = new URLSearchParams(pairsOf(parameters));
   return `#${view}${String(query) ? "?" : ""}${query}`;
 }

@@ -1,13 +1,15 @@
 // One event in full, with its parent and its children.
 
 import { getJson, getLines, withQuery } from "./api.js";
-import { h, redraw } from "./dom.js";
-import { bytes, count, duration, preview } from "./format.js";
+import { addressOf, h, redraw } from "./dom.js";
+import { bytes, duration, preview } from "./format.js";
+import { escapeGlob } from "./glob.js";
 import { Payload } from "./payload.js";
 import { Resource } from "./resource.js";
 import { facts, loaded } from "./widgets.js";
 
 const CHILDREN_MAX = 20;
+const FILTER_LENGTH_MAX = 256;
 
 export class EventPanel {
   /** @type {string | undefined} */
@@ -15,11 +17,13 @@ export class EventPanel {
 
   /**
    * @param {string} id
-   * @param {(id: string) => string} addressOf returns the address of an event, or of the tail
+   * @param {(id: string) => string} addressOf returns the address of an event, or of the list
+   * @param {(attribute: string) => string} filteredBy returns the address of a filter KEY=VALUE
    */
-  constructor(id, addressOf) {
+  constructor(id, addressOf, filteredBy) {
     this.id = id;
     this.addressOf = addressOf;
+    this.filteredBy = filteredBy;
     this.content = new Resource(async (signal) => {
       /** @type {StoredEvent} */
       const event = await getJson(`event/${encodeURIComponent(id)}`, signal);
@@ -70,20 +74,36 @@ export class EventPanel {
         `These are the first ${CHILDREN_MAX}. GET /events?parent=${this.id} returns all.`));
   }
 
+  /**
+   * @param {string} key
+   * @param {unknown} value
+   */
+  drawAttribute(key, value) {
+    if (typeof value !== "string") {
+      return JSON.stringify(value);
+    }
+    const title = "Show only events with this attribute";
+    return key.includes("=") || value.length > FILTER_LENGTH_MAX
+      ? value : h("a", { href: this.filteredBy(`${key}=${value}`), title }, value);
+  }
+
   /** @param {{event: StoredEvent, payload: Payload}} content */
   drawContent({ event, payload }) {
     const attributes = Object.entries(event.attributes ?? {});
     return h("div.sections", {},
       facts([
-        ["Namespace", event.namespace],
+        ["Namespace", h("a", {
+          href: addressOf("events", { pattern: escapeGlob(event.namespace), at: event.id }),
+          title: "Show this event among those of its namespace",
+        }, event.namespace)],
         ["Id", event.id],
         ["Time", event.timestamp],
-        ["Number", event.number !== undefined && count(event.number)],
+        ["Number", event.number !== undefined && String(event.number)],
         ["Time to live", event.ttl_ms !== undefined && duration(event.ttl_ms)],
         ["Parent", event.parent && h("a", { href: this.addressOf(event.parent) }, event.parent)],
       ]),
       attributes.length > 0 && h("div", {}, h("h3", {}, "Attributes"), facts(attributes.map(
-        ([key, value]) => [key, typeof value === "string" ? value : JSON.stringify(value)]))),
+        ([key, value]) => [key, this.drawAttribute(key, value)]))),
       this.drawPayload(payload),
       h("div", {}, h("h3", {}, "Children"),
         loaded(this.children, "the children", (children) => this.drawChildren(children))));

@@ -1,23 +1,95 @@
-// The live tail with its pattern, search and pause, beside the event that is selected.
+// The events of a selection, as a live tail or a page of history, beside the event that is open.
+//
+// The address holds the whole view: `pattern` and `attr` select, `search` narrows, `id` is the open
+// event, and one of `before`, `from` and `at` names a page. Without these three, the view is live.
 
+import { Problem, withQuery } from "./api.js";
 import { askForEvent } from "./dialogs.js";
 import { addressOf, h, redraw } from "./dom.js";
 import { EventPanel } from "./event_panel.js";
-import { clock, count, counted } from "./format.js";
-import { Tail } from "./tail.js";
-import { badge, command, empty, failure, loading, patternField } from "./widgets.js";
+import { count, counted, dateTime } from "./format.js";
+import { isExact } from "./glob.js";
+import { History, PAGE_ROWS } from "./history.js";
+import { PLACE_FORMS, parsePlace, successorOf } from "./place.js";
+import { Resource } from "./resource.js";
+import { compileSearch, drawCells, drawHeadings, matching } from "./row.js";
+import { FIRST_EVENTS, Tail } from "./tail.js";
+import { badge, command, empty, failure, field, loading, patternField } from "./widgets.js";
 
-const SHOWN_MAX = 100;
-const SHOWN_LENGTH = 200;
+const PAGE_TIMEOUT_MS = 300000; // no index finds attributes, so the node may read the whole log
+const LIVE = { before: "", from: "", at: "" };
+const NEEDS_NAMESPACE = "Numbers count within a namespace: enter its name as the pattern first.";
 
-/** @typedef {import("./tail.js").Row} Row */
+/** @typedef {import("./row.js").Row} Row */
+/** @typedef {import("./history.js").Page} Page */
+/** @typedef {ReturnType<typeof stateOf>} State */
+
+/** @param {URLSearchParams} parameters */
+function stateOf(parameters) {
+  const [pattern, search, before, from, at, id] =
+    ["pattern", "search", "before", "from", "at", "id"].map((key) => parameters.get(key) ?? "");
+  return { pattern, attr: parameters.getAll("attr"), search, before, from, at, id };
+}
+
+/**
+ * @param {string} source
+ * @param {State} state
+ * @param {AbortSignal} signal
+ */
+async function loadPage(source, { pattern, search, before, from, at }, signal) {
+  const reader = new History(source, compileSearch(search), signal);
+  if (!at) {
+    return before ? reader.before(before) : reader.from(from);
+  }
+  const place = parsePlace(at);
+  if (!place || (place.kind === "number" && !isExact(pattern))) {
+    throw new Problem(400, place ? NEEDS_NAMESPACE : PLACE_FORMS);
+  }
+  return reader.around(place);
+}
+
+/**
+ * Says why a jump has not arrived exactly at its place.
+ * @param {string} at
+ * @param {Row | undefined} target
+ */
+function describeMiss(at, target) {
+  const place = parsePlace(at);
+  if (!place) {
+    return "";
+  }
+  const name = place.kind === "time" ? dateTime(place.text) : `${place.kind} ${place.text}`;
+  if (!target) {
+    return `This list has no event at or after ${name}. These are the newest events.`;
+  }
+  return place.kind === "time" || target[place.kind] === place.text
+    ? "" : `This list has no event with ${name}. The next event is marked.`;
+}
+
+/**
+ * Returns the bound of the page below the tail's rows, or nothing if they are all that there is.
+ * The tail is in the order of arrival, so the lowest id on the screen could skip events.
+ * @param {Row[]} rows
+ * @param {Row[]} hidden the matches that the screen has no room for
+ */
+function olderThanTail(rows, hidden) {
+  if (hidden.length > 0) {
+    return successorOf(hidden.reduce((highest, { id }) => (id > highest ? id : highest), ""));
+  }
+  return rows.length >= FIRST_EVENTS ? rows[0].id : "";
+}
 
 /** @implements {View} */
 class EventsView {
-  pattern = "";
-  search = "";
+  state = stateOf(new URLSearchParams());
+  /** @type {RegExp | undefined} */
+  search;
+  /** Identifies the events of `tail` or `page`. Only one of the two is open. */
+  listKey = "";
   /** @type {Tail | undefined} */
   tail;
+  /** @type {Resource<Page> | undefined} */
+  page;
   /** @type {EventPanel | undefined} */
   panel;
   /**
@@ -25,118 +97,264 @@ class EventsView {
    * @type {{rows: Row[], received: number} | undefined}
    */
   paused;
+  /** The event that has just been closed. Its row gets the focus, and so comes into view. */
+  closedId = "";
 
   /** @param {URLSearchParams} parameters */
   navigate(parameters) {
-    const id = parameters.get("id") ?? "";
-    this.pattern = parameters.get("pattern") ?? "";
-    if (this.tail?.pattern !== this.pattern) {
+    this.show(stateOf(parameters));
+  }
+
+  /** @param {State} state */
+  show(state) {
+    const { pattern, attr, search, before, from, at, id } = (this.state = state);
+    const source = withQuery("events", { namespace: pattern, attr, "on-gone": "continue" });
+    const isLive = !before && !from && !at;
+    const listKey = isLive ? source : this.addressWith({ id: "" });
+    this.search = compileSearch(search);
+    if (listKey !== this.listKey) {
       this.tail?.close();
-      this.tail = new Tail(this.pattern);
+      this.page?.close();
+      this.listKey = listKey;
       this.paused = undefined;
+      this.tail = isLive ? new Tail(source) : undefined;
+      this.page = isLive ? undefined
+        : new Resource((signal) => loadPage(source, state, signal), 0, PAGE_TIMEOUT_MS);
+      scrollTo(0, 0);
     }
     if (this.panel?.id !== id) {
+      this.closedId = id || (this.tail && !this.paused) ? "" : this.panel?.id ?? "";
       this.panel?.close();
-      this.panel = id ? new EventPanel(id, (other) => this.addressOf(other)) : undefined;
+      this.panel = id ? new EventPanel(id, (other) => this.addressWith({ id: other }),
+        (attribute) => this.addressWith({ ...this.adding(attribute), id: "" })) : undefined;
     }
+  }
+
+  fields() {
+    const { pattern, search, at } = this.state;
+    const place = parsePlace(at);
+    return { pattern, attr: "", search, at: place?.kind === "time" ? dateTime(place.text) : at };
   }
 
   close() {
     this.tail?.close();
+    this.page?.close();
     this.panel?.close();
   }
 
-  /** @param {string} id is empty for the tail alone */
-  addressOf(id) {
-    return addressOf("events", { pattern: this.pattern, id });
+  /** @param {Partial<State>} changes */
+  addressWith(changes) {
+    return addressOf("events", { ...this.state, ...changes });
   }
 
-  /** @param {Tail} tail */
-  drawToolbar(tail) {
-    const togglePause = () => {
-      this.paused = this.paused ? undefined : { rows: [...tail.rows], received: tail.received };
-      redraw();
-    };
-    const produce = () => askForEvent((id) => location.assign(this.addressOf(id)));
-    return h("div.toolbar", {},
-      h("h1", {}, "Events"),
-      patternField(this.pattern, (pattern) => location.assign(addressOf("events", { pattern }))),
-      h("input.field", {
-        name: "search",
-        type: "search",
-        placeholder: "Search recent events",
-        "aria-label": "Search recent events",
-        oninput: (event) => {
-          this.search = event.target.value.toLowerCase();
-          redraw();
-        },
-      }),
-      h("button", { id: "pause", onclick: togglePause }, this.paused ? "Resume" : "Pause"),
-      h("button.primary", { id: "produce", onclick: produce }, "Produce…"));
+  /** @param {Partial<State>} changes */
+  go(changes) {
+    location.assign(this.addressWith({ id: "", ...changes }));
+  }
+
+  /** @param {string} attribute */
+  adding(attribute) {
+    return { attr: [...new Set([...this.state.attr, attribute])] };
+  }
+
+  /** @param {string} pattern */
+  setPattern(pattern) {
+    const isAtNumber = parsePlace(this.state.at)?.kind === "number";
+    this.go(isAtNumber && !isExact(pattern) ? { pattern, at: "" } : { pattern });
+  }
+
+  /** @param {string} text */
+  addAttribute(text) {
+    if (text.indexOf("=") > 0) {
+      this.go(this.adding(text));
+    } else if (text) {
+      return "Write it as KEY=VALUE, such as type=placed.";
+    }
+    return "";
+  }
+
+  /** @param {string} text */
+  jump(text) {
+    const place = parsePlace(text);
+    if (!place) {
+      return text && PLACE_FORMS;
+    }
+    if (place.kind === "number" && !isExact(this.state.pattern)) {
+      return NEEDS_NAMESPACE;
+    }
+    this.go({ ...LIVE, at: place.text });
+    return "";
   }
 
   /**
-   * @param {Tail} tail
-   * @param {Row[]} rows the newest first
+   * Typing changes the address, but adds no entry to the browser's history.
+   * @param {string} search
    */
-  drawRows(tail, rows) {
-    // Touching or focusing a row pauses the tail with the rows on the screen, so that the row does
-    // not move away.
-    const drawn = { rows: [...(this.paused ?? tail).rows], received: tail.received };
-    const pause = () => {
-      this.paused ??= drawn;
-      redraw();
-    };
-    return h("div.rows", { onpointerdown: pause }, ...rows.map((row) => h("a.row", {
-      href: this.addressOf(row.id),
-      "aria-current": row.id === this.panel?.id && "true",
-      onfocus: pause,
-    },
-    h("time", {}, clock(row.timestamp)),
-    h("span.namespace", {}, row.namespace),
-    h("span.data", {}, row.text.slice(0, SHOWN_LENGTH)))));
+  setSearch(search) {
+    this.show({ ...this.state, search });
+    redraw();
+    history.replaceState(null, "", this.addressWith({}));
   }
 
-  /** @param {Tail} tail */
-  drawWithoutRows(tail) {
-    if (tail.problem) {
-      return failure(tail.problem, "these events");
+  drawToolbar() {
+    const { tail } = this;
+    const togglePause = () => {
+      this.paused = this.paused || !tail
+        ? undefined : { rows: [...tail.rows], received: tail.received };
+      redraw();
+    };
+    const produce = () => askForEvent((id) => this.go({ id }));
+    return h("div.toolbar", {},
+      h("h1", {}, "Events"),
+      tail && h("button", { id: "pause", onclick: togglePause }, this.paused ? "Resume" : "Pause"),
+      h("button.primary", { id: "produce", onclick: produce }, "Produce…"));
+  }
+
+  drawFilters() {
+    return h("div.filters", {},
+      patternField((pattern) => this.setPattern(pattern)),
+      field("attr", "Filter by attribute", "Attribute: key=value",
+        (text) => this.addAttribute(text)),
+      field("at", "Go to a time, a number or an id", "Go to time, number, id",
+        (text) => this.jump(text)),
+      h("div.field", {}, h("input", {
+        name: "search",
+        type: "search",
+        placeholder: "Search",
+        "aria-label": "Search the namespace, number, type and data",
+        autocomplete: "off",
+        oninput: (event) => this.setSearch(event.target.value),
+      })));
+  }
+
+  drawAttributes() {
+    const { attr } = this.state;
+    return attr.length > 0 && h("div.filters", {}, ...attr.map((attribute) => h("a.chip", {
+      href: this.addressWith({ attr: attr.filter((other) => other !== attribute) }),
+      title: "Remove this filter",
+    }, h("bdi", {}, attribute), " ×")));
+  }
+
+  /**
+   * @param {Row[]} rows the oldest first
+   * @param {{targetId?: string, onTouch?: () => void}} options
+   */
+  drawRows(rows, { targetId, onTouch }) {
+    const links = rows.map((row) => h(row.id === targetId ? "a.row.target" : "a.row", {
+      href: this.addressWith({ id: row.id }),
+      "aria-current": row.id === this.panel?.id && "true",
+      "data-scroll": row.id === targetId && this.listKey,
+      "data-focus": row.id === this.closedId && "closed",
+      onfocus: onTouch,
+    }, ...drawCells(row, this.search)));
+    return h("div.rows", { onpointerdown: onTouch }, drawHeadings(), ...links.reverse());
+  }
+
+  /** @param {{older: string, newer: string}} bounds */
+  drawPager({ older, newer }) {
+    /** @type {[string, string, Partial<State> | false][]} */
+    const links = [
+      ["live", "« Live", !this.tail && {}],
+      ["newer", "‹ Newer", newer !== "" && { from: newer }],
+      ["older", "Older ›", older !== "" && { before: older }],
+      ["oldest", "Oldest »", older !== "" && { from: "beginning" }],
+    ];
+    return h("div.pager", { role: "navigation", "aria-label": "Pages" },
+      ...links.map(([id, label, page]) =>
+        h("a", { id, href: page && this.addressWith({ ...LIVE, ...page, id: "" }) }, label)));
+  }
+
+  /** @param {boolean} hasOthers whether other pages may have events */
+  drawWithoutRows(hasOthers) {
+    const { pattern, attr, search } = this.state;
+    if (search) {
+      return empty(`No ${this.tail ? "recent event" : "event of this page"} contains this text`,
+        "The search looks at the namespace, number, type and data. ",
+        hasOthers && `Press ${this.tail ? "Older" : "Older or Newer"} to search further.`);
     }
-    if (!tail.isLive) {
-      return loading();
+    if (hasOthers) {
+      return empty("This page has no events", "Turn the page, or return to the live events.");
     }
-    if (this.search) {
-      return empty("No recent event contains this text",
-        "New events that contain it appear here. To search all events, use",
-        command("weir consume --output json | grep TEXT"));
+    if (attr.length > 0) {
+      return empty("No event has these attributes yet", "Keys and values must match exactly.");
     }
-    return this.pattern
+    return pattern
       ? empty("No event matches this pattern yet", "* matches one part of a name, ** many parts.")
       : empty("No events yet", "Press Produce, or run",
         command(`curl ${new URL("events/hello", location.href)} -d world`));
   }
 
   /** @param {Tail} tail */
-  drawTail(tail) {
+  describeTail(tail) {
     const { rows, received } = this.paused ?? tail;
-    const matches = this.search ? rows.filter((row) => row.searched.includes(this.search)) : rows;
-    const shown = matches.slice(-SHOWN_MAX).reverse();
+    const matches = matching(rows, this.search);
+    const shown = matches.slice(-PAGE_ROWS);
+    const older = olderThanTail(rows, matches.slice(0, -PAGE_ROWS));
     const isRefused = tail.problem?.isTemporary === false;
-    const state = this.paused ? badge("warn", `Paused · ${count(tail.received - received)} new`)
-      : tail.isLive ? badge("good", "Live") : badge("quiet", isRefused ? "Stopped" : "Connecting");
-    const summary = this.search
-      ? `Found in ${count(matches.length)} of the last ${counted(rows.length, "event")}`
-      : shown.length > 0 && `The newest ${counted(shown.length, "event")}`;
-    return h("section.card.tail", { "aria-label": "Live tail" },
-      h("header", {}, state, h("span.muted", {}, summary)),
-      tail.gone && h("p.note", {}, `Events of ${tail.gone} were removed before they were read.`),
-      shown.length > 0 && !isRefused ? this.drawRows(tail, shown) : this.drawWithoutRows(tail));
+    // Touching or focusing a row pauses the tail with the rows on the screen, so that the row does
+    // not move away.
+    const drawn = { rows: [...rows], received };
+    const onTouch = () => {
+      this.paused ??= drawn;
+      redraw();
+    };
+    return {
+      state: this.paused ? badge("warn", `Paused · ${count(tail.received - received)} new`)
+        : tail.isLive ? badge("good", "Live")
+          : badge("quiet", isRefused ? "Stopped" : "Connecting"),
+      summary: this.search
+        ? `Found in ${count(matches.length)} of the last ${counted(rows.length, "event")}`
+        : shown.length > 0 && `The newest ${counted(shown.length, "event")}`,
+      note: tail.gone && `Events of ${tail.gone} were removed before they were read.`,
+      content: shown.length > 0 && !isRefused ? this.drawRows(shown, { onTouch })
+        : tail.problem ? failure(tail.problem, "these events")
+          : tail.isLive ? this.drawWithoutRows(older !== "") : loading(),
+      bounds: { older, newer: "" },
+    };
+  }
+
+  /** @param {Resource<Page>} resource */
+  describePage(resource) {
+    const { value: page, problem } = resource;
+    const state = badge("quiet", "History");
+    if (!page) {
+      const retry = problem?.isTemporary &&
+        h("button.plain", { onclick: () => resource.refresh() }, "Try again");
+      const content = problem ? failure(problem, "these events") : loading();
+      return { state, summary: retry, note: "", content, bounds: { older: "", newer: "" } };
+    }
+    const { rows, target } = page;
+    // A search may hide the target of a jump.
+    const targetId = target && rows.find(({ id }) => id >= target.id)?.id;
+    const reach = page.reached ? `, as far as ${dateTime(page.reached)}` : "";
+    const removed = page.gone && `Some events of ${page.gone} have been removed.`;
+    return {
+      state,
+      summary: this.search
+        ? `Found in ${count(rows.length)} of ${counted(page.searched, "event")}${reach}`
+        : counted(rows.length, "event"),
+      note: `${rows.length > 0 ? describeMiss(this.state.at, target) : ""} ${removed}`.trim(),
+      content: rows.length > 0 ? this.drawRows(rows, { targetId })
+        : this.drawWithoutRows(Boolean(page.older || page.newer)),
+      bounds: page,
+    };
   }
 
   draw() {
-    return this.tail ? [
-      this.drawToolbar(this.tail),
-      h(this.panel ? "div.split" : "div", {}, this.drawTail(this.tail), this.panel?.draw()),
+    const { tail, page } = this;
+    const list = tail ? this.describeTail(tail) : page && this.describePage(page);
+    this.closedId = "";
+    return list ? [
+      this.drawToolbar(),
+      this.drawFilters(),
+      this.drawAttributes(),
+      h(this.panel ? "div.split" : "div", {},
+        h("section.card.tail", { "aria-label": "Events, the newest first" },
+          h("header", {}, list.state, h("span.muted", {}, list.summary)),
+          list.note && h("p.note", {}, list.note),
+          list.content,
+          this.drawPager(list.bounds)),
+        this.panel?.draw()),
     ] : [];
   }
 }

@@ -1,26 +1,31 @@
 // Lists one level of the namespace tree, with a bounded amount of work.
 //
 // The node lists names in the order of their bytes, so the names in a folder are adjacent. A
-// subfolder's totals are added up from its first names; the rest of a large subfolder is skipped.
+// subfolder's totals are added up from its first names; the rest of a large subfolder is skipped,
+// and the node adds it up after the rows are shown.
 
-import { getLines, withQuery } from "./api.js";
+import { getJson, getLines, withQuery } from "./api.js";
+import { redraw } from "./dom.js";
 import { Resource } from "./resource.js";
 
 const PAGE_NAMES = 500;
 const PAGES_PER_STEP = 10;
 const ENTRIES_PER_STEP = 100;
+const COUNTED_MAX = 1000000;
 const LAST_LETTER = "\u{10ffff}";
 
 /**
  * @typedef {object} Entry a namespace, or a folder with the totals of its namespaces
  * @property {string} path ends with a slash for a folder
  * @property {boolean} isFolder
- * @property {string[]} names the namespaces that were counted
+ * @property {string[]} names the namespaces that were listed
+ * @property {number} total the number of namespaces
  * @property {number} events
  * @property {number} bytes
  * @property {string} newest the timestamp of the newest event
  * @property {number} [version]
  * @property {boolean} isPartial some namespaces were not counted
+ * @property {boolean} isCounting the node is yet to add up the other namespaces
  * @property {boolean} isUpperBound the node still counts some removed events
  */
 
@@ -36,8 +41,8 @@ function entryOf(prefix, name) {
   // At the top, the leading slash of a name does not make a folder.
   const slash = name.indexOf("/", Math.max(prefix.length, 1));
   const path = slash < 0 ? name : name.slice(0, slash + 1);
-  const flags = { isFolder: slash >= 0, isPartial: false, isUpperBound: false };
-  return { path, names: [], events: 0, bytes: 0, newest: "", ...flags };
+  const flags = { isFolder: slash >= 0, isPartial: false, isCounting: false, isUpperBound: false };
+  return { path, names: [], total: 0, events: 0, bytes: 0, newest: "", ...flags };
 }
 
 /**
@@ -46,6 +51,7 @@ function entryOf(prefix, name) {
  */
 function addRow(entry, row) {
   entry.names.push(row.namespace);
+  entry.total += 1;
   entry.events += row.events;
   entry.bytes += row.bytes;
   entry.newest = row.last.timestamp > entry.newest ? row.last.timestamp : entry.newest;
@@ -88,9 +94,39 @@ async function listEntries(prefix, pattern, start, signal) {
     }
     const last = entries[entries.length - 1];
     if (last.names.length > PAGE_NAMES) {
-      last.isPartial = true;
+      last.isPartial = last.isCounting = true;
       after = last.path + LAST_LETTER;
     }
+  }
+}
+
+/**
+ * Completes the totals of large folders, one at a time. After a failure they stay partial.
+ * @param {Entry[]} entries
+ * @param {string} pattern
+ * @param {AbortSignal} signal
+ */
+async function countSkipped(entries, pattern, signal) {
+  for (const entry of entries.filter(({ isCounting }) => isCounting)) {
+    const limit = COUNTED_MAX - entry.total;
+    const before = `${entry.path.slice(0, -1)}0`; // "0" comes directly after "/"
+    const query = { namespace: pattern, after: entry.names.at(-1) ?? "", before, limit };
+    /** @type {NamespaceTotal | undefined} */
+    const rest = await getJson(withQuery("namespaces/total", query), signal).catch(() => {});
+    if (signal.aborted) {
+      return;
+    }
+    if (rest) {
+      const newest = rest.last_timestamp ?? "";
+      entry.total += rest.namespaces;
+      entry.events += rest.events;
+      entry.bytes += rest.bytes;
+      entry.newest = newest > entry.newest ? newest : entry.newest;
+      entry.isUpperBound ||= rest.at_most === true;
+      entry.isPartial = rest.namespaces === limit;
+    }
+    entry.isCounting = false;
+    redraw();
   }
 }
 
@@ -106,6 +142,8 @@ export function openFolder(prefix, pattern) {
   let listing = { entries: [], after: start, isComplete: false };
   return new Resource(async (signal) => {
     const step = await listEntries(prefix, pattern, listing.after, signal);
-    return (listing = { ...step, entries: [...listing.entries, ...step.entries] });
+    listing = { ...step, entries: [...listing.entries, ...step.entries] };
+    countSkipped(listing.entries, pattern, signal);
+    return listing;
   });
 }

@@ -74,6 +74,52 @@ export function clock(timestamp) {
 }
 
 /**
+ * Returns the local date and time, such as "2026-11-21 10:00:00".
+ * @param {string | number} timestamp
+ */
+export function dateTime(timestamp) {
+  const date = new Date(timestamp);
+  const local = new Date(date.getTime() - date.getTimezoneOffset() * 60e3);
+  return local.toISOString().slice(0, 19).replace("T", " ");
+}
+
+// Joiners are not listed, because emoji and several scripts need them.
+const INVISIBLE = /(?![\t\n\r])[\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\u2060\ufeff]/gu;
+
+/**
+ * Writes out the characters that have no glyph or reorder their neighbours, as JSON escapes them.
+ * @param {string} text
+ */
+export function reveal(text) {
+  return text.replace(INVISIBLE,
+    (letter) => `\\u${letter.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}`);
+}
+
+/**
+ * Undoes `reveal` in a pattern, where a backslash of the name itself is doubled.
+ * @param {string} pattern
+ */
+export function conceal(pattern) {
+  return pattern.replace(/\\(?:u([\dA-F]{4})|.)/g, (escape, digits) => {
+    const letter = digits ? String.fromCharCode(parseInt(digits, 16)) : "";
+    return reveal(letter) === escape ? letter : escape;
+  });
+}
+
+/**
+ * Returns the halves of a subscription's name, if it has the form GROUP@KEY of a Redis group.
+ * @param {string} name
+ */
+export function redisGroupOf(name) {
+  try {
+    const [group, key, ...rest] = name.split("@").map(decodeURIComponent);
+    return key && rest.length === 0 ? { group, key } : undefined;
+  } catch {
+    return undefined; // a percent sign that is not an escape, or bytes that are not UTF-8
+  }
+}
+
+/**
  * Makes a sentence of a message from the node.
  * @param {string} text
  */

@@ -8,6 +8,14 @@ export function escapeGlob(name) {
   return name.replace(/[*?[\]\\]/g, "\\$&");
 }
 
+/**
+ * Returns whether the pattern has no wildcard, and so matches one namespace.
+ * @param {string} pattern
+ */
+export function isExact(pattern) {
+  return pattern !== "" && !/[*?[]/.test(pattern.replace(/\\./g, ""));
+}
+
 /** @param {string} letter */
 function literal(letter) {
   return `\\u{${letter.codePointAt(0)?.toString(16)}}`;

@@ -3,6 +3,7 @@
 import { storedToken, switchToken } from "./api.js";
 import { askForToken } from "./dialogs.js";
 import { addressOf, byId, h, patch, redraw } from "./dom.js";
+import { reveal } from "./format.js";
 import { health, status } from "./monitor.js";
 import { badge, empty } from "./widgets.js";
 
@@ -16,6 +17,9 @@ const VIEWS = [
 ];
 
 const PRELOAD_AFTER_MS = 2000;
+
+/** @type {Record<string, string>} */
+const CLICKED = { p: "#pause", o: "#older", n: "#newer", Escape: "#back" };
 
 /** @type {View} */
 const NOT_LOADED = {
@@ -52,9 +56,12 @@ async function navigate() {
   const parameters = new URLSearchParams(query);
   view?.navigate?.(parameters);
   draw();
-  const field = find("input[name=pattern]");
-  if (field instanceof HTMLInputElement) {
-    field.value = parameters.get("pattern") ?? "";
+  for (const [key, text] of Object.entries(view?.fields?.() ?? {})) {
+    const input = find(`main input[name=${key}]`);
+    if (input instanceof HTMLInputElement) {
+      input.value = reveal(text);
+      input.setCustomValidity("");
+    }
   }
 }
 
@@ -67,7 +74,8 @@ function describeNode() {
 function updateTitle() {
   const state = health();
   const news = (state?.tone === "warn" || state?.tone === "bad") && state.title;
-  document.title = [news, current?.title, describeNode() ?? "weir"].filter(Boolean).join(" · ");
+  const parts = [news, current?.title, describeNode() ?? "weir"];
+  document.title = reveal(parts.filter(Boolean).join(" · "));
 }
 
 function drawBar() {
@@ -97,12 +105,20 @@ function drawView() {
   return [warning, ...(view?.draw() ?? [])];
 }
 
-/** An element with `data-focus` gets the keyboard's focus each time that this value changes. */
+/**
+ * An element with `data-focus` gets the keyboard's focus each time that this value changes. An
+ * element with `data-scroll` then moves to the middle of the window.
+ */
 function draw() {
+  const scrolled = find("[data-scroll]")?.dataset.scroll;
   const before = find("[data-focus]")?.dataset.focus;
   updateTitle();
   patch(byId("bar"), drawBar());
   patch(byId("view"), drawView());
+  const sought = find("[data-scroll]");
+  if (sought && sought.dataset.scroll !== scrolled) {
+    sought.scrollIntoView({ block: "center" });
+  }
   const target = find("[data-focus]");
   if (target && target.dataset.focus !== before) {
     target.focus();
@@ -125,12 +141,11 @@ function handleKey(event) {
   } else if (event.key === "/") {
     event.preventDefault();
     find("main input")?.focus();
-  } else if (event.key === "p") {
-    find("#pause")?.click();
-  } else if (event.key === "Escape") {
-    const selected = find(".row[aria-current]");
-    find("#back")?.click();
-    requestAnimationFrame(() => selected?.focus());
+  } else if (event.key === "g") {
+    event.preventDefault();
+    find("input[name=at]")?.focus();
+  } else if (event.key in CLICKED) {
+    find(CLICKED[event.key])?.click();
   }
 }
 

@@ -61,6 +61,10 @@ class NamespacesView {
     this.folders = new Map([["", openFolder("", this.pattern)]]);
   }
 
+  fields() {
+    return { pattern: this.pattern };
+  }
+
   close() {
     this.folders.forEach((folder) => folder.close());
     this.policies.close();
@@ -99,7 +103,7 @@ class NamespacesView {
    * @param {Entry} entry
    * @param {string} prefix
    */
-  drawName({ path, isFolder, names, isPartial }, prefix) {
+  drawName({ path, isFolder, total, isPartial, isCounting }, prefix) {
     const name = path.slice(prefix.length) || path;
     if (!isFolder) {
       return [h("a.leaf", { href: addressOf("events", { pattern: escapeGlob(path) }) }, name)];
@@ -109,7 +113,8 @@ class NamespacesView {
         "aria-expanded": String(this.folders.has(path)),
         onclick: () => this.toggle(path),
       }, name),
-      h("span.muted", { title: "Namespaces" }, count(names.length) + (isPartial ? "+" : "")),
+      h("span.muted", { title: "Namespaces" },
+        isCounting ? "counting…" : (isPartial ? "≥ " : "") + count(total)),
     ];
   }
 
@@ -153,11 +158,11 @@ class NamespacesView {
           h("a", { href: addressOf("events") }, "Produce an event"));
     }
     const isPartial = [...this.folders.values()].some(
-      (folder) => folder.value?.entries.some((entry) => entry.isPartial));
+      (folder) => folder.value?.entries.some((entry) => entry.isPartial && !entry.isCounting));
     return h("div.tree.roomy", {},
       table([["Name", "fill"], ["Events", "number"], ["Size", "number"], ["Version", "number.wide"],
         ["Last event", "number.wide"], ["Retention", "number.wide"]], this.rowsOf("", 0)),
-      isPartial && h("p.note", {}, "≥ Only the first namespaces of a large folder are counted."));
+      isPartial && h("p.note", {}, "≥ Not all namespaces of this folder are counted."));
   }
 
   draw() {
@@ -165,8 +170,7 @@ class NamespacesView {
     return [
       h("div.toolbar", {},
         h("h1", {}, "Namespaces"),
-        patternField(this.pattern,
-          (pattern) => location.assign(addressOf("namespaces", { pattern }))),
+        patternField((pattern) => location.assign(addressOf("namespaces", { pattern }))),
         h("button", { onclick: () => this.refresh() }, "Refresh")),
       top && h("section.card", {}, loaded(top, "the namespaces", (list) => this.drawTree(list))),
       card("Retention policies", null, loaded(this.policies, "the policies", drawPolicies)),

@@ -4,7 +4,6 @@ import { Problem, toProblem } from "./api.js";
 import { redraw } from "./dom.js";
 
 const TIMEOUT_MS = 10000;
-const TIMED_OUT = new Problem(0, `The node did not answer within ${TIMEOUT_MS / 1000} seconds.`);
 
 /** @template T */
 export class Resource {
@@ -21,23 +20,27 @@ export class Resource {
   /**
    * @param {(signal: AbortSignal) => Promise<T>} load
    * @param {number} pauseMs the time between two loads, or 0 to load once
+   * @param {number} timeoutMs
    */
-  constructor(load, pauseMs = 0) {
+  constructor(load, pauseMs = 0, timeoutMs = TIMEOUT_MS) {
     this.load = load;
     this.pauseMs = pauseMs;
+    this.timeoutMs = timeoutMs;
     this.refresh();
   }
 
   async refresh() {
     this.close();
     const controller = (this.#controller = new AbortController());
-    const timeout = setTimeout(() => controller.abort(), TIMEOUT_MS);
+    const timeout = setTimeout(() => controller.abort(), this.timeoutMs);
     const began = Date.now();
     const outcome = await this.load(controller.signal).then(
       (value) => ({ value, problem: undefined }),
       (error) => ({
         value: this.value,
-        problem: controller.signal.aborted ? TIMED_OUT : toProblem(error),
+        problem: controller.signal.aborted
+          ? new Problem(0, `The node did not answer within ${this.timeoutMs / 1000} seconds.`)
+          : toProblem(error),
       }),
     );
     clearTimeout(timeout);

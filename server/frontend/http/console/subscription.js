@@ -3,9 +3,10 @@
 import { getJson, getLines, request, toProblem, withQuery } from "./api.js";
 import { askForToken } from "./dialogs.js";
 import { addressOf, h, redraw } from "./dom.js";
-import { clock, count, counted, duration, preview, sentence } from "./format.js";
+import { clock, count, counted, duration, preview, redisGroupOf, sentence } from "./format.js";
 import { escapeGlob } from "./glob.js";
 import { Resource } from "./resource.js";
+import { askToDelete, askToReset, pathOf } from "./subscription_changes.js";
 import { badge, card, command, empty, loaded, stat, table } from "./widgets.js";
 
 export const PARKED = "/$weir/parked/";
@@ -29,8 +30,27 @@ const ACTIONS = {
 /** @typedef {{events: StoredEvent[], total: number, waiting: number}} Parked */
 
 /** @param {Subscription} subscription */
-export function wantsOf({ patterns, names }) {
-  return [...patterns, ...names].join(", ") || "**";
+function groupOf({ name, patterns, names }) {
+  const halves = redisGroupOf(name);
+  return patterns.length === 0 && names.length === 1 && halves?.key === names[0] && halves;
+}
+
+/**
+ * A Redis group has the name that Redis clients use.
+ * @param {Subscription} subscription
+ */
+export function titleOf(subscription) {
+  const halves = groupOf(subscription);
+  return halves ? halves.group || '""' : subscription.name;
+}
+
+/** @param {Subscription} subscription */
+export function wantsOf(subscription) {
+  const { patterns, names, attributes } = subscription;
+  const wants = [...patterns, ...names].join(", ") || "**";
+  const matches = attributes.map(({ key, value }) => `${key}=${value ?? "(binary)"}`).join(", ");
+  return groupOf(subscription) ? `Redis group of ${wants}`
+    : wants + (matches && ` with ${matches}`);
 }
 
 /** @param {Subscription} subscription */
@@ -42,11 +62,6 @@ export function stateOf({ lag_events: lag, consumers }) {
     return badge("good", "caught up");
   }
   return consumers ? badge("quiet", "working") : badge("warn", "no consumers");
-}
-
-/** @param {string} name */
-export function pathOf(name) {
-  return `subscriptions/${encodeURIComponent(name)}`;
 }
 
 /**
@@ -130,7 +145,12 @@ function drawParked({ events, total, waiting }) {
 }
 
 /** @param {Subscription} subscription */
-function drawConsumers({ name, attached = [] }) {
+function drawConsumers(subscription) {
+  const { name, attached = [] } = subscription;
+  if (attached.length === 0 && groupOf(subscription)) {
+    return empty("No consumer is attached", "Redis clients read this group with XREADGROUP. ",
+      "For the command line and HTTP, its name is", command(name));
+  }
   if (attached.length === 0) {
     const word = /^[\w.-]+$/.test(name) ? name : "NAME";
     return empty("No consumer is attached", "Events wait until a consumer starts, for example",
@@ -248,15 +268,33 @@ export class SubscriptionView {
         loaded(this.parked, "the parked events", drawParked)));
   }
 
+  /** @param {Subscription} subscription */
+  drawChanges(subscription) {
+    const title = titleOf(subscription);
+    const reset = () => askToReset(this.name, title, (changed) => {
+      this.subscription.value = changed;
+      redraw();
+      if (this.isOpen) {
+        this.subscription.refresh(); // ends a request that began before the reset
+      }
+    });
+    const remove = () => askToDelete(this.name, title,
+      () => location.assign(addressOf("subscriptions")));
+    return h("div.actions", {},
+      h("button", { id: "reset", onclick: reset }, "Reset…"),
+      h("button", { id: "delete", onclick: remove }, "Delete…"));
+  }
+
   draw() {
     const subscription = this.subscription.value;
     return [
       h("div.title", { tabindex: -1, "data-focus": this.name },
         h("h1", {},
           h("a", { id: "back", href: addressOf("subscriptions") }, "Subscriptions"),
-          h("span.muted", {}, " / "), this.name),
+          h("span.muted", {}, " / "), subscription ? titleOf(subscription) : this.name),
         subscription && stateOf(subscription),
-        subscription && h("span.mono.muted", {}, wantsOf(subscription))),
+        subscription && h("span.mono.muted", {}, wantsOf(subscription)),
+        subscription && this.drawChanges(subscription)),
       loaded(this.subscription, "this subscription", (value) => this.drawContent(value)),
     ];
   }

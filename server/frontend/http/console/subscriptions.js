@@ -5,8 +5,9 @@ import { addressOf, h } from "./dom.js";
 import { UNKNOWN, count, duration } from "./format.js";
 import { Resource } from "./resource.js";
 import {
-  PARKED, REPLAY_SUFFIX, SubscriptionView, countParked, pathOf, stateOf, wantsOf,
+  PARKED, REPLAY_SUFFIX, SubscriptionView, countParked, stateOf, titleOf, wantsOf,
 } from "./subscription.js";
+import { askToCreate, pathOf } from "./subscription_changes.js";
 import { badge, command, empty, loaded, table } from "./widgets.js";
 
 const PAGE_ROWS = 20;
@@ -47,7 +48,7 @@ async function loadPage(page, signal) {
 /** @param {Row} row */
 function cellsOf(row) {
   const name = h("a.titled", { href: addressOf("subscriptions", { name: row.name }) },
-    h("strong", {}, row.name), h("span.mono.muted", {}, wantsOf(row)));
+    h("strong", {}, titleOf(row)), h("span.mono.muted", {}, wantsOf(row)));
   const parked = h(row.parked ? "strong.bad.tinted" : "span", {}, count(row.parked));
   if (!row.isCounted) {
     return [name, badge("quiet", "unknown"), UNKNOWN, UNKNOWN, UNKNOWN, UNKNOWN, parked];
@@ -68,7 +69,7 @@ function drawList({ rows, page, hasMore }) {
   if (rows.length === 0 && page === 0) {
     return empty("No subscriptions to show",
       "A token sees only the subscriptions whose events it may read. A subscription shares " +
-      "events among workers and keeps their position. To create one, run",
+      "events among workers and keeps their position. Press Create, or run",
       command("weir consume --subscription mail -n '/orders/**'"));
   }
   const turn = (/** @type {number} */ to, /** @type {string} */ label) =>
@@ -87,9 +88,12 @@ function drawList({ rows, page, hasMore }) {
  */
 function openList(page) {
   const list = new Resource((signal) => loadPage(page, signal), PAUSE_MS);
+  const create = () => askToCreate((name) => location.assign(addressOf("subscriptions", { name })));
   return {
     draw: () => [
-      h("h1", {}, "Subscriptions"),
+      h("div.toolbar", {},
+        h("h1", {}, "Subscriptions"),
+        h("button.primary", { id: "create", onclick: create }, "Create…")),
       h("section.card", {}, loaded(list, "the subscriptions", drawList)),
     ],
     close: () => list.close(),

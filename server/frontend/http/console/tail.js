@@ -1,36 +1,16 @@
-// Follows the events that match a pattern, and keeps the beginnings of the newest.
+// Follows the events of a selection, and keeps the beginnings of the newest.
 
 import { Problem, streamLines, toProblem, withQuery } from "./api.js";
 import { redraw } from "./dom.js";
-import { preview } from "./format.js";
+import { rowOf } from "./row.js";
 
-const FIRST_EVENTS = 200;
+export const FIRST_EVENTS = 200;
 const KEPT_MAX = 5000;
-const PREVIEW_LENGTH = 2000;
 const REDRAW_MS = 250;
 const RETRY_MS = 2000;
 const SILENCE_MS = 40000; // the node sends a heartbeat every 15 seconds
 
-/**
- * @typedef {object} Row
- * @property {string} id
- * @property {string} timestamp
- * @property {string} namespace
- * @property {string} text the beginning of the data
- * @property {string} searched the id, namespace, attributes and text in lower case
- */
-
-/**
- * @param {StoredEvent} event
- * @returns {Row}
- */
-function rowOf(event) {
-  const { id, timestamp, namespace } = event;
-  const text = preview(event, PREVIEW_LENGTH);
-  const attributes = Object.entries(event.attributes ?? {}).map((pair) => pair.join("=")).join(" ");
-  const searched = `${id} ${namespace} ${attributes.slice(0, PREVIEW_LENGTH)} ${text}`;
-  return { id, timestamp, namespace, text, searched: searched.toLowerCase() };
-}
+/** @typedef {import("./row.js").Row} Row */
 
 export class Tail {
   /**
@@ -48,9 +28,9 @@ export class Tail {
   #timer = 0;
   #redrawTimer = 0;
 
-  /** @param {string} pattern is empty for all events */
-  constructor(pattern) {
-    this.pattern = pattern;
+  /** @param {string} source the path that selects the events */
+  constructor(source) {
+    this.source = source;
     document.addEventListener("visibilitychange", this.#connect);
     this.#connect();
   }
@@ -80,10 +60,10 @@ export class Tail {
    * @returns {Promise<Problem>} the reason why the stream ended
    */
   async #follow(signal) {
-    const query = { namespace: this.pattern, last: FIRST_EVENTS, "on-gone": "continue" };
+    const path = withQuery(this.source, { last: FIRST_EVENTS, follow: "true" });
     /** @type {Row[]} */
     const rows = [];
-    for await (const batch of streamLines(`${withQuery("events", query)}&follow`, signal)) {
+    for await (const batch of streamLines(path, signal)) {
       for (const line of /** @type {(StoredEvent | Mark)[]} */ (batch)) {
         if (!("mark" in line)) {
           rows.push(rowOf(line));

@@ -2,12 +2,14 @@
 // reads this file.
 
 /** @typedef {Node | string | false | null | undefined} Child */
+/** @typedef {Record<string, string | number | string[]>} Query */
 /** @typedef {"good" | "warn" | "bad" | "quiet"} Tone */
 
 /**
  * @typedef {object} View
  * @property {() => Child[]} draw returns the content for the current state
  * @property {(parameters: URLSearchParams) => void} [navigate] is called for each new address
+ * @property {() => Record<string, string>} [fields] the texts that its inputs get at a new address
  * @property {() => void} [close] ends the view's requests
  */
 
@@ -79,6 +81,15 @@
  */
 
 /**
+ * @typedef {object} NamespaceTotal
+ * @property {number} namespaces
+ * @property {number} events
+ * @property {number} bytes
+ * @property {string} [last_timestamp]
+ * @property {boolean} [at_most]
+ */
+
+/**
  * @typedef {object} Policy
  * @property {string} pattern
  * @property {number | null} age_ms
@@ -105,6 +116,8 @@
  * @property {string} name
  * @property {string[]} patterns
  * @property {string[]} names
+ * @property {{key: string, value?: string, value_base64?: string}[]} attributes
+ * @property {string | null} not_before
  * @property {number} attempts
  * @property {number} ack_wait_ms
  * @property {number | null} lag_events

@@ -2,7 +2,7 @@
 
 import { askForToken } from "./dialogs.js";
 import { h } from "./dom.js";
-import { sentence } from "./format.js";
+import { conceal, sentence } from "./format.js";
 
 /**
  * @param {string} title
@@ -99,25 +99,39 @@ export function loaded({ value, problem }, subject, draw) {
 }
 
 /**
- * A field for a namespace pattern, which applies on Enter or when it is emptied.
- * @param {string} pattern
- * @param {(pattern: string) => void} apply
+ * A field that applies on Enter, or when it is emptied.
+ * @param {string} name
+ * @param {string} label
+ * @param {string} placeholder
+ * @param {(text: string) => string | void} apply may return why it refuses the text
  */
-export function patternField(pattern, apply) {
+export function field(name, label, placeholder, apply) {
   /** @param {SubmitEvent & {target: HTMLFormElement}} event */
   const onsubmit = (event) => {
     event.preventDefault();
-    apply(String(new FormData(event.target).get("pattern")).trim());
+    const input = /** @type {HTMLInputElement} */ (event.target.elements[0]);
+    input.setCustomValidity(apply(input.value.trim()) ?? "");
+    input.reportValidity();
   };
-  return h("form.field", { onsubmit }, h("input", {
-    name: "pattern",
+  return h("form.field", { onsubmit, novalidate: true }, h("input", {
+    name,
     type: "search",
-    value: pattern,
-    placeholder: "Pattern, such as /orders/**",
-    "aria-label": "Namespace pattern",
+    placeholder,
+    "aria-label": label,
     autocapitalize: "off",
     autocomplete: "off",
     spellcheck: "false",
-    oninput: (event) => event.target.value === "" && apply(""),
+    oninput: (event) => {
+      event.target.setCustomValidity("");
+      if (event.target.value === "") {
+        apply("");
+      }
+    },
   }));
+}
+
+/** @param {(pattern: string) => void} apply */
+export function patternField(apply) {
+  return field("pattern", "Namespace pattern", "Pattern, such as /orders/**",
+    (text) => apply(conceal(text)));
 }
