@@ -147,7 +147,9 @@ def a_visitor_is_served_until_its_maker_is_removed(folder):
     connection = HTTPConnection("127.0.0.1", server.port, timeout=20 * SLOWNESS)
     connection.request("GET", f"/events/sessions/7?follow&token={reader}")
     tail = connection.getresponse()
-    expect(b"hello" in tail.readline(), "the tail has no event")
+    while b'"mark":"heartbeat"' in (line := tail.readline()):
+        pass
+    expect(b"hello" in line, "the tail has no event", line)
     server.weir("access", "remove", "web")
     while b'"mark":"error"' not in (line := tail.readline()):
         expect(line, "the tail ends without an error")
