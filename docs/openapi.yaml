@@ -811,6 +811,11 @@ paths:
           in: query
           description: It may read metrics and status.
           schema: {type: boolean}
+        - &right_delegate
+          name: delegate
+          in: query
+          description: It may derive tokens. Only a token that was added with this right can have it.
+          schema: {type: boolean}
         - &right_admin
           name: admin
           in: query
@@ -847,6 +852,7 @@ paths:
         - *right_consume
         - *right_trim
         - *right_monitor
+        - *right_delegate
         - *right_admin
         - *right_url
       requestBody: *options
@@ -1247,13 +1253,14 @@ components:
         token: {type: string, pattern: "^weir_", description: The secret.}
     Token:
       type: object
-      required: [name, produce, consume, trim, monitor, admin, url, expires]
+      required: [name, produce, consume, trim, monitor, delegate, admin, url, expires]
       properties:
         name: {type: string}
         produce: *rights
         consume: *rights
         trim: *rights
         monitor: {type: boolean}
+        delegate: {type: boolean}
         admin: {type: boolean}
         url: {type: boolean}
         expires: {type: [string, "null"], format: date-time}

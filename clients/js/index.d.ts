@@ -260,6 +260,8 @@ export interface RightsOptions extends Abortable {
   consume?: string | readonly string[];
   trim?: string | readonly string[];
   monitor?: boolean;
+  /** It may derive tokens. Only a token that was added with this right can have it. */
+  delegate?: boolean;
   admin?: boolean;
   /** The token may stand in a URL. It must expire, and either produce or consume. */
   url?: boolean;
@@ -271,6 +273,7 @@ export interface Token {
   consume: string[];
   trim: string[];
   monitor: boolean;
+  delegate: boolean;
   admin: boolean;
   url: boolean;
   expires: Date | undefined;

@@ -73,6 +73,21 @@ def a_token_works_at_once_and_its_secret_is_shown_once(folder):
 
 
 @test
+def a_token_with_the_right_to_delegate_derives_tokens(folder):
+    node = Server(folder)
+    call = Administrator(node)
+    maker = {"WEIR_TOKEN": call("POST", "/tokens/web?consume=/s/**&delegate", status=201)["token"]}
+    derived = node.weir("access", "derive", "--consume", "/s/7", "--expires", "1h", env=maker)
+    visitor = bearer(derived.lines[0])
+    ask(node, "GET", "/events/s/7", None, visitor)
+    ask(node, "GET", "/tokens", None, visitor, 403)
+    expect_equal([row["delegate"] for row in call("GET", "/tokens")["tokens"]], [False, True])
+    call("PUT", "/tokens/root/rights?admin&delegate", status=400)
+    call("PUT", "/tokens/web/rights?consume=/s/**")
+    ask(node, "GET", "/events/s/7", None, visitor, 401)
+
+
+@test
 def a_policy_is_counted_set_and_deleted(folder):
     node = Server(folder)
     call = Administrator(node)

@@ -37,17 +37,18 @@ def administrator_token(node):
 def manages_tokens_and_policies(folder, package):
     node = Server(folder)
     call = Manager(package, node, token=administrator_token(node))
-    secret = call("add_token", "shop", produce="/a", consume=["/a", "/b/**"], expires=3600)["token"]
+    rights = {"produce": "/a", "consume": ["/a", "/b/**"], "delegate": True}
+    secret = call("add_token", "shop", **rights, expires=3600)["token"]
     call("add_token", "shop", admin=True, error="Conflict")
     root, shop = call("tokens")
     expect_equal((root["admin"], root["expires"]), (True, None), "the administrator")
     expect_equal((shop["produce"], shop["consume"]), (["/a"], ["/a", "/b/**"]), "rights")
-    expect(shop["expires"].endswith("Z"), "no expiry", shop)
+    expect(shop["delegate"] and shop["expires"].endswith("Z"), "a wrong token", shop)
     Manager(package, node, token=secret)("remove_token", "root", error="Denied")
     call("set_token_rights", "shop", produce=[], error="BadRequest")
-    call("set_token_rights", "shop", monitor=True)
+    call("set_token_rights", "shop", consume="/c", monitor=True, delegate=True)
     call("set_token_expiry", "shop", "never")
-    changes = {"produce": [], "consume": [], "monitor": True, "expires": None}
+    changes = {"produce": [], "consume": ["/c"], "monitor": True, "expires": None}
     expect_equal(call("tokens", expired=True)[1], shop | changes, "the changed token")
     expect_equal(call("remove_token", "shop")["everywhere"], True)
     call("remove_token", "shop", error="NotFound")

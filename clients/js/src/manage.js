@@ -8,7 +8,7 @@ import {
 /** @typedef {import("../index.js").Weir} Declared */
 
 const PAGE_ROWS = 1000;
-const RIGHTS = "produce consume trim monitor admin url";
+const RIGHTS = "produce consume trim monitor delegate admin url";
 const LIMITS = "age events bytes last doneBy keep";
 const TIMES = ["expires", "timestamp", "not_before"];
 

@@ -36,6 +36,7 @@ class Token(TypedDict):
     consume: list[str]
     trim: list[str]
     monitor: bool
+    delegate: bool
     admin: bool
     url: bool
     expires: str | None
@@ -228,6 +229,7 @@ class Managing:
         consume: str | Iterable[str] = (),
         trim: str | Iterable[str] = (),
         monitor: bool = False,
+        delegate: bool = False,
         admin: bool = False,
         url: bool = False,
         expires: Expiry = "never",
@@ -238,7 +240,7 @@ class Managing:
         """
         rights = _rights(
             {"produce": produce, "consume": consume, "trim": trim},
-            {"monitor": monitor, "admin": admin, "url": url},
+            {"monitor": monitor, "delegate": delegate, "admin": admin, "url": url},
         )
         request = _request("POST", _token_path(name), **rights, expires=_expiry_text(expires))
         remedy = "its secret is lost, so remove the token if it exists, and add it again"
@@ -252,13 +254,14 @@ class Managing:
         consume: str | Iterable[str] = (),
         trim: str | Iterable[str] = (),
         monitor: bool = False,
+        delegate: bool = False,
         admin: bool = False,
         url: bool = False,
     ) -> Change:
         """Replaces all rights of a token, also for the clients that use it now."""
         rights = _rights(
             {"produce": produce, "consume": consume, "trim": trim},
-            {"monitor": monitor, "admin": admin, "url": url},
+            {"monitor": monitor, "delegate": delegate, "admin": admin, "url": url},
         )
         request = _request("PUT", _token_path(name) + "/rights", **rights)
         return cast(Change, await self._change(request))

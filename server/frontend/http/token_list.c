@@ -104,6 +104,7 @@ static void write_token(struct json_writer *to, const struct access_event *token
     write_list(to, "consume", &rights.consume);
     write_list(to, "trim", &rights.trim);
     write_flag(to, "monitor", rights.may_monitor);
+    write_flag(to, "delegate", rights.may_delegate);
     write_flag(to, "admin", rights.is_admin);
     write_flag(to, "url", rights.is_for_url);
     if (token->expires_ms == 0) {

@@ -37,6 +37,9 @@ static int parse_rights(struct http *http, struct http_target *target, struct ri
     if (err == 0) {
         err = http_strict_flag_read(http, target, "admin", &rights->is_admin);
     }
+    if (err == 0) {
+        err = http_strict_flag_read(http, target, "delegate", &rights->may_delegate);
+    }
     return err != 0 ? err : http_strict_flag_read(http, target, "url", &rights->is_for_url);
 }
 
@@ -52,8 +55,7 @@ static int read_rights(struct http *http, struct http_target *target, struct buf
     if (err != 0) {
         return err;
     }
-    if (!rights.is_admin && !rights.may_monitor &&
-        rights.produce.count + rights.consume.count + rights.trim.count == 0) {
+    if (!rights.is_admin && !rights.may_monitor && !rights_name_anything(&rights)) {
         return http_answer_problem(http, &HTTP_BAD_PARAMETER,
                                    "a token needs a right: give it produce, consume, trim, monitor "
                                    "or admin. To take all its rights, delete it");
