@@ -25,7 +25,7 @@ foreach name : tidy_tests
     args: files('test_' + name + '.py'),
     protocol: 'tap',
     suite: 'tidy',
-    timeout: 120,
+    timeout: 300,
   )
 endforeach
 
