@@ -231,6 +231,9 @@ static int apply_retired(struct membership *membership, const struct member_even
     if (err) {
         return err;
     }
+    if (event->id.counter > member->sealed_at) {
+        member->sealed_at = event->id.counter;
+    }
     int order = memcmp(event->seal_hash.bytes, member->seal_hash.bytes, sizeof(struct hash128));
     bool is_higher = event->seal > member->seal || (event->seal == member->seal && order > 0);
     if (member->is_sealed && !is_higher && member->is_forced >= event->is_forced) {

@@ -422,6 +422,7 @@ struct replica_member {
     link_id source;              // its strand is pulled over this link; 0: from nowhere
     uint64_t seal;               // GONE
     struct hash128 seal_hash;    // of the chunk that ends there
+    uint64_t sealed_at;          // the highest counter of the events that sealed it; 0: none has
     bool spares_events;          // it is linked, and applies no removal to its newest events yet
     bool is_tail_hidden;         // clients must not see its events after the seal
     enum {

@@ -2,7 +2,13 @@
 
 #include <assert.h>
 
-enum { HEAD_LENGTH = 8 };
+#include "proto/base/hash.h"
+
+enum {
+    HEAD_LENGTH = 8,
+    SEALS_TAG = 1,
+    SEALS_LENGTH = 1 + 4 + 8,
+};
 
 void accounted_deinit(struct accounted *accounted)
 {
@@ -30,13 +36,57 @@ int accounted_encode(const struct accounted *accounted, uint32_t filter_hash, st
     return version_vector_encode(&accounted->removals, out);
 }
 
-bool accounted_is_well_formed(struct bytes encoded)
+void known_seals_add(struct known_seals *seals, uint16_t actor, uint64_t sealed_at)
 {
+    if (sealed_at > 0) {
+        uint8_t bytes[2];
+        store_be16(bytes, actor);
+        seals->digest += (uint32_t)hash64(bytes_of(bytes, sizeof bytes));
+        seals->newest = sealed_at > seals->newest ? sealed_at : seals->newest;
+    }
+}
+
+int accounted_append_remarks(const struct accounted_remarks *remarks, struct buffer *out)
+{
+    uint8_t bytes[SEALS_LENGTH];
+    uint8_t *at = bytes;
+    if (remarks->seals.newest > 0) {
+        at[0] = SEALS_TAG;
+        store_be32(at + 1, remarks->seals.digest);
+        store_be64(at + 5, remarks->seals.newest);
+        at += SEALS_LENGTH;
+    }
+    return buffer_append(out, bytes_of(bytes, (size_t)(at - bytes)));
+}
+
+// Returns whether the bytes are well formed.
+static bool read_remarks(struct bytes encoded, struct accounted_remarks *out)
+{
+    *out = (struct accounted_remarks){0};
     if (encoded.length <= HEAD_LENGTH) {
         return false;
     }
     struct bytes rest = bytes_of(encoded.data + HEAD_LENGTH, encoded.length - HEAD_LENGTH);
-    return version_vector_skip(&rest) == 0 && rest.length == 0;
+    if (version_vector_skip(&rest) != 0) {
+        return false;
+    }
+    if (rest.length >= SEALS_LENGTH && rest.data[0] == SEALS_TAG) {
+        out->seals = (struct known_seals){load_be32(rest.data + 1), load_be64(rest.data + 5)};
+        rest = bytes_of(rest.data + SEALS_LENGTH, rest.length - SEALS_LENGTH);
+    }
+    return rest.length == 0;
+}
+
+bool accounted_is_well_formed(struct bytes encoded)
+{
+    struct accounted_remarks remarks;
+    return read_remarks(encoded, &remarks);
+}
+
+struct accounted_remarks accounted_remarks_of(struct bytes encoded)
+{
+    struct accounted_remarks remarks;
+    return read_remarks(encoded, &remarks) ? remarks : (struct accounted_remarks){0};
 }
 
 int accounted_decode(struct bytes encoded, uint32_t filter_hash, struct accounted *out)

@@ -2,7 +2,8 @@
 // or lost nothing by them. A cursor alone cannot tell the second page of a read from a real loss.
 //
 // Clients keep it as opaque bytes beside their cursor, big-endian: u32 hash of the reader's filter,
-// u32 `losses`, and `removals` (version_vector_encode).
+// u32 `losses`, and `removals` (version_vector_encode). Remarks may follow, each after its tag:
+//   1: u32 `digest`, u64 `newest` of struct known_seals
 #pragma once
 
 #include "proto/model/version_vector.h"
@@ -36,3 +37,31 @@ bool accounted_includes(struct bytes encoded, struct bytes other);
 // Reads the bytes into an empty `out`. It stays empty if they are empty, or belong to another
 // filter, whose reader was not told of this filter's losses. ERR_INVALID, ERR_MEMORY.
 int accounted_decode(struct bytes encoded, uint32_t filter_hash, struct accounted *out) MUST_CHECK;
+
+// --- Remarks -------------------------------------------------------------------------------------
+
+// The seals that a node knows. Zero-initialised, it knows none.
+struct known_seals {
+    uint32_t digest; // of the sealed actors
+    uint64_t newest; // the highest counter of the events that sealed them
+};
+
+// Adds an actor that an event with this counter has sealed, in any order. 0 adds nothing.
+void known_seals_add(struct known_seals *seals, uint16_t actor, uint64_t sealed_at);
+
+// Other facts that a position cannot express. They hold for any filter. Zero-initialised is empty.
+struct accounted_remarks {
+    struct known_seals seals; // a reader in stable order may have passed these seals
+};
+
+static inline bool accounted_has_remarks(const struct accounted_remarks *remarks)
+{
+    return remarks->seals.newest > 0;
+}
+
+// Appends the remarks to the bytes of accounted_encode. ERR_MEMORY.
+int accounted_append_remarks(const struct accounted_remarks *remarks,
+                             struct buffer *out) MUST_CHECK;
+
+// Returns empty remarks if the bytes are empty or not well formed.
+struct accounted_remarks accounted_remarks_of(struct bytes encoded);

@@ -111,6 +111,22 @@ void cluster_publish_may_lack_events(struct cluster *cluster)
                           memory_order_relaxed);
 }
 
+bool cluster_is_in_touch(const struct cluster *cluster)
+{
+    uint32_t others = 0;
+    uint32_t heard = 0;
+    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
+        struct replica_member member;
+        replica_member_at(cluster->replica, i, &member);
+        if (member.state != MEMBER_GONE && !member.is_series && !member.is_self) {
+            others++;
+            heard += member.verified == VERIFIED_EQUAL || member.verified == VERIFIED_BEHIND;
+        }
+    }
+    return heard >= (is_mesh(cluster) ? others : LINKS_WANTED) &&
+           cluster->scan.ordinal >= cluster->ends_ordinal;
+}
+
 bool cluster_is_stuck(const struct cluster *cluster)
 {
     enum { STUCK_MS = 1000 };

@@ -22,6 +22,11 @@ struct cluster_view {
     atomic_bool compress;        // every member reads LZ4
     atomic_bool reads_accounted; // every member reads HTTP cursors with accounted removals
     atomic_bool has_majority;    // see replica_series_has_majority
+    // As in struct known_seals. The driver writes these four in this order, after the store has
+    // got the seals. So a loop that reads them backwards has all seals that its frontier passes.
+    atomic_uint_fast64_t seals_newest;
+    atomic_uint seals_digest;
+    atomic_bool is_in_touch; // the node has all its links, and lacks nothing that they announce
     atomic_uint_fast64_t frontier;
     atomic_uint waits_for;                          // actor, 0: none
     atomic_uint_fast64_t held_by[REPLICAS_MAX + 1]; // [n]: own counter that n nodes hold, from 1 on

@@ -69,6 +69,8 @@ struct service {
     // the frontier as of the begin of the turn, before the port was refreshed: all that it speaks
     // of is in the port's vector
     uint64_t frontier;
+    struct known_seals seals;  // read with it
+    bool is_in_touch;          // likewise
     uint64_t frontier_version; // counts changes
     bool is_frontier_new;
     struct list_node frontier_readers;

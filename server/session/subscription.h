@@ -94,6 +94,9 @@ struct subscription {
     uint64_t round_version;
     uint64_t round_frontier;
     uint64_t frontier_told;
+    struct known_seals seals; // that the cursor may have passed
+    uint32_t seals_told;      // the digest that the client has
+    bool lacks_seals;         // the node may not know them, so no event is stable
     uint16_t waits_told;
     struct timer patience;
 
@@ -273,6 +276,8 @@ int subscription_prepare_replay(struct subscription *subscription) MUST_CHECK;
 
 // stable order and marks of the frontier
 void subscription_read_frontier(struct subscription *subscription); // from now on, if it wants to
+// Takes the node's seals for the cursor, unless the node may lack some that the cursor names.
+void subscription_adopt_seals(struct subscription *subscription);
 void subscription_leave_frontier(struct subscription *subscription);
 void subscription_await_frontier(struct subscription *subscription); // what AWAITING can do now
 void subscription_bounded(struct subscription *subscription);        // BOUNDING's read is back

@@ -58,20 +58,33 @@ static bool needs_accounted(const struct subscription *subscription)
            !store_port_is_past_gone(port, &subscription->cursor);
 }
 
-// The bytes must not get ahead of a notice. A read by number needs none: it is told by its numbers,
-// and may have passed over a removal that lies beyond its limit.
+// A read by number needs none: it is told by its numbers, and may have passed over a removal that
+// lies beyond its limit.
+static bool must_tell_removals(const struct subscription *subscription)
+{
+    return subscription->number_min == 0 && !accounted_is_empty(&subscription->accounted) &&
+           needs_accounted(subscription);
+}
+
+// The bytes must not get ahead of a notice.
 static struct bytes encode_accounted(struct subscription *subscription)
 {
     struct session *session = subscription->session;
     struct buffer *encoded = &session->item_accounted;
     buffer_clear(encoded);
-    if (!(session->features & FEATURE_ACCOUNTED) || subscription->number_min > 0 ||
-        subscription->is_gone_due || accounted_is_empty(&subscription->accounted) ||
-        !needs_accounted(subscription) ||
-        accounted_encode(&subscription->accounted, filter_names_hash(subscription->filter->filter),
-                         encoded)) {
+    if (!(session->features & FEATURE_ACCOUNTED) || subscription->is_gone_due) {
         return (struct bytes){0};
     }
+    const struct accounted nothing = {0};
+    const struct accounted *accounted =
+        subscription->number_min > 0 ? &nothing : &subscription->accounted;
+    const struct accounted_remarks remarks = {.seals = subscription->seals};
+    if (!(accounted_has_remarks(&remarks) || must_tell_removals(subscription)) ||
+        accounted_encode(accounted, filter_names_hash(subscription->filter->filter), encoded) ||
+        accounted_append_remarks(&remarks, encoded)) {
+        return (struct bytes){0};
+    }
+    subscription->seals_told = remarks.seals.digest;
     return buffer_bytes(encoded);
 }
 
@@ -162,7 +175,7 @@ static void fill_way_on(struct subscription *subscription, struct reply *head)
     struct bytes cursor = encode_cursor(subscription);
     head->accounted = encode_accounted(subscription);
     bool is_accounted =
-        head->accounted.length > 0 &&
+        head->accounted.length > 0 && must_tell_removals(subscription) &&
         version_vector_includes(&subscription->accounted.removals, &report->sources);
     head->error.is_uncertain = report->flags & GONE_MAYBE;
     head->cursor = report->covers_filter ? cursor : (struct bytes){0};

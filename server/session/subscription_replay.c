@@ -384,6 +384,7 @@ void subscription_begin_replay(struct subscription *subscription)
             subscription_fail(subscription, WIRE_BUSY, "out of memory");
             return;
         }
+        subscription_adopt_seals(subscription);
         subscription->state = SUBSCRIPTION_AWAITING;
         subscription_advance(subscription);
         return;

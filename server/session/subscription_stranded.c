@@ -37,7 +37,7 @@ bool subscription_is_stranded(const struct subscription *subscription)
     }
     bool has_replayed =
         subscription->state == SUBSCRIPTION_LIVE || subscription->state == SUBSCRIPTION_AWAITING;
-    return subscription->end == END_NEVER ||
+    return subscription->end == END_NEVER || (subscription->lacks_seals && has_replayed) ||
            (subscription->end == END_CURSOR && has_replayed &&
             !version_vector_includes(store_port_served(service->port), &subscription->end_cursor));
 }

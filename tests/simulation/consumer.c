@@ -5,6 +5,8 @@
 #include <stdlib.h>
 
 #include "client/core/core.h"
+#include "proto/model/accounted.h"
+#include "server/session/service.h"
 #include "tests/simulation/http_gateway.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -32,6 +34,8 @@ struct consumer {
     uint64_t credit_bytes;
     struct version_vector cursor;
     struct buffer accounted; // belongs to the cursor
+    uint64_t dropped_seals;  // the newest seal of a cursor that it has reduced to its vector
+    bool has_met_old_http;   // a node gave it HTTP cursors in the form of version 0.3.0
     uint64_t received;
     struct instant naps_until; // it reads nothing
     struct happening next;     // connect, hop, nap
@@ -66,8 +70,16 @@ static void take_start(struct consumer *consumer, struct bytes encoded)
     version_vector_deinit(&start);
 }
 
+static void note_http_form(struct consumer *consumer)
+{
+    const struct machine *machine = consumer->world->machines[consumer->machine];
+    consumer->has_met_old_http |=
+        consumer->http && machine->is_up && !service_members_read_accounted(machine->service);
+}
+
 static void keep_cursor(struct consumer *consumer)
 {
+    note_http_form(consumer);
     const struct version_vector *cursor = consumer->core && consumer->has_started
                                               ? core_cursor(consumer->core, consumer->subscription)
                                               : NULL;
@@ -98,6 +110,8 @@ static void start_over(struct consumer *consumer)
     stream_start_over(&consumer->stream);
     version_vector_deinit(&consumer->cursor);
     buffer_clear(&consumer->accounted);
+    consumer->dropped_seals = 0;
+    consumer->has_met_old_http = false;
     consumer->has_started = false;
 }
 
@@ -281,10 +295,15 @@ static void nap(struct consumer *consumer)
 // One time in five it resumes with a bare vector, as a script or an older client does.
 static struct bytes choose_accounted(struct consumer *consumer)
 {
+    uint64_t seals = accounted_remarks_of(buffer_bytes(&consumer->accounted)).seals.newest;
     if (consumer->world->options.forgets && world_chance(consumer->world, 20)) {
         buffer_clear(&consumer->accounted);
         notices_forget(&consumer->stream);
+        consumer->dropped_seals = seals > consumer->dropped_seals ? seals : consumer->dropped_seals;
+        seals = 0;
     }
+    consumer->stream.has_bare_cursor =
+        seals < consumer->dropped_seals || consumer->has_met_old_http;
     return buffer_bytes(&consumer->accounted);
 }
 

@@ -60,6 +60,7 @@ void stream_start_over(struct stream *stream)
     stream_deinit(stream);
     stream->fresh_ns = 0;
     stream->may_begin_again = false;
+    stream->has_bare_cursor = false;
     stream->last = stream->last_of_series = (struct event_id){0};
 }
 
@@ -154,7 +155,8 @@ static void check_stable(struct stream *stream, struct event_id id)
 {
     struct world *world = stream->world;
     struct history *history = &world->history;
-    if (event_id_compare(id, stream->last) < 0 && is_after_unknown_seal(stream, id)) {
+    if (event_id_compare(id, stream->last) < 0 && stream->has_bare_cursor &&
+        is_after_unknown_seal(stream, id)) {
         exception_note(world, EXCEPTION_SEAL_UNKNOWN);
         return;
     }

@@ -30,7 +30,8 @@ struct stream {
     struct version_vector told[NAMES_COUNT]; // the notices of removed events
     struct reader_place place;
     bool is_stable;
-    struct event_id last;           // in stable order
+    bool has_bare_cursor; // its client has dropped the seals of its cursor, or could not get them
+    struct event_id last; // in stable order
     struct event_id last_of_series; // the last event of any series that came
 };
 

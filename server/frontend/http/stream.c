@@ -132,7 +132,10 @@ static int take_position(struct http *http, const struct reply *reply)
 {
     struct http_stream *stream = http->kept;
     int err = merge_cursor(stream, reply->cursor);
-    if (err != 0 || (stream->options.format == HTTP_JSON && reply->kind == DELIVERY_MARK)) {
+    bool has_untold_notice =
+        stream->options.format == HTTP_JSON && reply->kind == DELIVERY_MARK &&
+        (reply->mark.kind == MARK_GONE || stream->gone.notice.names.length > 0);
+    if (err != 0 || has_untold_notice) {
         return err;
     }
     buffer_clear(&stream->accounted);

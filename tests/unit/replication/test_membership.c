@@ -85,6 +85,7 @@ static void assert_same(const struct membership *a, const struct membership *b)
         ck_assert_mem_eq(&x->seal_hash, &y->seal_hash, sizeof x->seal_hash);
         ck_assert_int_eq(x->is_sealed, y->is_sealed);
         ck_assert_int_eq(x->is_forced, y->is_forced);
+        ck_assert_uint_eq(x->sealed_at, y->sealed_at);
         ck_assert_str_eq(x->address, y->address);
         ck_assert_int_eq(x->is_retired, y->is_retired);
         ck_assert_int_eq(x->is_void, y->is_void);

@@ -136,6 +136,7 @@ static void stream_deinit(struct stream *stream)
 {
     version_vector_deinit(&stream->start);
     version_vector_deinit(&stream->round);
+    buffer_deinit(&stream->accounted);
     version_vector_deinit(&stream->cursor);
     free(stream->events);
 }
@@ -243,6 +244,11 @@ static void record_mark(struct stream *stream, const struct reply *head)
     if (head->mark.round.length > 0) {
         decode_cursor(head->mark.round, &stream->round);
         stream->round_at = stream->count;
+    }
+    if (head->accounted.length > 0) {
+        buffer_clear(&stream->accounted);
+        ck_assert_int_eq(buffer_append(&stream->accounted, head->accounted), 0);
+        stream->accounted_at = stream->count;
     }
     switch ((enum mark_kind)head->mark.kind) {
     case MARK_CAUGHT_UP:

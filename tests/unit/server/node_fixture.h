@@ -59,6 +59,8 @@ struct stream {
     struct version_vector cursor; // as a client keeps it
     struct version_vector round;  // of the last mark that had one
     size_t round_at;              // events before that mark
+    struct buffer accounted;      // of the last mark that had any
+    size_t accounted_at;          // events before that mark
     struct stream_event *events;
     size_t count;
     size_t capacity;

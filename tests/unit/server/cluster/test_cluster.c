@@ -257,6 +257,45 @@ START_TEST(a_part_that_was_alone_goes_on_and_comes_back)
 }
 END_TEST
 
+static const struct cluster_view *view_of(const struct cluster_fixture *fixture, unsigned index)
+{
+    return &fixture->nodes[index].node->view;
+}
+
+START_TEST(a_node_that_has_missed_a_retirement_is_out_of_touch_until_it_has_the_seal)
+{
+    static struct cluster_fixture fixture;
+    open_all(&fixture, 3);
+    await_members(&fixture);
+    await_equal(&fixture);
+    cluster_pass_ms(&fixture, 1000);
+    ck_assert(atomic_load(&view_of(&fixture, 1)->is_in_touch));
+    struct cluster_node *node = &fixture.nodes[0];
+    const struct request request = {
+        .kind = REQUEST_CLUSTER,
+        .id = ++node->request_id,
+        .cluster = {CLUSTER_RETIRE, fixture.nodes[2].identity.actor, .is_forced = true}};
+    cluster_node_close(&fixture, 2);
+    cluster_part(&fixture, 0, 1, true);
+    ck_assert_int_eq(session_submit(node->session, &request, fixture.now), 0);
+    node->is_woken = true;
+    for (unsigned waited = 0; atomic_load(&view_of(&fixture, 0)->seals_newest) == 0; waited++) {
+        ck_assert_uint_lt(waited, 100);
+        cluster_pass_ms(&fixture, 100);
+    }
+    ck_assert_uint_eq(atomic_load(&view_of(&fixture, 1)->seals_digest), 0);
+    cluster_part(&fixture, 0, 1, false);
+    for (unsigned waited = 0; !atomic_load(&view_of(&fixture, 1)->is_in_touch); waited++) {
+        ck_assert_uint_lt(waited, 1000);
+        cluster_pass_ms(&fixture, 10);
+    }
+    ck_assert_uint_ne(atomic_load(&view_of(&fixture, 1)->seals_digest), 0);
+    ck_assert_uint_eq(atomic_load(&view_of(&fixture, 1)->seals_digest),
+                      atomic_load(&view_of(&fixture, 0)->seals_digest));
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(a_node_that_starts_again_catches_up)
 {
     static struct cluster_fixture fixture;
@@ -481,6 +520,7 @@ int main(void)
     suite_add(suite, the_format_tells_a_node_what_an_unheard_member_reads);
     suite_add(suite, an_idle_founder_gives_way);
     suite_add(suite, a_part_that_was_alone_goes_on_and_comes_back);
+    suite_add(suite, a_node_that_has_missed_a_retirement_is_out_of_touch_until_it_has_the_seal);
     suite_add(suite, a_node_that_starts_again_catches_up);
     suite_add(suite, a_request_is_answered_once_also_at_the_end);
     suite_add(suite, a_turn_answers_a_bounded_number_of_requests);

@@ -215,6 +215,109 @@ START_TEST(marks_in_order_of_arrival_say_what_is_delivered)
 }
 END_TEST
 
+// --- Seals -------------------------------------------------------------------------------------
+
+static const struct known_seals SEALS = {.digest = 7, .newest = 1000000};
+
+static void publish_seals(struct known_seals seals)
+{
+    atomic_store(&fixture.node->view.seals_newest, seals.newest);
+    atomic_store(&fixture.node->view.seals_digest, seals.digest);
+    node_turn(&fixture);
+    client_run(&client);
+}
+
+// A reader gets its first event at a node that learns of a seal meanwhile. It resumes at a node
+// that has not heard of the seal, and holds stable events that the cursor does not cover.
+static struct stream *resume_at_a_node_without_the_seal(void)
+{
+    begin();
+    session_set_features(client.session, FEATURE_ACCOUNTED);
+    fill(10);
+    struct request request = stable_request(1, NULL);
+    request.subscribe.limit = 1;
+    struct stream *first = client_subscribe(&client, &request);
+    client_run(&client);
+    publish_seals(SEALS);
+    move_frontier(highest_counter());
+    ck_assert_uint_eq(first->count, 1);
+    ck_assert_uint_gt(first->accounted.length, 0);
+    ck_assert_uint_eq(first->accounted_at, 0);
+    publish_seals((struct known_seals){0});
+
+    struct buffer cursor = {0};
+    ck_assert_int_eq(version_vector_encode(&first->cursor, &cursor), 0);
+    request = stable_request(2, NULL);
+    request.subscribe.end = END_NOW;
+    request.subscribe.start = START_AT_CURSOR;
+    request.subscribe.start_cursor = buffer_bytes(&cursor);
+    request.subscribe.accounted = buffer_bytes(&first->accounted);
+    struct stream *rest = client_subscribe(&client, &request);
+    client_run(&client);
+    buffer_deinit(&cursor);
+    ck_assert_uint_eq(rest->count, 0);
+    return rest;
+}
+
+static void expect_the_rest(const struct stream *rest)
+{
+    ck_assert_uint_eq(rest->end_reason, END_REACHED);
+    ck_assert_uint_eq(rest->count + 1, fixture.log.events_count);
+}
+
+START_TEST(a_node_delivers_nothing_until_it_knows_the_seals_of_the_cursor)
+{
+    struct stream *rest = resume_at_a_node_without_the_seal();
+    atomic_store(&fixture.node->view.waits_for, 9);
+    publish_seals((struct known_seals){.digest = SEALS.digest + 1, .newest = SEALS.newest + 1});
+    node_pass_ms(&fixture, 1001);
+    client_run(&client);
+    ck_assert_uint_eq(rest->count, 0);
+    ck_assert_uint_eq(rest->waiting_for, 9);
+    ck_assert_uint_eq(accounted_remarks_of(buffer_bytes(&rest->accounted)).seals.digest,
+                      SEALS.digest);
+    publish_seals(SEALS);
+    expect_the_rest(rest);
+    end();
+}
+END_TEST
+
+START_TEST(a_node_whose_frontier_has_reached_the_seals_lacks_none)
+{
+    struct stream *rest = resume_at_a_node_without_the_seal();
+    move_frontier(SEALS.newest - 1);
+    ck_assert_uint_eq(rest->count, 0);
+    move_frontier(SEALS.newest);
+    expect_the_rest(rest);
+    end();
+}
+END_TEST
+
+START_TEST(a_seal_that_no_member_knows_holds_no_reader_back)
+{
+    struct stream *rest = resume_at_a_node_without_the_seal();
+    atomic_store(&fixture.node->view.is_in_touch, true);
+    node_pass_ms(&fixture, 500);
+    client_run(&client);
+    ck_assert_uint_eq(rest->count, 0);
+    node_pass_ms(&fixture, 501);
+    client_run(&client);
+    expect_the_rest(rest);
+    end();
+}
+END_TEST
+
+START_TEST(a_node_that_learns_of_its_own_seal_sends_the_reader_away)
+{
+    struct stream *rest = resume_at_a_node_without_the_seal();
+    atomic_store(&fixture.node->view.is_retired, true);
+    publish_seals(SEALS);
+    ck_assert_uint_eq(rest->count, 0);
+    ck_assert_uint_eq(rest->error, WIRE_BUSY);
+    end();
+}
+END_TEST
+
 // --- Replicas ----------------------------------------------------------------------------------
 
 static const struct answer_copy *produce_with_replicas(uint64_t id, uint32_t replicas)
@@ -320,6 +423,10 @@ int main(void)
     suite_add(suite, resumes_by_cursor_anywhere);
     suite_add(suite, who_is_waited_for_is_said);
     suite_add(suite, marks_in_order_of_arrival_say_what_is_delivered);
+    suite_add(suite, a_node_delivers_nothing_until_it_knows_the_seals_of_the_cursor);
+    suite_add(suite, a_node_whose_frontier_has_reached_the_seals_lacks_none);
+    suite_add(suite, a_seal_that_no_member_knows_holds_no_reader_back);
+    suite_add(suite, a_node_that_learns_of_its_own_seal_sends_the_reader_away);
     suite_add(suite, produce_is_answered_when_enough_nodes_hold_it);
     suite_add(suite, late_replicas_are_said_and_nothing_is_undone);
     suite_add(suite, more_replicas_than_members_are_refused);
