@@ -8,6 +8,9 @@ enum {
     HEAD_LENGTH = 8,
     SEALS_TAG = 1,
     SEALS_LENGTH = 1 + 4 + 8,
+    TAIL_TAG = 2,
+    EXACT_TAIL_TAG = 3,
+    TAIL_LENGTH = 1 + 8 + EVENT_ID_KEY_LENGTH,
 };
 
 void accounted_deinit(struct accounted *accounted)
@@ -48,13 +51,19 @@ void known_seals_add(struct known_seals *seals, uint16_t actor, uint64_t sealed_
 
 int accounted_append_remarks(const struct accounted_remarks *remarks, struct buffer *out)
 {
-    uint8_t bytes[SEALS_LENGTH];
+    uint8_t bytes[SEALS_LENGTH + TAIL_LENGTH];
     uint8_t *at = bytes;
     if (remarks->seals.newest > 0) {
         at[0] = SEALS_TAG;
         store_be32(at + 1, remarks->seals.digest);
         store_be64(at + 5, remarks->seals.newest);
         at += SEALS_LENGTH;
+    }
+    if (!event_id_is_none(remarks->tail.at)) {
+        at[0] = remarks->tail.is_exact ? EXACT_TAIL_TAG : TAIL_TAG;
+        store_be64(at + 1, remarks->tail.number);
+        event_id_encode_key(remarks->tail.at, at + 9);
+        at += TAIL_LENGTH;
     }
     return buffer_append(out, bytes_of(bytes, (size_t)(at - bytes)));
 }
@@ -74,6 +83,13 @@ static bool read_remarks(struct bytes encoded, struct accounted_remarks *out)
         out->seals = (struct known_seals){load_be32(rest.data + 1), load_be64(rest.data + 5)};
         rest = bytes_of(rest.data + SEALS_LENGTH, rest.length - SEALS_LENGTH);
     }
+    if (rest.length == TAIL_LENGTH &&
+        (rest.data[0] == TAIL_TAG || rest.data[0] == EXACT_TAIL_TAG)) {
+        out->tail = (struct open_tail){.number = load_be64(rest.data + 1),
+                                       .at = event_id_decode_key(rest.data + 9),
+                                       .is_exact = rest.data[0] == EXACT_TAIL_TAG};
+        return out->tail.number < UINT64_MAX;
+    }
     return rest.length == 0;
 }
 
@@ -83,10 +99,16 @@ bool accounted_is_well_formed(struct bytes encoded)
     return read_remarks(encoded, &remarks);
 }
 
-struct accounted_remarks accounted_remarks_of(struct bytes encoded)
+struct accounted_remarks accounted_remarks_of(struct bytes encoded, uint32_t filter_hash)
 {
     struct accounted_remarks remarks;
-    return read_remarks(encoded, &remarks) ? remarks : (struct accounted_remarks){0};
+    if (!read_remarks(encoded, &remarks)) {
+        return (struct accounted_remarks){0};
+    }
+    if (load_be32(encoded.data) != filter_hash) {
+        remarks.tail = (struct open_tail){0};
+    }
+    return remarks;
 }
 
 int accounted_decode(struct bytes encoded, uint32_t filter_hash, struct accounted *out)

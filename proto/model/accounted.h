@@ -4,8 +4,10 @@
 // Clients keep it as opaque bytes beside their cursor, big-endian: u32 hash of the reader's filter,
 // u32 `losses`, and `removals` (version_vector_encode). Remarks may follow, each after its tag:
 //   1: u32 `digest`, u64 `newest` of struct known_seals
+//   2, or 3 if it is exact: u64 `number`, and `at` (event_id_encode_key) of struct open_tail
 #pragma once
 
+#include "proto/model/event_id.h"
 #include "proto/model/version_vector.h"
 
 // Zero-initialised, it accounts for nothing.
@@ -49,19 +51,29 @@ struct known_seals {
 // Adds an actor that an event with this counter has sealed, in any order. 0 adds nothing.
 void known_seals_add(struct known_seals *seals, uint16_t actor, uint64_t sealed_at);
 
-// Other facts that a position cannot express. They hold for any filter. Zero-initialised is empty.
+// A read by number has passed removed events after the last number that its node knew. A node that
+// catches up cannot tell whether they had further numbers, so the next read must look for a gap.
+struct open_tail {
+    uint64_t number;    // the reader needs no notice up to this number
+    struct event_id at; // the cursor's end in the series, for which this holds; none: no open tail
+    bool is_exact;      // the reader has not passed the next number
+};
+
+// Other facts that a position cannot express. Zero-initialised is empty.
 struct accounted_remarks {
     struct known_seals seals; // a reader in stable order may have passed these seals
+    struct open_tail tail;
 };
 
 static inline bool accounted_has_remarks(const struct accounted_remarks *remarks)
 {
-    return remarks->seals.newest > 0;
+    return remarks->seals.newest > 0 || !event_id_is_none(remarks->tail.at);
 }
 
 // Appends the remarks to the bytes of accounted_encode. ERR_MEMORY.
 int accounted_append_remarks(const struct accounted_remarks *remarks,
                              struct buffer *out) MUST_CHECK;
 
-// Returns empty remarks if the bytes are empty or not well formed.
-struct accounted_remarks accounted_remarks_of(struct bytes encoded);
+// Returns empty remarks if the bytes are empty or not well formed. The tail is empty too if they
+// belong to another filter.
+struct accounted_remarks accounted_remarks_of(struct bytes encoded, uint32_t filter_hash);

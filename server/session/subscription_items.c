@@ -78,7 +78,8 @@ static struct bytes encode_accounted(struct subscription *subscription)
     const struct accounted nothing = {0};
     const struct accounted *accounted =
         subscription->number_min > 0 ? &nothing : &subscription->accounted;
-    const struct accounted_remarks remarks = {.seals = subscription->seals};
+    const struct accounted_remarks remarks = {.seals = subscription->seals,
+                                              .tail = subscription_open_tail(subscription)};
     if (!(accounted_has_remarks(&remarks) || must_tell_removals(subscription)) ||
         accounted_encode(accounted, filter_names_hash(subscription->filter->filter), encoded) ||
         accounted_append_remarks(&remarks, encoded)) {

@@ -10,6 +10,9 @@
 // After a start at a cursor, the subscription does not know its last number. It takes the last
 // event that it can still see there. The gap after that event may have been delivered before, so
 // the notice is only as certain as the report. The same holds if a filter may reject the events.
+//
+// A node that catches up may have bare holes in place of the last numbers of a namespace, and then
+// finds no gap. So a cursor carries an open doubt to the next read, with the last known number.
 
 #include "server/session/subscription_numbers.h"
 
@@ -139,20 +142,61 @@ static bool checks_numbers(const struct subscription *subscription)
            !session->is_inside;
 }
 
-int subscription_doubt_version(struct subscription *subscription)
+// The first event after `up_to` is to be checked, and `number` comes before it. ERR_MEMORY.
+static int doubt_tail(struct subscription *subscription, const struct version_vector *up_to,
+                      uint64_t number, bool is_exact)
 {
-    struct gone_report *doubt = &subscription->numbers.doubt;
-    if (!checks_numbers(subscription) || subscription->end == END_NOW ||
-        store_port_gone_serial(subscription->session->service->port) == 0) {
-        return 0;
-    }
+    struct subscription_numbers *numbers = &subscription->numbers;
     struct bytes name;
     bool has_name = filter_only_name(subscription->filter->filter, &name);
     assert(has_name);
-    if (buffer_append(&doubt->names, name)) {
+    numbers->tail.is_known = true;
+    numbers->tail.is_exact = is_exact && !subscription->skips_numbers;
+    numbers->tail.number = number;
+    if (buffer_append(&numbers->doubt.names, name)) {
         return ERR_MEMORY;
     }
-    return version_vector_copy(&doubt->up_to, &subscription->upper);
+    return version_vector_copy(&numbers->doubt.up_to, up_to);
+}
+
+int subscription_doubt_version(struct subscription *subscription)
+{
+    if (!checks_numbers(subscription) ||
+        store_port_gone_serial(subscription->session->service->port) == 0) {
+        return 0;
+    }
+    return doubt_tail(subscription, &subscription->upper, subscription->number_min - 1, true);
+}
+
+// An error passes the gap that it names, or leaves the cursor where the client had it.
+struct open_tail subscription_open_tail(const struct subscription *subscription)
+{
+    const struct subscription_numbers *numbers = &subscription->numbers;
+    bool has_failed = subscription->state == SUBSCRIPTION_OVER && subscription->end_reason == 0;
+    bool is_open = subscription_numbers_are_in_doubt(numbers) && numbers->tail.is_known &&
+                   numbers->passed <= numbers->tail.number &&
+                   (event_id_is_none(numbers->tail.id) ||
+                    version_vector_covers(&subscription->cursor, numbers->tail.id));
+    if (!is_open || has_failed) {
+        return (struct open_tail){0};
+    }
+    return (struct open_tail){.number = numbers->tail.number,
+                              .at = series_end(&subscription->cursor),
+                              .is_exact = numbers->tail.is_exact};
+}
+
+int subscription_resume_tail(struct subscription *subscription, const struct open_tail *tail)
+{
+    struct subscription_numbers *numbers = &subscription->numbers;
+    if (!checks_numbers(subscription) || event_id_is_none(tail->at) ||
+        event_id_compare(tail->at, series_end(&subscription->cursor)) != 0) {
+        return 0;
+    }
+    uint64_t before = subscription->number_min - 1;
+    numbers->passed = tail->number > before ? tail->number : before;
+    numbers->is_exact = tail->is_exact && !subscription->skips_numbers;
+    numbers->doubt.flags = GONE_MAYBE; // counts only if the number is not exact
+    return doubt_tail(subscription, &subscription->cursor, numbers->passed, tail->is_exact);
 }
 
 void subscription_doubt_report(struct subscription *subscription)
@@ -312,6 +356,15 @@ static int take_anchor(struct subscription *subscription, struct number_check *c
     return begin_numbers(subscription, check);
 }
 
+static void note_tail(struct subscription_numbers *numbers, const struct number_check *check)
+{
+    uint64_t version = check->page.page.version;
+    numbers->tail.is_known = true;
+    numbers->tail.is_exact = check->is_exact;
+    numbers->tail.number = version >= check->next ? version : check->next - 1;
+    numbers->tail.id = check->page.version_id;
+}
+
 static int take_page(struct subscription *subscription, struct number_check *check)
 {
     const struct service *service = subscription->session->service;
@@ -332,6 +385,7 @@ static int take_page(struct subscription *subscription, struct number_check *che
         return CHECK_DONE;
     }
     // The version is at least as new as the bound, so all numbers up to the bound were looked at.
+    note_tail(&subscription->numbers, check);
     if (version_vector_copy(&subscription->numbers.sound, bound_of(subscription, check))) {
         return ERR_MEMORY;
     }
@@ -425,7 +479,9 @@ static int check_continue(struct subscription *subscription, int outcome)
 static void update_passed(struct subscription *subscription)
 {
     struct subscription_numbers *numbers = &subscription->numbers;
-    if (numbers->passed < subscription->number_min) {
+    bool has_exact_start = numbers->is_exact && !subscription->skips_numbers &&
+                           numbers->passed == subscription->number_min - 1;
+    if (numbers->passed < subscription->number_min && !has_exact_start) {
         numbers->passed = subscription->number_min - 1;
         numbers->is_exact =
             series_end(&subscription->cursor).counter == 0 ||

@@ -1,6 +1,7 @@
 // Decides by their numbers whether a subscription with a lowest number has really lost events.
 #pragma once
 
+#include "proto/model/accounted.h"
 #include "proto/model/number_range.h"
 #include "storage/store.h"
 
@@ -17,7 +18,14 @@ struct subscription_numbers {
     struct number_range told;    // the last notice's numbers
     bool is_told_partly;         // some of them remain
     struct number_range missing; // for the notice in `read.gone`, as in struct gone_notice
-    struct number_check *check;  // NULL unless a check has the subscription's read
+    // What the last look at the end of the namespace has found. It is valid during a doubt.
+    struct {
+        bool is_known;
+        bool is_exact;      // the subscription has not passed a higher number
+        uint64_t number;    // the highest one
+        struct event_id id; // of the node's last numbered event, or none
+    } tail;
+    struct number_check *check; // NULL unless a check has the subscription's read
 };
 
 void subscription_numbers_deinit(struct subscription_numbers *numbers);
@@ -28,6 +36,13 @@ void subscription_note_numbers(struct subscription *subscription, const struct b
 // For a start above the node's version. A node that catches up may have holes in place of later
 // numbers, which no read will report. So the first event that arrives is checked. ERR_MEMORY.
 int subscription_doubt_version(struct subscription *subscription) MUST_CHECK;
+
+// Returns what the next read must know to go on with an open doubt. It may be empty.
+struct open_tail subscription_open_tail(const struct subscription *subscription);
+
+// For a start at a cursor. Opens the doubt again if `tail` belongs to that cursor. ERR_MEMORY.
+int subscription_resume_tail(struct subscription *subscription,
+                             const struct open_tail *tail) MUST_CHECK;
 
 // Takes over the report of the read that is back, if the numbers can settle it. Otherwise the
 // report stays in the read.

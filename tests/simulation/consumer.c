@@ -295,7 +295,7 @@ static void nap(struct consumer *consumer)
 // One time in five it resumes with a bare vector, as a script or an older client does.
 static struct bytes choose_accounted(struct consumer *consumer)
 {
-    uint64_t seals = accounted_remarks_of(buffer_bytes(&consumer->accounted)).seals.newest;
+    uint64_t seals = accounted_remarks_of(buffer_bytes(&consumer->accounted), 0).seals.newest;
     if (consumer->world->options.forgets && world_chance(consumer->world, 20)) {
         buffer_clear(&consumer->accounted);
         notices_forget(&consumer->stream);

@@ -140,7 +140,7 @@ void gateway_read_ask(struct http_gateway *gateway)
                subscribe->start == START_AT_ID);
     }
     if (subscribe->number_min > 0 && subscribe->limit == 0 && subscribe->end == END_NOW &&
-        gateway_below(gateway, 2)) {
+        subscribe->start == START_BEGINNING && gateway_below(gateway, 2)) {
         read->form = READ_BACKWARDS;
         read->lines = json_array();
         ask_backwards(gateway);

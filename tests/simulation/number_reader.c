@@ -1,14 +1,15 @@
 // Each read has a connection of its own, starts at a number and ends at the node's end or at a
 // limit. Some reads follow for a while instead. A notice must name numbers of the read's range that
-// never come, and every number that does not come must have been named before.
+// never come, and every number that does not come must have been named before. A
+// read whose cursor leaves its last numbers open is continued at another node.
 #include "tests/simulation/number_reader.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 
 #include "client/core/events.h"
-#include "tests/simulation/checks.h"
-#include "tests/simulation/exceptions.h"
+#include "proto/model/accounted.h"
+#include "proto/model/numbered.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -32,6 +33,10 @@ struct number_reader {
     uint64_t left;      // of the limit
     struct buffer told; // struct told
     bool has_loss;      // a notice of a lost range, which names no numbers
+    uint64_t number_min;
+    struct buffer cursor;    // of its end, if the next read is to continue it
+    struct buffer accounted; // belongs to that cursor
+    uint32_t cluster;        // the world's `clusters` when it began
 };
 
 static void violate(const struct number_reader *reader, const char *what, uint64_t number)
@@ -99,61 +104,32 @@ static void take_events(struct number_reader *reader, struct bytes slices)
     }
 }
 
-// Whether the node has neither the event nor its stub. A node that has ended cannot be asked.
-static bool is_bare_hole(const struct number_reader *reader, struct event_id id)
+// Returns the open tail of the cursor, which is empty unless a node would take it.
+static struct open_tail open_tail_of(struct bytes accounted, const struct version_vector *cursor)
 {
-    struct machine *machine = reader->client.world->machines[reader->client.machine];
-    if (!machine->is_up) {
-        return true;
+    uint32_t filter_hash = accounted.length > 0 ? load_be32(accounted.data) : 0;
+    struct open_tail tail = accounted_remarks_of(accounted, filter_hash).tail;
+    struct event_id end = {0};
+    for (uint32_t i = 0; i < cursor->count; i++) {
+        const struct event_id id = {cursor->entries[i].counter, cursor->entries[i].actor};
+        end = id.actor >= SERIES_ACTOR_MIN && event_id_compare(id, end) > 0 ? id : end;
     }
-    struct chunk_place place;
-    struct buffer chunk = {0};
-    struct chunk_header header = {0};
-    int err = ERR_IO;
-    for (unsigned i = 0; i < 2 && err == ERR_IO; i++) { // a fault is meant for the machine
-        buffer_clear(&chunk);
-        err = strand_place_of(machine->store, id.actor, id.counter, &place);
-        err =
-            err ? err : check_read_chunk(machine, (struct event_id){place.first, id.actor}, &chunk);
-    }
-    if (err == 0) {
-        chunk_header_load(chunk.data, &header);
-    }
-    buffer_deinit(&chunk);
-    return err == 0 && (chunk_is_empty(&header) ||
-                        ((header.gone & ~header.stubs) >> (id.counter - header.first) & 1));
+    return event_id_compare(tail.at, end) == 0 ? tail : (struct open_tail){0};
 }
 
-// Whether the node cannot know of this number: the cursor passes only bare holes from it on, and
-// the namespace goes on beyond the cursor.
-static bool is_above_version(const struct number_reader *reader,
-                             const struct version_vector *cursor, uint64_t number)
-{
-    const struct history *history = &reader->client.world->history;
-    bool goes_on = false;
-    for (uint16_t actor = 1; actor < history->strands_count; actor++) {
-        const struct history_strand *strand = history->strands[actor];
-        for (uint32_t i = 0; strand && strand->is_series && i < strand->events_count; i++) {
-            const struct history_event *event = &strand->events[i];
-            const struct event_id id = {.counter = event->counter, .actor = actor};
-            if (event->name != reader->name || event->number.number < number) {
-                continue;
-            }
-            if (!version_vector_covers(cursor, id)) {
-                goes_on = true;
-            } else if (event->removed_ns == 0 || !is_bare_hole(reader, id)) {
-                return false;
-            }
-        }
-    }
-    return goes_on;
-}
-
-// Checks the numbers after the last event, as far as the cursor has passed them.
-static void check_tail(const struct number_reader *reader, struct bytes encoded)
+// Checks the numbers after the last event, as far as the cursor has passed them. Those above
+// an open tail are left to the next read.
+static void check_tail(struct number_reader *reader, const struct reply *end)
 {
     struct version_vector cursor = {0};
+    struct bytes encoded = end->cursor;
     memory_must(version_vector_decode(&encoded, &cursor));
+    const struct open_tail tail = open_tail_of(end->accounted, &cursor);
+    bool is_open = !event_id_is_none(tail.at);
+    if (is_open && tail.is_exact && reader->left > 0 && !reader->has_loss) {
+        memory_must(buffer_append(&reader->cursor, end->cursor));
+        memory_must(buffer_append(&reader->accounted, end->accounted));
+    }
     for (uint32_t i = 0; i < cursor.count; i++) {
         const struct version_entry entry = cursor.entries[i];
         const struct history_strand *strand =
@@ -161,13 +137,8 @@ static void check_tail(const struct number_reader *reader, struct bytes encoded)
         uint32_t count = strand->is_series ? history_event_above(strand, entry.counter) : 0;
         for (const struct history_event *event = strand->events; count > 0; count--, event++) {
             uint64_t number = event->number.number;
-            if (event->name != reader->name || number < reader->expected || reader->has_loss ||
-                was_told(reader, number, false)) {
-                continue;
-            }
-            if (is_above_version(reader, &cursor, number)) {
-                exception_note(reader->client.world, EXCEPTION_VERSION_BEHIND);
-            } else {
+            if (event->name == reader->name && number >= reader->expected &&
+                !(is_open && number > tail.number && event->removed_ns > 0)) {
                 check_missing(reader, number);
             }
         }
@@ -186,7 +157,7 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
     } else if (reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_GONE) {
         take_notice(reader, &reply->mark.gone);
     } else if (reply->kind == DELIVERY_END && reply->end.reason == END_REACHED) {
-        check_tail(reader, reply->cursor);
+        check_tail(reader, reply);
         if (reader->left == 0 && was_told(reader, reader->expected, true)) {
             violate(reader, "has reached its limit, but was told of", reader->expected);
         }
@@ -200,25 +171,44 @@ static void on_closed(struct plain_client *client)
 
 static const struct plain_client_ops OPS = {.take = on_reply, .closed = on_closed};
 
-static void begin_read(struct number_reader *reader)
+static void choose_read(struct number_reader *reader)
 {
     struct random *random = &reader->random;
     reader->name = (uint8_t)(NAMES_PLAIN + random_below(random, NAMES_NUMBERED));
-    reader->expected = 1 + random_below(random, reader->highest[reader->name] + 2);
+    reader->number_min = 1 + random_below(random, reader->highest[reader->name] + 2);
+    reader->expected = reader->number_min;
+    reader->has_loss = false;
+    reader->cluster = reader->client.world->clusters;
+    buffer_clear(&reader->told);
+}
+
+static void begin_read(struct number_reader *reader)
+{
+    struct random *random = &reader->random;
+    bool continues = reader->cursor.length > 0 &&
+                     reader->cluster == reader->client.world->clusters && random_below(random, 3);
+    if (!continues) {
+        choose_read(reader);
+    }
     uint64_t limit = random_below(random, 2) ? 1 + random_below(random, 8) : 0;
     reader->left = limit > 0 ? limit : UINT64_MAX;
-    reader->has_loss = false;
-    buffer_clear(&reader->told);
     struct request request = {.kind = REQUEST_SUBSCRIBE, .id = REQUEST_ID};
     request.subscribe.entries[0] =
         (struct filter_entry){.text = bytes_of_text(HISTORY_NAMES[reader->name]), .is_exact = true};
     request.subscribe.entries_count = 1;
-    request.subscribe.number_min = reader->expected;
+    request.subscribe.number_min = reader->number_min;
+    if (continues) {
+        request.subscribe.start = START_AT_CURSOR;
+        request.subscribe.start_cursor = buffer_bytes(&reader->cursor);
+        request.subscribe.accounted = buffer_bytes(&reader->accounted);
+    }
     request.subscribe.limit = limit;
     request.subscribe.end = random_below(random, 3) ? END_NOW : END_NEVER;
     world_trace(reader->client.world, "reads by number", reader->client.machine, reader->name,
                 reader->expected);
     plain_client_send(&reader->client, &request);
+    buffer_clear(&reader->cursor);
+    buffer_clear(&reader->accounted);
 }
 
 static void on_next(struct happening *happening)
@@ -241,7 +231,7 @@ struct number_reader *number_reader_new(struct world *world)
     random_init(&reader->random, world->options.seed ^ RANDOM_SALT);
     plain_client_init(&reader->client, world, &OPS, "number reader");
     plain_client_allow_http(&reader->client, 0);
-    reader->client.features = FEATURE_NUMBERS | FEATURE_GONE;
+    reader->client.features = FEATURE_NUMBERS | FEATURE_GONE | FEATURE_ACCOUNTED;
     return reader;
 }
 
@@ -250,6 +240,8 @@ void number_reader_free(struct number_reader *reader)
     schedule_clear(&reader->client.world->schedule, &reader->next);
     plain_client_deinit(&reader->client);
     buffer_deinit(&reader->told);
+    buffer_deinit(&reader->cursor);
+    buffer_deinit(&reader->accounted);
     free(reader);
 }
 

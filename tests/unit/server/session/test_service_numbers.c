@@ -33,6 +33,12 @@ static struct {
     struct reply last;
 } seen;
 
+// The cursor of the last END, as a client keeps it.
+static struct {
+    struct buffer cursor;
+    struct buffer accounted;
+} kept;
+
 static void begin(uint32_t features)
 {
     node_fixture_init(&fixture, 5);
@@ -47,6 +53,8 @@ static void end(void)
 {
     session_close(session);
     node_fixture_deinit(&fixture);
+    buffer_deinit(&kept.cursor);
+    buffer_deinit(&kept.accounted);
 }
 
 static void append_event(struct buffer *body, const char *name, const struct event_number *number,
@@ -138,6 +146,16 @@ static uint64_t first_series_in(struct bytes cursor)
     return entry;
 }
 
+static void keep_cursor(const struct reply *end)
+{
+    buffer_clear(&kept.cursor);
+    ck_assert_int_eq(buffer_append(&kept.cursor, end->cursor), 0);
+    if (end->accounted.length > 0) {
+        buffer_clear(&kept.accounted);
+        ck_assert_int_eq(buffer_append(&kept.accounted, end->accounted), 0);
+    }
+}
+
 // Stops after a page of namespaces, whose views last until the next item.
 static void receive(void)
 {
@@ -155,6 +173,7 @@ static void receive(void)
             seen.start = first_series_in(item.head.cursor);
         } else if (item.head.kind == DELIVERY_END) {
             seen.end = first_series_in(item.head.cursor);
+            keep_cursor(&item.head);
         } else if (item.head.kind == REPLY_NAMESPACES) {
             return;
         }
@@ -502,6 +521,87 @@ START_TEST(a_tail_above_the_version_is_told_of_numbers_that_the_node_never_knew)
 }
 END_TEST
 
+static void resume(uint64_t number)
+{
+    struct request request = from_number("/a", number, END_NOW);
+    request.subscribe.start = START_AT_CURSOR;
+    request.subscribe.start_cursor = buffer_bytes(&kept.cursor);
+    request.subscribe.accounted = buffer_bytes(&kept.accounted);
+    ask(request);
+}
+
+// Removes the events of /a from this counter of the second series on.
+static void remove_from(uint64_t first)
+{
+    struct removal removal = {.names = {bytes_of_text("/a"), true}};
+    ck_assert_int_eq(position_add(&removal.position, SECOND_SERIES, first, counter), 0);
+    fixture_remove(&fixture.log, &removal);
+    removal_deinit(&removal);
+    node_settle(&fixture);
+}
+
+// The first read ends after a removal, and its node knows no number above 60.
+START_TEST(a_resumed_read_is_told_of_numbers_that_its_first_node_did_not_know)
+{
+    static const uint64_t STARTS[] = {55, 61};
+    for (unsigned i = 0; i < 4; i++) {
+        unsigned unknown = i % 2 * 5;
+        uint64_t start = STARTS[i / 2];
+        begin(FEATURE_NUMBERS | FEATURE_GONE | FEATURE_ACCOUNTED);
+        fill();
+        remove_from(counter);
+        ask(from_number("/a", start, END_NOW));
+        expect_numbers(start, 60);
+        resume(start);
+        expect_numbers(61, 60);
+        ck_assert_uint_eq(seen.gone_marks, 0);
+        version += unknown;
+        append_numbers(SECOND_SERIES, 10);
+        resume(start);
+        expect_numbers(61 + unknown, version);
+        ck_assert_uint_eq(seen.gone_marks, unknown > 0);
+        expect_range(seen.gone, unknown > 0 ? 61 : 0, unknown > 0 ? 65 : 0);
+        append_numbers(SECOND_SERIES, 1);
+        resume(start);
+        expect_numbers(version, version);
+        ck_assert_uint_eq(seen.gone_marks, 0);
+        end();
+    }
+}
+END_TEST
+
+START_TEST(a_resumed_read_without_marks_fails_at_such_numbers)
+{
+    begin(FEATURE_NUMBERS | FEATURE_ACCOUNTED);
+    fill();
+    remove_from(counter);
+    ask(from_number("/a", 55, END_NOW));
+    version += 5;
+    append_numbers(SECOND_SERIES, 10);
+    resume(55);
+    expect_error(WIRE_GONE);
+    ck_assert_uint_eq(seen.count, 0);
+    expect_range(seen.last.error.numbers, 61, 65);
+    end();
+}
+END_TEST
+
+START_TEST(a_resumed_read_is_not_told_again_of_the_last_numbers)
+{
+    begin(FEATURE_NUMBERS | FEATURE_GONE | FEATURE_ACCOUNTED);
+    fill();
+    remove_from(counter - 20);
+    ask(from_number("/a", 45, END_NOW));
+    expect_numbers(45, 50);
+    expect_range(seen.gone, 51, 60);
+    append_numbers(SECOND_SERIES, 10);
+    resume(45);
+    expect_numbers(61, 70);
+    ck_assert_uint_eq(seen.gone_marks, 0);
+    end();
+}
+END_TEST
+
 START_TEST(namespaces_come_with_their_versions)
 {
     begin(FEATURE_NUMBERS);
@@ -592,6 +692,9 @@ int main(void)
     suite_add(suite, a_tail_that_falls_behind_a_removal_is_told_its_numbers_once);
     suite_add(suite, a_tail_that_reaches_its_limit_does_not_pass_the_missing_numbers_after_it);
     suite_add(suite, a_tail_above_the_version_is_told_of_numbers_that_the_node_never_knew);
+    suite_add(suite, a_resumed_read_is_told_of_numbers_that_its_first_node_did_not_know);
+    suite_add(suite, a_resumed_read_without_marks_fails_at_such_numbers);
+    suite_add(suite, a_resumed_read_is_not_told_again_of_the_last_numbers);
     suite_add(suite, namespaces_come_with_their_versions);
     suite_add(suite, attribute_filters_do_not_see_numbers);
     suite_add(suite, an_old_client_gets_no_system_attributes_except_in_strands);

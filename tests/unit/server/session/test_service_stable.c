@@ -274,7 +274,7 @@ START_TEST(a_node_delivers_nothing_until_it_knows_the_seals_of_the_cursor)
     client_run(&client);
     ck_assert_uint_eq(rest->count, 0);
     ck_assert_uint_eq(rest->waiting_for, 9);
-    ck_assert_uint_eq(accounted_remarks_of(buffer_bytes(&rest->accounted)).seals.digest,
+    ck_assert_uint_eq(accounted_remarks_of(buffer_bytes(&rest->accounted), 0).seals.digest,
                       SEALS.digest);
     publish_seals(SEALS);
     expect_the_rest(rest);
