@@ -16,7 +16,7 @@
 enum {
     HELD_BYTES_SLACK = MIB,
     CHECKPOINT_SLACK_MS = 3000,
-    HELD_BEFORE_MAX = 100, // a consumer that connects again goes on with what it had
+    INHERITED_MAX = 100, // events of a lease that a coordinator takes over
 };
 
 // --- While it runs -----------------------------------------------------------------------------
@@ -56,27 +56,38 @@ static bool has_too_many_consumers(const struct hosting *hosting)
     return false;
 }
 
+// A named holder collects the events of many TAKEs, until they are acknowledged. An EXTEND puts the
+// events that it names in flight again, whatever the consumer's limit.
+static uint64_t in_flight_allowed(const struct hosting *hosting, const struct recipient *recipient)
+{
+    if (recipient->is_passive) {
+        return group_in_flight(hosting->group, recipient->id);
+    }
+    const struct consumer *consumer = consumer_find(hosting->group, recipient->id);
+    return recipient->in_flight_max + (consumer ? consumer->worked_count : 0) +
+           (recipient->is_restored ? INHERITED_MAX : 0);
+}
+
 static void check_bounds(const struct machine *machine, const struct hosting *hosting)
 {
     struct world *world = machine->world;
     struct group_counts counts = group_counts(hosting->group);
     uint64_t in_flight_max = 0;
-    // An EXTEND puts all the events that it names in flight again, whatever the consumer's limit.
-    uint32_t held_before =
-        world->extended_max > HELD_BEFORE_MAX ? world->extended_max : HELD_BEFORE_MAX;
+    bool has_too_many = false;
     LIST_FOR_EACH(&hosting->recipients, link)
     {
-        // A named holder collects the events of many TAKEs, until they are acknowledged.
         const struct recipient *recipient = container_of(link, struct recipient, link);
-        in_flight_max += recipient->is_passive ? group_in_flight(hosting->group, recipient->id)
-                                               : recipient->in_flight_max + held_before;
+        uint64_t allowed = in_flight_allowed(hosting, recipient);
+        has_too_many |= group_in_flight(hosting->group, recipient->id) > allowed;
+        in_flight_max += allowed;
     }
     const struct held *offered = hosting->offering.held; // a block may be larger than all the room
     size_t held_bytes = hosting->held_bytes - (offered ? offered->bytes : 0);
     const char *what = NULL;
     if (counts.waiting > hosting->definition.queue) {
         what = "more events wait than its queue has room for";
-    } else if (counts.in_flight > in_flight_max || counts.in_flight > GROUP_OPEN_MAX) {
+    } else if (has_too_many || counts.in_flight > in_flight_max ||
+               counts.in_flight > GROUP_OPEN_MAX) {
         what = "more events are in flight than its consumers asked for";
     } else if (held_bytes > HELD_BYTES_MAX + HELD_BYTES_SLACK) {
         what = "it holds more blocks than it may";

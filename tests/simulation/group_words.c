@@ -233,18 +233,14 @@ static void say_extend(struct group_consumer *consumer)
         }
     }
     if (extension->count > 0) {
-        struct world *world = world_of(consumer);
-        if (extension->count > world->extended_max) {
-            world->extended_max = extension->count;
-        }
         extension->id = request.id;
         extension->at_ns = now_of(consumer);
         extension->attachment = consumer->attachment;
         append_ranges(consumer->ledger, worked, extension->count, &ranges);
         request.extend.attachment = consumer->attach;
         request.extend.ranges = buffer_bytes(&ranges);
-        world_trace(world, "extend", consumer->ledger->index * 10 + consumer->index, request.id,
-                    extension->count);
+        world_trace(world_of(consumer), "extend", consumer->ledger->index * 10 + consumer->index,
+                    request.id, extension->count);
         plain_client_send(&consumer->client, &request);
         buffer_deinit(&ranges);
     }

@@ -71,7 +71,6 @@ struct world {
     struct upkeep *upkeep;
     struct ledger **ledgers; // of durable subscriptions
     unsigned ledgers_count;
-    uint32_t extended_max;    // the most events that a consumer has named in one EXTEND
     struct happening upgrade; // upgrade.h
     struct happening look;    // at what nodes hold of groups
     struct admin *admin;
