@@ -6,13 +6,11 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
 
+// A disk that was lost before the produce was sent had no copy of it.
 static bool is_excused(const struct world *world, const struct history_produce *produce)
 {
-    unsigned lost = 0;
-    for (unsigned i = 0; i < world->machines_count; i++) {
-        lost += world->machines[i]->disk_life;
-    }
-    return world->machines[produce->machine]->disk_life > 0 && produce->nodes_durable <= lost;
+    return world->machines[produce->machine]->disk_life > produce->disk_life &&
+           produce->nodes_durable <= machines_lost_disks(world) - produce->lost_disks;
 }
 
 // Removed events after a seal are not stored again, so a produce there ends with its last survivor.

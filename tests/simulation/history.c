@@ -10,6 +10,7 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/exceptions.h"
 #include "tests/simulation/ledger.h"
+#include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/world.h"
 
@@ -394,6 +395,12 @@ uint32_t history_new_produce(struct history *history, unsigned machine, uint32_t
     history->produces = memory_grow(history->produces, &history->produces_capacity,
                                     history->produces_count + 1, sizeof *history->produces);
     history->produces[history->produces_count] = (struct history_produce){
-        .count = count, .machine = (uint16_t)machine, .life = life, .name = name};
+        .count = count,
+        .machine = (uint16_t)machine,
+        .life = life,
+        .name = name,
+        .disk_life = history->world->machines[machine]->disk_life,
+        .lost_disks = machines_lost_disks(history->world),
+    };
     return history->produces_count++;
 }

@@ -778,3 +778,12 @@ bool machine_accept(struct machine *machine, struct endpoint *client)
                     machine->index);
     return true;
 }
+
+uint32_t machines_lost_disks(const struct world *world)
+{
+    uint32_t lost = 0;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        lost += world->machines[i]->disk_life;
+    }
+    return lost;
+}

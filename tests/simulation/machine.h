@@ -173,3 +173,6 @@ void machine_raise_to_held(const struct machine *machine, struct version_vector 
 // Leaves so many bytes free on the disk of the log.
 void machine_fill_disk(struct machine *machine, uint64_t free_bytes);
 void machine_free_disk(struct machine *machine);
+
+// Returns how often any machine has lost its disk so far.
+uint32_t machines_lost_disks(const struct world *world);
