@@ -227,13 +227,14 @@ static int64_t find_first_cause(const struct stream *stream, uint32_t names, boo
 
 // --- Holes ---------------------------------------------------------------------------------------
 
-// Whether the node has lacked the removal for the whole wait of a read.
+// Whether the node got holes without the removal, and has lacked it for the whole wait of a read.
 static bool was_awaited_in_vain(const struct stream *stream, const struct known_removal *known)
 {
     int64_t from_ns = known->at_ns > stream->asked_ns ? known->at_ns : stream->asked_ns;
     int64_t until_ns = known->came_ns[stream->machine];
     until_ns = until_ns > 0 ? until_ns : stream->world->schedule.now.ns;
-    return !known->is_loss && until_ns - from_ns >= PATIENCE_NS - LEARNT_NS;
+    return !known->is_loss && known->is_after_hole[stream->machine] &&
+           until_ns - from_ns >= PATIENCE_NS - LEARNT_NS;
 }
 
 static bool has_waited_in_vain(const struct stream *stream)
@@ -258,8 +259,7 @@ static bool cannot_be_accounted_for(const struct stream *stream)
     for (uint32_t i = 0; i < book->removals_count; i++) {
         const struct known_removal *known = &book->removals[i];
         int64_t came_ns = known->came_ns[stream->machine];
-        if (known->is_after_hole[stream->machine] && (came_ns == 0 || came_ns > given_ns) &&
-            was_awaited_in_vain(stream, known)) {
+        if ((came_ns == 0 || came_ns > given_ns) && was_awaited_in_vain(stream, known)) {
             return true;
         }
     }
