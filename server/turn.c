@@ -292,6 +292,18 @@ static void give_back_append(struct service *service, struct append *append)
     }
 }
 
+// Reads the frontier and the seals; before the port is refreshed.
+static void latch_frontier(struct service *service)
+{
+    const struct cluster_view *view = &service->node->view;
+    uint64_t frontier = atomic_load(&view->frontier);
+    service->is_in_touch = atomic_load(&view->is_in_touch);
+    uint32_t digest = atomic_load(&view->seals_digest);
+    service->is_frontier_new |= frontier != service->frontier || digest != service->seals.digest;
+    service->frontier = frontier;
+    service->seals = (struct known_seals){digest, atomic_load(&view->seals_newest)};
+}
+
 static void run_turn(struct service *service, struct instant now)
 {
     struct append *append;
@@ -300,7 +312,7 @@ static void run_turn(struct service *service, struct instant now)
     list_init(&numbered);
     service->now = now;
     service_adopt_access(service);
-    frontier_latch(service);
+    latch_frontier(service);
     atomic_store_explicit(&service->is_catching_up,
                           atomic_load(&service->node->view.is_catching_up), memory_order_release);
     if (service->cluster) {

@@ -128,10 +128,8 @@ static void publish_retired(struct cluster *cluster)
 static void publish_seals(struct cluster *cluster)
 {
     struct replica_member member;
-    struct known_seals seals = {0};
     for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
         replica_member_at(cluster->replica, i, &member);
-        known_seals_add(&seals, member.actor, member.sealed_at);
         if (member.state == MEMBER_GONE) {
             (void)!store_note_seal(cluster->node->store, member.actor, member.seal);
             cluster_refold_note_seal(cluster, member.actor, member.seal);
@@ -139,9 +137,7 @@ static void publish_seals(struct cluster *cluster)
                                    member.is_tail_hidden ? member.seal : COUNTER_MAX);
         }
     }
-    atomic_store(&cluster->node->view.seals_newest, seals.newest);
-    atomic_store(&cluster->node->view.seals_digest, seals.digest);
-    atomic_store(&cluster->node->view.is_in_touch, cluster_is_in_touch(cluster));
+    cluster_publish_known_seals(cluster);
 }
 
 void cluster_update_cursor_gate(struct cluster *cluster)

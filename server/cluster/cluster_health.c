@@ -111,7 +111,8 @@ void cluster_publish_may_lack_events(struct cluster *cluster)
                           memory_order_relaxed);
 }
 
-bool cluster_is_in_touch(const struct cluster *cluster)
+// Whether the node has all its links, and knows every event about members that they announce.
+static bool is_in_touch(const struct cluster *cluster)
 {
     uint32_t others = 0;
     uint32_t heard = 0;
@@ -125,6 +126,20 @@ bool cluster_is_in_touch(const struct cluster *cluster)
     }
     return heard >= (is_mesh(cluster) ? others : LINKS_WANTED) &&
            cluster->scan.ordinal >= cluster->ends_ordinal;
+}
+
+void cluster_publish_known_seals(struct cluster *cluster)
+{
+    struct cluster_view *view = &cluster->node->view;
+    struct known_seals seals = {0};
+    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
+        struct replica_member member;
+        replica_member_at(cluster->replica, i, &member);
+        known_seals_add(&seals, member.actor, member.sealed_at);
+    }
+    atomic_store(&view->seals_newest, seals.newest);
+    atomic_store(&view->seals_digest, seals.digest);
+    atomic_store(&view->is_in_touch, is_in_touch(cluster));
 }
 
 bool cluster_is_stuck(const struct cluster *cluster)

@@ -404,8 +404,8 @@ void cluster_publish_alarms(struct cluster *cluster); // in the node, for alarms
 // Whether the replica has raised this alarm about the actor.
 bool cluster_has_alarm(const struct cluster *cluster, enum alarm_kind kind, uint16_t actor);
 void cluster_publish_may_lack_events(struct cluster *cluster); // each turn
-// Whether the node has all its links, and knows every event about members that they announce.
-bool cluster_is_in_touch(const struct cluster *cluster);
+// Tells the loops which seals the node knows. The store must have got them before.
+void cluster_publish_known_seals(struct cluster *cluster);
 bool cluster_is_stuck(const struct cluster *cluster); // see cluster_view
 // Whether this node may lack events of the member without knowing it.
 bool cluster_is_lag_unknown(const struct cluster *cluster, const struct replica_member *member);

@@ -98,8 +98,6 @@ static inline void service_wake(struct service *service)
     service->env.wake(service->env.context);
 }
 
-// Reads the frontier; before the port is refreshed.
-void frontier_latch(struct service *service);
 // Lets those go on that wait for it, if it has moved.
 void frontier_wake(struct service *service, bool has_chunks);
 

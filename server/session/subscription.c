@@ -494,18 +494,6 @@ static int prepare_latest(struct subscription *subscription, const struct reques
     return version_vector_merge(&subscription->waiter.need, &subscription->cursor);
 }
 
-// ERR_MEMORY.
-static int take_remarks(struct subscription *subscription, struct bytes accounted)
-{
-    const struct accounted_remarks remarks =
-        accounted_remarks_of(accounted, filter_names_hash(subscription->filter->filter));
-    if (subscription->is_stable) {
-        subscription->seals = remarks.seals;
-        subscription->lacks_seals = remarks.seals.newest > 0;
-    }
-    return subscription_resume_tail(subscription, &remarks.tail);
-}
-
 // Takes filter, cursors and `after`, and lists it with the session.
 static int subscription_fill(struct subscription *subscription,
                              const struct request_subscribe *subscribe, struct filter *filter,
@@ -528,7 +516,7 @@ static int subscription_fill(struct subscription *subscription,
                              &subscription->accounted);
     }
     if (err == 0 && subscribe->start == START_AT_CURSOR) {
-        err = take_remarks(subscription, subscribe->accounted);
+        err = subscription_take_remarks(subscription, subscribe->accounted);
     }
     if (err == 0 && subscribe->end == END_CURSOR) {
         err = decode_cursor(subscribe->end_cursor, &subscription->end_cursor);

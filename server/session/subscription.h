@@ -250,8 +250,16 @@ bool subscription_await_removals(struct subscription *subscription);
 void subscription_holes_resolved(struct waiter *waiter, int result);
 // Whether a removal that came after the waiting step was read may take one of its events.
 bool subscription_step_is_stale(struct subscription *subscription);
+// Takes the seals and the open tail from the accounted bytes of the start. ERR_MEMORY.
+int subscription_take_remarks(struct subscription *subscription, struct bytes accounted) MUST_CHECK;
 
 // events after a seal
+// Takes the node's seals for the cursor, unless the node may lack some that the cursor names.
+void subscription_adopt_seals(struct subscription *subscription);
+// Returns true if it has ended the wait for the cursor's seals. A new round is then due.
+bool subscription_give_up_seals(struct subscription *subscription);
+// Whether the client needs a mark with the seals before further events.
+bool subscription_must_tell_seals(const struct subscription *subscription);
 // Drops the events that were read and goes on from the cursor, as soon as no step is in the store.
 void subscription_adopt_tails(struct subscription *subscription);
 // Prepares a replay from the cursor up to the newest event. Failing ends the subscription.
@@ -276,8 +284,6 @@ int subscription_prepare_replay(struct subscription *subscription) MUST_CHECK;
 
 // stable order and marks of the frontier
 void subscription_read_frontier(struct subscription *subscription); // from now on, if it wants to
-// Takes the node's seals for the cursor, unless the node may lack some that the cursor names.
-void subscription_adopt_seals(struct subscription *subscription);
 void subscription_leave_frontier(struct subscription *subscription);
 void subscription_await_frontier(struct subscription *subscription); // what AWAITING can do now
 void subscription_bounded(struct subscription *subscription);        // BOUNDING's read is back

@@ -1,5 +1,11 @@
 // Tells the store which removals a subscription has accounted for, so that reads report the others.
+// Also keeps the seals that a cursor in stable order names.
+//
+// A node that missed a retirement may hold events after the seal, below those that the reader has
+// had elsewhere. So the cursor names the seals that its last node knew, and a node that may lack
+// them delivers nothing.
 
+#include "server/session/node.h"
 #include "server/session/session.h"
 #include "server/session/subscription.h"
 
@@ -56,4 +62,51 @@ int subscription_watch_gone(struct subscription *subscription)
         return ERR_MEMORY;
     }
     return accounted_copy(&read->accounted, &subscription->accounted);
+}
+
+int subscription_take_remarks(struct subscription *subscription, struct bytes accounted)
+{
+    const struct accounted_remarks remarks =
+        accounted_remarks_of(accounted, filter_names_hash(subscription->filter->filter));
+    if (subscription->is_stable) {
+        subscription->seals = remarks.seals;
+        subscription->lacks_seals = remarks.seals.newest > 0;
+    }
+    return subscription_resume_tail(subscription, &remarks.tail);
+}
+
+// --- Seals -------------------------------------------------------------------------------------
+
+// The frontier reaches an event only after the node has read it. A retired node serves its own
+// events after the seal, so it is of no use that it knows that seal.
+void subscription_adopt_seals(struct subscription *subscription)
+{
+    const struct service *service = subscription->session->service;
+    const struct cluster_view *view = &service->node->view;
+    bool are_known =
+        subscription->seals.digest == service->seals.digest && !atomic_load(&view->is_retired);
+    if (are_known || subscription->seals.newest <= service->frontier ||
+        !atomic_load(&view->has_cluster)) {
+        subscription->lacks_seals = false;
+    }
+    if (!subscription->lacks_seals) {
+        subscription->seals = service->seals;
+    }
+}
+
+// A retirement can be lost with a disk. If no other member knows more, waiting has no end.
+bool subscription_give_up_seals(struct subscription *subscription)
+{
+    if (!subscription->lacks_seals || !subscription->session->service->is_in_touch) {
+        return false;
+    }
+    subscription->lacks_seals = false;
+    subscription->has_round = false;
+    return true;
+}
+
+bool subscription_must_tell_seals(const struct subscription *subscription)
+{
+    return (subscription->session->features & FEATURE_ACCOUNTED) &&
+           subscription->seals.digest != subscription->seals_told;
 }

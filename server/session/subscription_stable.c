@@ -4,10 +4,6 @@
 // produce in two, the events up to there are read and delivered, and then the frontier is waited
 // for.
 //
-// A node that missed a retirement may hold events after the seal, below those that the reader has
-// had elsewhere. So the cursor names the seals that its last node knew, and a node that may lack
-// them delivers nothing.
-//
 // Marks of the frontier, in either order, are told when everything up to it has been delivered.
 
 #include "server/session/node.h"
@@ -22,17 +18,6 @@ static const struct cluster_view *view_of(const struct service *service)
 }
 
 // --- The frontier as this loop sees it -----------------------------------------------------------
-
-void frontier_latch(struct service *service)
-{
-    const struct cluster_view *view = view_of(service);
-    uint64_t frontier = atomic_load(&view->frontier);
-    service->is_in_touch = atomic_load(&view->is_in_touch);
-    uint32_t digest = atomic_load(&view->seals_digest);
-    service->is_frontier_new |= frontier != service->frontier || digest != service->seals.digest;
-    service->frontier = frontier;
-    service->seals = (struct known_seals){digest, atomic_load(&view->seals_newest)};
-}
 
 // Without a cluster everything that is held is stable.
 static uint64_t frontier_counter(const struct service *service)
@@ -112,36 +97,6 @@ void subscription_note_frontier(struct subscription *subscription)
     }
 }
 
-// --- Seals -------------------------------------------------------------------------------------
-
-// The frontier reaches an event only after the node has read it. A retired node serves its own
-// events after the seal, so it is of no use that it knows that seal.
-void subscription_adopt_seals(struct subscription *subscription)
-{
-    const struct service *service = subscription->session->service;
-    const struct cluster_view *view = view_of(service);
-    bool are_known =
-        subscription->seals.digest == service->seals.digest && !atomic_load(&view->is_retired);
-    if (are_known || subscription->seals.newest <= service->frontier ||
-        !atomic_load(&view->has_cluster)) {
-        subscription->lacks_seals = false;
-    }
-    if (!subscription->lacks_seals) {
-        subscription->seals = service->seals;
-    }
-}
-
-// A retirement can be lost with a disk. If no other member knows more, waiting has no end.
-static bool give_up_seals(struct subscription *subscription)
-{
-    if (!subscription->lacks_seals || !subscription->session->service->is_in_touch) {
-        return false;
-    }
-    subscription->lacks_seals = false;
-    subscription->has_round = false;
-    return true;
-}
-
 // --- Rounds ------------------------------------------------------------------------------------
 
 void subscription_patience_expired(struct timer *timer)
@@ -151,7 +106,7 @@ void subscription_patience_expired(struct timer *timer)
     if (subscription->state != SUBSCRIPTION_AWAITING) {
         return;
     }
-    if (give_up_seals(subscription)) {
+    if (subscription_give_up_seals(subscription)) {
         subscription_advance(subscription);
         return;
     }
@@ -220,12 +175,6 @@ void subscription_round_done(struct subscription *subscription)
     subscription_await_frontier(subscription);
 }
 
-static bool must_tell_seals(const struct subscription *subscription)
-{
-    return (subscription->session->features & FEATURE_ACCOUNTED) &&
-           subscription->seals.digest != subscription->seals_told;
-}
-
 void subscription_bounded(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
@@ -246,6 +195,6 @@ void subscription_bounded(struct subscription *subscription)
         version_vector_includes(&subscription->cursor, &subscription->upper);
     subscription->is_round_due =
         !subscription->is_read_done &&
-        (subscription_must_tell_round(subscription) || must_tell_seals(subscription));
+        (subscription_must_tell_round(subscription) || subscription_must_tell_seals(subscription));
     subscription_advance(subscription);
 }
