@@ -11,6 +11,16 @@
 
 #define UNIX_SECONDS_MAX 253402300799 // the end of the year 9999
 
+static struct calendar calendar_of(const struct tm *tm)
+{
+    return (struct calendar){.year = (unsigned)tm->tm_year + 1900,
+                             .month = (unsigned)tm->tm_mon + 1,
+                             .day = (unsigned)tm->tm_mday,
+                             .hour = (unsigned)tm->tm_hour,
+                             .minute = (unsigned)tm->tm_min,
+                             .second = (unsigned)tm->tm_sec};
+}
+
 // A date, perhaps with a time, and then `zone`.
 static bool parse_date(const char *text, const char *zone, struct tm *out)
 {
@@ -19,9 +29,7 @@ static bool parse_date(const char *text, const char *zone, struct tm *out)
     for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++) {
         struct tm tm = {.tm_isdst = -1};
         const char *end = strptime(text, formats[i], &tm);
-        struct calendar day = {.year = (unsigned)tm.tm_year + 1900,
-                               .month = (unsigned)tm.tm_mon + 1,
-                               .day = (unsigned)tm.tm_mday};
+        struct calendar day = calendar_of(&tm);
         if (end && strcmp(end, zone) == 0 && calendar_is_valid(&day)) {
             *out = tm;
             return true;
@@ -88,7 +96,8 @@ bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ms_out)
         !parse_date(text, "", &local)) {
         return false;
     }
-    time_t seconds = is_utc ? timegm(&local) : mktime(&local);
+    struct calendar calendar = calendar_of(&local);
+    int64_t seconds = is_utc ? calendar_seconds(&calendar) : mktime(&local);
     if (seconds < 0) {
         return false;
     }
