@@ -269,6 +269,7 @@ void cluster_access_init(struct cluster_access *access, struct service *service,
         .timer.expired = timer_expired,
     };
     list_init(&access->changes);
+    list_init(&access->waiting);
 }
 
 void cluster_access_deinit(struct cluster_access *access)

@@ -33,6 +33,7 @@ struct cluster_access {
     struct uuid seeded_token; // the one in admin_token_file; zeros: none
     struct instant seed_at;   // the earliest time to store its events (again)
     struct list_node changes; // requests that are being written, or wait for members to know it
+    struct list_node waiting; // calls that wait for an earlier change of their token
 };
 
 // `heard`: what the data directory says, zeros: nothing.

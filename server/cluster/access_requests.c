@@ -2,6 +2,9 @@
 // parts of the cluster have lost sight of each other there may be several. It is answered when this
 // node and every member that is linked know it, or have not said so in time; the answer names those
 // that do not.
+//
+// A change of a token is checked against the fold, and copies from it the parts that it does not
+// name. So it waits until the fold has this node's earlier changes of that token.
 
 #include <stdarg.h>
 #include <stdlib.h>
@@ -475,6 +478,44 @@ void cluster_access_appended(struct append *append)
     }
 }
 
+static bool must_wait(struct cluster *cluster, const struct request_access *request)
+{
+    if (is_switch(request)) {
+        return false;
+    }
+    LIST_FOR_EACH(&cluster->access.changes, link)
+    {
+        const struct access_change *change = container_of(link, struct access_change, link);
+        if (change->call && bytes_equal(change->call->request.access.name, request->name) &&
+            (event_id_is_none(change->last) ||
+             !version_vector_covers(&cluster->scan.seen, change->last))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void begin_waiting(struct cluster *cluster)
+{
+    LIST_FOR_EACH(&cluster->access.waiting, link)
+    {
+        struct call *call = call_of_link(link);
+        if (!cluster->is_over && must_wait(cluster, &call->request.access)) {
+            continue;
+        }
+        list_remove(link);
+        struct reason reason = {.text = "this node is stopping"};
+        enum wire_error wrong = cluster->is_over
+                                    ? WIRE_SHUTTING_DOWN
+                                    : check_change(cluster, &call->request.access, &reason);
+        if (wrong) {
+            call_refuse(cluster->node, call, wrong, reason.text);
+        } else {
+            change_begin(cluster, call);
+        }
+    }
+}
+
 void cluster_access_answer_due(struct cluster *cluster)
 {
     LIST_FOR_EACH(&cluster->access.changes, link)
@@ -485,6 +526,7 @@ void cluster_access_answer_due(struct cluster *cluster)
             change_done(change);
         }
     }
+    begin_waiting(cluster);
 }
 
 // --- Requests ----------------------------------------------------------------------------------
@@ -527,11 +569,9 @@ void cluster_access_take_request(struct cluster *cluster, struct call *call)
                !cluster_access_is_forced(access)) {
         say_more(text, "access is off already");
     } else {
-        wrong = check_change(cluster, request, &reason);
-        if (!wrong) {
-            change_begin(cluster, call);
-            return;
-        }
+        list_append(&cluster->access.waiting, &call->letter.link);
+        begin_waiting(cluster);
+        return;
     }
     if (wrong) {
         call_refuse(cluster->node, call, wrong, reason.text);

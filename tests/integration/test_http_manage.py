@@ -2,6 +2,7 @@
 """HTTP manages tokens and policies as the command line does, and pages its lists."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 from cluster import Cluster
 from http_requests import ask
@@ -39,6 +40,25 @@ class Administrator:
 
     def state(self):
         return self("GET", "/tokens"), self("GET", "/retention")
+
+
+@test
+def overlapping_changes_of_a_token_are_applied_in_turn(folder):
+    node = Server(folder)
+    call = Administrator(node)
+
+    def together(method, *targets):
+        with ThreadPoolExecutor(len(targets)) as pool:
+            answers = pool.map(lambda to: ask(node, method, to, None, call.headers, None), targets)
+            return sorted(answer.status for answer in answers)
+
+    for number in range(30):
+        token = f"/tokens/web{number}"
+        expect_equal(together("POST", *[f"{token}?admin"] * 4), [201, 409, 409, 409])
+        changes = (f"{token}/rights?consume=/a", f"{token}/expiry?expires=90d")
+        expect_equal(together("PUT", *changes), [200, 200])
+    for row in call("GET", "/tokens")["tokens"][1:]:
+        expect(row["expires"] and row["consume"] == ["/a"], "a change is lost", row)
 
 
 @test
