@@ -38,6 +38,7 @@ static void tell_made(struct weir *weir, const struct reply_hello *hello, const 
         .former_clusters = made->former_texts,
         .former_clusters_count = formers_count,
         .may_lack_former = hello->may_lack_formers,
+        .restore_counter = hello->restore_counter,
     };
 }
 

@@ -11,6 +11,8 @@
 
 #define LINK_RIGHT_ADVICE "the token needs --link %s (weir access add)"
 
+struct version_vector;
+
 enum copier_step {
     COPIER_CONNECT,       // close both connections; at `until`, open them: copier_on_connected
     COPIER_READ_POSITION, // at `until`, read it linearizably at the target: copier_on_position
@@ -55,7 +57,9 @@ struct copier_cluster {
     char id[WEIR_UUID_TEXT_SIZE];
     char former[COPIER_FORMER_MAX][WEIR_UUID_TEXT_SIZE];
     size_t former_count;
-    bool may_lack_former; // the node is catching up, and cannot tell yet
+    bool may_lack_former;              // the node is catching up, and cannot tell yet
+    uint64_t restore_counter;          // as in struct weir_connection
+    const struct version_vector *held; // of a target, when its position was read; or NULL
 };
 
 struct copier_time {

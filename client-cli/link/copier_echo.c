@@ -15,6 +15,18 @@
 
 #include "client-cli/link/copier_state.h"
 #include "proto/base/message.h"
+#include "proto/model/version_vector.h"
+
+// Whether the backup of a restored target had reached the original. If the target lacks that event,
+// it has removed it. The new cluster may use an actor again that the backup did not know.
+static bool was_in_backup(const struct copier_cluster *target, const struct link_origin *origin)
+{
+    if (!target->held || strncmp(origin->cluster, target->former[0], LINK_CLUSTER_DIGITS) != 0) {
+        return false;
+    }
+    uint64_t head = version_vector_get(target->held, origin->id.actor);
+    return origin->id.counter <= head && head < target->restore_counter;
+}
 
 static bool is_doubtful(const struct copier *copier, const struct weir_event *event,
                         struct link_origin *origin_out)
@@ -23,7 +35,9 @@ static bool is_doubtful(const struct copier *copier, const struct weir_event *ev
         return false;
     }
     bool names_target = strncmp(origin_out->cluster, copier->target.id, LINK_CLUSTER_DIGITS) == 0;
-    return origin_out->kind == LINK_ORIGIN_OWN ? !names_target : names_target;
+    return origin_out->kind == LINK_ORIGIN_OWN
+               ? !names_target && !was_in_backup(&copier->target, origin_out)
+               : names_target;
 }
 
 bool copier_needs_original(const struct copier *copier, const struct weir_event *event,

@@ -108,7 +108,9 @@ static int take_cluster(struct link_end *end)
         return link_end_fail(end, ERR_BUSY, "the node has not founded or joined a cluster yet");
     }
     struct copier_cluster *cluster = &end->cluster;
-    *cluster = (struct copier_cluster){.may_lack_former = connection->may_lack_former};
+    *cluster = (struct copier_cluster){.may_lack_former = connection->may_lack_former,
+                                       .restore_counter = connection->restore_counter,
+                                       .held = &end->held};
     snprintf(cluster->id, sizeof cluster->id, "%s", connection->cluster);
     for (size_t i = 0; i < connection->former_clusters_count && i < COPIER_FORMER_MAX; i++) {
         snprintf(cluster->former[cluster->former_count++], WEIR_UUID_TEXT_SIZE, "%s",
@@ -161,6 +163,7 @@ int link_end_open(struct link_end *end)
 
 void link_end_close(struct link_end *end)
 {
+    version_vector_deinit(&end->held);
     weir_free(end->weir);
     end->weir = NULL;
 }
@@ -245,6 +248,9 @@ int link_end_read_newest(struct link_end *end, const char *name, uint64_t *versi
     }
     const char *view = "@";
     err = weir_result_cursor(result, &view);
+    if (err == 0) {
+        err = version_vector_parse(bytes_of_text(view), &end->held, NULL);
+    }
     char *cursor = err < 0 ? NULL : strdup(view);
     if (!cursor) {
         err = err < 0 ? err : ERR_MEMORY;

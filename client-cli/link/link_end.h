@@ -4,6 +4,7 @@
 
 #include "client-cli/common/connection_options.h"
 #include "client-cli/link/copier.h"
+#include "proto/model/version_vector.h"
 
 struct link_end {
     const struct connection_options *options;
@@ -13,6 +14,7 @@ struct link_end {
 
     struct weir *weir; // NULL: closed
     struct copier_cluster cluster;
+    struct version_vector held;    // by the node, at the last link_end_read_newest
     char failure[LINK_STUCK_SIZE]; // why the last call has failed
 };
 

@@ -86,6 +86,9 @@ struct weir_connection {
     const char *const *former_clusters;
     size_t former_clusters_count;
     bool may_lack_former; // the node is a new member that is catching up, and cannot tell yet
+    // With `former_cluster`: the strands that came from its backup end below this counter, and no
+    // other strand does. 0 if the node does not know it.
+    uint64_t restore_counter;
 };
 
 // Only the members for its kind are set. Everything in it is valid until the next call of

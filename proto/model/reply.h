@@ -85,8 +85,9 @@ struct reply_hello {
     struct bytes cluster; // uuid, 16 bytes
     struct bytes node;    // uuid, 16 bytes
     uint64_t data_bytes_max;
-    struct bytes formers;  // uuids of the clusters that it was restored from, newest first
-    bool may_lack_formers; // a new member that is catching up cannot tell; `formers` is empty
+    struct bytes formers;     // uuids of the clusters that it was restored from, newest first
+    bool may_lack_formers;    // a new member that is catching up cannot tell; `formers` is empty
+    uint64_t restore_counter; // the strands of the latest backup end below it; 0: unknown
 };
 
 // Bits of reply_produced.remarks.

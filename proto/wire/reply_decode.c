@@ -40,6 +40,7 @@ static void unpack_hello(struct unpack *unpack, struct reply_hello *hello)
     hello->data_bytes_max = unpack_u64(unpack, "largest data");
     hello->formers = bytes_of(NULL, 0);
     hello->may_lack_formers = false;
+    hello->restore_counter = 0;
 }
 
 static void unpack_formers(struct unpack *unpack, struct reply_hello *hello)
@@ -462,6 +463,8 @@ static uint32_t unpack_second_tail(struct unpack *unpack, struct reply *reply)
         reply->namespaces.flags = unpack_bin(unpack, "flags");
     } else if (reply->kind == REPLY_STATUS) {
         unpack_status_tail(unpack, &reply->status);
+    } else if (reply->kind == REPLY_HELLO && reply->hello.formers.length > 0) {
+        reply->hello.restore_counter = unpack_u64(unpack, "the restore's counter");
     } else {
         return 0;
     }

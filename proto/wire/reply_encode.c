@@ -32,7 +32,7 @@ static void pack_hello(struct pack *pack, const struct reply *reply, struct buff
 {
     const struct reply_hello *hello = &reply->hello;
     assert(hello->formers.length % UUID_LENGTH == 0);
-    pack_front(pack, reply, 8 + (hello->may_lack_formers || hello->formers.length > 0), out);
+    pack_front(pack, reply, hello->may_lack_formers ? 9 : hello->formers.length > 0 ? 10 : 8, out);
     pack_uint(pack, hello->version);
     pack_text(pack, hello->server_version);
     pack_uint(pack, hello->features);
@@ -45,6 +45,7 @@ static void pack_hello(struct pack *pack, const struct reply *reply, struct buff
         pack_nil(pack);
     } else if (hello->formers.length > 0) {
         pack_bin(pack, hello->formers);
+        pack_uint(pack, hello->restore_counter);
     }
 }
 

@@ -8,7 +8,11 @@ bool former_clusters_add(struct former_clusters *formers, const struct uuid *clu
     uint32_t place = 0;
     for (uint32_t i = 0; i < formers->count; i++) {
         if (uuid_equal(&formers->clusters[i], cluster)) {
-            return false;
+            bool is_first_event = formers->counters[i] == UINT64_MAX && counter != UINT64_MAX;
+            if (is_first_event) {
+                formers->counters[i] = counter;
+            }
+            return is_first_event;
         }
         place += formers->counters[i] > counter;
     }

@@ -16,6 +16,7 @@ struct former_clusters {
 
 // Adds a cluster that an event with this counter names. The ids of a restored cluster lie above
 // those of its backup, so the counters give the order. When the list is full, the oldest cluster is
-// dropped. Returns whether the list has changed.
+// dropped. UINT64_MAX stands for an event that is not stored yet. Returns whether the list has
+// changed.
 bool former_clusters_add(struct former_clusters *formers, const struct uuid *cluster,
                          uint64_t counter);

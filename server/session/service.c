@@ -131,6 +131,7 @@ void service_describe(struct service *service, struct reply *hello_out)
         .data_bytes_max = service->node->data_bytes_max,
         .formers = bytes_of(formers->clusters, formers_length),
         .may_lack_formers = may_lack_formers,
+        .restore_counter = formers->counters[0] == UINT64_MAX ? 0 : formers->counters[0],
     };
 }
 

@@ -308,6 +308,25 @@ def a_restored_region_gets_back_the_events_that_its_backup_lacks(folder):
 
 
 @test
+def a_restored_region_gets_no_event_back_that_it_has_removed(folder):
+    east, west = start(folder, "east"), start(folder, "west")
+    backup = os.path.join(folder, "backup")
+    process = link(east, west, *REGIONS)
+    wait_until(lambda: bookmark(east) and bookmark(west), "the bookmarks", SECONDS)
+    end(process)
+    west.produce("/x", "removed", "saved")
+    west.weir("backup", backup)
+    west.produce("/x", "lost")
+    process = link(east, west, *REGIONS)
+    wait_for(east, "/x", ["removed", "saved", "lost"])
+    end(process)
+    restore(west, backup)
+    west.weir("rm", west.events("-n", "/x")[0]["id"], "--yes")
+    link(east, west, *REGIONS, "--on-lost", "return")
+    wait_for(west, "/x", ["saved", "lost"])
+
+
+@test
 def each_region_in_turn_is_wiped_and_gets_all_events_back(folder):
     east, west = start(folder, "east"), start(folder, "west")
     process = link(east, west, *REGIONS)

@@ -553,6 +553,23 @@ static enum fate fate_of(const char *via, const char *from, const struct copier_
     return fate;
 }
 
+START_TEST(an_original_that_the_backup_had_reached_is_not_lost)
+{
+    struct version_vector held = {0};
+    ck_assert_int_eq(version_vector_parse(bytes_of_text("@7.1,900.2"), &held, NULL), 0);
+    const struct copier_cluster restored = {.id = "bbbbbbbb",
+                                            .former = {"aaaaaaaa"},
+                                            .former_count = 1,
+                                            .restore_counter = 900,
+                                            .held = &held};
+    ck_assert_int_eq(fate_of("test", "aaaaaaaa:7.1:1000", &restored, NULL), LEFT_OUT);
+    ck_assert_int_eq(fate_of("test", "aaaaaaaa:8.1:1000", &restored, NULL), COPIED);
+    ck_assert_int_eq(fate_of("test", "aaaaaaaa:7.2:1000", &restored, NULL), COPIED); // actor reused
+    ck_assert_int_eq(fate_of("test", "cccccccc:7.1:1000", &restored, NULL), COPIED);
+    version_vector_deinit(&held);
+}
+END_TEST
+
 START_TEST(a_copy_goes_back_only_if_the_target_lacks_its_original)
 {
     const struct copier_cluster same = {.id = "aaaaaaaa"};
@@ -590,5 +607,6 @@ int main(void)
     suite_add(suite, tries_that_fail_in_the_same_ways_say_each_message_once);
     suite_add(suite, a_slow_reset_writes_only_one_position);
     suite_add(suite, a_copy_goes_back_only_if_the_target_lacks_its_original);
+    suite_add(suite, an_original_that_the_backup_had_reached_is_not_lost);
     return check_main(suite);
 }

@@ -449,6 +449,7 @@ static void assert_same_hello(const struct reply_hello *a, const struct reply_he
     ck_assert_uint_eq(a->data_bytes_max, b->data_bytes_max);
     assert_same_bytes(a->formers, b->formers);
     ck_assert(a->may_lack_formers == b->may_lack_formers);
+    ck_assert(a->formers.length == 0 || a->restore_counter == b->restore_counter);
 }
 
 static void assert_same_status(const struct reply_status *a, const struct reply_status *b)

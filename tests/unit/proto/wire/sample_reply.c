@@ -10,6 +10,7 @@ static struct reply_hello reply_hello(struct sample *sample)
     bool may_lack_formers = number(sample, 2) == 1;
     return (struct reply_hello){
         .may_lack_formers = may_lack_formers,
+        .restore_counter = number(sample, 64),
         .formers = keep(sample, may_lack_formers ? 0 : 16 * number(sample, 2)),
         .version = number32(sample),
         .server_version = bytes_up_to(sample, 300),
