@@ -33,6 +33,7 @@ enum {
     REVIEW_MS = 3600 * 1000,  // between checks that all objects still exist
     COMPARE_MS = 60 * 1000,   // between comparisons with members that have problems
     LAST_POINT_SECONDS = 10,  // after a signal; the systemd unit waits for 15
+    LAST_RUNS_MAX = 10,
     RETRY_MS_MIN = 100,
     RETRY_MS_MAX = 10 * 1000,
 };
@@ -723,6 +724,17 @@ static int add_without_end(struct follower *follower)
     return cli_status_of_signal(cli);
 }
 
+// It does not stand by for a rival, which may have been a single run that has ended long ago.
+static int run_last(struct follower *follower)
+{
+    follower->has_met_rival = false;
+    int status = run_once(follower);
+    for (int runs = 1; follower->ending == ENDING_RIVAL && runs < LAST_RUNS_MAX; runs++) {
+        status = run_once(follower);
+    }
+    return status;
+}
+
 // In `cli`, which the follower and its bucket use, a timer takes the place of the signal.
 static void add_last_point(struct follower *follower, struct cli *cli)
 {
@@ -733,11 +745,7 @@ static void add_last_point(struct follower *follower, struct cli *cli)
     cli->signal = &no_signal;
     cli->wake_fd = timer;
     follower->is_stopping = true;
-    bool has_run =
-        timer >= 0 && timerfd_settime(timer, 0, &limit, NULL) == 0 && run_once(follower) == 0;
-    if (follower->ending == ENDING_RIVAL) {
-        cli_remark(cli, "stopped; another weir backup adds the points");
-    } else if (has_run) {
+    if (timer >= 0 && timerfd_settime(timer, 0, &limit, NULL) == 0 && run_last(follower) == 0) {
         cli_remark(cli, "stopped; the last point is of %s",
                    backup_time(follower->current.head.point_ms).text);
     } else {

@@ -112,6 +112,8 @@ def a_follower_adds_a_last_point_when_it_is_stopped(folder):
     def stops_in_time():
         follower = follow(node, path, "--every", "1h")
         follower.stderr.wait_line("following: ", LONG)
+        node.produce("/a", "saved by a rival that has ended")
+        node.weir("backup", path)
         node.produce("/a", "last")
         follower.signal(signal.SIGTERM)
         expect_equal(follower.wait(LONG), TERMINATED, "exit status")
