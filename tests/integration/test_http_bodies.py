@@ -162,8 +162,10 @@ def a_byte_order_mark_is_dropped_and_other_encodings_are_not_split(folder):
     server = Server(folder)
     for target in ("/events/a?split=lines", "/events/a?split=array"):
         post(server, target, "[1]\r\n".encode("utf-8-sig"))
-        for encoding in ("utf-16", "utf-16-le", "utf-16-be", "utf-32"):
+        for encoding in ("utf-16", "utf-16-le", "utf-16-be", "utf-32", "utf-32-le", "utf-32-be"):
             expect_refused(server, target, "[1]\n".encode(encoding), {}, "send UTF-8", 415)
+        wide = {"Content-Type": "text/plain; charset=UTF-16LE"}
+        expect_refused(server, target, "Привет\n".encode("utf-16-le"), wide, "send UTF-8", 415)
         packed = {"Content-Type": "application/msgpack"}
         expect_refused(server, target, b"\x92\n\x01", packed, "JSON", 415)
     post(server, "/events/a", '{"data":"x"}'.encode("utf-8-sig"), LINES)

@@ -269,7 +269,7 @@ static bool begins_like_gzip(struct bytes text)
     return text.length >= 3 && memcmp(text.data, "\x1f\x8b\x08", 3) == 0;
 }
 
-// Such text begins with a byte order mark, or with characters that have a zero in every other byte.
+// UTF-16 and UTF-32 begin with a byte order mark, or with Latin characters between zero bytes.
 static bool begins_like_utf16(struct bytes text)
 {
     if (text.length < 4) {
@@ -277,8 +277,8 @@ static bool begins_like_utf16(struct bytes text)
     }
     const uint8_t *at = text.data;
     return memcmp(at, "\xff\xfe", 2) == 0 || memcmp(at, "\xfe\xff", 2) == 0 ||
-           memcmp(at, "\0\0\xfe\xff", 4) == 0 || (at[0] && !at[1] && at[2] && !at[3]) ||
-           (!at[0] && at[1] && !at[2] && at[3]);
+           memcmp(at, "\0\0\xfe\xff", 4) == 0 || (at[0] && !at[1] && !at[3]) ||
+           (!at[0] && !at[2] && at[3]);
 }
 
 static int split_text(struct splitter *splitter, struct bytes text)

@@ -47,6 +47,18 @@ static bool is_message_pack(struct bytes type)
            http_type_is(type, "application/vnd.msgpack");
 }
 
+static bool names_wide_charset(struct bytes type)
+{
+    const size_t length = strlen("utf-16");
+    for (size_t at = 0; at + length <= type.length; at++) {
+        struct bytes part = bytes_of(type.data + at, length);
+        if (http_name_is(part, "utf-16") || http_name_is(part, "utf-32")) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int read_format(struct http *http, struct produce_options *options,
                        struct http_request *request)
 {
@@ -62,6 +74,10 @@ static int read_format(struct http *http, struct produce_options *options,
     if (split != NULL && !takes_any_type && is_message_pack(type)) {
         return http_answer_problem(http, &HTTP_WRONG_TYPE,
                                    "MessagePack cannot be split: send lines or an array of JSON");
+    }
+    if (split != NULL && !takes_any_type && names_wide_charset(type)) {
+        return http_answer_problem(http, &HTTP_WRONG_TYPE,
+                                   "UTF-16 and UTF-32 cannot be split: send UTF-8");
     }
     if (split == NULL) {
         options->format = http_type_is(type, TYPE_LINES) ? BODY_EVENT_LINES : BODY_EVENT;
