@@ -74,6 +74,11 @@ static int set_variable(struct config *config, const char *name, const char *tex
 int config_read_environment(struct config *config, char **environment, struct reason *reason)
 {
     for (char **variable = environment; *variable != NULL; variable++) {
+        if (strcmp(*variable, "WEIR_ADMIN_TOKEN=") == 0) { // ignoring it would leave the node open
+            return reason_set(
+                reason, ERR_INVALID,
+                "environment variable WEIR_ADMIN_TOKEN is empty: set it to a token, or unset it");
+        }
         const char *equals = strchr(*variable, '=');
         if (strncmp(*variable, "WEIR_", 5) != 0 || equals == NULL || equals[1] == '\0') {
             continue;

@@ -104,6 +104,7 @@ def the_first_token_can_come_from_a_variable(folder):
     for env, options, words in (
         ({**node, **in_file}, (), "only one of"),
         ({"WEIR_ADMIN_TOKEN": "my password"}, (), "WEIR_ADMIN_TOKEN does not contain a token"),
+        ({"WEIR_ADMIN_TOKEN": ""}, (), "WEIR_ADMIN_TOKEN is empty"),
         (node, ("--peer-addr", "127.0.0.1:1"), "cluster_secret_file"),
     ):
         said = call(SERVER, "--check-config", *options, env=env, status=2).stderr
