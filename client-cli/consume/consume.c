@@ -132,9 +132,9 @@ static const struct argp_option option_table[] = {
     {"batch", 'b', "N", 0, "Receive up to N KiB ahead of what is printed (default: 4096)", 2},
     {"b", 'b', "N", OPTION_HIDDEN, NULL, 2}, // short for it in 0.2.0
     {"ba", 'b', "N", OPTION_HIDDEN, NULL, 2},
-    {"heartbeat", OPTION_HEARTBEAT, "MS", 0,
-     "Report on standard error, with the cursor, when nothing has arrived for this long; also "
-     "detects a dead node sooner",
+    {"heartbeat", OPTION_HEARTBEAT, "DURATION", 0,
+     "Report on standard error, with the cursor, when nothing has arrived for this long (a bare "
+     "number is milliseconds); also detects a dead node sooner",
      2},
     {"no-reconnect", OPTION_NO_RECONNECT, NULL, 0,
      "Fail when the connection is lost instead of reconnecting", 2},
@@ -285,7 +285,9 @@ static error_t parse_delivery(int key, char *argument, struct options *options,
         return 0;
     case OPTION_HEARTBEAT:
         subscribe->heartbeat_ms =
-            (uint32_t)option_number(argument, 1, INT32_MAX, "--heartbeat", state);
+            (uint32_t)(argument[strspn(argument, "0123456789")] == '\0'
+                           ? option_number(argument, 1, INT32_MAX, "--heartbeat", state)
+                           : option_duration_ms(argument, 1, "--heartbeat", state));
         options->consumer.says_heartbeats = true;
         return 0;
     case OPTION_CURSOR_FILE:

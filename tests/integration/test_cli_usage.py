@@ -177,6 +177,7 @@ def right_values_get_as_far_as_connecting(_):
         ("consume", "--since", "1h30m", "-n", "/a/**", "-n", "/b", "-l", "5", "-t"),
         ("consume", "--since", "2026-11-21T01:56:39.5+01:00"),
         ("consume", "--from", "@2.2,1.1", "-b", "100", "--heartbeat", "1000"),
+        ("consume", "--heartbeat", "10s"),
         ("consume", "-s", "1-1", "--output", "raw", "--no-reconnect"),
         ("consume", "--st", "1-1"),  # short forms of 0.1.0
         ("consume", "--subscription", "a", "--q", "5"),
