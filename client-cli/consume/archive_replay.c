@@ -218,7 +218,9 @@ static int tell_earlier(struct replay *replay)
         if (archive_mark_read(archive_take_line(&lines), &mark) && mark.is_earlier &&
             may_want(replay, mark.pattern) && !archive_mark_is_passed(&mark, &replay->position) &&
             !archive_mark_is_accounted(&mark, buffer_bytes(&replay->accounted))) {
-            outcome = tell_gone(replay, mark.detail, " (before the archive began)");
+            outcome =
+                tell_gone(replay, mark.detail,
+                          " (before the archive began; this reader may have been told already)");
         }
     }
     return outcome;
