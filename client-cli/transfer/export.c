@@ -195,7 +195,8 @@ static int open_file(const char *path, struct place *place)
     struct stat file;
     int fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0666);
     if (fd < 0 && errno == EISDIR) {
-        cli_say("%s is a directory: name a file, or add a slash for an archive", path);
+        cli_say("cannot write %s: %s; name a file, or add a slash for an archive", path,
+                strerror(errno));
         return STATUS_FAILURE;
     }
     if (fd < 0 || dup2(fd, STDOUT_FILENO) < 0 || fstat(fd, &file) < 0) {
