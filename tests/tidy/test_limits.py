@@ -4,6 +4,7 @@
 The rows in plain words name their constants in a comment, and must state the value of each.
 """
 
+import collections
 import re
 
 import tidy
@@ -53,10 +54,11 @@ def check(root):
     )
     document = tidy.read(root, DOCUMENT) if DOCUMENT in tidy.files(root, ".md") else ""
     documented = dict(ROW.findall(document))
+    uses = collections.Counter(re.findall(r"\w+", code))
     for name, value in values.items():
         if name in ("KIB", "MIB"):
             continue
-        if len(re.findall(rf"\b{name}\b", code)) < 2:
+        if uses[name] < 2:
             found.append(f"{HEADER}: {name} is used nowhere")
         if name not in documented:
             found.append(f"{DOCUMENT}: {name} is missing")
