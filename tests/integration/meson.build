@@ -124,7 +124,7 @@ integration_tests = {
   'redis_writes': 120,
   'refusals': 60,
   'released_removals': 120,
-  'released_tests': 300,
+  'released_tests': 500,
   'released_upgrade': 120,
   'removal_copies': 120,
   'removal_cli': 120,

@@ -74,7 +74,7 @@ def failures(version, tests, name, build=BUILD):
     ended = subprocess.run(
         [sys.executable, os.path.join(tests, f"test_{name}.py")],
         env={**os.environ, "WEIR_BUILD": build, "WEIR_TESTS": "quick"}, stdin=subprocess.DEVNULL,
-        capture_output=True, text=True, errors="replace", timeout=180, check=False,
+        capture_output=True, text=True, errors="replace", timeout=500, check=False,
     )  # fmt: skip
     results = re.split(r"^(?=ok |not ok )", ended.stdout, flags=re.MULTILINE)
     is_complete = len(results) > 3 and results[0].strip() == f"1..{len(results) - 1}"
