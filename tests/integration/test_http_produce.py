@@ -227,8 +227,12 @@ def status_and_cluster_have_the_keys_of_the_command_line(folder):
             return all(member["alarms"] == [] for member in node.cluster_status()["members"])
 
         wait_until(has_settled, "no member has an alarm", 30)
-        status, printed = ask(node, "GET", "/cluster").json(), node.cluster_status()
-        expect_equal(shape(status), shape(printed), "cluster")
+
+        def cluster_views():  # `waits_for` is null or a number, and can change between the two
+            views = ask(node, "GET", "/cluster").json(), node.cluster_status()
+            return shape(views[0]) == shape(views[1]) and views
+
+        status, printed = wait_until(cluster_views, "the same keys and types", 30)
         for key in ("cluster", "node", "phase", "may_produce", "alarms"):
             expect_equal(status[key], printed[key], key)
         for member, printed_member in zip(status["members"], printed["members"]):
