@@ -24,6 +24,7 @@
 #include "server/session/transaction_check.h"
 
 enum { ROUTER_TICK_MS = 100 }; // timeouts are checked at least so often
+enum { STEPS_PER_SECOND_MIN = 1000 };
 
 #define NO_TOKEN UINT64_MAX
 
@@ -33,6 +34,7 @@ struct handed {
     struct instant started_at;        // see timeout_start
     struct duration waited; // for a leader; results for other connections do not give it back
     uint32_t bytes;
+    uint32_t steps_count;
     bool is_used;
 };
 
@@ -52,6 +54,7 @@ struct router_link {
     uint32_t count;         // of used entries
     uint32_t live_count;    // of those that have not timed out
     size_t bytes;
+    size_t steps_count;
     // Why the chain broke, or 0. Nothing is handed over until all results have come.
     enum wire_error chain_error;
     struct reason chain_text;
@@ -71,6 +74,7 @@ static void handed_release(struct router_link *link, struct handed *handed)
     link->count--;
     link->live_count -= handed->request != NULL;
     link->bytes -= handed->bytes;
+    link->steps_count -= handed->steps_count;
     if (link->count == 0) {
         link->chain_error = 0;
         link->token_refused = NO_TOKEN;
@@ -335,6 +339,7 @@ static void hand_over(struct router_link *link, struct numbered_request *request
         .request = request,
         .started_at = timeout_start(router, request),
         .bytes = (uint32_t)(request->events.length + request->steps.length),
+        .steps_count = request->steps_count,
         .is_used = true,
     };
     if (!request->pipeline || request->pipeline->handed_count == 0) {
@@ -347,6 +352,7 @@ static void hand_over(struct router_link *link, struct numbered_request *request
         link->progress_at = handed->started_at;
     }
     link->bytes += handed->bytes;
+    link->steps_count += handed->steps_count;
     list_remove(&request->queued.link);
     request->is_handed = true;
     if (request->pipeline) {
@@ -552,7 +558,9 @@ static void expire_handed(struct router_link *link, const struct router_view *vi
     static const char LATE[] = "the leader has not answered in time";
     struct router *router = link->router;
     bool is_current = link == leader_link(router, view);
-    int64_t extra_ms = is_current ? allowance_ms(view, link->bytes) : 0;
+    // A step has few bytes, but the leader may have to read its rows from the disk.
+    int64_t steps_ms = (int64_t)(link->steps_count / STEPS_PER_SECOND_MIN) * 1000;
+    int64_t extra_ms = is_current ? allowance_ms(view, link->bytes) + steps_ms : 0;
     struct instant grace_end = instant_add(link->progress_at, duration_ms(ROUTER_GRACE_MS));
     if (link->live_count == 0 || !instant_reached(grace_end, router->service->now)) {
         return;

@@ -1,5 +1,6 @@
 // The way of numbered produces and barriers to the leader and back.
 
+#include "proto/model/step.h"
 #include "server/numbered/jobs.h"
 #include "server/numbered/router.h"
 #include "server/turn.h"
@@ -286,6 +287,26 @@ START_TEST(large_request_gets_more_time_only_while_its_leader_leads)
     routed_pass_ms(A_LITTLE_MORE_MS);
     assert_error(large, WIRE_UNKNOWN_OUTCOME);
     assert_error(small, WIRE_NO_LEADER);
+}
+END_TEST
+
+START_TEST(request_with_thousands_of_steps_gets_more_time)
+{
+    struct buffer steps = {0};
+    for (uint64_t number = 1; number <= 3000; number++) {
+        struct step step = {.kind = STEP_DELETE, .name = bytes_of_text("/a"), .number = number};
+        ck_assert_int_eq(step_append(&steps, &step), 0);
+    }
+    struct request request = {.kind = REQUEST_NUMBERED};
+    request.numbered.conditions.expect = EXPECT_ANY;
+    request.numbered.steps = buffer_bytes(&steps);
+    routed_follow(1);
+    uint64_t id = routed_submit(1, request);
+    routed_pass_ms(JUST_IN_TIME_MS + 3000);
+    assert_unanswered(id);
+    routed_pass_ms(A_LITTLE_MORE_MS);
+    assert_error(id, WIRE_UNKNOWN_OUTCOME);
+    buffer_deinit(&steps);
 }
 END_TEST
 
@@ -596,6 +617,7 @@ int main(void)
     tcase_add_loop_test(test_case,
                         slow_voters_give_a_request_more_time_for_its_verdict_and_its_head, 0, 2);
     tcase_add_test(test_case, large_request_gets_more_time_only_while_its_leader_leads);
+    tcase_add_test(test_case, request_with_thousands_of_steps_gets_more_time);
     tcase_add_loop_test(test_case, connection_names_one_ballot_at_a_time, 0, 2);
     tcase_add_test(test_case, new_chain_begins_once_all_results_of_a_broken_chain_are_here);
     tcase_add_test(test_case, full_leader_refuses_a_whole_chain_without_a_pause);
