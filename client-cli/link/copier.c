@@ -15,6 +15,7 @@
 #include "proto/base/utf8.h"
 
 enum {
+    RECONNECT_MS = 100,
     PAUSE_MAX_MS = 60000,
     BOOKMARK_MS = 60000,
     TRIM_EVERY = 100, // positions
@@ -348,6 +349,12 @@ int copier_on_bookmark_moved(struct copier *copier, const char *failure, struct 
 }
 
 // --- The target --------------------------------------------------------------------------------
+
+void copier_on_target_lost(struct copier *copier, struct instant now)
+{
+    assert(copier->step == COPIER_COLLECT);
+    copier_start_over(copier, instant_add(now, copier_interval(copier, RECONNECT_MS)));
+}
 
 static int on_stored(struct copier *copier, uint64_t version, struct instant now)
 {

@@ -154,6 +154,10 @@ int copier_on_bookmark(struct copier *copier, const char *cursor, struct instant
 // `cursor` is the place where the subscription begins.
 int copier_on_subscribed(struct copier *copier, const char *cursor, struct instant now) MUST_CHECK;
 
+// Ends COPIER_COLLECT before its first notice. The target may come back with an older position, so
+// the copier connects again although it has nothing to send.
+void copier_on_target_lost(struct copier *copier, struct instant now);
+
 // Whether COPIER_COLLECT takes another notice.
 bool copier_has_room(const struct copier *copier);
 

@@ -16,6 +16,7 @@ enum {
     PINGS_PER_HEARTBEAT = 5,
     PING_DELAY_MS = 5000,
     SUBSCRIBE_TIMEOUT_MS = 30000,
+    TARGET_CHECK_MS = 2000,
 };
 
 struct direction {
@@ -244,13 +245,19 @@ static int take_event(struct direction *direction, const struct weir_event *even
 static int collect_notices(struct direction *direction)
 {
     struct copier *copier = &direction->copier;
+    if (link_end_is_lost(&direction->target)) {
+        copier_on_target_lost(copier, clock_now());
+        return 0;
+    }
+    struct instant check_at = instant_add(clock_now(), duration_ms(TARGET_CHECK_MS));
+    struct instant first_until = instant_earlier(copier->until, check_at);
     bool has_caught_up = false;
     uint64_t utc_ms = 0;
     int outcome = copier_begin_probe(copier, clock_now()) ? send_probe(&direction->source) : 0;
     for (size_t taken = 0; outcome == 0 && taken < LINK_BATCH_COPIES_MAX && copier_has_room(copier);
          taken++) {
         const struct weir_notice *notice;
-        struct instant until = taken == 0 ? copier->until : (struct instant){0};
+        struct instant until = taken == 0 ? first_until : (struct instant){0};
         outcome = next_notice(&direction->source, until, &notice);
         if (outcome != 0) {
             break;

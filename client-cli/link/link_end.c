@@ -161,6 +161,13 @@ int link_end_open(struct link_end *end)
     return open_any(end, rotated, addresses.count);
 }
 
+bool link_end_is_lost(struct link_end *end)
+{
+    const struct weir_notice *notice;
+    int outcome = weir_wait_next(end->weir, 0, &notice);
+    return outcome < 0 || (outcome == 0 && notice->kind == WEIR_NOTICE_DISCONNECTED);
+}
+
 void link_end_close(struct link_end *end)
 {
     version_vector_deinit(&end->held);

@@ -22,6 +22,9 @@ struct link_end {
 int link_end_open(struct link_end *end) MUST_CHECK;
 void link_end_close(struct link_end *end);
 
+// Whether a connection without a subscription or a request has ended. It sends nothing.
+bool link_end_is_lost(struct link_end *end);
+
 // Fails if the token or the authorities cannot be read. It needs only `options`.
 int link_end_check_files(struct link_end *end) MUST_CHECK;
 

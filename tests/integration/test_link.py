@@ -274,6 +274,19 @@ def a_link_goes_on_after_a_restore_of_its_source(folder):
     wait_for(hub, "/shop/**", ["one", "two", "three", "four"])
 
 
+@test
+def an_idle_link_notices_that_its_target_was_restored(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    backup = os.path.join(folder, "backup")
+    link(site, hub, *SALES, "--heartbeat", "5m")
+    wait_until(lambda: bookmark(site), "the bookmark", SECONDS)
+    hub.weir("backup", backup)
+    site.produce("/sales/a", "one")
+    wait_for(hub, "/shop/**", ["one"])
+    restore(hub, backup)
+    wait_until(lambda: data(hub, "/shop/**") == ["one"], "the copy, before the next bookmark", 40)
+
+
 def exchange(east, west, before, first, second):
     """Each region writes one event. Any echo or double would arrive before these."""
     east.produce("/x", first)
