@@ -121,6 +121,7 @@ TABLE = {
     "client-cli/link": COPYING_COMMAND
     + ["client-cli/produce/event_identity.h"]  # the attributes of a copy
     + ["proto/model/glob.h", "proto/model/token.h"]  # mistakes in its options
+    + ["proto/model/version_vector.h"]  # how far the backup of a restored target reached
     + ["proto/model/resume_cursor.h"],  # a transaction may end inside a batch
     "client-cli/produce": COPYING_COMMAND + ["proto/model/import_record.h"],
     "client-cli/subscriptions": COPYING_COMMAND
