@@ -435,6 +435,9 @@ struct read {
     struct accounted accounted; // with tells_gone: these need no report either (advanced by reads)
     struct position finished;   // with tells_gone: nor do these events, which the reader has had
     enum read_holes holes;
+    // CANONICAL, LAST, without tells_gone: if not 0, the events of later removals are still read
+    // until the sweep takes them. So a short read can finish while trims keep replacing its events.
+    uint64_t as_of_serial;
     // With tells_gone: so often the read still fills `awaited` in place of a report that it cannot
     // add to `accounted` yet.
     uint8_t notice_waits;

@@ -125,6 +125,7 @@ struct reply_version {
     uint64_t from_number;  // has_range: the first number at or after `from`, or the version + 1
     uint64_t until_number; // the same for `until`
     uint64_t last_number;  // has_range: the numbers above it and below `until_number` are deleted
+    uint64_t gone_serial;  // the lookup knew the removals up to this serial
 };
 
 enum mark_kind {

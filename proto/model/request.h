@@ -117,6 +117,7 @@ struct request_page {
     uint64_t first;     // 0 means 1
     uint32_t bytes_max; // about; the page has at least one event; 0: PAGE_BYTES_MAX
     bool is_forward;
+    uint64_t gone_serial; // from a reply_version: later removals need not hide events; 0: all do
 };
 
 enum start_kind {

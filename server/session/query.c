@@ -45,6 +45,7 @@ struct query {
     struct filter *filter; // NULL for GET, STRAND and VERSION
     uint64_t gone_serial;  // when the bounds were set
     uint32_t restarts;     // LAST, PAGE
+    uint64_t as_of_serial; // LAST, PAGE: see struct read
     union {
         struct version_lookup version;
         struct page_read page;
@@ -107,6 +108,9 @@ void queries_close(struct session *session)
 
 static void query_launch(struct query *query)
 {
+    if (query->read.kind == READ_CANONICAL || query->read.kind == READ_LAST) {
+        query->read.as_of_serial = query->as_of_serial;
+    }
     session_launched(query->session);
     service_read(query->session->service, &query->read, READ_OF_QUERY);
 }
@@ -184,6 +188,7 @@ static void answer_version(struct query *query)
         return;
     }
     version_lookup_answer(&query->version, version);
+    version->gone_serial = query->read.hides_by;
     struct answer answer = {.id = query->id, .kind = REPLY_VERSION, .version = version};
     session_answer(query->session, &answer);
     query_end(query);
@@ -237,6 +242,17 @@ static bool has_met_removal(const struct query *query)
            store_port_may_be_gone(port, query->filter, &none, store_port_served(port), &serial);
 }
 
+// By now the port has every removal that was acknowledged before the request. The query may
+// therefore ignore later ones, which would otherwise overtake it again.
+static int query_prepare_again(struct query *query)
+{
+    int err = query_prepare(query);
+    if (query->as_of_serial < query->gone_serial) {
+        query->as_of_serial = query->gone_serial;
+    }
+    return err;
+}
+
 // Positive: the reply is complete. ERR_BUSY: it is empty, but perhaps only because of trims.
 static int last_advance(struct query *query)
 {
@@ -253,7 +269,7 @@ static int last_advance(struct query *query)
     }
     read_deinit(&query->read);
     last_read_begin(&query->last, &query->read, query->last.events_max);
-    return query_prepare(query);
+    return query_prepare_again(query);
 }
 
 static void last_completed(struct query *query)
@@ -280,7 +296,7 @@ static void page_completed(struct query *query)
             return;
         }
         page_read_restart(&query->page, &query->read, query->session->service);
-        outcome = query_prepare(query);
+        outcome = query_prepare_again(query);
     }
     if (outcome == 0) {
         query_launch(query);
@@ -396,6 +412,7 @@ static int fill_page(struct query *query, const struct request_page *page, struc
     if (err) {
         return err;
     }
+    query->as_of_serial = page->gone_serial;
     return page_read_begin(&query->page, &query->read, query->session->service, page);
 }
 

@@ -98,6 +98,10 @@ static int read_step_locked(struct store *store, struct read *read)
         return result;
     }
     uint64_t serial = read->tells_gone ? read->gone_checked : gone_serial(store->gone);
+    if (read->as_of_serial != 0) {
+        assert(!read->tells_gone && read->as_of_serial <= serial);
+        serial = read->as_of_serial;
+    }
     bool is_swept = read->sweep_writes != store->sweep_writes;
     if (read->hides_by != serial || (is_swept && !IS_PLANTED(PLANTED_SWEPT_IS_DAMAGE))) {
         read_outdate(read);

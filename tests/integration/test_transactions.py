@@ -435,6 +435,21 @@ def a_read_that_meets_a_trim_also_gets_the_events_of_its_transaction(folder):
 
 
 @test
+def fast_trims_do_not_make_a_stream_look_empty(folder):
+    server = Server(folder)
+    add = ("XADD", "k", "MAXLEN", 1, "*", "a", "b")
+    with Resp(server.port) as writer, Resp(server.port) as reader:
+
+        def read():
+            for command in ("XRANGE k - +", "XREVRANGE k 9999999999999 -", "XREAD STREAMS k 0"):
+                reply = reader.call(*command.split())
+                expect(isinstance(reply, list) and len(reply) == 1, command, reply)
+
+        writer.call(*add)
+        read_while(lambda: [writer.call(*add) for _ in range(1500)], read)
+
+
+@test
 def a_blocked_xread_gets_all_entries_of_a_large_transaction(folder):
     rng = random.Random(test_seed(1))
     server = Server(folder)

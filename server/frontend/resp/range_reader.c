@@ -2,7 +2,6 @@
 
 #include "proto/model/number_page.h"
 #include "server/frontend/resp/entry.h"
-#include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/key_state.h"
 
 // The service reads all of a backward page, even if only its newest events fit into the answer.
@@ -31,6 +30,7 @@ int range_reader_submit(struct range_reader *reader, struct resp_call *call)
     }
     struct request request = {.kind = REQUEST_PAGE, .page = reader->page};
     request.page.name = query->key;
+    request.page.gone_serial = reader->state.gone_serial;
     return resp_submit(call, 0, &request);
 }
 
@@ -92,13 +92,20 @@ static int write_page(struct range_reader *reader, struct resp_reply *reply,
     return 0;
 }
 
+// Whether the range begins at or before the stream's newest id, and ends at or after it.
+static bool includes_newest(const struct range_reader *reader)
+{
+    const struct reply_version *state = &reader->state;
+    const struct event_number newest = {.time_ms = state->time_ms, .number = state->version};
+    return state->length > 0 && state->from_number < state->until_number &&
+           event_number_compare(reader->query.end, newest) >= 0;
+}
+
 static void set_state(struct range_reader *reader, const struct reply_version *state)
 {
-    // The version comes from the newest trim, which the index may not have reached yet.
-    if (reader->restarts > 0 && state->until_number == reader->state.until_number &&
-        state->until_number > state->version) {
-        reader->restarts = RESTARTS_MAX; // no entry was added
-    }
+    reader->is_unchanged = reader->restarts > 0 && state->version == reader->state.version &&
+                           state->until_number == reader->state.until_number &&
+                           state->until_number > state->version;
     reader->has_state = true;
     reader->state = *state;
     reader->page = (struct request_page){
@@ -107,17 +114,29 @@ static void set_state(struct range_reader *reader, const struct reply_version *s
         .events_max = (uint32_t)events_wanted(reader),
         .is_forward = !reader->query.is_reverse,
     };
+    // The version comes from the newest trim, which the index may not have reached yet.
+    if (includes_newest(reader) && state->until_number <= state->version) {
+        reader->page.last = state->version;
+    }
     reader->has_pages = reader->page.first <= reader->page.last && reader->page.last > 0;
 }
 
-// XADD with MAXLEN may have replaced all entries of the range since its numbers were looked up. The
-// stream was never empty then, so a range that is open at its end should not be empty either.
+// XADD with MAXLEN may have replaced all entries of the range since its numbers were looked up, and
+// the sweep may have taken them. The stream was never empty then, so the answer must not be either.
 static bool may_be_replaced(const struct range_reader *reader)
 {
-    const struct reply_version *state = &reader->state;
     return reader->count == 0 && reader->left_out == 0 && reader->query.count > 0 &&
-           state->length > 0 && event_number_compare(reader->query.end, ENTRY_ID_MAX) == 0 &&
-           state->from_number < state->until_number && reader->restarts < RESTARTS_MAX;
+           includes_newest(reader) && !reader->is_unchanged;
+}
+
+// A range that begins inside the stream may be empty because XDEL follows each XADD.
+static int give_up(const struct range_reader *reader, struct resp_call *call)
+{
+    if (reader->state.from_number > reader->state.first) {
+        return RANGE_READY;
+    }
+    return resp_fail(call, "TRYAGAIN the entries are trimmed faster than they can be read: try "
+                           "again, or keep more of them");
 }
 
 int range_reader_take(struct range_reader *reader, struct resp_call *call,
@@ -141,7 +160,9 @@ int range_reader_take(struct range_reader *reader, struct resp_call *call,
         if (!may_be_replaced(reader)) {
             return RANGE_READY;
         }
-        reader->restarts++;
+        if (reader->restarts++ == RESTARTS_MAX) {
+            return give_up(reader, call);
+        }
         reader->has_state = false;
     }
     return range_reader_submit(reader, call);

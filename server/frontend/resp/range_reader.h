@@ -21,7 +21,8 @@ struct range_reader {
     bool has_pages;
     struct request_page page; // the next one, without its name
     uint32_t restarts;
-    size_t bytes; // written so far
+    bool is_unchanged; // no entry was added before the last restart
+    size_t bytes;      // written so far
 
     // results
     struct reply_version state;
