@@ -10,6 +10,7 @@
 
 enum {
     COORDINATOR_WAIT_MS = 60000,
+    BRIEF_MS = 1000,  // two nodes that dial each other may end both connections, and dial again
     BEHIND_MS = 2000, // under steady load every member lacks the newest events
 };
 
@@ -36,7 +37,7 @@ static uint64_t seed_of(const struct uuid *node)
 
 // Those whose link is gone go.
 static bool remove_gone(struct coordinators *coordinators, const struct replica_link *links,
-                        uint32_t count)
+                        uint32_t count, struct instant now)
 {
     bool is_changed = false;
     for (uint32_t i = 0; i < coordinators->others_count;) {
@@ -50,7 +51,9 @@ static bool remove_gone(struct coordinators *coordinators, const struct replica_
             continue;
         }
         is_changed = true;
-        (void)!version_vector_set(&coordinators->lost, other->actor, 1); // else it is waited for
+        if (instant_reached(instant_add(other->since, duration_ms(BRIEF_MS)), now)) {
+            (void)!version_vector_set(&coordinators->lost, other->actor, 1); // else it is awaited
+        }
         forget(other);
         *other = coordinators->others[--coordinators->others_count];
     }
@@ -126,7 +129,7 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
                          const struct replica_link *links, uint32_t count,
                          const struct version_vector *own, struct instant now)
 {
-    bool is_changed = remove_gone(coordinators, links, count);
+    bool is_changed = remove_gone(coordinators, links, count, now);
     bool own_counts = true;
     coordinators->own_seed = seed_of(self);
     for (uint32_t i = 0; i < count; i++) {

@@ -32,7 +32,7 @@ struct coordinators {
     enum fitness own_fitness;
     struct coordinator others[LINKS_MAX];
     uint32_t others_count;
-    struct version_vector lost; // has an entry for each member whose link has ended in this run
+    struct version_vector lost; // the members whose link has lasted, and then ended, in this run
 };
 
 void coordinators_deinit(struct coordinators *coordinators);

@@ -200,6 +200,22 @@ START_TEST(only_the_fittest_members_coordinate)
 }
 END_TEST
 
+START_TEST(member_is_not_lost_if_its_link_ends_at_once)
+{
+    const struct version_vector nothing = {0};
+    struct view view = {.links = {link_to(1, &nothing), link_to(2, &nothing)}, .links_count = 2};
+    ck_assert(update(&view, 0));
+    view.links_count = 1;
+    ck_assert(update(&view, 0));
+    ck_assert_uint_eq(view.coordinators.lost.count, 0);
+    view.now = instant_add(view.now, duration_ms(LONG_MS));
+    view.links_count = 0;
+    ck_assert(update(&view, 0));
+    ck_assert_uint_ne(version_vector_get(&view.coordinators.lost, view.links[0].actor), 0);
+    view_close(&view);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/coordinators");
@@ -210,5 +226,6 @@ int main(void)
     suite_add(suite, node_that_was_away_leaves_all_to_the_others_until_it_has_caught_up);
     suite_add(suite, nobody_is_left_out_for_good);
     suite_add(suite, only_the_fittest_members_coordinate);
+    suite_add(suite, member_is_not_lost_if_its_link_ends_at_once);
     return check_main(suite);
 }
