@@ -168,9 +168,11 @@ integration_tests = {
 sanitized = ['archive', 'archive_bucket', 'backup_bucket', 'backup_points', 'bad_input', 'blobs', 'boundary', 'bucket', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'transactions', 'transactions_json', 'trimming']
 # What these test runs in one thread.
 without_threads = ['archive', 'archive_bucket', 'backup_bucket', 'backup_points', 'bucket', 'cli_subscriptions']
+# These run in a plain `tests/run`, which must end within ten minutes on two slow cores.
+smoke = ['access', 'backup', 'bank', 'cluster_cli', 'consistency', 'derived_tokens', 'example', 'filters', 'http_manage', 'http_produce', 'http_read', 'http_workers', 'lifecycle', 'numbered_http', 'patterns', 'policies', 'produce', 'python_workers', 'queue_restarts', 'redis_groups', 'redis_keys', 'removal_cli', 'restart', 'rolling_restart', 'subscriptions', 'tls_client']
 
 foreach name, seconds : integration_tests
-  suites = ['integration']
+  suites = name in smoke ? ['integration', 'smoke'] : ['integration']
   if name in sanitized
     suites += name in without_threads ? ['sanitize'] : ['sanitize', 'threads']
   endif
