@@ -66,6 +66,7 @@ struct row_lookup {
     // PRODUCER: `row` has this epoch and a higher sequence, and `older` is the request asked about.
     bool has_older;
     struct event_id trim_id; // VERSION: the removal that `trimmed` is from, or the none id
+    uint64_t trim_serial;    // its serial
     bool has_waited;         // the store's: for the rows of that removal's slot
     struct row row;
     struct row older;

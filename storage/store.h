@@ -435,8 +435,9 @@ struct read {
     struct accounted accounted; // with tells_gone: these need no report either (advanced by reads)
     struct position finished;   // with tells_gone: nor do these events, which the reader has had
     enum read_holes holes;
-    // CANONICAL, LAST, without tells_gone: if not 0, the events of later removals are still read
-    // until the sweep takes them. So a short read can finish while trims keep replacing its events.
+    // CANONICAL, LAST, NEIGHBOR, without tells_gone: if not 0, the events of later removals are
+    // read until the sweep takes them. So a short read can finish while trims keep replacing its
+    // events.
     uint64_t as_of_serial;
     // With tells_gone: so often the read still fills `awaited` in place of a report that it cannot
     // add to `accounted` yet.
@@ -462,6 +463,7 @@ struct read {
     } hollow;                // STRAND
     struct version_vector removals; // STRAND, CHUNK: see struct append; empty without thin chunks
     struct gone_report gone; // with tells_gone; if it has names, the step brings nothing else
+    uint64_t rows_serial;    // ROWS: includes the removals of every slot that the answers know
 };
 // A step of LAST or NEIGHBOR, too, ends after a bounded amount of work: then it has found nothing
 // yet, and is not done.

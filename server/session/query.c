@@ -44,12 +44,14 @@ struct query {
     struct read read;
     struct filter *filter; // NULL for GET, STRAND and VERSION
     uint64_t gone_serial;  // when the bounds were set
-    uint32_t restarts;     // LAST, PAGE
-    uint64_t as_of_serial; // LAST, PAGE: see struct read
+    uint32_t restarts;     // LAST, PAGE, NEIGHBOR
+    uint64_t as_of_serial; // the same; see struct read
+    bool has_given_serial; // PAGE: that came with the request
     union {
         struct version_lookup version;
         struct page_read page;
         struct last_read last;
+        struct event_id neighbor; // where the search begins
     };
 };
 
@@ -108,7 +110,7 @@ void queries_close(struct session *session)
 
 static void query_launch(struct query *query)
 {
-    if (query->read.kind == READ_CANONICAL || query->read.kind == READ_LAST) {
+    if (query->read.kind != READ_ROWS) {
         query->read.as_of_serial = query->as_of_serial;
     }
     session_launched(query->session);
@@ -188,7 +190,7 @@ static void answer_version(struct query *query)
         return;
     }
     version_lookup_answer(&query->version, version);
-    version->gone_serial = query->read.hides_by;
+    version->gone_serial = query->read.rows_serial;
     struct answer answer = {.id = query->id, .kind = REPLY_VERSION, .version = version};
     session_answer(query->session, &answer);
     query_end(query);
@@ -247,9 +249,7 @@ static bool has_met_removal(const struct query *query)
 static int query_prepare_again(struct query *query)
 {
     int err = query_prepare(query);
-    if (query->as_of_serial < query->gone_serial) {
-        query->as_of_serial = query->gone_serial;
-    }
+    query->as_of_serial = query->gone_serial;
     return err;
 }
 
@@ -289,6 +289,9 @@ static void last_completed(struct query *query)
 
 static void page_completed(struct query *query)
 {
+    if (query->read.kind == READ_ROWS && !query->has_given_serial) {
+        query->as_of_serial = query->read.rows_serial;
+    }
     int outcome = page_read_advance(&query->page, &query->read, query->session->service);
     if (outcome > 0 && page_read_lacks_newest(&query->page) && has_met_removal(query)) {
         if (query->restarts++ == RESTARTS_MAX) {
@@ -296,7 +299,8 @@ static void page_completed(struct query *query)
             return;
         }
         page_read_restart(&query->page, &query->read, query->session->service);
-        outcome = query_prepare_again(query);
+        query->has_given_serial = false;
+        outcome = query_prepare(query);
     }
     if (outcome == 0) {
         query_launch(query);
@@ -313,6 +317,26 @@ static void page_completed(struct query *query)
     query->page.block = NULL;
     session_answer(query->session, &answer);
     query_end(query);
+}
+
+// Returns true if it has begun again a NEIGHBOR whose events a trim may have replaced meanwhile.
+static bool neighbor_restart(struct query *query)
+{
+    if (query->kind != REQUEST_NEIGHBOR || query->read.direction < 0 ||
+        query->restarts == RESTARTS_MAX || !has_met_removal(query)) {
+        return false;
+    }
+    query->restarts++;
+    read_deinit(&query->read);
+    read_init(&query->read, READ_NEIGHBOR);
+    query->read.direction = 1;
+    query->read.position = query->neighbor;
+    if (query_prepare_again(query)) {
+        query_refuse(query, WIRE_BUSY, "out of memory");
+    } else {
+        query_launch(query);
+    }
+    return true;
 }
 
 static bool has_thin_chunk(const struct block *block)
@@ -382,7 +406,9 @@ void query_completed(struct read *read)
     } else if (!is_allowed(query)) {
         query_refuse(query, WIRE_DENIED, "this token has no right to read that any more");
     } else if (result == STORE_NOT_FOUND || (result == 0 && !is_shown(query))) {
-        answer_not_found(query);
+        if (!neighbor_restart(query)) {
+            answer_not_found(query);
+        }
     } else if (result < 0) {
         query_refuse(query, wire_error_of(result), query->read.reason.text);
     } else {
@@ -413,6 +439,7 @@ static int fill_page(struct query *query, const struct request_page *page, struc
         return err;
     }
     query->as_of_serial = page->gone_serial;
+    query->has_given_serial = page->gone_serial != 0;
     return page_read_begin(&query->page, &query->read, query->session->service, page);
 }
 
@@ -435,6 +462,7 @@ static int query_fill(struct query *query, const struct request *request, struct
     if (request->kind == REQUEST_NEIGHBOR) {
         read_init(&query->read, READ_NEIGHBOR);
         int err = read_of_neighbor(&query->read, &request->neighbor);
+        query->neighbor = query->read.position;
         return err ? err
                    : access_filter(session, request->neighbor.entries,
                                    request->neighbor.entries_count, &all, &query->filter, reason);

@@ -8,6 +8,7 @@
 #include "storage/read/read_trimmed.h"
 #include "storage/read/remaining.h"
 #include "storage/read/steps.h"
+#include "storage/removal/gone.h"
 #include "storage/store_state.h"
 
 static int check_passed_chunks(struct store *store, struct reason *reason)
@@ -84,6 +85,7 @@ static int answer_lookups(struct remaining *remaining, struct row_reader *reader
 {
     reader->has_rows = read->hides_by > 0 ? has_rows : NULL;
     reader->context = remaining;
+    read->rows_serial = gone_serial(remaining->store->gone);
     for (uint32_t i = 0; i < read->lookups_count; i++) {
         row_reader_prefetch(reader, &read->lookups[i]);
     }
@@ -92,6 +94,9 @@ static int answer_lookups(struct remaining *remaining, struct row_reader *reader
         int err = answer_lookup(remaining, reader, lookup, &read->reason);
         if (err) {
             return err;
+        }
+        if (lookup->trimmed && lookup->trim_serial > read->rows_serial) {
+            read->rows_serial = lookup->trim_serial;
         }
         uint64_t ordinal =
             must_wait_for_trim(reader, lookup) ? await_slot(remaining->store, lookup->trim_id) : 0;

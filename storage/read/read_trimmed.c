@@ -158,6 +158,7 @@ static int read_trimmed(struct row_reader *reader, struct remaining *remaining,
         return fail_in_log(reason, err);
     }
     lookup->trim_id = trims->newest;
+    lookup->trim_serial = trims->newest_serial;
     if (lookup->row.number > trimmed->version) {
         trimmed->version = lookup->row.number;
         trimmed->time_ms = lookup->row.time_ms;

@@ -98,8 +98,8 @@ static int read_step_locked(struct store *store, struct read *read)
         return result;
     }
     uint64_t serial = read->tells_gone ? read->gone_checked : gone_serial(store->gone);
-    if (read->as_of_serial != 0) {
-        assert(!read->tells_gone && read->as_of_serial <= serial);
+    if (read->as_of_serial != 0 && read->as_of_serial < serial) {
+        assert(!read->tells_gone);
         serial = read->as_of_serial;
     }
     bool is_swept = read->sweep_writes != store->sweep_writes;

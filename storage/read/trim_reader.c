@@ -46,6 +46,7 @@ static int note_removal(void *context, const struct pending_removal *found)
         return 0;
     }
     reader->newest = found->id;
+    reader->newest_serial = found->serial;
     int err = trimmed_decode(found->removal.trimmed, reader->trimmed);
     reader->trimmed->is_floor_vague =
         trimmed_is_floor_vague(found->removal.trimmed, &found->removal.position);

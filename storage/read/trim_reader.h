@@ -18,7 +18,8 @@ struct trim_reader {
     struct trimmed *trimmed;       // gets the newest trim; it must be empty
     struct other_removals *others; // gets the other removals; NULL if they do not matter
     struct event_id newest;        // the removal that `trimmed` is from
-    struct version_vector seals;   // a copy of gone.seals
+    uint64_t newest_serial;
+    struct version_vector seals; // a copy of gone.seals
     struct record_reader records;
     struct buffer unsettled; // the gaps of pending removals, and the recent ones after a seek
     bool is_sorted;          // `unsettled` is a list of gaps (gaps.h)

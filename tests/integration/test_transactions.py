@@ -424,7 +424,9 @@ def a_read_that_meets_a_trim_also_gets_the_events_of_its_transaction(folder):
 
     def read():
         expect_equal(read_native(server, wire.LAST, None, 1, [[0, "/t/a"]]), ["/t/a"], "LAST")
-        expect_equal(read_native(server, PAGE, None, "/t/a", 0, 1), ["/t/a"], "PAGE")
+        expect_equal(read_native(server, PAGE, None, "/t/a", 0, 9), ["/t/a"], "PAGE")
+        first = read_native(server, wire.NEIGHBOR, None, 0, None, [[0, "/t/a"]])
+        expect_equal(first, ["/t/a"], "NEIGHBOR")
         expect_equal(len(redis_newest(server)), 2, "keys of XREAD")
         for query in ("", "latest", "last=2"):
             # A subscription may end with an error when its events go, but not silently.

@@ -106,6 +106,7 @@ static void set_state(struct range_reader *reader, const struct reply_version *s
     reader->is_unchanged = reader->restarts > 0 && state->version == reader->state.version &&
                            state->until_number == reader->state.until_number &&
                            state->until_number > state->version;
+    reader->has_grown |= reader->restarts > 0 && state->version > reader->state.version;
     reader->has_state = true;
     reader->state = *state;
     reader->page = (struct request_page){
@@ -132,7 +133,7 @@ static bool may_be_replaced(const struct range_reader *reader)
 // A range that begins inside the stream may be empty because XDEL follows each XADD.
 static int give_up(const struct range_reader *reader, struct resp_call *call)
 {
-    if (reader->state.from_number > reader->state.first) {
+    if (!reader->has_grown || reader->state.from_number > reader->state.first) {
         return RANGE_READY;
     }
     return resp_fail(call, "TRYAGAIN the entries are trimmed faster than they can be read: try "

@@ -22,6 +22,7 @@ struct range_reader {
     struct request_page page; // the next one, without its name
     uint32_t restarts;
     bool is_unchanged; // no entry was added before the last restart
+    bool has_grown;    // one was added before some restart
     size_t bytes;      // written so far
 
     // results
