@@ -214,6 +214,7 @@ node_sources = files(
   'session/last_read.c',
   'session/page_read.c',
   'session/query_arguments.c',
+  'session/query_fill.c',
   'session/produce.c',
   'session/produce_check.c',
   'session/produce_pace.c',

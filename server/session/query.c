@@ -12,48 +12,18 @@
 #include "proto/model/request_type.h"
 #include "proto/model/slice.h"
 #include "server/session/access.h"
-#include "server/session/last_read.h"
-#include "server/session/namespaces_read.h"
 #include "server/session/node.h"
 #include "server/session/number_lookup.h"
-#include "server/session/page_read.h"
 #include "server/session/query_arguments.h"
+#include "server/session/query_state.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/stripping.h"
-#include "server/session/version_lookup.h"
-#include "server/session/waiter.h"
 
-enum {
-    RESTARTS_MAX = 16,      // after removals; then a reply may be short, but not empty
-    STRAND_BYTES = 1 * MIB, // about, of a reply to STRAND, or one larger produce
-};
+enum { RESTARTS_MAX = 16 }; // after removals; then a reply may be short, but not empty
 
 #define TEXT_TRIMS_ARE_FASTER                                                                      \
     "the newest events are trimmed faster than they can be read: try again, or keep more of them"
-
-struct query {
-    struct session *session;
-    struct list_node link;       // of the session's queries
-    struct list_node queue_link; // of those not started
-    uint64_t id;
-    enum request_kind kind;
-    uint32_t weight;
-    bool is_running;
-    struct waiter waiter;
-    struct read read;
-    struct filter *filter; // NULL for GET, STRAND and VERSION
-    uint64_t gone_serial;  // when the bounds were set
-    uint32_t restarts;     // LAST, PAGE, NEIGHBOR
-    uint64_t as_of_serial; // the same; see struct read
-    bool has_given_serial; // PAGE: that came with the request
-    union {
-        struct version_lookup version;
-        struct page_read page;
-        struct last_read last;
-        struct event_id neighbor; // where the search begins
-    };
-};
 
 // --- Life --------------------------------------------------------------------------------------
 
@@ -421,75 +391,6 @@ void query_completed(struct read *read)
 }
 
 // --- Requests ----------------------------------------------------------------------------------
-
-static int read_of_neighbor(struct read *read, const struct request_neighbor *neighbor)
-{
-    read->direction = neighbor->which == NEIGHBOR_PREVIOUS ? -1 : 1;
-    if (neighbor->which != NEIGHBOR_FIRST) {
-        read->position = neighbor->event;
-    }
-    return 0;
-}
-
-static int fill_page(struct query *query, const struct request_page *page, struct reason *reason)
-{
-    const struct filter_entry entry = {.text = page->name, .is_exact = true};
-    int err = access_filter(query->session, &entry, 1, NULL, &query->filter, reason);
-    if (err) {
-        return err;
-    }
-    query->as_of_serial = page->gone_serial;
-    query->has_given_serial = page->gone_serial != 0;
-    return page_read_begin(&query->page, &query->read, query->session->service, page);
-}
-
-// Fills the filter and the read of a request of that kind. ERR_INVALID, ERR_LIMIT: the filter is
-// none, with a reason; ERR_DENIED, too; ERR_MEMORY.
-static int query_fill(struct query *query, const struct request *request, struct reason *reason)
-{
-    const struct session *session = query->session;
-    const struct filter_conditions all = {0};
-    if (request->kind == REQUEST_GET) {
-        read_init(&query->read, READ_EVENT);
-        query->read.position = request->get.event;
-        return 0;
-    }
-    if (request->kind == REQUEST_LAST) {
-        last_read_begin(&query->last, &query->read, request->last.events_max);
-        return access_filter(session, request->last.entries, request->last.entries_count, &all,
-                             &query->filter, reason);
-    }
-    if (request->kind == REQUEST_NEIGHBOR) {
-        read_init(&query->read, READ_NEIGHBOR);
-        int err = read_of_neighbor(&query->read, &request->neighbor);
-        query->neighbor = query->read.position;
-        return err ? err
-                   : access_filter(session, request->neighbor.entries,
-                                   request->neighbor.entries_count, &all, &query->filter, reason);
-    }
-    if (request->kind == REQUEST_NAMESPACES) {
-        return namespaces_read_prepare(&query->read, &query->filter, session, &request->namespaces,
-                                       reason);
-    }
-    if (request->kind == REQUEST_VERSION) {
-        return version_lookup_prepare(&query->version, &query->read, session, &request->version,
-                                      reason);
-    }
-    if (request->kind == REQUEST_PAGE) {
-        return fill_page(query, &request->page, reason);
-    }
-    assert(request->kind == REQUEST_STRAND);
-    if (!query->session->holds_stubs) {
-        // A backup reads strand after strand, and could miss both a stub and its successor.
-        store_hold_stubs(session->service->node->store);
-        query->session->holds_stubs = true;
-    }
-    read_init(&query->read, READ_STRAND);
-    query->read.position = (struct event_id){request->strand.after, request->strand.actor};
-    query->read.bytes_max = STRAND_BYTES;
-    query->read.takes_halves = true;
-    return 0;
-}
 
 static struct query *query_new(struct session *session, const struct request *request)
 {
