@@ -136,15 +136,19 @@ static void step_sweep(struct store *store)
 struct swept_marks {
     uint64_t at_look;
     uint64_t at_release;
+    uint32_t busy_looks; // since the release
 };
 
 // The allocator keeps the memory of a burst of removals. Giving it back locks the allocator for a
-// moment, so that waits until the sweep has come to rest.
+// moment, so that waits until the sweep has come to rest, or has been busy for half a minute.
 static void release_memory(struct store *store, struct swept_marks *marks)
 {
-    enum { BURST_EVENTS = 100000 };
+    enum { BURST_EVENTS = 100000, BUSY_LOOKS = 30000 / MEND_EVERY_MS };
     uint64_t swept = store->sweep->ledger.swept.events;
-    if (swept - marks->at_release >= BURST_EVENTS && swept - marks->at_look < BURST_EVENTS / 100) {
+    bool is_busy = swept - marks->at_look >= BURST_EVENTS / 100;
+    marks->busy_looks += is_busy;
+    if (is_busy ? marks->busy_looks >= BUSY_LOOKS : swept - marks->at_release >= BURST_EVENTS) {
+        marks->busy_looks = 0;
         marks->at_release = swept;
 #ifdef __GLIBC__
         (void)malloc_trim(0);
