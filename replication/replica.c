@@ -376,8 +376,9 @@ static void on_promised(struct replica *replica, const struct promise *own)
 
 static void on_became(struct replica *replica)
 {
+    uint16_t former_actor = replica->actor;
     joining_became(replica);
-    starting_became(replica);
+    starting_became(replica, former_actor);
     retiring_became(replica);
     forking_became(replica);
     links_membership_changed(replica);

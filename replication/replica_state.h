@@ -497,8 +497,8 @@ bool starting_pulls_own(const struct replica *replica);
 bool starting_is_copy(const struct replica *replica); // this node is one
 // What this disk has lost of its own strand is held by nobody that it has a link to.
 bool starting_is_stuck(const struct replica *replica);
-void starting_became(struct replica *replica); // another actor: nothing to compare
-void starting_raised(struct replica *replica); // the clock
+void starting_became(struct replica *replica, uint16_t former_actor); // nothing to compare
+void starting_raised(struct replica *replica);                        // the clock
 
 void retiring_tick(struct replica *replica);
 struct instant retiring_deadline(const struct replica *replica);

@@ -139,7 +139,7 @@ void starting_start(struct replica *replica)
 }
 
 // A new actor has no strand that anybody could hold more of.
-void starting_became(struct replica *replica)
+void starting_became(struct replica *replica, uint16_t former_actor)
 {
     struct starting_state *state = &replica->starting;
     round_close(&state->round);
@@ -149,9 +149,7 @@ void starting_became(struct replica *replica)
         state->is_copy = false;
         (void)push_record(replica, COPY_KEY, 0, NULL, 0);
     }
-    for (uint32_t i = 0; i < replica->members.count; i++) {
-        alarm_clear(&replica->alarms, ALARM_COPY, replica->members.members[i].actor);
-    }
+    alarm_clear(&replica->alarms, ALARM_COPY, former_actor);
 }
 
 // --- Comparing ---------------------------------------------------------------------------------

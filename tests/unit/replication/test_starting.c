@@ -397,6 +397,61 @@ START_TEST(copy_that_is_stopped_is_forgotten)
 }
 END_TEST
 
+static bool all_have_actors(struct network *network)
+{
+    for (int i = 0; i < network->count; i++) {
+        if (network->nodes[i].replica && network->nodes[i].actor == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// The founder gives actor 3 to the node. Both stop before the node is a member.
+static void join_halfway(struct network *network, int node)
+{
+    network->nodes[node].wanted = 3;
+    network_start(network, 0);
+    network_start(network, node);
+    ck_assert(network_run_until(network, all_have_actors, 20000));
+    network_stop(network, 0);
+    network_stop(network, node);
+    network->nodes[node].wanted = 0;
+}
+
+// The founder forgets its consent and gives the actor to another node, so no member event names it.
+START_TEST(copy_alarm_ends_when_a_newcomer_gets_another_actor)
+{
+    struct network *network = network_new(4, test_seed(), false);
+    struct network_node *founder = &network->nodes[0];
+    struct network_node *newcomer = &network->nodes[1];
+    struct network_node *copy = &network->nodes[2];
+    founder->bootstrap = true;
+    join_halfway(network, 1);
+    while (founder->records_count > 0) {
+        free(founder->records[--founder->records_count].value);
+    }
+    join_halfway(network, 3);
+    *copy = *newcomer;
+    copy->records_count = 0;
+    network_block(network, 0, 1, true);
+    network_block(network, 0, 2, true);
+    network_start(network, 0);
+    network_run(network, 6000);
+    network_start(network, 1);
+    network_start(network, 2);
+    network_run(network, 500);
+    ck_assert(has_alarm(network, 1, "copy"));
+    network_stop(network, 2);
+    network_block(network, 0, 1, false);
+    network_run(network, 20000);
+    ck_assert(all_produce(network));
+    ck_assert_uint_ne(newcomer->actor, copy->actor);
+    ck_assert(!has_alarm(network, 1, "copy"));
+    network_free(network);
+}
+END_TEST
+
 // Node 1 starts once more, and is then reverted to the time before that start.
 static void revert_second(struct network *network)
 {
@@ -662,6 +717,7 @@ int main(void)
     suite_add(suite, node_that_lost_its_table_of_members_is_no_founder);
     suite_add(suite, restored_directory_is_a_copy_and_takes_its_events_back);
     suite_add(suite, copy_that_is_stopped_is_forgotten);
+    suite_add(suite, copy_alarm_ends_when_a_newcomer_gets_another_actor);
     suite_add(suite, copy_with_more_starts_than_its_original_stays_a_copy);
     suite_add(suite, rescue_calls_no_strand_intact_before_it_is_compared);
     suite_add(suite, node_of_which_another_run_is_known_stops_producing);
