@@ -149,6 +149,8 @@ foreach mode, seeds : {'plain': '1..20', 'numbered': '1..300', 'forgetting': '1.
   test(mode, simulation, args: ['--' + mode, '--seeds', seeds], suite: 'simulation', timeout: 900)
 endforeach
 
+test('large cluster', simulation, args: ['--nodes', '40'], suite: 'simulation', timeout: 300)
+
 # Its pipeline has 110 commands, each of which is submitted while the previous reply is sent.
 test(
   'long pipeline that stores nothing',

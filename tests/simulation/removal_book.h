@@ -11,6 +11,7 @@
 #include "proto/model/step.h"
 #include "tests/simulation/history.h"
 #include "tests/simulation/network.h"
+#include "tests/simulation/options.h"
 
 struct machine;
 
@@ -57,11 +58,11 @@ struct removal_book {
     struct step *steps; // all trims and deletes that were sent; answered ones have no name
     uint32_t steps_count;
     uint32_t steps_capacity;
-    bool has_skipped[HOSTS_WITH_PATHS_MAX]; // by machine: it passed a lost range that it never had
+    bool has_skipped[SIMULATION_NODES_MAX]; // by machine: it passed a lost range that it never had
     struct {
         struct event_id above; // the log spared its events after this one (spare_record.h)
         int64_t until_ns;      // INT64_MAX: it still does
-    } spared[HOSTS_WITH_PATHS_MAX];
+    } spared[SIMULATION_NODES_MAX];
     bool has_losses;      // a range was given up, perhaps of a series
     struct event_id hole; // the last one of the current commit that came without its removal
 };

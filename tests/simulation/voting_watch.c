@@ -92,7 +92,7 @@ void voting_watch_message(struct voting_watch *watch, unsigned from, unsigned to
         return; // the trial of a backup is another cluster, and the book has only one history
     }
     memory_must(peer_decode(message, &scratch, &decoded, &reason));
-    if (decoded.kind == PEER_VOTING) {
+    if (decoded.kind == PEER_VOTING && !watch->world->options.is_large) {
         take_voting(watch, from, to, &decoded.voting);
     }
     for (uint32_t i = 0; decoded.kind == PEER_PROMISES && i < decoded.promises.count; i++) {
@@ -119,7 +119,8 @@ void voting_watch_arrival(struct voting_watch *watch, unsigned from, unsigned to
     struct peer_scratch scratch = {0};
     struct peer_message decoded;
     struct reason reason;
-    if (from >= watch->world->machines_count || to >= watch->world->machines_count) {
+    if (from >= watch->world->machines_count || to >= watch->world->machines_count ||
+        watch->world->options.is_large) {
         return;
     }
     memory_must(peer_decode(message, &scratch, &decoded, &reason));
