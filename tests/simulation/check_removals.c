@@ -7,6 +7,7 @@
 #include "storage/removal/sweep_state.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/checks.h"
+#include "tests/simulation/exceptions.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/remover.h"
@@ -20,16 +21,6 @@ enum {
     LIMIT_SLACK_EVENTS = 64, // they remove whole chunks
     FREED_EVENTS_MIN = 100,  // fewer events may take less space than their removal
 };
-
-static bool has_lost_strand(const struct history *history)
-{
-    for (uint32_t actor = 1; actor < history->strands_count; actor++) {
-        if (history->strands[actor] && history->strands[actor]->is_lossy) {
-            return true;
-        }
-    }
-    return false;
-}
 
 // --- Erasure -------------------------------------------------------------------------------------
 
@@ -122,23 +113,50 @@ static void check_erased_in_time(struct world *world)
 
 // --- At rest -------------------------------------------------------------------------------------
 
-// A removal may be lost with a disk. Then only the machines that hold it must obey it.
+// Whether the removal went with a disk or a torn log.
+static bool is_lost(const struct world *world, const struct known_removal *known)
+{
+    const struct history_strand *strand = world->history.strands[known->id.actor];
+    if (known->is_on_branch || !history_find(&world->history, known->id)) {
+        return strand->is_lossy;
+    }
+    uint32_t index = history_event_above(strand, known->id.counter - 1);
+    return (strand->is_lossy && history_chunk_of(strand, index)->is_lost) ||
+           machines_have_lost(world, known->id.actor, index);
+}
+
+// A lost removal binds only the machines that still obey it. Parked copies go only by erasures.
+static bool is_taken_at(const struct machine *machine, uint16_t actor,
+                        const struct history_event *event, bool needs_erasure)
+{
+    struct world *world = machine->world;
+    for (uint32_t i = 0; i < world->removals.removals_count; i++) {
+        const struct known_removal *known = &world->removals.removals[i];
+        bool is_held = !needs_erasure && known->held_ns[machine->index] > 0;
+        if ((!needs_erasure || known->removal.is_erasure) &&
+            known_removal_takes(known, actor, event) && (is_held || !is_lost(world, known))) {
+            return true;
+        }
+    }
+    exception_note(world, EXCEPTION_REMOVAL_LOST);
+    return false;
+}
+
 static bool must_be_gone(const struct machine *machine, uint16_t actor,
-                         const struct history_event *event, bool is_any_lost)
+                         const struct history_event *event)
 {
     if (event->kind == KIND_PARKED && event->removed_ns == 0) {
         const struct history_event *original = history_find(&machine->world->history, event->was);
-        return original && original->is_erased && !is_any_lost;
+        return original && original->is_erased &&
+               is_taken_at(machine, event->was.actor, original, true);
     }
-    return event->removed_ns > 0 &&
-           (!is_any_lost || removal_book_find_held(machine, actor, event, INT64_MAX));
+    return event->removed_ns > 0 && is_taken_at(machine, actor, event, false);
 }
 
 static bool find_unswept(struct machine *machine, uint16_t actor, struct disk_iterator *strands,
                          struct event_id *id_out)
 {
     const struct history_strand *strand = branch_strand(machine, actor);
-    bool is_any_lost = has_lost_strand(&machine->world->history);
     for (uint32_t k = 0; k < machine->held[actor]; k++) {
         const struct history_chunk *chunk = &strand->chunks[k];
         struct chunk_place place;
@@ -149,7 +167,7 @@ static bool find_unswept(struct machine *machine, uint16_t actor, struct disk_it
         removal_book_check_holes(machine, strand, actor, k, gone);
         for (uint32_t i = 0; i <= chunk->last - chunk->first; i++) {
             const struct history_event *event = &strand->events[chunk->event_first + i];
-            if (!(gone >> i & 1) && must_be_gone(machine, actor, event, is_any_lost)) {
+            if (!(gone >> i & 1) && must_be_gone(machine, actor, event)) {
                 *id_out = (struct event_id){.counter = event->counter, .actor = actor};
                 return true;
             }
