@@ -315,14 +315,17 @@ static bool has_founder_admitted(struct world *world)
     return world->machines_count == 1 || !is_founder_alone(world);
 }
 
-// A rescued node enforces no policy and no time to live before the restart that its alarm asks for.
+// Until the restart that its alarm asks for, a rescued node enforces no policy and no time to live,
+// and lacks the removals in the others' history of its former actor.
 static bool restart_rescued(struct world *world)
 {
     int64_t converged_ms;
+    bool removes =
+        world->options.policies || world->options.ttls || world->removals.removals_count > 0;
     bool has_restarted = false;
     for (unsigned i = 0; i < world->machines_count; i++) {
         struct machine *machine = world->machines[i];
-        if (machine->branch && machine->is_up && (world->options.policies || world->options.ttls)) {
+        if (machine->branch && machine->is_up && removes) {
             machine_crash(machine, true);
             machine_start(machine);
             has_restarted = true;
