@@ -221,6 +221,8 @@ static bool load(struct world *world, const char *what)
     print_measured(world, &before);
     if (ms < 0) {
         check_convergence_failed(world, CONVERGE_MS);
+    } else if (world->history.events == before.events) {
+        world_violation(world, "availability", "no event was stored in %d ms", LOAD_MS);
     }
     return !world->violation.check;
 }

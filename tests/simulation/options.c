@@ -405,7 +405,7 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
     options->start_wait_ms = 5000;
     if (options->is_large) {
         // every event is applied by every machine: more machines, fewer events
-        options->think_ms *= options->nodes > 100 ? (options->nodes + 99) / 100 : 1;
+        options->think_ms = 200 + options->nodes;
         options->producers = 20;
         options->consumers = 0;
         options->batch_max = 4;
