@@ -379,7 +379,7 @@ static void on_became(struct replica *replica)
     uint16_t former_actor = replica->actor;
     joining_became(replica);
     starting_became(replica, former_actor);
-    retiring_became(replica);
+    retiring_became(replica, former_actor);
     forking_became(replica);
     links_membership_changed(replica);
     promises_membership_changed(replica);

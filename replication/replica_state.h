@@ -517,7 +517,7 @@ void retiring_saved(struct replica *replica, struct bytes key);
 void retiring_member_event(struct replica *replica, const struct member_event *event);
 void retiring_committed(struct replica *replica);
 void retiring_promised(struct replica *replica); // the commit has made one
-void retiring_became(struct replica *replica);
+void retiring_became(struct replica *replica, uint16_t former_actor);
 // Answers the command, now or later. The caller leaves `fetched` and `moved` zero.
 void retiring_tail_await(struct replica *replica, struct tail_wait wait);
 bool retiring_tail_tick(struct replica *replica);        // returns whether a command still waits

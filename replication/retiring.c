@@ -128,7 +128,7 @@ void retiring_promised(struct replica *replica)
 }
 
 // Another actor: its strand has no fence.
-void retiring_became(struct replica *replica)
+void retiring_became(struct replica *replica, uint16_t former_actor)
 {
     struct retiring_state *state = &replica->retiring;
     state->promises_made = 0;
@@ -136,6 +136,7 @@ void retiring_became(struct replica *replica)
     state->series_head = (struct event_id){0};
     state->is_held = false;
     version_vector_clear(&state->legacy);
+    alarm_clear(&replica->alarms, ALARM_RETIRED, former_actor);
 }
 
 // --- Asking everybody --------------------------------------------------------------------------

@@ -150,6 +150,7 @@ void starting_became(struct replica *replica, uint16_t former_actor)
         (void)push_record(replica, COPY_KEY, 0, NULL, 0);
     }
     alarm_clear(&replica->alarms, ALARM_COPY, former_actor);
+    alarm_clear(&replica->alarms, ALARM_RESTORED, 0);
 }
 
 // --- Comparing ---------------------------------------------------------------------------------

@@ -419,6 +419,13 @@ static void join_halfway(struct network *network, int node)
     network->nodes[node].wanted = 0;
 }
 
+static void forget_consents(struct network_node *node)
+{
+    while (node->records_count > 0) {
+        free(node->records[--node->records_count].value);
+    }
+}
+
 // The founder forgets its consent and gives the actor to another node, so no member event names it.
 START_TEST(copy_alarm_ends_when_a_newcomer_gets_another_actor)
 {
@@ -428,9 +435,7 @@ START_TEST(copy_alarm_ends_when_a_newcomer_gets_another_actor)
     struct network_node *copy = &network->nodes[2];
     founder->bootstrap = true;
     join_halfway(network, 1);
-    while (founder->records_count > 0) {
-        free(founder->records[--founder->records_count].value);
-    }
+    forget_consents(founder);
     join_halfway(network, 3);
     *copy = *newcomer;
     copy->records_count = 0;
@@ -448,6 +453,36 @@ START_TEST(copy_alarm_ends_when_a_newcomer_gets_another_actor)
     ck_assert(all_produce(network));
     ck_assert_uint_ne(newcomer->actor, copy->actor);
     ck_assert(!has_alarm(network, 1, "copy"));
+    network_free(network);
+}
+END_TEST
+
+// Node 1 returns with a moved directory. Its actor has gone to node 3, which was retired since.
+START_TEST(alarms_of_a_former_actor_end)
+{
+    struct network *network = network_new(4, test_seed(), false);
+    network->nodes[0].bootstrap = true;
+    join_halfway(network, 1);
+    forget_consents(&network->nodes[0]);
+    join_halfway(network, 3);
+    network_start(network, 0);
+    network_start(network, 2);
+    network_start(network, 3);
+    ck_assert(network_run_until(network, all_produce, 20000));
+    network_stop(network, 3);
+    struct replica_event retire = {.kind = REPLICA_COMMAND,
+                                   .command = {.token = 1, .kind = COMMAND_RETIRE, .actor = 3}};
+    network_step(network, 0, &retire);
+    network_run(network, 5000);
+    ck_assert(network->nodes[0].has_answer && network->nodes[0].answer == 0);
+    network_stop(network, 2); // without its consent the newcomer gets no other actor
+    network->nodes[1].is_restored = true;
+    network_start(network, 1);
+    network_run(network, 5000);
+    network_start(network, 2);
+    ck_assert(network_run_until(network, all_produce, 20000));
+    ck_assert_uint_ne(network->nodes[1].actor, 3);
+    ck_assert(!has_alarm(network, 1, _i == 0 ? "restored" : "retired"));
     network_free(network);
 }
 END_TEST
@@ -717,6 +752,7 @@ int main(void)
     suite_add(suite, node_that_lost_its_table_of_members_is_no_founder);
     suite_add(suite, restored_directory_is_a_copy_and_takes_its_events_back);
     suite_add(suite, copy_that_is_stopped_is_forgotten);
+    suite_add_loop(suite, alarms_of_a_former_actor_end, 0, 2);
     suite_add(suite, copy_alarm_ends_when_a_newcomer_gets_another_actor);
     suite_add(suite, copy_with_more_starts_than_its_original_stays_a_copy);
     suite_add(suite, rescue_calls_no_strand_intact_before_it_is_compared);
