@@ -132,7 +132,7 @@ static bool is_taken_at(const struct machine *machine, uint16_t actor,
     struct world *world = machine->world;
     for (uint32_t i = 0; i < world->removals.removals_count; i++) {
         const struct known_removal *known = &world->removals.removals[i];
-        bool is_held = !needs_erasure && known->held_ns[machine->index] > 0;
+        bool is_held = known->held_ns[machine->index] > 0;
         if ((!needs_erasure || known->removal.is_erasure) &&
             known_removal_takes(known, actor, event) && (is_held || !is_lost(world, known))) {
             return true;
