@@ -7,6 +7,7 @@
 #include "proto/base/limits.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
+#include "server/cluster/cluster_state.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 
@@ -268,6 +269,24 @@ void admin_order(struct admin *admin, enum cluster_request_kind which, uint16_t 
                  unsigned machine)
 {
     put(admin, (struct order){.which = which, .actor = actor, .machine = machine});
+}
+
+void admin_give_up_tails(struct admin *admin, const struct machine *machine, uint16_t except)
+{
+    struct world *world = admin->world;
+    const struct replica *replica = machine->is_up ? machine->service->cluster->replica : NULL;
+    for (uint32_t i = 0; replica && i < replica_members_count(replica); i++) {
+        struct replica_member member;
+        replica_member_at(replica, i, &member);
+        const struct history_strand *strand = history_strand(&world->history, member.actor);
+        // The replica learns of a commit only in its next turn.
+        uint64_t held = version_vector_get(&machine->store->published.vector, member.actor);
+        if (member.state == MEMBER_GONE && held < member.seal && strand->is_lossy &&
+            member.actor != except) {
+            world_trace(world, "lost", member.actor, held + 1, member.seal);
+            admin_order_lost(admin, member.actor, held + 1, member.seal, UINT32_MAX);
+        }
+    }
 }
 
 void admin_repeat_lost_retirements(struct admin *admin)

@@ -25,6 +25,10 @@ void admin_order(struct admin *admin, enum cluster_request_kind which, uint16_t 
 // asks.
 void admin_repeat_lost_retirements(struct admin *admin);
 
+// A retired member's disk may have been lost with the end of its strand. Gives up each such range
+// that the machine lacks, as its alarm sealed_tail advises, but none of the actor `except`.
+void admin_give_up_tails(struct admin *admin, const struct machine *machine, uint16_t except);
+
 // Everything that was ordered is done.
 // Whether it is ordered, and not known to be done: members may be fenced, each where it was.
 bool admin_is_retiring(const struct admin *admin, uint16_t actor);

@@ -133,25 +133,6 @@ static bool come_to_order(struct world *world)
     return !world->violation.check;
 }
 
-// The disk of one that was retired may have taken with it the end of its strand, up to the seal:
-// what the alarm says is done.
-static void give_up_tails(struct world *world)
-{
-    const struct machine *machine = world->machines[0];
-    const struct replica *replica = machine->is_up ? machine->service->cluster->replica : NULL;
-    for (uint32_t i = 0; replica && i < replica_members_count(replica); i++) {
-        struct replica_member member;
-        replica_member_at(replica, i, &member);
-        const struct history_strand *strand = history_strand(&world->history, member.actor);
-        // The replica learns of a commit only in its next turn.
-        uint64_t held = version_vector_get(&machine->store->published.vector, member.actor);
-        if (member.state == MEMBER_GONE && held < member.seal && strand->is_lossy) {
-            world_trace(world, "lost", member.actor, held + 1, member.seal);
-            admin_order_lost(world->admin, member.actor, held + 1, member.seal, UINT32_MAX);
-        }
-    }
-}
-
 // A founder that has admitted nobody yet waits at each start for its peers, which might know more
 // of it than its disk does.
 static bool is_founder_alone(const struct world *world)
@@ -272,7 +253,7 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
         !converge(world, &again_ms)) {
         return false;
     }
-    give_up_tails(world);
+    admin_give_up_tails(world->admin, world->machines[0], 0);
     if (!come_to_order(world)) {
         return false;
     }

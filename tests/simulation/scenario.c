@@ -32,6 +32,7 @@ struct scenario {
     void (*step)(struct scenario *scenario);
     struct machine *victim;
     struct machine *other;
+    uint16_t retired;  // the victim's actor
     bool stays_away;   // the victim, after its retirement
     uint64_t frontier; // as it was, or must be by now
     uint64_t leapt_to;
@@ -523,7 +524,10 @@ static void retire_passed(struct scenario *scenario)
             scenario->frontier = held < scenario->frontier ? held : scenario->frontier;
         }
     }
-    if (!are_well) {
+    if (are_well) { // an earlier victim may have lost its disk before its retirement was answered
+        admin_give_up_tails(world->admin, scenario->other, scenario->retired);
+    }
+    if (!are_well || !admin_is_idle(world->admin)) {
         next_step(scenario, retire_passed, SEALED_MS);
         return;
     }
@@ -579,6 +583,7 @@ static void retire_order(struct scenario *scenario)
     uint16_t actor = victim->identity.actor;
     world_trace(world, "given up", victim->index, actor, 0);
     victim->is_given_up = true;
+    scenario->retired = actor;
     history_strand(&world->history, actor)->is_lossy = true;
     for (unsigned i = 0; i < world->consumers_count; i++) {
         consumer_leave(world->consumers[i], victim->index);
