@@ -24,7 +24,7 @@ foreach name : tidy_tests
     python,
     args: files('test_' + name + '.py'),
     protocol: 'tap',
-    suite: 'tidy',
+    suite: name in ['javascript', 'python'] ? 'lint' : 'tidy',
     timeout: 300,
   )
 endforeach

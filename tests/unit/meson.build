@@ -636,7 +636,8 @@ foreach block, tests : unit_tests
       dependencies: tests['dependencies'] + [check],
       include_directories: root_include,
       link_whole: shared,
-      override_options: unit_options,
+      override_options: ['optimization=0'], # optimising a test takes longer than running it
+      c_args: '-U_FORTIFY_SOURCE', # which needs optimisation
     )
     test(
       path,

@@ -197,7 +197,7 @@ END_TEST
 // Stores three requests, and damages the chunk of the second before the index has it.
 static struct stored_request *commit_damaged(struct world *world, struct buffer *copy_out)
 {
-    uint8_t bytes[EVENT_ID_KEY_LENGTH];
+    uint8_t bytes[EVENT_ID_KEY_LENGTH] = {0};
     struct bytes key = bytes_of(bytes, sizeof bytes);
     commit_keyed(world, 1);
     struct stored_request *request = commit_keyed(world, 1);

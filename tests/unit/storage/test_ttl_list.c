@@ -192,7 +192,7 @@ END_TEST
 
 START_TEST(the_events_of_a_damaged_chunk_expire_after_its_repair)
 {
-    uint8_t key[EVENT_ID_KEY_LENGTH];
+    uint8_t key[EVENT_ID_KEY_LENGTH] = {0};
     struct bytes damaged = bytes_of(key, sizeof key);
     setup(1);
     event_id_encode_key(produce("/a/1", 10), key);
