@@ -257,8 +257,9 @@ static void take_events(struct visitor *visitor, const struct reply *reply)
     }
     buffer_deinit(&scratch);
     if (machine->is_up && machine->life == visitor->client.life) {
+        struct instant sent_at = world_after(world, -network_delay_ns(&visitor->client.endpoint));
         access_book_check(world->access, machine, visitor->token ? visitor->token->hash : NULL,
-                          names, world->schedule.now);
+                          names, sent_at);
     }
 }
 
