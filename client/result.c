@@ -73,6 +73,7 @@ static void fill_status(struct asked *asked)
         .has_user_counts = status->has_user_counts,
         .user_events = status->user_events,
         .user_namespaces = status->user_namespaces,
+        .missing_removals = view(status->missing_removals),
     };
     asked->result.status = &asked->status;
 }

@@ -72,7 +72,8 @@ void anew_start(struct replica *replica)
 static bool is_free(const struct replica *replica, uint16_t actor)
 {
     return actor != 0 && !membership_of_actor(&replica->members, actor) &&
-           version_vector_get(&replica->held, actor) == 0;
+           version_vector_get(&replica->held, actor) == 0 &&
+           version_vector_get(&replica->config.missing_removals, actor) == 0;
 }
 
 bool replica_may_begin(const struct replica *replica, struct reason *why)
@@ -158,7 +159,7 @@ static bool is_left(const struct replica *replica, uint32_t actor)
     const struct member *member = membership_of_actor(&replica->members, (uint16_t)actor);
     uint64_t held = version_vector_get(&replica->held, (uint16_t)actor);
     bool is_done = member && member->is_retired && held >= member->seal;
-    return (member || held > 0) && actor != replica->actor && !is_done &&
+    return !is_free(replica, (uint16_t)actor) && actor != replica->actor && !is_done &&
            !IS_PLANTED(PLANTED_FORMER_MEMBERS_STAY);
 }
 

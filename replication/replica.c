@@ -49,7 +49,8 @@ int replica_new(const struct replica_config *config, struct replica **replica_ou
     replica->forking.due = INSTANT_NEVER;
     replica->verifying.due = INSTANT_NEVER;
     series_init(replica);
-    int err = 0;
+    replica->config.missing_removals = (struct version_vector){0};
+    int err = version_vector_copy(&replica->config.missing_removals, &config->missing_removals);
     for (uint32_t i = 0; err == 0 && i < config->heads_count; i++) {
         const struct strand_head *head = &config->heads[i];
         err = strands_set(&replica->held, &replica->hashes, &replica->hashes_capacity, head->actor,
@@ -71,6 +72,7 @@ void replica_free(struct replica *replica)
     for (uint32_t i = 0; i < replica->links_count; i++) {
         link_deinit(&replica->links[i]);
     }
+    version_vector_deinit(&replica->config.missing_removals);
     round_close(&replica->joining.admission.round);
     round_close(&replica->starting.round);
     round_close(&replica->retiring.retirement.round);

@@ -66,6 +66,7 @@ struct replica_config {
     // What the log holds.
     const struct strand_head *heads;
     uint32_t heads_count;
+    struct version_vector missing_removals; // see store_missing_removals; the replica copies it
     uint64_t clock; // highest counter issued or stored; after an unclean stop, what was leased
 
     // The directory may be older than what this node has issued.

@@ -88,6 +88,7 @@ static int submit_batch(struct backup_intake *intake, struct backup_batch *batch
                         struct reason *reason)
 {
     batch->append.bytes = buffer_bytes(&batch->chunks);
+    batch->append.removals = &intake->list.missing;
     intake->in_flight += batch->chunks.length;
     store_append(intake->port, &batch->append);
     return wait_for_room(intake, IN_FLIGHT_BYTES_MAX, reason);

@@ -497,6 +497,7 @@ void service_free(struct service *service)
     access_unref(service->access);
     free(service->signatures);
     buffer_deinit(&service->alarms);
+    buffer_deinit(&service->missing_removals);
     free(service->compress_state);
     node_return_counters(service->counters);
     free(service);

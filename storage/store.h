@@ -122,6 +122,10 @@ bool store_port_list_removed(struct store_port *port, const struct filter *filte
 int store_port_account_all(struct store_port *port, struct accounted *accounted,
                            uint64_t *serial_out) MUST_CHECK;
 
+// Raises `missing` to cover the removals that may have made holes of this log, and that have not
+// arrived or lie in a lost range. ERR_MEMORY.
+int store_missing_removals(struct store *store, struct version_vector *missing) MUST_CHECK;
+
 // Returns a serial up to which a reader that has accounted for these removals needs no report.
 uint64_t store_port_accounted_serial(struct store_port *port, const struct accounted *accounted);
 

@@ -4,6 +4,7 @@
 // Events may be removed while the backup runs, by a removal that is newer than the backup's cursor.
 // A node that is restored without that removal could not tell its consumers about the holes. So
 // after a round that brought holes, another round fetches the events that the node got meanwhile.
+// The node itself may have got holes before their removals. The list names those as missing.
 
 #include "client-cli/transfer/backup_fetch.h"
 
@@ -214,6 +215,10 @@ int backup_source_ask(struct backup_source *source, const struct cli *cli, struc
     source->format = status->format;
     source->log_bytes = status->log_bytes;
     err = version_vector_parse(bytes_of_text(cursor), &source->cursor, &reason);
+    if (err == 0 && status->missing_removals.length > 0) {
+        err = version_vector_parse(bytes_from(status->missing_removals), &source->missing_removals,
+                                   &reason);
+    }
     if (err != 0) {
         cli_say("%s", reason.text);
     }
@@ -223,6 +228,16 @@ int backup_source_ask(struct backup_source *source, const struct cli *cli, struc
 void backup_source_deinit(struct backup_source *source)
 {
     version_vector_deinit(&source->cursor);
+    version_vector_deinit(&source->missing_removals);
+}
+
+static int update_missing(struct backup_fetch *fetch, const struct backup_source *source)
+{
+    int err = backup_list_update_missing(fetch->list, &source->missing_removals);
+    if (err != 0) {
+        cli_say("%s", err_text(err));
+    }
+    return cli_status(err);
 }
 
 static int fetch_round(struct backup_fetch *fetch, const struct backup_source *source,
@@ -235,9 +250,10 @@ static int fetch_round(struct backup_fetch *fetch, const struct backup_source *s
     }
     fetch->list->node = source->node;
     fetch->has_holes = false;
-    int status = fetch_vector(fetch, &source->cursor, is_partial_out);
+    int status = update_missing(fetch, source); // a long round saves its list on the way
+    status = status ? status : fetch_vector(fetch, &source->cursor, is_partial_out);
     progress_clear(&fetch->progress);
-    return status;
+    return status ? status : update_missing(fetch, source);
 }
 
 static int fetch_next_round(struct backup_fetch *fetch, bool *is_partial_out)
@@ -245,6 +261,24 @@ static int fetch_next_round(struct backup_fetch *fetch, bool *is_partial_out)
     struct backup_source source;
     int status = backup_source_ask(&source, fetch->cli, fetch->weir);
     status = status ? status : fetch_round(fetch, &source, is_partial_out);
+    backup_source_deinit(&source);
+    return status;
+}
+
+// No round follows the last holes, so any event that the backup lacks may be their removal.
+static int note_rest_as_missing(struct backup_fetch *fetch)
+{
+    struct backup_source source;
+    int status = backup_source_ask(&source, fetch->cli, fetch->weir);
+    for (uint32_t i = 0; status == 0 && i < source.cursor.count; i++) {
+        const struct version_entry *end = &source.cursor.entries[i];
+        if (held_up_to(fetch, end->actor) < end->counter &&
+            version_vector_raise(&source.missing_removals, end->actor, end->counter)) {
+            cli_say("%s", err_text(ERR_MEMORY));
+            status = cli_status(ERR_MEMORY);
+        }
+    }
+    status = status ? status : update_missing(fetch, &source);
     backup_source_deinit(&source);
     return status;
 }
@@ -261,11 +295,14 @@ int backup_fetch_all(struct backup_fetch *fetch, const struct backup_source *sou
     for (int round = 1; status == 0 && fetch->has_holes && !*is_partial_out; round++) {
         if (round == ROUNDS_MAX) {
             cli_say("events are removed faster than the backup follows, so a node that is restored "
-                    "from it may not tell consumers about the newest removals. The next run "
-                    "adds them");
+                    "from it tells all consumers that events may be gone. The next run adds the "
+                    "newest removals");
             break;
         }
         status = fetch_next_round(fetch, is_partial_out);
+    }
+    if (status == 0 && fetch->has_holes) {
+        status = note_rest_as_missing(fetch);
     }
     buffer_deinit(&fetch->cut);
     return status;

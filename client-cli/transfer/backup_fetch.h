@@ -14,6 +14,7 @@ struct backup_source {
     uint32_t format;
     uint64_t log_bytes;
     struct version_vector cursor;
+    struct version_vector missing_removals;
 };
 
 // Asks the node. Returns 0, or says why it cannot be saved and returns the exit status. The caller

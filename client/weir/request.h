@@ -169,6 +169,9 @@ struct weir_node_status {
     bool has_user_counts; // false: the node is too old to count them, or the token may not see them
     uint64_t user_events; // `events` and `namespaces` without weir's own
     uint64_t user_namespaces;
+    // Usually empty. Otherwise the node lacks removed events, and the removals that took them: this
+    // cursor covers those removals.
+    struct weir_bytes missing_removals;
 };
 
 struct weir_cluster_status {

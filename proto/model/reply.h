@@ -169,6 +169,7 @@ struct reply_status {
     bool has_user_counts; // false: the node is too old to count them, or the token may not see them
     uint64_t user_events; // `events` and `namespaces` without weir's own
     uint64_t user_namespaces;
+    struct bytes missing_removals; // a cursor as text, or empty; only with `has_user_counts`
 };
 
 struct reply_cluster {

@@ -30,6 +30,7 @@ void backup_list_deinit(struct backup_list *list)
     free(list->files);
     free(list->held);
     free(list->lost);
+    version_vector_deinit(&list->missing);
     *list = (struct backup_list){0};
 }
 
@@ -116,6 +117,29 @@ int backup_list_lose(struct backup_list *list, const struct backup_lost *lost)
     return 0;
 }
 
+static bool holds_all_up_to(const struct backup_list *list, struct version_entry end)
+{
+    for (uint32_t i = 0; i < list->lost_count; i++) {
+        if (list->lost[i].actor == end.actor && list->lost[i].first <= end.counter) {
+            return false;
+        }
+    }
+    const struct backup_held *held = backup_list_find(list, end.actor);
+    return held && held->last >= end.counter;
+}
+
+int backup_list_update_missing(struct backup_list *list, const struct version_vector *lacking)
+{
+    int err = version_vector_merge(&list->missing, lacking);
+    for (uint32_t i = list->missing.count; !err && i > 0; i--) {
+        const struct version_entry entry = list->missing.entries[i - 1];
+        if (holds_all_up_to(list, entry)) {
+            err = version_vector_set(&list->missing, entry.actor, 0);
+        }
+    }
+    return err;
+}
+
 int backup_list_copy(const struct backup_list *from, struct backup_list *to)
 {
     struct backup_list copy = *from;
@@ -123,7 +147,8 @@ int backup_list_copy(const struct backup_list *from, struct backup_list *to)
     copy.held = NULL;
     copy.lost = NULL;
     copy.files_count = copy.held_count = copy.lost_count = 0;
-    int err = 0;
+    copy.missing = (struct version_vector){0};
+    int err = version_vector_copy(&copy.missing, &from->missing);
     for (uint32_t i = 0; !err && i < from->files_count; i++) {
         err = backup_list_add_file(&copy, from->files[i].number, from->files[i].length);
     }
@@ -204,6 +229,10 @@ int backup_list_format(const struct backup_list *list, struct buffer *out)
         err = append_line(out, "lost %u %" PRIu64 " %" PRIu64 " " HASH_FORMAT "\n", lost->actor,
                           lost->first, lost->last, HASH_VALUES(lost->hash));
     }
+    for (uint32_t i = 0; !err && i < list->missing.count; i++) {
+        const struct version_entry *entry = &list->missing.entries[i];
+        err = append_line(out, "missing %u %" PRIu64 "\n", entry->actor, entry->counter);
+    }
     uint64_t check = err ? 0 : hash64(bytes_of(out->data + start, out->length - start));
     err = err ? err : append_line(out, CHECK "%016" PRIx64 "\n", check);
     if (err) {
@@ -279,6 +308,16 @@ static int take_lost(struct backup_list *list, char *const *words)
     return backup_list_lose(list, &lost);
 }
 
+static int take_missing(struct backup_list *list, char *const *words)
+{
+    uint16_t actor;
+    uint64_t counter;
+    if (!parse_actor(words[1], &actor) || !parse_number(words[2], 1, COUNTER_MAX, &counter)) {
+        return ERR_CORRUPT;
+    }
+    return version_vector_set(&list->missing, actor, counter);
+}
+
 // Cuts the line at its blanks, and returns how many words there are.
 static size_t split_words(char *line, char *words[WORDS_MAX])
 {
@@ -315,6 +354,9 @@ static int take_line(struct backup_list *list, char *line)
     }
     if (count == 3 && strcmp(words[0], "file") == 0) {
         return take_file(list, words);
+    }
+    if (count == 3 && strcmp(words[0], "missing") == 0) {
+        return take_missing(list, words);
     }
     if (count == 4 && strcmp(words[0], "held") == 0) {
         return take_held(list, words);

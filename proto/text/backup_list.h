@@ -9,10 +9,11 @@
 //    file 1 1073741824                                        000001.chunks, and its length
 //    held 3 81210 8f14e45fceea167a5a36dedd4bea2543            actor, last counter, hash
 //    lost 3 4001 4064 c9f0f895fb98ab9159f51fd0297e236d        actor, first, last, hash
+//    missing 2 90412                                          actor, counter: see `missing` below
 //    check 45c48cce2e2d7fbd                                   XXH3-64 of everything before it
 //
 // A hash is that of the header of the chunk that ends there: the next chunk of the actor names it.
-// Files stand in the order of their numbers; `held` and `lost` are sorted.
+// Files stand in the order of their numbers; `held`, `lost` and `missing` are sorted.
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -20,6 +21,7 @@
 #include "proto/base/limits.h"
 #include "proto/model/format.h"
 #include "proto/model/uuid.h"
+#include "proto/model/version_vector.h"
 
 #define BACKUP_LIST_NAME "backup"
 
@@ -60,6 +62,9 @@ struct backup_list {
     uint32_t held_count;
     struct backup_lost *lost;
     uint32_t lost_count;
+    // Covers the removals that may have made holes in the backup, and that the backup lacks. A
+    // restored node waits for them, or tells its consumers that events may be gone.
+    struct version_vector missing;
 };
 
 void backup_list_deinit(struct backup_list *list);
@@ -69,6 +74,11 @@ int backup_list_add_file(struct backup_list *list, uint32_t number, uint64_t len
 // Says where the strand of an actor ends now. ERR_MEMORY.
 int backup_list_hold(struct backup_list *list, const struct backup_held *held) MUST_CHECK;
 int backup_list_lose(struct backup_list *list, const struct backup_lost *lost) MUST_CHECK;
+
+// Adds the removals that a node lacks to `missing`, and drops those that the backup has by now.
+// ERR_MEMORY.
+int backup_list_update_missing(struct backup_list *list,
+                               const struct version_vector *lacking) MUST_CHECK;
 
 // Where the strand of the actor ends, or NULL.
 const struct backup_held *backup_list_find(const struct backup_list *list, uint16_t actor);

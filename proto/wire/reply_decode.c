@@ -111,6 +111,7 @@ static void unpack_status(struct unpack *unpack, struct reply_status *status)
     status->has_user_counts = false;
     status->user_events = 0;
     status->user_namespaces = 0;
+    status->missing_removals = (struct bytes){0};
 }
 
 static void unpack_status_tail(struct unpack *unpack, struct reply_status *status)
@@ -126,6 +127,10 @@ static void unpack_status_tail(struct unpack *unpack, struct reply_status *statu
         more -= 2;
         if (more >= 1) {
             status->format = unpack_u32(unpack, "format");
+            more--;
+        }
+        if (more >= 1) {
+            status->missing_removals = unpack_text(unpack, "missing removals");
             more--;
         }
     }

@@ -84,6 +84,7 @@ static void pack_status(struct pack *pack, const struct reply *reply, struct buf
     bool has_format = has_log || status->format != 0;
     // `weir backup` of 0.3.0 refuses a format above 2, although it copies those chunks correctly.
     bool has_later_format = status->has_user_counts && status->format > FORMAT_NUMBERED;
+    bool has_missing = status->has_user_counts && status->missing_removals.length > 0;
     pack_front(pack, reply, 16 + has_format + has_log, out);
     pack_text(pack, status->version);
     pack_uint(pack, status->uptime_ms);
@@ -105,7 +106,7 @@ static void pack_status(struct pack *pack, const struct reply *reply, struct buf
         pack_uint(pack, has_later_format ? FORMAT_NUMBERED : status->format);
     }
     if (has_log) {
-        pack_array(pack, status->has_user_counts ? 5 + has_later_format : 3);
+        pack_array(pack, has_missing ? 7 : status->has_user_counts ? 5U + has_later_format : 3);
         pack_uint(pack, status->log_bytes);
         pack_uint(pack, status->removals_pending);
         pack_uint(pack, status->compaction_bytes);
@@ -114,8 +115,11 @@ static void pack_status(struct pack *pack, const struct reply *reply, struct buf
         pack_uint(pack, status->user_events);
         pack_uint(pack, status->user_namespaces);
     }
-    if (has_later_format) {
+    if (has_later_format || has_missing) {
         pack_uint(pack, status->format);
+    }
+    if (has_missing) {
+        pack_text(pack, status->missing_removals);
     }
 }
 

@@ -482,7 +482,9 @@ static int make_replica(struct cluster *cluster, const struct cluster_config *fr
     config.heads_count = count;
     // The founder must name the former cluster even before it has stored the events that do.
     int err = node_add_former(cluster->node, &from->former, UINT64_MAX);
+    err = err ? err : store_missing_removals(cluster->node->store, &config.missing_removals);
     err = err ? err : replica_new(&config, &cluster->replica);
+    version_vector_deinit(&config.missing_removals);
     free(heads);
     return err;
 }

@@ -87,6 +87,7 @@ struct service {
     void *compress_state; // NULL: bodies stay plain
     struct version_vector parents;
     struct buffer alarms;
+    struct buffer missing_removals;
 };
 
 // The node's vector as cursor; the view stays valid until the next turn.

@@ -9,6 +9,19 @@
 #include "server/session/service.h"
 #include "server/session/service_state.h"
 
+// Without memory, the text is no cursor, so that a backup fails instead of assuming none.
+static struct bytes format_missing_removals(struct service *service)
+{
+    struct version_vector missing = {0};
+    buffer_clear(&service->missing_removals);
+    int err = store_missing_removals(service->node->store, &missing);
+    if (err == 0 && missing.count > 0) {
+        err = version_vector_format(&missing, &service->missing_removals);
+    }
+    version_vector_deinit(&missing);
+    return err ? bytes_of_text(err_text(err)) : buffer_bytes(&service->missing_removals);
+}
+
 void status_fill(struct service *service, bool is_whole, struct reply_status *status_out)
 {
     const struct node *node = service->node;
@@ -37,6 +50,7 @@ void status_fill(struct service *service, bool is_whole, struct reply_status *st
     status_out->has_user_counts = true;
     status_out->user_events = store.user_events;
     status_out->user_namespaces = store.user_namespaces;
+    status_out->missing_removals = format_missing_removals(service);
     status_out->connections = node_connections(node);
     status_out->subscriptions = node_subscriptions(node);
     struct store_usage usage = store_measure_usage(node->store);

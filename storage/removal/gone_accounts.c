@@ -16,6 +16,23 @@ int store_port_account_all(struct store_port *port, struct accounted *accounted,
     return has_failed ? ERR_MEMORY : 0;
 }
 
+int store_missing_removals(struct store *store, struct version_vector *missing)
+{
+    const struct gone_state *state = &store->gone->state;
+    pthread_rwlock_rdlock(&store->gone->lock);
+    int err = version_vector_merge(missing, &state->needed);
+    for (uint32_t i = 0; !err && state->doubted.count > 0 && i < state->skipped_lasts.count; i++) {
+        const struct version_entry *last = &state->skipped_lasts.entries[i];
+        uint64_t removal = version_vector_get(&state->ids, last->actor);
+        if (removal >= version_vector_get(&state->skipped_firsts, last->actor)) {
+            err = version_vector_raise(missing, last->actor,
+                                       removal < last->counter ? removal : last->counter);
+        }
+    }
+    pthread_rwlock_unlock(&store->gone->lock);
+    return err;
+}
+
 uint64_t store_port_accounted_serial(struct store_port *port, const struct accounted *accounted)
 {
     struct gone *gone = port->store->gone;

@@ -11,9 +11,11 @@ import os
 import pathlib
 import random
 import sys
+import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Cluster
+from backups import run_restore
+from cluster import Cluster, damage_tables
 from http_requests import ask, post
 from readers import GONE, FileReader, LinesReader, Readers
 from released import Programs
@@ -348,6 +350,22 @@ def readers_and_workers_go_on_at_a_node_that_catches_up_after_a_restart(folder):
     check_catching_up(folder, lambda node: node.stop(), lambda node: node.start())
 
 
+def cut_off_between_hole_and_removal(cluster):
+    """Node 3 gets a hole in /a/user and the event "2" in /a/kept, but not the removal."""
+    cluster.proxy.part([1, 2], [3])
+    cluster[1].produce("/a/user", "removed")
+    [last] = cluster[1].produce("/a/kept", "2", options=("--replicas", "2"))
+    produce_ballast(cluster[2], 32)
+    removing = ("rm", "--yes", "--now", "--namespace", "/a/user", "--output", "json")
+    removal = cluster[2].weir(*removing, status=9).json_lines()[0]["removal"]
+    cluster[1].weir("rm", "--wait", removal)
+    for number in (1, 2):
+        cluster.proxy.rule(number, 3, bytes_per_second=200_000)
+    cluster.proxy.rejoin()
+    wait_until(lambda: has_event(cluster[3], last), "the event after the hole", 30)
+    cluster.proxy.part([1, 2], [3])
+
+
 @slow_test
 def a_node_that_is_cut_off_before_a_removal_arrives_answers_503(folder):
     with Cluster(folder, 3) as cluster:
@@ -356,18 +374,7 @@ def a_node_that_is_cut_off_before_a_removal_arrives_answers_503(folder):
         write(cluster, 1, "/a/kept", "1")
         readers.expect(node, ["1"])
         losers.expect(node, ["1"])
-        cluster.proxy.part([1, 2], [3])
-        cluster[1].produce("/a/user", "removed")
-        [last] = cluster[1].produce("/a/kept", "2", options=("--replicas", "2"))
-        produce_ballast(cluster[2], 32)
-        removing = ("rm", "--yes", "--now", "--namespace", "/a/user", "--output", "json")
-        removal = cluster[2].weir(*removing, status=9).json_lines()[0]["removal"]
-        cluster[1].weir("rm", "--wait", removal)
-        for number in (1, 2):
-            cluster.proxy.rule(number, 3, bytes_per_second=200_000)
-        cluster.proxy.rejoin()
-        wait_until(lambda: has_event(node, last), "the event after the hole", 30)
-        cluster.proxy.part([1, 2], [3])
+        cut_off_between_hole_and_removal(cluster)
         target = f"/events?namespace=/a/kept&from={readers.all[0].cursor}"
         for step in (lambda: None, node.restart):
             step()
@@ -379,6 +386,52 @@ def a_node_that_is_cut_off_before_a_removal_arrives_answers_503(folder):
         settle(cluster)
         readers.expect(node, ["2"])
         losers.expect(node, GONE)
+
+
+def restored_notices(folder, location, subscription):
+    restored = Server(tempfile.mkdtemp(dir=folder), start=False)
+    run_restore(location, restored.data)
+    jobs, notices = take_jobs(restored.start(), subscription, 1)
+    restored.stop()
+    expect_equal(jobs, ["2"], "the jobs")
+    return notices
+
+
+@test
+def workers_are_told_after_a_restore_that_ends_at_damage_before_the_removal(folder):
+    node, backup = Server(folder, env={"WEIR_COMPRESSION": "none"}), os.path.join(folder, "backup")
+    node.weir("subscriptions", "create", "losers", "-n", "/a/*", "--from", "beginning")
+    node.produce("/a/user", "removed")
+    node.produce("/a/kept", "2")
+    produce_ballast(node, 8)
+    remove(node, "/a/user", "--now")
+    node.restart()
+    node.stop()
+    damage_tables(os.path.join(node.data, "log"))
+    node.start().weir("backup", backup, status=1)
+    expect(restored_notices(folder, backup, "losers"), "the worker is not told")
+
+
+@slow_test
+def workers_are_told_after_a_restore_that_has_a_hole_without_its_removal(folder):
+    plain, points = os.path.join(folder, "plain"), os.path.join(folder, "points")
+    with Cluster(folder, 3) as cluster:
+        for name, pattern in (("losers", "/a/*"), ("others", "/a/kept")):
+            cluster[1].weir("subscriptions", "create", name, "-n", pattern, "--from", "beginning")
+        settle(cluster)
+        cut_off_between_hole_and_removal(cluster)
+        for arguments in ([plain], [points, "--keep", "1d"]):
+            cluster[3].weir("backup", *arguments, status=9, seconds=60)
+            expect(restored_notices(folder, arguments[0], "losers"), "the worker is not told")
+        cluster.proxy.heal()
+        settle(cluster)
+        for location in (plain, points):
+            wait_until(
+                lambda: cluster[1].weir("backup", location, status=None).status == 0,
+                "a run that reaches all members",
+                60,
+            )
+            expect_equal(restored_notices(folder, location, "others"), [], "notices without a loss")
 
 
 # --- Members of version 0.3.0 --------------------------------------------------------------------

@@ -64,6 +64,10 @@ void backup_take(struct machine *machine, struct backup *backup_out)
         take_strand(machine, (uint16_t)actor, &list, &chunks);
         backup_out->held[actor] = machine->held[actor];
     }
+    struct version_vector lacking = {0};
+    memory_must(store_missing_removals(machine->store, &lacking));
+    memory_must(backup_list_update_missing(&list, &lacking));
+    version_vector_deinit(&lacking);
     memory_must(backup_list_format(&list, &backup_out->stream));
     memory_must(buffer_append(&backup_out->stream, bytes_of_text("\n")));
     memory_must(buffer_append(&backup_out->stream, buffer_bytes(&chunks)));

@@ -719,6 +719,7 @@ struct replica_config network_config(struct network *network, int i,
         .abilities = PEER_ABILITIES & ~node->unread,
         .clock = node->clock,
         .clock_unheard = node->clock_unheard,
+        .missing_removals = node->missing_removals,
         .is_restored = node->is_restored,
         .is_last = node->is_last,
     };

@@ -37,7 +37,8 @@ struct network_node {
     uint64_t runs[RUNS_REMEMBERED_MAX];
     uint32_t runs_count;
     uint64_t clock;
-    uint64_t clock_unheard; // of its next starts, as the two below
+    uint64_t clock_unheard;                 // of its next starts, as the two below
+    struct version_vector missing_removals; // not owned
     bool is_restored;
     bool is_last;
     struct instant deadline;                // the replica's

@@ -98,6 +98,25 @@ START_TEST(backup_founds_a_cluster_whatever_happens)
 }
 END_TEST
 
+// Readers would wait for its removal, and new events of that actor would pass for it.
+START_TEST(actor_that_only_a_missing_removal_names_is_retired)
+{
+    struct network *network = network_with_backup(test_seed());
+    struct network_node *restored = &network->nodes[RESTORED];
+    struct version_entry removal = {.actor = OLD + 1, .counter = 7};
+    restored->missing_removals = (struct version_vector){.entries = &removal, .count = 1};
+    network_start(network, RESTORED);
+    network_run(network, 6000);
+    ck_assert(may_produce(network, RESTORED));
+    ck_assert_uint_gt(restored->actor, removal.actor);
+    struct replica_member member;
+    replica_member_at(restored->replica, OLD, &member);
+    ck_assert_uint_eq(member.actor, removal.actor);
+    ck_assert_int_eq(member.state, MEMBER_GONE);
+    network_free(network);
+}
+END_TEST
+
 // Nobody will bring them. A node that waited for them would wait for ever.
 START_TEST(events_of_a_retired_member_that_the_backup_lacks_are_given_up)
 {
@@ -407,6 +426,7 @@ int main(void)
     Suite *suite = suite_create("joining_anew");
     suite_add(suite, backup_founds_a_cluster_whatever_happens);
     suite_add(suite, events_of_a_retired_member_that_the_backup_lacks_are_given_up);
+    suite_add(suite, actor_that_only_a_missing_removal_names_is_retired);
     suite_add(suite, actor_of_the_backup_is_refused);
     suite_add(suite, backup_joins_its_cluster_and_fetches_the_rest);
     suite_add(suite, backup_with_another_branch_stays_out);

@@ -161,6 +161,36 @@ START_TEST(names_files_by_number)
 }
 END_TEST
 
+START_TEST(names_a_missing_removal_until_it_has_it)
+{
+    struct buffer text = checked(TEXT);
+    struct backup_list list;
+    struct backup_list copy = {0};
+    struct version_vector lacking = {0};
+    ck_assert_int_eq(parse(buffer_bytes(&text), &list), 0);
+    ck_assert_int_eq(version_vector_parse(bytes_of_text("@9.2,4010.3,5.65535"), &lacking, NULL), 0);
+    ck_assert_int_eq(backup_list_update_missing(&list, &lacking), 0);
+    ck_assert_int_eq(backup_list_copy(&list, &copy), 0);
+    backup_list_deinit(&list);
+    buffer_clear(&text);
+    ck_assert_int_eq(backup_list_format(&copy, &text), 0);
+    ck_assert_int_eq(parse(buffer_bytes(&text), &list), 0);
+    ck_assert_uint_eq(list.missing.count, 2);
+    version_vector_clear(&lacking);
+    for (uint64_t last = 8; last <= 9; last++) {
+        const struct backup_held held = {.actor = 2, .last = last};
+        ck_assert_int_eq(backup_list_hold(&list, &held), 0);
+        ck_assert_int_eq(backup_list_update_missing(&list, &lacking), 0);
+        ck_assert_uint_eq(version_vector_get(&list.missing, 2), last == 8 ? 9 : 0);
+        ck_assert_uint_eq(version_vector_get(&list.missing, 3), 4010); // in a lost range
+    }
+    version_vector_deinit(&lacking);
+    backup_list_deinit(&copy);
+    backup_list_deinit(&list);
+    buffer_deinit(&text);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("backup_list");
@@ -170,6 +200,7 @@ int main(void)
     tcase_add_test(tests, notices_every_changed_or_missing_byte);
     tcase_add_test(tests, refuses_what_contradicts_itself);
     tcase_add_test(tests, names_files_by_number);
+    tcase_add_test(tests, names_a_missing_removal_until_it_has_it);
     suite_add_tcase(suite, tests);
     return check_main(suite);
 }

@@ -51,6 +51,7 @@ static struct reply_status reply_status(struct sample *sample)
         status.has_user_counts = true;
         status.user_events = number(sample, 64);
         status.user_namespaces = number(sample, 64);
+        status.missing_removals = bytes_of_text(toss(sample) ? "@7.1,90412.2" : "");
     }
     return status;
 }
