@@ -131,7 +131,8 @@ static void say_why_absent(const struct replica *replica, struct reason *why)
                          "the first numbered produce needs every member, and one cannot be reached "
                          "(weir cluster status names it): start it, or retire it if it is gone for "
                          "good");
-    } else if (admission->round.is_open && !round_is_complete(replica, &admission->round, false)) {
+    } else if (admission->round.is_open && !(is_new && admission->refusal.text[0] != '\0') &&
+               !round_is_complete(replica, &admission->round, false)) {
         round_missing(replica, &admission->round, &missing);
         (void)reason_set(why, 0,
                          "the first numbered produce needs every member, and %s did not answer: "
@@ -188,6 +189,20 @@ static bool say_who_is_full(const struct replica *replica, struct reason *why)
     return true;
 }
 
+// A series may have been admitted in the other history of a rescued node's former actor. The node
+// fetches that history only after a restart.
+static bool lacks_series_until_restart(const struct replica *replica)
+{
+    const struct rescue *rescue = &replica->forking.rescue;
+    bool has_branch = rescue->actor != 0 && rescue->phase == RESCUE_NOT;
+    for (uint32_t i = 0; has_branch && i < replica->links_count; i++) {
+        if (replica->links[i].voter.series > replica->series.open) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void replica_series_why_not(const struct replica *replica, struct reason *why_out)
 {
     const struct series_state *series = &replica->series;
@@ -200,6 +215,10 @@ void replica_series_why_not(const struct replica *replica, struct reason *why_ou
         (void)reason_set(why_out, 0,
                          "this node has numbered events that the cluster gave up: restart it when "
                          "it raises the alarm stored_again, and use another node until then");
+    } else if (lacks_series_until_restart(replica)) {
+        (void)reason_set(why_out, 0,
+                         "this node was rescued, and does not know the voters yet: restart it, as "
+                         "the alarm forked_strand says, and use another node until then");
     } else if (series->open == 0) {
         say_why_absent(replica, why_out);
     } else if (strand_limit_of(replica, series->open, LIMIT_FORKED)) {

@@ -237,6 +237,26 @@ static bool is_any_down(const struct world *world)
     return false;
 }
 
+// The operator restarts a rescued node early only if its refusal of numbered produces says so.
+static bool restart_for_voters(struct world *world)
+{
+    int64_t converged_ms;
+    bool has_restarted = false;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        struct machine *machine = world->machines[i];
+        struct reason why = {0};
+        if (machine->branch && machine->is_up) {
+            replica_series_why_not(machine->service->cluster->replica, &why);
+        }
+        if (strstr(why.text, "restart it, as the alarm forked_strand says")) {
+            machine_crash(machine, true);
+            machine_start(machine);
+            has_restarted = true;
+        }
+    }
+    return !has_restarted || (world_pass(world, LINKS_SETTLE_MS) && converge(world, &converged_ms));
+}
+
 // Everybody must come to hold the same, and every consumer to have it.
 static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
 {
@@ -254,7 +274,7 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
         return false;
     }
     admin_give_up_tails(world->admin, world->machines[0], 0);
-    if (!come_to_order(world)) {
+    if (!come_to_order(world) || !restart_for_voters(world)) {
         return false;
     }
     check_numbered_is_available(world);
