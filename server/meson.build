@@ -109,6 +109,7 @@ node_sources = files(
   'cluster/peer_queue.c',
   'cluster/reissued_before.c',
   'cluster/reissued_events.c',
+  'cluster/replica_setup.c',
   'durable/attachment_asks.c',
   'durable/attachment_check.c',
   'durable/attachment_heard.c',

@@ -11,7 +11,6 @@
 
 #include "proto/base/planted.h"
 #include "server/cluster/cluster_state.h"
-#include "server/cluster/counter_bound.h"
 #include "server/durable/attachments.h"
 #include "server/durable/groups.h"
 #include "server/numbered/leader.h"
@@ -426,69 +425,6 @@ void cluster_turn(struct cluster *cluster)
 
 // --- Life --------------------------------------------------------------------------------------
 
-static void fill_replica_config(const struct cluster *cluster, const struct cluster_config *from,
-                                struct replica_config *config_out)
-{
-    const struct node_env *env = &cluster->service->env;
-    const struct identity *identity = &from->identity;
-    uint64_t now_ms = env->wall_ms(env->context);
-    *config_out = (struct replica_config){
-        .now = cluster->service->now,
-        .seed = cluster->node->seed,
-        .node = identity->node,
-        .cluster = identity->cluster,
-        .actor = identity->actor,
-        .home = from->home,
-        .former = from->former,
-        .wanted = from->wanted_actor,
-        .run = {.number = identity->run, .random = identity->run_randoms[0]},
-        .run_randoms_count = identity->run_randoms_count,
-        .bootstrap = from->bootstrap,
-        .was_clean = from->was_clean,
-        .is_restored = from->is_restored,
-        .is_last = from->is_last,
-        .has_lost = from->has_lost,
-        .start_wait = duration_ms(from->start_wait_ms),
-        .advertise = from->advertise,
-        .peers = from->peers,
-        .peers_count = from->peers_count,
-        .abilities = PEER_ABILITIES,
-        .clock = store_clock(cluster->node->store),
-        .clock_unheard = counter_bound(store_counters_origin(cluster->node->store), now_ms),
-        .clock_of_oldest = counter_bound(OLDEST_LOG_MS, now_ms),
-    };
-    memcpy(config_out->run_randoms, identity->run_randoms, sizeof config_out->run_randoms);
-    memcpy(config_out->cluster_name, identity->cluster_name, sizeof config_out->cluster_name);
-    if (env->random) {
-        env->random(env->context, (uint8_t *)&config_out->seed, sizeof config_out->seed);
-    }
-}
-
-static int make_replica(struct cluster *cluster, const struct cluster_config *from)
-{
-    struct replica_config config;
-    uint32_t count;
-    const struct strand_end *ends = store_port_ends(cluster->service->port, &count);
-    struct strand_head *heads = calloc(count + 1, sizeof *heads);
-    if (!heads) {
-        return ERR_MEMORY;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        heads[i] = (struct strand_head){
-            .actor = ends[i].actor, .last = ends[i].last, .hash = ends[i].hash};
-    }
-    fill_replica_config(cluster, from, &config);
-    config.heads = heads;
-    config.heads_count = count;
-    // The founder must name the former cluster even before it has stored the events that do.
-    int err = node_add_former(cluster->node, &from->former, UINT64_MAX);
-    err = err ? err : store_missing_removals(cluster->node->store, &config.missing_removals);
-    err = err ? err : replica_new(&config, &cluster->replica);
-    version_vector_deinit(&config.missing_removals);
-    free(heads);
-    return err;
-}
-
 static struct cluster *cluster_make(struct service *service, const struct cluster_config *config)
 {
     struct cluster *cluster = calloc(1, sizeof *cluster);
@@ -532,7 +468,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
         return reason_set(reason, ERR_MEMORY, "out of memory: cannot set up the cluster");
     }
     service->cluster = cluster;
-    int err = make_replica(cluster, config);
+    int err = cluster_make_replica(cluster, config);
     member_waits_init(&cluster->member_waits, service, cluster->replica);
     if (err == 0 && config->admin_token_hash) {
         err = cluster_access_seed(&cluster->access, config->admin_token_hash);

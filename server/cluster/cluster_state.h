@@ -394,6 +394,10 @@ bool cluster_counts_are_ready(const struct cluster *cluster);
 uint16_t cluster_counts_differ_in(const struct cluster *cluster, uint16_t member);
 void cluster_counts_end(struct cluster *cluster);
 
+// --- replica_setup.c ---------------------------------------------------------------------------
+
+int cluster_make_replica(struct cluster *cluster, const struct cluster_config *from) MUST_CHECK;
+
 // --- cluster_look_up.c -------------------------------------------------------------------------
 
 void cluster_look_up(struct cluster *cluster, uint64_t token, struct event_id at);
