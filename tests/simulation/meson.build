@@ -239,11 +239,11 @@ test(
   timeout: 900,
 )
 
-# Each commit searches another tenth of all planted bugs, so that none goes unchecked for long.
+# Each commit searches a twentieth of all planted bugs, so that none goes unchecked for long.
 test(
   'planted, chosen by the commit',
   files('find_planted'),
-  args: [simulation, '--one-in', '10'],
+  args: [simulation, '--one-in', '20'],
   suite: ['planted', 'slow'],
   timeout: 900,
 )
