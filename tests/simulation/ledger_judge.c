@@ -161,6 +161,16 @@ static bool judge_event(struct ledger *ledger, const struct ledger_delivery *del
     return ledger_matches(ledger, event);
 }
 
+// Whether the delivery was on its way while the coordinator's disks were replaced. Those disks do
+// not show what the coordinator knew.
+static bool is_from_former_disks(const struct ledger *ledger,
+                                 const struct ledger_delivery *delivery, int64_t since_ns)
+{
+    const struct machine *coordinator = ledger->world->machines[delivery->coordinator];
+    return coordinator->replaced_ns > 0 && coordinator->replaced_ns >= since_ns &&
+           (!coordinator->is_up || coordinator->life != delivery->life);
+}
+
 // What was acknowledged comes again only from who could not know of it.
 static void judge_again(struct ledger *ledger, const struct ledger_delivery *delivery,
                         const struct ledger_item *item, uint64_t epoch)
@@ -176,7 +186,8 @@ static void judge_again(struct ledger *ledger, const struct ledger_delivery *del
                         "which was acknowledged at that coordinator, without any change");
         return;
     }
-    if (delivery->coordinator == COORDINATOR_UNKNOWN || was_held_up(ledger, delivery, before_ns)) {
+    if (delivery->coordinator == COORDINATOR_UNKNOWN || was_held_up(ledger, delivery, before_ns) ||
+        is_from_former_disks(ledger, delivery, before_ns)) {
         return;
     }
     const struct ledger_record *now = ledger_generation(ledger, delivery->coordinator, INT64_MAX);

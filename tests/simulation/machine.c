@@ -674,6 +674,7 @@ static void media_replace(struct machine *machine, struct disk_medium *log,
     machine->log_medium = log;
     machine->index_medium = index;
     machine->disk_life++;
+    machine->replaced_ns = machine->world->schedule.now.ns;
     machine->observed = 0;
     voting_watch_lose_disk(&machine->world->voting, machine->index);
     branch_drop(machine);

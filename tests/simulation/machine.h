@@ -80,6 +80,7 @@ struct machine {
     struct instant index_rests_until; // nothing is indexed before
     int64_t wall_offset_ms;
     int64_t commit_ns;           // how long a commit takes, about
+    int64_t replaced_ns;         // when its disks were last wiped or put back to a copy; 0: never
     bool crashes_again;          // soon after the next start
     bool is_poisoned;            // its clock is wild
     bool dies_at_save;           // with the next identity that is to be written
