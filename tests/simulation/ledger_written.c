@@ -126,12 +126,17 @@ static void take_record(struct ledger *ledger, struct event_id id, uint32_t chun
     }
 }
 
-// The original may have an old id of its own, but then it was not parked before.
-static bool is_stored_again(struct ledger *ledger, const struct event *copy)
+// The last old id of a new parked copy is the original's id, or else the original's own old id. A
+// copy that is stored again has one more after these, and was judged before.
+static bool is_stored_again(struct ledger *ledger, struct event_id original, struct event_id last)
 {
     struct ledger_place place;
-    return ledger_find(ledger, event_was(copy), &place) &&
-           ledger_item(ledger, place)->parked_ns > 0;
+    if (!ledger_find(ledger, original, &place) || ledger_item(ledger, place)->parked_ns == 0) {
+        return false;
+    }
+    const struct history_strand *strand = history_strand(&ledger->world->history, place.actor);
+    return event_id_compare(last, original) != 0 &&
+           event_id_compare(last, strand->events[place.index].was) != 0;
 }
 
 static void take_parked(struct ledger *ledger, struct event_id id, const struct event *event)
@@ -139,7 +144,7 @@ static void take_parked(struct ledger *ledger, struct event_id id, const struct 
     struct bytes attempts = {0};
     struct bytes rest = event->attributes;
     size_t left = 0;
-    unsigned old_ids = 0; // a copy that is stored again has a second one, and was judged before
+    struct event_id last_old_id = {0};
     memory_must(attributes_begin(&rest, &left));
     for (; left > 0; left--) {
         struct attribute attribute;
@@ -147,9 +152,12 @@ static void take_parked(struct ledger *ledger, struct event_id id, const struct 
         if (bytes_equal(attribute.key, bytes_of_text("attempts"))) {
             attempts = attribute.value;
         }
-        old_ids += bytes_equal(attribute.key, bytes_of_text(PARKED_WAS));
+        if (bytes_equal(attribute.key, bytes_of_text(PARKED_WAS)) &&
+            attribute.value.length == EVENT_ID_KEY_LENGTH) {
+            last_old_id = event_id_decode_key(attribute.value.data);
+        }
     }
-    if (old_ids < 2 || !is_stored_again(ledger, event)) {
+    if (!is_stored_again(ledger, event_was(event), last_old_id)) {
         ledger_judge_parked(ledger, id, event_was(event), attempts);
     }
 }
