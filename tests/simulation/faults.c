@@ -413,14 +413,15 @@ static bool is_walked(const struct machine *machine, uint16_t actor, uint32_t ch
     return bytes < machine->world->options.walk_bytes / 2;
 }
 
-// Tells the series book of the chunks that no other machine has.
+// Tells the series book of the chunks that no other member has. A seal asks no newcomer.
 static void tear_only_copies(const struct machine *machine, uint16_t series)
 {
     struct world *world = machine->world;
     uint32_t shared = 0;
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *other = world->machines[i];
-        if (other != machine && series < other->held_capacity && other->held[series] > shared) {
+        if (other != machine && other->identity.actor != 0 && series < other->held_capacity &&
+            other->held[series] > shared) {
             shared = other->held[series];
         }
     }
