@@ -124,7 +124,7 @@ struct reply_version {
     bool is_plain;         // the namespace has events, and none was ever numbered
     uint64_t from_number;  // has_range: the first number at or after `from`, or the version + 1
     uint64_t until_number; // the same for `until`
-    uint64_t last_number;  // has_range: the numbers above it and below `until_number` are deleted
+    uint64_t last_number;  // has_range: no event of the range has a higher number
     uint64_t gone_serial;  // the lookup knew the removals up to this serial
 };
 

@@ -97,8 +97,11 @@ void version_lookup_answer(const struct version_lookup *lookup, struct reply_ver
     if (range) {
         answer.from_number = range[0].is_found ? range[0].row.number : answer.version + 1;
         answer.until_number = range[1].is_found ? range[1].row.number : answer.version + 1;
-        const struct gap *gap = gaps_find(&lookup->trimmed.gaps, answer.until_number - 1);
-        answer.last_number = (gap ? gap->first : answer.until_number) - 1;
+        // The newest trim may have replaced events of the range by others that have no rows yet.
+        bool may_go_on = range[0].is_found && !range[1].is_found && last->trimmed;
+        uint64_t end = may_go_on ? last->trimmed->version : answer.until_number - 1;
+        const struct gap *gap = gaps_find(&lookup->trimmed.gaps, end);
+        answer.last_number = gap ? gap->first - 1 : end;
     }
     if (last->trimmed) {
         fill_length(last->trimmed, &answer);

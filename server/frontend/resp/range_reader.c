@@ -45,6 +45,9 @@ static bool is_full(const struct range_reader *reader, const struct resp_reply *
 static void write_entry(struct range_reader *reader, struct resp_reply *reply,
                         const struct entry *entry)
 {
+    if (event_number_compare(entry->id, reader->query.end) > 0) {
+        return; // the index had not reached the end of the range
+    }
     uint64_t counter_end = reader->query.counter_end;
     if (counter_end > 0 && entry->event_id.counter >= counter_end) {
         reader->left_out = entry->id.number;
@@ -115,10 +118,6 @@ static void set_state(struct range_reader *reader, const struct reply_version *s
         .events_max = (uint32_t)events_wanted(reader),
         .is_forward = !reader->query.is_reverse,
     };
-    // The version comes from the newest trim, which the index may not have reached yet.
-    if (includes_newest(reader) && state->until_number <= state->version) {
-        reader->page.last = state->version;
-    }
     reader->has_pages = reader->page.first <= reader->page.last && reader->page.last > 0;
 }
 

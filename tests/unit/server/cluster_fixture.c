@@ -280,7 +280,7 @@ static bool node_step(struct cluster_node *node)
         node->next_read = instant_add(node->fixture->now, duration_ms(node->read_ms));
         has_moved = true;
     }
-    has_moved |= store_step_index(node->store);
+    has_moved |= !node->is_index_frozen && store_step_index(node->store);
     if (node->fixture->sweeps && !node->is_store_frozen) {
         has_moved |= store_step_sweep(node->store, (uint64_t)node->fixture->now.ns / 1000000);
     }

@@ -37,6 +37,7 @@ struct cluster_node {
     uint64_t refused;
     bool is_frozen;       // its store and service do nothing
     bool is_store_frozen; // its store commits nothing
+    bool is_index_frozen; // its indexer does nothing
     bool has_tls;         // it can encrypt links
     bool must_encrypt;    // and takes no others; set before it is opened
     bool only_reads;      // it has no cluster; likewise
