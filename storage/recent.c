@@ -95,8 +95,8 @@ struct block *recent_find(struct recent *recent, uint64_t ordinal)
     pthread_mutex_lock(&recent->lock);
     size_t low = 0;
     size_t high = recent->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
+    // Most lookups are for the newest block, and each step of a bisection misses the cache.
+    for (size_t middle = high - 1; low < high; middle = low + (high - low) / 2) {
         struct block *block = recent_at(recent, middle);
         if (ordinal < block->ordinal_first) {
             high = middle;
