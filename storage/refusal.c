@@ -4,7 +4,10 @@
 #include "storage/identity.h"
 #include "storage/store_state.h"
 
-int store_refusal(struct store *store, struct reason *reason)
+// No disk writes that many bytes in that time.
+enum { AMPLE_BYTES = 1024 * MIB, TRUSTED_MS = 10 };
+
+static int find_refusal(struct store *store, bool *is_ample_out, struct reason *reason)
 {
     if (store->config.is_read_only) {
         return reason_set(reason, ERR_DENIED,
@@ -25,5 +28,23 @@ int store_refusal(struct store *store, struct reason *reason)
                           (unsigned long long)(free / MIB),
                           (unsigned long long)(store->config.reserve_bytes / MIB));
     }
+    *is_ample_out = free - store->config.reserve_bytes >= AMPLE_BYTES;
     return 0;
+}
+
+int store_refusal(struct store *store, struct reason *reason)
+{
+    bool is_ample = false;
+    int refusal = find_refusal(store, &is_ample, reason);
+    atomic_store(&store->has_ample_space, is_ample);
+    return refusal;
+}
+
+bool store_may_skip_refusal(const struct store *store, struct instant now, struct instant *due)
+{
+    if (!instant_reached(*due, now) && atomic_load(&store->has_ample_space)) {
+        return true;
+    }
+    *due = instant_add(now, duration_ms(TRUSTED_MS));
+    return false;
 }

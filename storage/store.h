@@ -658,6 +658,11 @@ struct store_usage store_measure_usage(struct store *store);
 // NULL. Any thread.
 int store_refusal(struct store *store, struct reason *reason);
 
+// Whether a caller on the hot path may skip store_refusal, which makes three system calls: it has
+// asked within the last 10 ms, and the newest check of any thread found the disk far from full.
+// `*due` is the caller's state, and zero at first.
+bool store_may_skip_refusal(const struct store *store, struct instant now, struct instant *due);
+
 // --- Steps -------------------------------------------------------------------------------------
 // Each does at most one unit of work and returns whether it did any. `now_ms` is the wall clock,
 // UTC, for timestamps. Commit and index steps each belong to one thread at a time; read steps may

@@ -119,10 +119,13 @@ static uint64_t own_clock(void *context)
 // clients have given up.
 static int find_refusal(void *context, struct reason *reason)
 {
-    const struct cluster *cluster = context;
+    struct cluster *cluster = context;
+    struct store *store = cluster->node->store;
     struct series_status series;
     replica_series(cluster->replica, &series);
-    int refusal = series.is_blocked ? 0 : store_refusal(cluster->node->store, reason);
+    bool skips = series.is_blocked ||
+                 store_may_skip_refusal(store, cluster->service->now, &cluster->series.refusal_due);
+    int refusal = skips ? 0 : store_refusal(store, reason);
     if (refusal != 0 || !series.lacks_space) {
         return refusal;
     }

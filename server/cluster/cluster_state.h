@@ -127,6 +127,7 @@ struct series_driver {
     struct instant want_at;       // the replica is told again that a series is wanted
     struct instant check_at;      // the replica is told again about the state of the log
     struct replica_log_state log; // as the replica was told last
+    struct instant refusal_due;   // see store_may_skip_refusal
 
     // cluster_resign.c
     bool is_log_worse;           // the replica was not told yet, because it might resign

@@ -246,6 +246,32 @@ START_TEST(below_the_disk_reserve_produce_is_refused_and_resumes_by_itself)
 }
 END_TEST
 
+START_TEST(the_check_for_space_is_skipped_only_briefly_and_far_from_the_reserve)
+{
+    struct log_fixture fixture;
+    struct instant due = {0};
+    const struct instant begin = {1};
+    const struct instant later = instant_add(begin, duration_ms(10));
+    fixture_init(&fixture, 5);
+    fixture.config.reserve_bytes = 1000;
+    fixture_open(&fixture);
+    ck_assert(!store_may_skip_refusal(fixture.store, begin, &due));
+    ck_assert_int_eq(store_refusal(fixture.store, NULL), 0);
+    ck_assert(store_may_skip_refusal(fixture.store, instant_add(begin, duration_ms(9)), &due));
+    ck_assert(!store_may_skip_refusal(fixture.store, later, &due));
+    ck_assert(store_may_skip_refusal(fixture.store, later, &due));
+
+    disk_medium_set_free(fixture.log_medium, 999);
+    ck_assert_int_eq(store_refusal(fixture.store, NULL), ERR_FULL);
+    ck_assert(!store_may_skip_refusal(fixture.store, later, &due));
+    disk_medium_set_free(fixture.log_medium, 100 * MIB);
+    ck_assert_int_eq(store_refusal(fixture.store, NULL), 0);
+    ck_assert(!store_may_skip_refusal(fixture.store, later, &due));
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 static void flush_index(struct log_fixture *fixture)
 {
     fixture->store->indexer->is_flush_due = true;
@@ -340,6 +366,7 @@ int main(void)
     suite_add(suite, chunks_of_others_are_applied_in_chain_order_once_and_complete);
     suite_add(suite, chunks_of_others_out_of_order_are_refused);
     suite_add(suite, below_the_disk_reserve_produce_is_refused_and_resumes_by_itself);
+    suite_add(suite, the_check_for_space_is_skipped_only_briefly_and_far_from_the_reserve);
     suite_add(suite, a_full_disk_lists_the_newest_namespaces);
     suite_add(suite, a_full_disk_gets_no_part_of_the_index);
     suite_add(suite, nothing_is_visible_before_the_sync);
