@@ -14,11 +14,12 @@ static uint64_t smaller_of(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-// Returns how many events the next page may have.
+// Returns how many events the next page may have. Pages double until they reach the range.
 static uint64_t events_wanted(const struct range_reader *reader)
 {
     const struct range_query *query = &reader->query;
-    return smaller_of(query->count - reader->count,
+    uint64_t left = query->count - reader->count;
+    return smaller_of(reader->count == 0 && left < reader->beyond_end ? reader->beyond_end : left,
                       query->is_reverse ? BACKWARD_PAGE_EVENTS : LAST_EVENTS_MAX);
 }
 
@@ -38,7 +39,7 @@ static bool is_full(const struct range_reader *reader, const struct resp_reply *
 {
     const struct range_query *query = &reader->query;
     return reader->count == query->count || reply->failure != 0 ||
-           (reader->left_out > 0 && !query->is_reverse) ||
+           ((reader->left_out > 0 || reader->beyond_end > 0) && !query->is_reverse) ||
            (query->bytes_max > 0 && reader->bytes >= query->bytes_max);
 }
 
@@ -46,7 +47,8 @@ static void write_entry(struct range_reader *reader, struct resp_reply *reply,
                         const struct entry *entry)
 {
     if (event_number_compare(entry->id, reader->query.end) > 0) {
-        return; // the index had not reached the end of the range
+        reader->beyond_end++;
+        return;
     }
     uint64_t counter_end = reader->query.counter_end;
     if (counter_end > 0 && entry->event_id.counter >= counter_end) {
@@ -111,6 +113,7 @@ static void set_state(struct range_reader *reader, const struct reply_version *s
                            state->until_number > state->version;
     reader->has_grown |= reader->restarts > 0 && state->version > reader->state.version;
     reader->has_state = true;
+    reader->beyond_end = 0;
     reader->state = *state;
     reader->page = (struct request_page){
         .first = state->from_number > state->first ? state->from_number : state->first,

@@ -21,9 +21,10 @@ struct range_reader {
     bool has_pages;
     struct request_page page; // the next one, without its name
     uint32_t restarts;
-    bool is_unchanged; // no entry was added before the last restart
-    bool has_grown;    // one was added before some restart
-    size_t bytes;      // written so far
+    bool is_unchanged;   // no entry was added before the last restart
+    bool has_grown;      // one was added before some restart
+    size_t bytes;        // written so far
+    uint64_t beyond_end; // entries that were skipped, because the index lacked the range's end
 
     // results
     struct reply_version state;
