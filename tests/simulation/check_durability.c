@@ -6,10 +6,27 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
 
+static bool has_on_disk(const struct machine *machine, struct event_id id)
+{
+    uint32_t held = id.actor < machine->held_capacity ? machine->held[id.actor] : 0;
+    return held > 0 && branch_strand(machine, id.actor)->chunks[held - 1].last >= id.counter;
+}
+
+void check_durability_lose_disk(const struct machine *machine)
+{
+    const struct history *history = &machine->world->history;
+    for (uint32_t i = 0; i < history->produces_count; i++) {
+        struct history_produce *produce = &history->produces[i];
+        produce->lost_copies += has_on_disk(machine, produce->first) ||
+                                has_on_disk(machine, history_id_now(history, produce->first));
+    }
+}
+
 // A disk that was lost before the produce was sent had no copy of it.
 static bool is_excused(const struct world *world, const struct history_produce *produce)
 {
     return world->machines[produce->machine]->disk_life > produce->disk_life &&
+           produce->nodes_durable <= produce->lost_copies &&
            produce->nodes_durable <= machines_lost_disks(world) - produce->lost_disks;
 }
 

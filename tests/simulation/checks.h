@@ -11,6 +11,8 @@ void check_convergence_failed(struct world *world, int64_t waited_ms);
 
 // Durability: what was acknowledged is on every machine, now that they have converged.
 void check_durability(struct world *world);
+// Call it before the machine's disk is lost or replaced.
+void check_durability_lose_disk(const struct machine *machine);
 
 // Of a strand that forked: what its owner's branch held is issued again.
 void check_rescue(struct world *world);

@@ -211,14 +211,6 @@ struct history_event history_event_read(const struct event *event, uint64_t coun
     return read;
 }
 
-// Whether a majority of the voters lost the chunk after the seal, the last of them by a torn log.
-static bool is_torn_off(const struct history_strand *strand, uint64_t seal)
-{
-    uint32_t next = history_event_above(strand, seal);
-    return strand->is_lossy && next < strand->events_count &&
-           history_chunk_of(strand, next)->torn_by != 0;
-}
-
 // Nobody takes anything of its strand behind that end; the highest of several counts. Only with a
 // backup may a node have more, or as a newcomer that has what the voters lost.
 static void take_retired(struct history *history, struct event_id id, const struct event *event)
@@ -230,10 +222,10 @@ static void take_retired(struct history *history, struct event_id id, const stru
         enum scenario_kind scenario = history->world->options.scenario;
         strand->is_retired = true;
         strand->is_forced |= member.is_forced;
+        strand->seal = member.seal > strand->seal ? member.seal : strand->seal;
         strand->is_sealed = scenario == SCENARIO_REPLACE || scenario == SCENARIO_ANEW ||
                             scenario == SCENARIO_FORCED || scenario == SCENARIO_AHEAD ||
-                            is_torn_off(strand, member.seal);
-        strand->seal = member.seal > strand->seal ? member.seal : strand->seal;
+                            series_book_is_torn_off(&history->world->series, member.actor);
         assert(strand->seals_count < HISTORY_SEALS_MAX);
         strand->seals[strand->seals_count++] = (struct history_seal){id, member.seal};
         world_trace(history->world, "retired", member.actor, member.seal, 0);

@@ -118,11 +118,12 @@ struct history_produce {
     uint16_t machine;
     uint16_t writer; // the producer that sent it
     uint16_t nodes_durable;
-    uint8_t name;        // of its first event
-    uint8_t state;       // enum produce_state
-    uint32_t life;       // of the machine, when it was sent
-    uint32_t disk_life;  // likewise
-    uint32_t lost_disks; // of all machines, by then
+    uint8_t name;         // of its first event
+    uint8_t state;        // enum produce_state
+    uint32_t life;        // of the machine, when it was sent
+    uint32_t disk_life;   // likewise
+    uint32_t lost_disks;  // of all machines, by then
+    uint32_t lost_copies; // disks that were lost or replaced while they had it
     bool is_on_branch;
     bool is_mixed;  // its events have different names
     bool is_judged; // by the leader of a series

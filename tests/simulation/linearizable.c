@@ -370,6 +370,35 @@ static uint32_t find_state(const struct judging *judging, const struct operation
 
 // --- The order ---------------------------------------------------------------------------------
 
+static bool has_forced_retirement(const struct history *history)
+{
+    for (uint32_t actor = 1; actor < history->strands_count; actor++) {
+        if (history->strands[actor] && history->strands[actor]->is_forced) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Events that a forced retirement cut off explain a read that has too much, but not a stale read.
+static bool has_read_cut_events(const struct judging *judging, const struct operation *operation,
+                                uint32_t floor, struct event_id first_cut)
+{
+    if (!has_forced_retirement(&judging->world->history)) {
+        return false;
+    }
+    if (operation->kind == OPERATION_READ) {
+        return operation->verdict.version >= judging->versions[floor].of[operation->intent.name];
+    }
+    for (uint32_t i = 0; i < operation->scan->ids_count; i++) {
+        struct event_id id = operation->scan->ids[i];
+        if (id.actor == first_cut.actor && id.counter >= first_cut.counter) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // The operation comes after `floor`, and after its predecessors on its connection.
 static void place(struct judging *judging, uint32_t index, uint32_t floor)
 {
@@ -395,7 +424,8 @@ static void place(struct judging *judging, uint32_t index, uint32_t floor)
     uint32_t state = is_lost ? floor : find_state(judging, operation, floor);
     bool is_wrong = is_lost || state > judging->stored_count;
     const struct series_loss *loss = series_book_loss_during(&judging->world->series, operation);
-    if (loss && is_wrong) {
+    if (loss && is_wrong &&
+        (loss->is_admitted || has_read_cut_events(judging, operation, floor, loss->first))) {
         exception_note(judging->world,
                        loss->is_admitted ? EXCEPTION_MAJORITY_LOST : EXCEPTION_READ_CUT_OFF);
     } else if (is_lost) {

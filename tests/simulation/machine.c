@@ -676,6 +676,7 @@ static void media_replace(struct machine *machine, struct disk_medium *log,
     machine->disk_life++;
     machine->replaced_ns = machine->world->schedule.now.ns;
     machine->observed = 0;
+    check_durability_lose_disk(machine);
     voting_watch_lose_disk(&machine->world->voting, machine->index);
     branch_drop(machine);
     history_strand(&machine->world->history, machine->identity.actor)->is_lossy = true;

@@ -197,6 +197,9 @@ static void take_chunk(struct machine *machine, const struct chunk_header *heade
                         machine->index, machine->store->config.actor, header->first, header->actor);
         return;
     }
+    if (machine->identity.actor != 0 && !strand->is_retired) {
+        strand->chunks[*held].torn_by = 0; // a member has it again
+    }
     hold_next(machine, strand, header->actor, chunk_is_empty(header) ? UINT64_MAX : header->gone);
 }
 

@@ -118,9 +118,11 @@ static void add_known(struct redis_known *known, const struct redis_known *more)
     raise_event(&known->added, more->added);
     if (more->deleted.number > 0) {
         known->deleted = more->deleted;
+        known->deleted_at = more->deleted_at;
     }
     if (event_number_compare(more->first_min, known->first_min) > 0) {
         known->first_min = more->first_min;
+        known->trimmed_at = more->trimmed_at;
     }
 }
 
@@ -433,9 +435,11 @@ static void take_trimmed(struct redis_client *client, const struct command *comm
     struct event_number id = {.number = command->trim.number, .time_ms = command->trim.time_ms};
     world_note(client->all->world, RARE_REDIS_TRIMMED);
     if (command->trim.kind == STEP_DELETE) {
-        learn(client, command->read.name, (struct redis_known){.deleted = id});
+        learn(client, command->read.name,
+              (struct redis_known){.deleted = id, .deleted_at = command->read.sent_at});
     } else if (command->trim.kind == STEP_TRIM_BEFORE) {
-        learn(client, command->read.name, (struct redis_known){.first_min = id});
+        learn(client, command->read.name,
+              (struct redis_known){.first_min = id, .trimmed_at = command->read.sent_at});
     }
 }
 

@@ -244,14 +244,17 @@ static void check_complete(struct world *world, const struct answered_read *answ
 static void check_removed(struct world *world, const struct answered_read *answered)
 {
     const struct redis_known *known = &answered->read.known;
-    const struct operation operation = {.kind = OPERATION_PRODUCE,
-                                        .answered_at = answered->answered_at};
     for (uint32_t i = 0; i < answered->entries.count; i++) {
         struct event_id id = answered->entries.events[i];
         struct event_number number = history_find(&world->history, id)->number;
-        bool is_removed = event_number_compare(number, known->deleted) == 0 ||
-                          event_number_compare(number, known->first_min) < 0;
-        // The removal may have been in any slot that was lost before the answer.
+        bool is_deleted = event_number_compare(number, known->deleted) == 0;
+        bool is_removed = is_deleted || event_number_compare(number, known->first_min) < 0;
+        // The removal may have been in a slot that was lost between its command and this answer.
+        const struct operation operation = {
+            .kind = OPERATION_PRODUCE,
+            .sent_at = is_deleted ? known->deleted_at : known->trimmed_at,
+            .answered_at = answered->answered_at,
+        };
         if (is_removed && series_book_loss_during(&world->series, &operation)) {
             exception_note(world, EXCEPTION_MAJORITY_LOST);
         } else if (is_removed) {

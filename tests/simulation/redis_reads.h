@@ -16,6 +16,8 @@ struct redis_known {
     struct event_id added;         // the newest entry
     struct event_number deleted;   // the last id that XDEL has removed
     struct event_number first_min; // the highest MINID that has removed entries
+    struct instant deleted_at;     // when those two commands were sent
+    struct instant trimmed_at;
 };
 
 // A command that returns entries of one key.

@@ -211,6 +211,17 @@ void series_book_tear_chunk(struct series_book *book, uint16_t actor, uint16_t s
     strand->is_lossy |= has_lost_majority(book, series, &strand->chunks[chunk]);
 }
 
+bool series_book_is_torn_off(const struct series_book *book, uint16_t actor)
+{
+    const struct history_strand *strand = history_strand(&book->world->history, actor);
+    uint32_t next = history_event_above(strand, strand->seal);
+    if (next == strand->events_count) {
+        return false;
+    }
+    const struct history_chunk *chunk = history_chunk_of(strand, next);
+    return chunk->torn_by != 0 && has_lost_majority(book, actor, chunk);
+}
+
 static bool has_stayed(const struct machine *machine, uint16_t actor,
                        const struct history_chunk *chunk)
 {
@@ -262,6 +273,7 @@ void series_book_settle(struct series_book *book, const struct machine *machine)
                 continue;
             }
             struct series_loss loss = {
+                .first = {.counter = chunk->first, .actor = (uint16_t)actor},
                 .from = chunk->first_at,
                 .until = next_that_stayed(machine, chunk->first_at),
                 .is_admitted = has_lost_majority(book, (uint16_t)actor, chunk),
@@ -282,12 +294,13 @@ bool series_book_has_loss(const struct series_book *book)
 const struct series_loss *series_book_loss_during(const struct series_book *book,
                                                   const struct operation *operation)
 {
-    for (uint32_t i = 0; i < book->losses_count; i++) {
+    const struct series_loss *found = NULL;
+    for (uint32_t i = 0; i < book->losses_count && !(found && found->is_admitted); i++) {
         const struct series_loss *loss = &book->losses[i];
         if ((loss->is_admitted || operation_is_read(operation)) &&
             operation->answered_at.ns >= loss->from.ns && operation->sent_at.ns <= loss->until.ns) {
-            return loss;
+            found = loss;
         }
     }
-    return NULL;
+    return found;
 }

@@ -9,6 +9,7 @@ struct machine;
 
 // A run of chunks that were in a log once, and are in none at the end.
 struct series_loss {
+    struct event_id first;
     struct instant from;  // the first of them was written
     struct instant until; // the next chunk that stayed was written
     bool is_admitted;     // a majority of the first chunk's voters have lost their disks since
@@ -67,6 +68,9 @@ void series_book_lose_disk(struct series_book *book, uint16_t actor);
 // Notes that the torn log of this actor's node had the only copy of a chunk of the series.
 void series_book_tear_chunk(struct series_book *book, uint16_t actor, uint16_t series,
                             uint32_t chunk);
+
+// Whether a majority of the voters lost the chunk after this actor's seal, one by a torn log.
+bool series_book_is_torn_off(const struct series_book *book, uint16_t actor);
 
 // Whether the machine lacks this event of a series, and a majority of its voters have lost it.
 bool series_book_admits_loss(const struct series_book *book, const struct machine *machine,
