@@ -174,6 +174,9 @@ void attachment_refused(struct attachment *attachment, enum wire_error error, co
         attachment_end(attachment, END_DELETED, 0, "");
     } else if (is_passing(attachment, error) && !instant_reached(attachment->retry_until, now)) {
         retry_later(attachment);
+    } else if (error == WIRE_NOT_FOUND && is_passing(attachment, error) &&
+               is_known(attachment, false)) {
+        attachment_end(attachment, 0, WIRE_BUSY, TEXT_UNKNOWN_AT_COORDINATOR);
     } else {
         attachment_end(attachment, 0, error, text);
     }

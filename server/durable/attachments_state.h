@@ -22,6 +22,10 @@ enum {
     ATTACHMENT_RETRIES_MS = 10000, // so long
 };
 
+#define TEXT_UNKNOWN_AT_COORDINATOR                                                                \
+    "this node knows the subscription, but its coordinator does not: one of them lacks events, "   \
+    "perhaps because its disk is full. See `weir cluster status`, and try again"
+
 struct attachments {
     struct service *service;
     struct node *node;

@@ -261,9 +261,14 @@ static void call_answered(struct lease_call *call)
 {
     struct service *service = call->attachments->service;
     struct duration pause = duration_ms(call->is_hurried ? 0 : CALL_RETRY_MS);
+    bool is_known_only_here =
+        call->peer && call_error(call->job.call) == WIRE_NOT_FOUND && subscription_of(call);
     call_unplace(call);
     if (!should_retry(call) ||
         timer_set(&service->timers, &call->retry, instant_add(service->now, pause))) {
+        if (is_known_only_here) {
+            call_set_error(call->job.call, WIRE_BUSY, TEXT_UNKNOWN_AT_COORDINATOR);
+        }
         call_end(call);
         return;
     }

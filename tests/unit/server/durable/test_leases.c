@@ -100,6 +100,31 @@ START_TEST(a_take_at_a_stalled_coordinator_times_out_and_the_next_one_serves)
 }
 END_TEST
 
+START_TEST(a_full_coordinator_does_not_make_a_new_subscription_look_missing)
+{
+    const struct bytes name = bytes_of_text(GROUP_NAME);
+    begin(true);
+    change(&first, SUBSCRIPTIONS_DELETE);
+    for (unsigned i = 0; i < NODES; i++) {
+        disk_medium_set_free(fixture.nodes[i].log_medium, 0);
+    }
+    cluster_pass_ms(&fixture, 5000);
+    submit(&first,
+           &(struct request){REQUEST_SUBSCRIPTIONS, .subscriptions = {.which = SUBSCRIPTIONS_CREATE,
+                                                                      .name = name,
+                                                                      .definition = definition}});
+    cluster_pass_ms(&fixture, 5000);
+    EXPECT(answer(&first), "");
+    ask(&first, "", 1, 0);
+    cluster_pass_ms(&fixture, 3 * ATTACHMENT_RETRIES_MS);
+    EXPECT(answer(&first), "busy");
+    submit(&first,
+           &(struct request){REQUEST_ATTACH, .attach = {.name = name, .definition = definition}});
+    cluster_pass_ms(&fixture, 2 * ATTACHMENT_RETRIES_MS);
+    EXPECT(answer(&first), "busy");
+}
+END_TEST
+
 // The asking node's event is like the branch of an actor that a rescue has retired.
 START_TEST(a_take_does_not_wait_for_events_after_a_seal)
 {
@@ -475,6 +500,7 @@ int main(void)
         the_next_coordinator_accepts_leases,
         an_extension_waits_for_the_next_reader_although_its_last_event_is_finished,
         a_waiting_take_survives_its_coordinator,
+        a_full_coordinator_does_not_make_a_new_subscription_look_missing,
     };
     return run_worker_tests("leases", prepare, at_both_nodes,
                             sizeof at_both_nodes / sizeof(const TTest *), once,

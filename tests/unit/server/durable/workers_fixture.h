@@ -54,6 +54,7 @@ static inline void begin(bool is_forwarded)
 {
     cluster_fixture_init(&fixture, NODES, test_seed());
     for (unsigned i = 0; i < NODES; i++) {
+        fixture.nodes[i].reserve_bytes = 1; // so that a disk can be full
         cluster_node_open(&fixture, i, 0, "a secret that all members know");
     }
     for (unsigned i = 0; i < NODES; i++) {
