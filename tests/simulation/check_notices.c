@@ -163,7 +163,7 @@ static bool ends_before_source(const struct stream *stream, const struct known_r
 }
 
 // An `rm` includes the positions of its sources, so it is as vague as they are, unless the reader
-// has accounted for them all.
+// has accounted for them all. A range that was given up is vague, because it has no names.
 static bool repeats_vague_removal(const struct stream *stream, uint32_t removal)
 {
     const struct known_removal *removals = stream->world->removals.removals;
@@ -171,7 +171,8 @@ static bool repeats_vague_removal(const struct stream *stream, uint32_t removal)
     bool has_new = false;
     for (uint32_t i = 0; removals[removal].has_sources && i < removal; i++) {
         if (removals[i].names & removals[removal].names) {
-            has_vague |= removals[i].may_be_vague && reaches_reader(stream, &removals[i]);
+            has_vague |= (removals[i].may_be_vague || removals[i].is_loss) &&
+                         reaches_reader(stream, &removals[i]);
             has_vague |= ends_before_source(stream, &removals[removal], &removals[i]);
             has_new |= !is_accounted(stream, i);
         }
