@@ -275,11 +275,11 @@ static void joining_admitted(struct replica *replica, const struct peer_answer *
 }
 
 // A member that needs another actor id asks to be admitted again. If it is no rescue the actor it
-// has is kept where something was issued under it. False: it is being admitted already.
+// has is kept where something was issued under it. False: it is asking already.
 static bool join_again(struct replica *replica, bool is_rescue)
 {
     struct joining_state *state = &replica->joining;
-    if (state->is_again) {
+    if (state->is_again && state->phase != JOINING_TELLING) {
         return false;
     }
     state->is_again = true;

@@ -382,6 +382,7 @@ unit_tests += {
     'names': [
       'forking',
       'joining',
+      'joining_again',
       'joining_anew',
       'links',
       'membership',

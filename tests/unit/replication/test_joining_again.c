@@ -1,0 +1,63 @@
+// A newcomer whose actor goes to another node before its admission is an event.
+
+#include <string.h>
+
+#include "tests/unit/check_main.h"
+#include "tests/unit/replication/replica_network.h"
+
+enum { MEMBER, NEWCOMER, JOIN_MS = 20000 };
+
+static void run_until_next_actor(struct network *network)
+{
+    uint16_t before = network->nodes[NEWCOMER].actor;
+    for (int ms = 0; network->nodes[NEWCOMER].actor == before; ms++) {
+        ck_assert_msg(ms < JOIN_MS, "%s", replica_phase(network->nodes[NEWCOMER].replica));
+        network_run(network, 1);
+    }
+}
+
+// Restarts the member with all of its consents given to another node.
+static void give_actor_away(struct network *network)
+{
+    struct network_node *member = &network->nodes[MEMBER];
+    network_stop(network, MEMBER);
+    for (uint32_t i = 0; i < member->records_count; i++) {
+        struct network_record *record = &member->records[i];
+        if (memcmp(record->key, "consent/", strlen("consent/")) == 0) {
+            memset(record->value, 0xee, record->value_length);
+        }
+    }
+    network_start(network, MEMBER);
+}
+
+static bool has_joined(struct network *network)
+{
+    struct reason why = {0};
+    return replica_may_produce(network->nodes[NEWCOMER].replica, &why);
+}
+
+START_TEST(newcomer_asks_for_another_actor_each_time_it_loses_one)
+{
+    struct network *network = network_new(2, test_seed(), false);
+    network->latency_ms = 10;
+    network->nodes[MEMBER].bootstrap = true;
+    network_start(network, MEMBER);
+    network_run(network, 100);
+    network_start(network, NEWCOMER);
+    run_until_next_actor(network);
+    for (int losses = 0; losses < 3; losses++) {
+        give_actor_away(network);
+        run_until_next_actor(network);
+    }
+    ck_assert(network_run_until(network, has_joined, JOIN_MS));
+    ck_assert_uint_eq(replica_members_count(network->nodes[MEMBER].replica), 2);
+    network_free(network);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("replication/joining_again");
+    suite_add(suite, newcomer_asks_for_another_actor_each_time_it_loses_one);
+    return check_main(suite);
+}
