@@ -255,6 +255,37 @@ static bool ends_at_events(const struct removal *removal)
     return removal->names.is_exact && (removal->position.vector.count == 0 || removal->due_ms != 0);
 }
 
+// A trim that spans several series names the earlier ones up to their seals, because the leader
+// does not know where its namespace ends in them.
+static bool is_cut_at_seal(const struct search *search, const struct position *position,
+                           struct done_range span)
+{
+    bool ends_at_seal = span.last + 1 == version_vector_get(&search->seals, span.actor);
+    for (uint32_t i = 0; ends_at_seal && i < position_spans_count(position); i++) {
+        if (position_span(position, i).last > span.last) {
+            return range_reach(search, span) != REACH_NONE;
+        }
+    }
+    return false;
+}
+
+static int search_trim(struct search *search, struct loss loss)
+{
+    uint32_t count = position_spans_count(loss.position);
+    bool is_cut = false;
+    for (uint32_t i = 0; search->seals.count > 0 && !is_cut && i < count; i++) {
+        is_cut = is_cut_at_seal(search, loss.position, position_span(loss.position, i));
+    }
+    int result = is_cut ? 0 : search_add(search, &loss);
+    for (uint32_t i = 0; is_cut && result == 0 && i < count; i++) {
+        const struct done_range span = position_span(loss.position, i);
+        struct loss part = loss;
+        part.flags |= is_cut_at_seal(search, loss.position, span) ? GONE_MAYBE : 0;
+        result = search_add_range(search, part, span);
+    }
+    return result;
+}
+
 static int search_removal(void *context, const struct pending_removal *found)
 {
     struct search *search = context;
@@ -282,7 +313,7 @@ static int search_removal(void *context, const struct pending_removal *found)
         return search_details(search, found, loss);
     }
     loss.flags |= ends_at_events(removal) ? 0 : GONE_MAYBE;
-    return search_add(search, &loss);
+    return removal->trimmed.length > 0 ? search_trim(search, loss) : search_add(search, &loss);
 }
 
 static int lost_found(void *context, uint64_t serial, struct done_range range)

@@ -146,6 +146,24 @@ static bool reaches_by_branch(const struct stream *stream, const struct known_re
            last_counter(known, actor) > passed;
 }
 
+// Whether it is a trim that passes the end of a sealed series, which the reader has not reached.
+static bool trims_across_seal(const struct stream *stream, const struct known_removal *known)
+{
+    const struct position *position = &known->removal.position;
+    uint64_t seal = UINT64_MAX;
+    uint64_t end = 0;
+    for (uint32_t i = 0; i < position_spans_count(position); i++) {
+        const struct done_range span = position_span(position, i);
+        const struct history_strand *strand = history_strand(&stream->world->history, span.actor);
+        if (strand->is_retired && span.last == strand->seal && span.last < seal &&
+            span.last > version_vector_get(&stream->place.passed, span.actor)) {
+            seal = span.last;
+        }
+        end = span.last > end ? span.last : end;
+    }
+    return known->removal.trimmed.length > 0 && seal < end;
+}
+
 // The writer of an `rm` knows only where its sources end. If its own bound comes first, it cannot
 // tell whether a source has taken an event below that bound.
 static bool ends_before_source(const struct stream *stream, const struct known_removal *known,
@@ -174,6 +192,7 @@ static bool repeats_vague_removal(const struct stream *stream, uint32_t removal)
             has_vague |= (removals[i].may_be_vague || removals[i].is_loss) &&
                          reaches_reader(stream, &removals[i]);
             has_vague |= ends_before_source(stream, &removals[removal], &removals[i]);
+            has_vague |= trims_across_seal(stream, &removals[i]);
             has_new |= !is_accounted(stream, i);
         }
     }
@@ -206,7 +225,7 @@ static bool is_cause(const struct stream *stream, uint32_t removal, uint32_t nam
     }
     if (is_maybe) {
         return known->may_be_vague || known->had_doubts || repeats_vague_removal(stream, removal) ||
-               includes_unknown_holes(stream, known);
+               includes_unknown_holes(stream, known) || trims_across_seal(stream, known);
     }
     return takes_from_reader(stream, removal, names) || reaches_by_branch(stream, known);
 }

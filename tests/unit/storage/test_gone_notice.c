@@ -394,12 +394,14 @@ START_TEST(a_removal_that_never_comes_does_not_end_the_wait_for_others)
 }
 END_TEST
 
-static void trim_up_to(struct trimmed trimmed)
+// Actor 9 is an earlier series that ends at `earlier_head`, unless that is 0.
+static void trim_up_to(struct trimmed trimmed, uint64_t earlier_head)
 {
     struct removal removal = {.names = {bytes_of_text("/a"), .is_exact = true}};
     struct series_spans spans = {0};
     struct buffer numbers = {0};
     ck_assert_int_eq(version_vector_set(&spans.heads, 1, 100), 0);
+    ck_assert_int_eq(version_vector_set(&spans.heads, 9, earlier_head), 0);
     ck_assert_int_eq(trimmed_position(&trimmed, &spans, &removal.position), 0);
     ck_assert_int_eq(trimmed_encode(&trimmed, &numbers), 0);
     removal.trimmed = buffer_bytes(&numbers);
@@ -413,12 +415,36 @@ START_TEST(a_trim_is_certain_only_if_it_ends_at_a_known_event)
 {
     begin();
     trim_up_to(
-        (struct trimmed){.version = 9, .floor = 2, .floor_counter = 49, .is_floor_vague = true});
+        (struct trimmed){.version = 9, .floor = 2, .floor_counter = 49, .is_floor_vague = true}, 0);
     ck_assert_str_eq(report("/a", 49, 100, 0), "/a");
     ck_assert_uint_eq(step.gone.flags, GONE_MAYBE);
-    trim_up_to((struct trimmed){.version = 9, .floor = 3, .floor_counter = 51});
+    trim_up_to((struct trimmed){.version = 9, .floor = 3, .floor_counter = 51}, 0);
     ck_assert_str_eq(report("/a", 49, 100, 0), "/a");
     ck_assert_uint_eq(step.gone.flags, 0);
+    end();
+}
+END_TEST
+
+static uint32_t flags_for_cursor(const char *cursor)
+{
+    read_deinit(&step);
+    read_init(&step, READ_CANONICAL);
+    step.tells_gone = true;
+    ck_assert_int_eq(version_vector_parse(bytes_of_text(cursor), &step.lower, NULL), 0);
+    ck_assert_int_eq(version_vector_parse(bytes_of_text("@100.1,6.9"), &step.upper, NULL), 0);
+    ck_assert_str_eq(next_report(), "/a");
+    return step.gone.flags;
+}
+
+START_TEST(a_trim_is_not_certain_of_the_end_of_an_earlier_series)
+{
+    begin();
+    ck_assert_int_eq(store_note_seal(fixture.store, 9, 6), 0);
+    trim_up_to((struct trimmed){.version = 9, .floor = 3, .floor_counter = 51}, 6);
+    ck_assert_uint_eq(flags_for_cursor("@51.1,4.9"), GONE_MAYBE);
+    ck_assert_uint_eq(flags_for_cursor("@50.1,4.9"), 0);
+    ck_assert_uint_eq(version_vector_get(&step.gone.up_to, 9), 6);
+    ck_assert_uint_eq(version_vector_get(&step.gone.certain, 9), 0);
     end();
 }
 END_TEST
@@ -442,5 +468,6 @@ int main(void)
     suite_add(suite, a_removal_in_the_own_tail_does_not_end_the_wait_for_others);
     suite_add(suite, a_removal_that_never_comes_does_not_end_the_wait_for_others);
     suite_add(suite, a_trim_is_certain_only_if_it_ends_at_a_known_event);
+    suite_add(suite, a_trim_is_not_certain_of_the_end_of_an_earlier_series);
     return check_main(suite);
 }
