@@ -1,5 +1,6 @@
 # No fuzzer runs the simulator, and their instrumentation slows its build and its seeds.
 simulated_args = ['-DWEIR_PLANTED'] + (get_option('fuzzers') ? ['-fno-sanitize=fuzzer-no-link'] : [])
+simulated_args += ['-DFILTER_CACHE_SLOTS=16', '-DSERIES_ACTOR_MIN=25']
 
 # Production code once more, with the planted bugs of proto/base/planted.h, which a run can switch
 # on; they are in no other build.
@@ -18,7 +19,7 @@ simulated_library = static_library(
   console_table,
   intake_sources,
   client_core_sources,
-  c_args: simulated_args + ['-DFILTER_CACHE_SLOTS=16', '-DSERIES_ACTOR_MIN=25'],
+  c_args: simulated_args,
   include_directories: root_include,
   dependencies: [text, http_parser, zlib, xxhash, lz4, libcrypto, msgpack, rocksdb, threads],
   build_by_default: false,
