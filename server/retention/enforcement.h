@@ -19,6 +19,7 @@ struct size_limit {
     struct version_vector searched;  // `taken` has all matching events up to here
     uint64_t recount_from;           // the next run of stale buckets begins here or later
     struct instant recount_began;
+    bool has_recount_failed; // the wait for its next attempt does not count as work
     struct instant rest_until;
 };
 

@@ -202,7 +202,11 @@ int size_limit_step(struct enforcement *enforcement)
         size->recount_from = 1;
         size->recount_began = now;
     }
+    if (size->has_recount_failed) {
+        size->recount_began = now;
+    }
     int result = recount_stale(enforcement);
+    size->has_recount_failed = result < 0;
     if (result != 0) {
         return result;
     }
@@ -210,7 +214,7 @@ int size_limit_step(struct enforcement *enforcement)
     uint64_t cut = histogram_find_cut(size->histogram);
     // The rest keeps recounts from taking a reader thread all the time.
     struct duration rest = {(now.ns - size->recount_began.ns) * (cut ? 1 : FRUITLESS_REST_FACTOR)};
-    struct duration rest_max = duration_ms(60000); // a recount may have waited for a repair
+    struct duration rest_max = duration_ms(60000); // the process may have been paused
     size->rest_until = instant_add(now, rest.ns < rest_max.ns ? rest : rest_max);
     if (cut == 0) {
         return 0;

@@ -459,6 +459,29 @@ START_TEST(namespaces_that_the_table_has_forgotten_are_read_again)
 }
 END_TEST
 
+START_TEST(a_wait_for_a_repair_does_not_lengthen_the_rest_after_a_recount)
+{
+    keeper_cluster_open(2);
+    set_policy(0, "/a", (struct policy){.events = 1000});
+    produce_to(0, "/a", 1, 1000);
+    cluster_pass_ms(&cluster, 2000);
+    const struct event_id first = remains_of(0, "/a").oldest;
+    remove_event(0, first); // so its bucket must be counted again
+    cluster_part(&cluster, 0, 1, true);
+    cluster_lose_chunk(&cluster, 0, first);
+    produce_to(0, "/a", 1, 100);
+    cluster_pass_ms(&cluster, 30000);
+
+    cluster_part(&cluster, 0, 1, false);
+    cluster_pass_ms(&cluster, 10000);
+    cluster_part(&cluster, 0, 1, true); // the other keeper must not help
+    produce_to(0, "/a", 1, 500);
+    cluster_pass_ms(&cluster, 5000);
+    ck_assert_uint_le(count_of(0, "/a"), 1020);
+    keeper_cluster_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("keeper");
@@ -484,5 +507,6 @@ int main(void)
     suite_add(suite, a_wave_without_room_waits_for_the_sweep_and_stays_whole);
     suite_add(suite, an_erased_event_is_not_among_the_last);
     suite_add(suite, namespaces_that_the_table_has_forgotten_are_read_again);
+    suite_add(suite, a_wait_for_a_repair_does_not_lengthen_the_rest_after_a_recount);
     return check_main(suite);
 }
