@@ -10,6 +10,7 @@
 #include "client/core/events.h"
 #include "proto/model/accounted.h"
 #include "proto/model/numbered.h"
+#include "tests/simulation/exceptions.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -34,13 +35,31 @@ struct number_reader {
     struct buffer told; // struct told
     bool has_loss;      // a notice of a lost range, which names no numbers
     uint64_t number_min;
-    struct buffer cursor;    // of its end, if the next read is to continue it
-    struct buffer accounted; // belongs to that cursor
-    uint32_t cluster;        // the world's `clusters` when it began
+    struct buffer cursor;         // of its end, if the next read is to continue it
+    struct buffer accounted;      // belongs to that cursor
+    uint32_t cluster;             // the world's `clusters` when it began
+    struct event_id continued_at; // of the series, in the cursor that it continues; or the none id
 };
+
+// The numbers of lost events are issued again, so the notices of an earlier read are then void.
+static bool continues_lost_history(const struct number_reader *reader)
+{
+    struct world *world = reader->client.world;
+    const struct event_id at = reader->continued_at;
+    if (event_id_is_none(at)) {
+        return false;
+    }
+    const struct history_strand *strand = history_strand(&world->history, at.actor);
+    return strand->is_retired && at.counter > strand->seal &&
+           series_book_admits_loss(&world->series, world->machines[reader->client.machine], at);
+}
 
 static void violate(const struct number_reader *reader, const char *what, uint64_t number)
 {
+    if (continues_lost_history(reader)) {
+        exception_note(reader->client.world, EXCEPTION_MAJORITY_LOST);
+        return;
+    }
     world_violation(reader->client.world, "numbers", "a reader of %s at m%u %s number %" PRIu64,
                     HISTORY_NAMES[reader->name], reader->client.machine, what, number);
 }
@@ -143,6 +162,9 @@ static void check_tail(struct number_reader *reader, const struct reply *end)
             }
         }
     }
+    if (reader->cursor.length > 0 && !continues_lost_history(reader)) {
+        reader->continued_at = tail.at;
+    }
     version_vector_deinit(&cursor);
 }
 
@@ -178,6 +200,7 @@ static void choose_read(struct number_reader *reader)
     reader->number_min = 1 + random_below(random, reader->highest[reader->name] + 2);
     reader->expected = reader->number_min;
     reader->has_loss = false;
+    reader->continued_at = (struct event_id){0};
     reader->cluster = reader->client.world->clusters;
     buffer_clear(&reader->told);
 }
