@@ -15,6 +15,7 @@
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/scenario.h"
+#include "tests/simulation/upkeep.h"
 
 enum { NS_PER_MS = 1000000, BACKUP_MS = 1500, SLOW_COMMIT_NS = 60 * NS_PER_MS };
 
@@ -467,6 +468,9 @@ static void fault_damage(struct faults *faults)
     unsigned index = world->machines_count - 1; // always the same one: no chunk rots everywhere
     struct machine *machine = world->machines[index];
     struct machine *other = world->machines[random_below(&world->random, index)];
+    if (!upkeep_is_idle(world->upkeep)) {
+        other = world->machines[0]; // it never leaves; a member that does takes its copy along
+    }
     uint16_t actor = any_machine(world)->identity.actor;
     const struct term_event *term = series_book_newest(&world->series);
     if (term && (world->options.scenario == SCENARIO_VOTING || world_chance(world, 30))) {
