@@ -260,9 +260,11 @@ static bool ends_at_events(const struct removal *removal)
 static bool is_cut_at_seal(const struct search *search, const struct position *position,
                            struct done_range span)
 {
-    bool ends_at_seal = span.last + 1 == version_vector_get(&search->seals, span.actor);
-    for (uint32_t i = 0; ends_at_seal && i < position_spans_count(position); i++) {
-        if (position_span(position, i).last > span.last) {
+    uint64_t after_seal = version_vector_get(&search->seals, span.actor);
+    bool reaches_seal = after_seal != 0 && span.last + 1 >= after_seal;
+    for (uint32_t i = 0; reaches_seal && i < position_spans_count(position); i++) {
+        const struct done_range later = position_span(position, i);
+        if (later.actor != span.actor && later.last >= after_seal) {
             return range_reach(search, span) != REACH_NONE;
         }
     }

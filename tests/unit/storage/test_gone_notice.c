@@ -438,12 +438,13 @@ static uint32_t flags_for_cursor(const char *cursor)
 
 START_TEST(a_trim_is_not_certain_of_the_end_of_an_earlier_series)
 {
+    const uint64_t heads[] = {6, 8, 60}; // the leader may hold events after the seal
     begin();
     ck_assert_int_eq(store_note_seal(fixture.store, 9, 6), 0);
-    trim_up_to((struct trimmed){.version = 9, .floor = 3, .floor_counter = 51}, 6);
+    trim_up_to((struct trimmed){.version = 9, .floor = 3, .floor_counter = 51}, heads[_i]);
     ck_assert_uint_eq(flags_for_cursor("@51.1,4.9"), GONE_MAYBE);
     ck_assert_uint_eq(flags_for_cursor("@50.1,4.9"), 0);
-    ck_assert_uint_eq(version_vector_get(&step.gone.up_to, 9), 6);
+    ck_assert_uint_ge(version_vector_get(&step.gone.up_to, 9), 6);
     ck_assert_uint_eq(version_vector_get(&step.gone.certain, 9), 0);
     end();
 }
@@ -468,6 +469,6 @@ int main(void)
     suite_add(suite, a_removal_in_the_own_tail_does_not_end_the_wait_for_others);
     suite_add(suite, a_removal_that_never_comes_does_not_end_the_wait_for_others);
     suite_add(suite, a_trim_is_certain_only_if_it_ends_at_a_known_event);
-    suite_add(suite, a_trim_is_not_certain_of_the_end_of_an_earlier_series);
+    suite_add_loop(suite, a_trim_is_not_certain_of_the_end_of_an_earlier_series, 0, 3);
     return check_main(suite);
 }
