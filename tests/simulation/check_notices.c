@@ -146,22 +146,40 @@ static bool reaches_by_branch(const struct stream *stream, const struct known_re
            last_counter(known, actor) > passed;
 }
 
-// Whether it is a trim that passes the end of a sealed series, which the reader has not reached.
+// Whether the span includes the end of a sealed series, and the position goes on in another one.
+static bool crosses_seal(struct history *history, const struct position *position,
+                         struct done_range span)
+{
+    const struct history_strand *strand = history_strand(history, span.actor);
+    bool goes_on = false;
+    for (uint32_t i = 0; i < position_spans_count(position); i++) {
+        const struct done_range other = position_span(position, i);
+        goes_on |= other.actor != span.actor && other.last > strand->seal;
+    }
+    return strand->is_retired && span.last >= strand->seal && goes_on;
+}
+
+// Whether it is a trim that reaches the reader only at the end of a sealed series.
 static bool trims_across_seal(const struct stream *stream, const struct known_removal *known)
 {
     const struct position *position = &known->removal.position;
-    uint64_t seal = UINT64_MAX;
-    uint64_t end = 0;
     for (uint32_t i = 0; i < position_spans_count(position); i++) {
         const struct done_range span = position_span(position, i);
-        const struct history_strand *strand = history_strand(&stream->world->history, span.actor);
-        if (strand->is_retired && span.last == strand->seal && span.last < seal &&
-            span.last > version_vector_get(&stream->place.passed, span.actor)) {
-            seal = span.last;
+        if (span.last > version_vector_get(&stream->place.passed, span.actor) &&
+            !crosses_seal(&stream->world->history, position, span)) {
+            return false;
         }
-        end = span.last > end ? span.last : end;
     }
-    return known->removal.trimmed.length > 0 && seal < end;
+    return known->removal.trimmed.length > 0 && reaches_reader(stream, known);
+}
+
+static bool includes_loss(const struct known_removal *known, const struct known_removal *loss)
+{
+    if (!loss->is_loss) {
+        return false;
+    }
+    const struct done_range lost = position_span(&loss->removal.position, 0);
+    return last_counter(known, lost.actor) >= lost.first;
 }
 
 // The writer of an `rm` knows only where its sources end. If its own bound comes first, it cannot
@@ -189,8 +207,9 @@ static bool repeats_vague_removal(const struct stream *stream, uint32_t removal)
     bool has_new = false;
     for (uint32_t i = 0; removals[removal].has_sources && i < removal; i++) {
         if (removals[i].names & removals[removal].names) {
-            has_vague |= (removals[i].may_be_vague || removals[i].is_loss) &&
-                         reaches_reader(stream, &removals[i]);
+            has_vague |=
+                (removals[i].may_be_vague || includes_loss(&removals[removal], &removals[i])) &&
+                reaches_reader(stream, &removals[i]);
             has_vague |= ends_before_source(stream, &removals[removal], &removals[i]);
             has_vague |= trims_across_seal(stream, &removals[i]);
             has_new |= !is_accounted(stream, i);

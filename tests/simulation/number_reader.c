@@ -35,17 +35,17 @@ struct number_reader {
     struct buffer told; // struct told
     bool has_loss;      // a notice of a lost range, which names no numbers
     uint64_t number_min;
-    struct buffer cursor;         // of its end, if the next read is to continue it
-    struct buffer accounted;      // belongs to that cursor
-    uint32_t cluster;             // the world's `clusters` when it began
-    struct event_id continued_at; // of the series, in the cursor that it continues; or the none id
+    struct buffer cursor;       // of its end, if the next read is to continue it
+    struct buffer accounted;    // belongs to that cursor
+    uint32_t cluster;           // the world's `clusters` when it began
+    struct open_tail continued; // of the cursor that it continues; or empty
 };
 
 // The numbers of lost events are issued again, so the notices of an earlier read are then void.
 static bool continues_lost_history(const struct number_reader *reader)
 {
     struct world *world = reader->client.world;
-    const struct event_id at = reader->continued_at;
+    const struct event_id at = reader->continued.at;
     if (event_id_is_none(at)) {
         return false;
     }
@@ -56,7 +56,7 @@ static bool continues_lost_history(const struct number_reader *reader)
 
 static void violate(const struct number_reader *reader, const char *what, uint64_t number)
 {
-    if (continues_lost_history(reader)) {
+    if (number <= reader->continued.number && continues_lost_history(reader)) {
         exception_note(reader->client.world, EXCEPTION_MAJORITY_LOST);
         return;
     }
@@ -163,7 +163,7 @@ static void check_tail(struct number_reader *reader, const struct reply *end)
         }
     }
     if (reader->cursor.length > 0 && !continues_lost_history(reader)) {
-        reader->continued_at = tail.at;
+        reader->continued = tail;
     }
     version_vector_deinit(&cursor);
 }
@@ -200,7 +200,7 @@ static void choose_read(struct number_reader *reader)
     reader->number_min = 1 + random_below(random, reader->highest[reader->name] + 2);
     reader->expected = reader->number_min;
     reader->has_loss = false;
-    reader->continued_at = (struct event_id){0};
+    reader->continued = (struct open_tail){0};
     reader->cluster = reader->client.world->clusters;
     buffer_clear(&reader->told);
 }
