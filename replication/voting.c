@@ -367,19 +367,32 @@ static bool begin_write(struct replica *replica, bool has_record)
     return true;
 }
 
+static bool has_passed_slot(const struct replica *replica, const struct vote_record *record)
+{
+    if (!record->slot.block) {
+        return false;
+    }
+    const struct member *series = membership_of_actor(&replica->members, record->series);
+    return version_vector_get(&replica->held, record->series) >= record->slot.last ||
+           (series && series->is_sealed);
+}
+
+bool replica_vote_copies_log(const struct replica *replica)
+{
+    const struct voting_state *state = &replica->series.voting;
+    return has_passed_slot(replica, &state->saved) ||
+           (state->writing.is_open && has_passed_slot(replica, &state->next));
+}
+
 // Starts to write the record without its slot, if no vote can need that slot any more.
 static void erase_passed_slot(struct replica *replica)
 {
     struct voting_state *state = &replica->series.voting;
     const struct vote_record *saved = &state->saved;
-    if (!saved->slot.block || state->is_drawing) {
+    if (state->is_drawing || !has_passed_slot(replica, saved)) {
         return;
     }
-    const struct member *series = membership_of_actor(&replica->members, saved->series);
     uint64_t held = version_vector_get(&replica->held, saved->series);
-    if (held < saved->slot.last && !(series && series->is_sealed)) {
-        return;
-    }
     uint8_t head[RECORD_HEAD_BYTES];
     proposal_clear(&state->next.slot);
     state->next = *saved;
@@ -397,21 +410,10 @@ static void erase_passed_slot(struct replica *replica)
     state->write_began = replica->now;
 }
 
-void voting_advance(struct replica *replica)
+static void decide_waiting_request(struct replica *replica)
 {
-    struct series_state *series = &replica->series;
-    struct voting_state *state = &series->voting;
+    struct voting_state *state = &replica->series.voting;
     struct vote_request *request = &state->waiting;
-    if (!series->is_able || request->message.series != series->open) {
-        request_clear(request);
-    }
-    if (state->writing.is_open) {
-        return;
-    }
-    if (!request->is_open) {
-        erase_passed_slot(replica);
-        return;
-    }
     begin_next(replica);
     struct ballot promised = state->next.promised;
     enum decision decision = DECISION_REFUSE;
@@ -431,6 +433,21 @@ void voting_advance(struct replica *replica)
         voting_refuse(replica, request->link, &request->message, promised);
     }
     request_clear(request);
+}
+
+void voting_advance(struct replica *replica)
+{
+    struct series_state *series = &replica->series;
+    struct voting_state *state = &series->voting;
+    if (!series->is_able || state->waiting.message.series != series->open) {
+        request_clear(&state->waiting);
+    }
+    if (!state->writing.is_open && state->waiting.is_open) {
+        decide_waiting_request(replica);
+    }
+    if (!state->writing.is_open && !state->has_own_vote) {
+        erase_passed_slot(replica);
+    }
 }
 
 int64_t voting_write_ms(const struct replica *replica)

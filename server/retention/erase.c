@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "proto/model/slice.h"
+#include "replication/series_status.h"
 #include "server/retention/retention_state.h"
 
 enum { ERASES_MAX = 256, TIMEOUT_DEFAULT_MS = 10000 };
@@ -69,7 +70,8 @@ static void check_parked_copies(struct erasing *erasing)
 {
     struct retention *retention = erasing->retention;
     struct reason why_not;
-    if (retention->parked.searched_serial >= erasing->serial) {
+    if (retention->parked.searched_serial >= erasing->serial &&
+        !replica_vote_copies_log(retention->replica)) {
         erasing->stage = ERASE_AWAITING_SWEEP;
         erasing->serial = store_port_gone_serial(retention->service->port); // with the copies
         store_request_erasure(retention->service->node->store, erasing->serial);

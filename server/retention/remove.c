@@ -8,6 +8,7 @@
 
 #include "proto/model/slice.h"
 #include "proto/model/subscription_event.h"
+#include "replication/series_status.h"
 #include "server/retention/counted_events.h"
 #include "server/retention/retention_state.h"
 #include "storage/row_lookup.h"
@@ -156,6 +157,9 @@ static void check_spreading(struct removing *removing)
     }
     if (!removing->call->request.remove.is_now) {
         answer_written(removing);
+        return;
+    }
+    if (replica_vote_copies_log(retention->replica)) {
         return;
     }
     removing->stage = REMOVE_ERASING;

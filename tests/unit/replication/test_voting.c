@@ -175,6 +175,29 @@ START_TEST(a_slot_that_arrives_by_a_pull_leaves_the_record)
 }
 END_TEST
 
+START_TEST(a_slot_that_is_pulled_during_its_write_leaves_the_record)
+{
+    fixture_open();
+    struct proposal slot = fixture_slot(NULL, 200);
+    accept_slot(2, LOW, NULL, &slot);
+    accept_slot(2, LOW, &slot, NULL);
+    fixture.head = (struct strand_head){.actor = SERIES, .last = slot.last, .hash = slot.hash};
+    fixture_step((struct replica_event){
+        .kind = REPLICA_COMMITTED,
+        .committed = {.heads = &fixture.head, .count = 1, .clock = slot.last}});
+    ck_assert(replica_vote_copies_log(fixture.replica));
+    fixture_finish_write(0);
+    size_t length = fixture.record.length;
+    ck_assert(fixture.is_writing);
+    ck_assert(replica_vote_copies_log(fixture.replica));
+    fixture_finish_write(0);
+    ck_assert_uint_eq(fixture.record.length, length - proposal_bytes(&slot).length);
+    ck_assert(!replica_vote_copies_log(fixture.replica));
+    proposal_clear(&slot);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(a_longer_log_refuses_a_candidate)
 {
     struct proposal slot = open_with_accepted_slot();
@@ -304,6 +327,7 @@ int main(void)
     suite_add(suite, a_failed_write_keeps_the_earlier_slot);
     suite_add(suite, another_slot_with_the_same_counters_is_not_appended);
     suite_add(suite, a_slot_that_arrives_by_a_pull_leaves_the_record);
+    suite_add(suite, a_slot_that_is_pulled_during_its_write_leaves_the_record);
     suite_add(suite, a_longer_log_refuses_a_candidate);
     suite_add(suite, candidates_are_ignored_until_the_leader_is_silent);
     suite_add_loop(suite, a_node_that_may_have_forgotten_becomes_another_voter, 0, 2);

@@ -248,6 +248,11 @@ enum replica_verdict replica_may_apply(struct replica *replica, link_id link, ui
     return scripted.drops_chunks ? VERDICT_DROP : VERDICT_APPLY;
 }
 
+bool replica_vote_copies_log(const struct replica *replica)
+{
+    return false;
+}
+
 bool replica_is_drawing_incarnation(const struct replica *replica)
 {
     return false;
