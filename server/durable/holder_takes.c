@@ -304,12 +304,12 @@ static int find_place(struct lease_job *job, struct reason *reason)
         holder_release(holder);
         holder = NULL;
     }
-    if (holder && holder->state == HOLDER_WORKING && holder_resend(holder)) {
+    uint32_t events_max = job->call->request.take.events_max;
+    if (holder && holder->state == HOLDER_WORKING && holder_resend(holder, events_max)) {
         return reason_set(reason, ERR_MEMORY, TEXT_NO_MEMORY);
     }
     if (!holder) {
-        int err = holder_new(job, holder_number(job), job->call->request.take.events_max, &holder,
-                             reason);
+        int err = holder_new(job, holder_number(job), events_max, &holder, reason);
         if (err) {
             return err;
         }

@@ -281,7 +281,7 @@ static struct group_action *list_runs(const struct holder *holder, uint32_t *cou
     return runs;
 }
 
-int holder_resend(struct holder *holder)
+int holder_resend(struct holder *holder, uint32_t events_max)
 {
     uint32_t count;
     struct group_action *runs = list_runs(holder, &count);
@@ -291,12 +291,14 @@ int holder_resend(struct holder *holder)
     holder->state = HOLDER_COLLECTING;
     holder->was_repeated = true;
     uint64_t bytes = 0;
-    uint64_t events = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        bytes += runs[i].run.bytes;
-        events += runs[i].run.count;
-        if (i > 0 && (bytes > TAKEN_BYTES_MAX || events > TAKE_EVENTS_MAX)) {
-            break; // EXTEND has given the holder more than a TAKE would
+    // EXTEND, or the answers of two coordinators, can give a holder more than one TAKE would.
+    for (uint32_t i = 0, left = events_max; i < count && left > 0; i++) {
+        struct group_run *run = &runs[i].run;
+        run->count = run->count < left ? run->count : left;
+        left -= run->count;
+        bytes += run->bytes;
+        if (i > 0 && bytes > TAKEN_BYTES_MAX) {
+            break;
         }
         deliver_from_log(holder->hosting, &holder->recipient, &runs[i]);
     }

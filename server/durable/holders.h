@@ -137,8 +137,8 @@ void holder_give_back(struct holder *holder);
 uint32_t holder_in_flight(const struct holder *holder);
 void holder_drop_deliveries(struct holder *holder);
 
-// Reads the holder's events from the log again, into its deliveries. ERR_MEMORY.
-int holder_resend(struct holder *holder) MUST_CHECK;
+// Reads the holder's first events from the log again, into its deliveries. ERR_MEMORY.
+int holder_resend(struct holder *holder, uint32_t events_max) MUST_CHECK;
 
 // Copies the deliveries into the call, as the events of its answer. ERR_MEMORY; ERR_DENIED: the
 // request's rights do not cover a parked event.

@@ -53,6 +53,16 @@ START_TEST(a_repeated_take_has_the_same_events_and_renews_nothing)
 }
 END_TEST
 
+START_TEST(a_repeated_take_keeps_its_limit)
+{
+    begin_with_events(_i, 5);
+    EXPECT(take(&first, "a", 3), "1 2 3 ");
+    EXPECT(take(&first, "a", 2), "1 2 ");
+    EXPECT(settle_all(&first, SETTLE_ACK), "00");
+    EXPECT(take(&first, "a", 2), "3 ");
+}
+END_TEST
+
 START_TEST(a_waiting_take_gets_a_new_event_at_once)
 {
     begin(_i);
@@ -478,6 +488,7 @@ int main(void)
         a_lease_is_valid_at_any_node_and_an_ack_can_be_repeated,
         a_lost_event_fails_alone,
         a_repeated_take_has_the_same_events_and_renews_nothing,
+        a_repeated_take_keeps_its_limit,
         a_waiting_take_gets_a_new_event_at_once,
         a_cancelled_take_counts_no_attempt,
         a_key_stays_with_one_holder,
