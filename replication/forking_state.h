@@ -62,6 +62,7 @@ struct unconfirmed {
     bool is_spared;        // the log has the record
     bool may_be_sent; // a link that lacked them has ended, perhaps before it could confirm them
     bool is_refused;  // such a link was refused, as after a broken promise
+    struct event_id offered_above; // as recorded: `above`, once a member could pull the events
 };
 
 struct forking_state {
@@ -79,6 +80,7 @@ void fork_forget(struct replica *replica, uint16_t actor);
 
 // --- rescuing.c --------------------------------------------------------------------------------
 
+#define OFFERED_KEY "offered"
 #define RESCUE_KEY "rescue"
 
 void rescuing_record(struct replica *replica, struct bytes value);
@@ -98,6 +100,7 @@ bool unconfirmed_includes(const struct replica *replica, uint64_t counter);
 bool unconfirmed_awaits(const struct replica *replica, const struct link *link);
 // Notes that the link holds this node's own history up to the counter.
 void unconfirmed_confirm(struct replica *replica, struct link *link, uint64_t counter);
+void unconfirmed_step(struct replica *replica);
 void unconfirmed_link_down(struct replica *replica, const struct link *link);
 void unconfirmed_link_refused(struct replica *replica, const struct link *link);
 // Call it when a note or a fork may have changed the doubt.

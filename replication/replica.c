@@ -569,6 +569,7 @@ int replica_step(struct replica *replica, const struct replica_event *event,
     int err = take_event(replica, event);
     if (err == 0) {
         series_step(replica);
+        unconfirmed_step(replica);
         fitness_step(replica);
         tick_files(replica);
         finish_step(replica);

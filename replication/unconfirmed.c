@@ -23,8 +23,13 @@ static void set_spared(struct replica *replica, bool is_spared)
 
 void unconfirmed_record(struct replica *replica, struct bytes value)
 {
-    struct event_id above = spare_record_decode(value);
-    replica->forking.unconfirmed = (struct unconfirmed){.above = above, .is_spared = true};
+    replica->forking.unconfirmed.above = spare_record_decode(value);
+    replica->forking.unconfirmed.is_spared = true;
+}
+
+static bool was_offered(const struct unconfirmed *state)
+{
+    return event_id_compare(state->offered_above, state->above) == 0;
 }
 
 void unconfirmed_end(struct replica *replica)
@@ -35,7 +40,9 @@ void unconfirmed_end(struct replica *replica)
 
 void unconfirmed_start(struct replica *replica)
 {
-    struct event_id above = replica->forking.unconfirmed.above;
+    struct unconfirmed *state = &replica->forking.unconfirmed;
+    struct event_id above = state->above;
+    state->may_be_sent = was_offered(state);
     const struct rescue *rescue = &replica->forking.rescue;
     bool awaits_rescue = rescue->actor == above.actor && rescue->phase == RESCUE_ADMITTING;
     if ((above.actor != replica->actor && !awaits_rescue) ||
@@ -82,6 +89,24 @@ static bool may_have_pulled(const struct replica *replica, const struct link *li
     return link->is_noted && !link->is_newcomer &&
            unconfirmed_includes(replica, version_vector_get(&replica->held, replica->actor)) &&
            !unconfirmed_includes(replica, version_vector_get(&link->held, replica->actor));
+}
+
+// A crash ends the links too, so the disk must know beforehand that they could send the events.
+void unconfirmed_step(struct replica *replica)
+{
+    struct unconfirmed *state = &replica->forking.unconfirmed;
+    if (!is_open(replica) || state->is_confirmed || was_offered(state) || !has_room(replica)) {
+        return;
+    }
+    bool is_offered = state->may_be_sent;
+    for (uint32_t i = 0; i < replica->links_count && !is_offered; i++) {
+        is_offered = may_have_pulled(replica, &replica->links[i]);
+    }
+    uint8_t value[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key(state->above, value);
+    if (is_offered && push_record(replica, OFFERED_KEY, 0, value, sizeof value)) {
+        state->offered_above = state->above;
+    }
 }
 
 void unconfirmed_link_down(struct replica *replica, const struct link *link)

@@ -426,7 +426,9 @@ static struct network *with_unconfirmed_events(void)
 
 START_TEST(head_inside_swept_unconfirmed_events_is_a_fork_unless_they_were_sent)
 {
-    for (int was_linked = 0; was_linked < 2; was_linked++) {
+    for (int variant = 0; variant < 4; variant++) {
+        bool was_linked = variant & 1;
+        bool restarts = variant & 2;
         struct network *network = with_unconfirmed_events();
         const struct network_strand *strand = &network->strands[3];
         if (was_linked) {
@@ -435,9 +437,13 @@ START_TEST(head_inside_swept_unconfirmed_events_is_a_fork_unless_they_were_sent)
             network_run(network, 3000);
             ck_assert_int_eq(network_links(network, 2), 1);
             network_stop(network, 0);
-            network_run(network, 500);
-            network->is_dark_actor[3] = false;
         }
+        if (restarts) {
+            network_stop(network, 2);
+            network_start(network, 2);
+        }
+        network_run(network, 500);
+        network->is_dark_actor[3] = false;
         network->nodes[0].held[3] = strand->length - 2;
         network->nodes[2].swept_first = strand->counters[strand->length - 3];
         network->nodes[2].swept_end = strand->counters[strand->length - 1];
