@@ -198,12 +198,28 @@ static bool ends_before_source(const struct stream *stream, const struct known_r
     return false;
 }
 
+// Whether the `rm` takes events after a seal that the reader has not reached. No reader gets those,
+// and the record does not say where its sources end before them.
+static bool ends_after_seal(const struct stream *stream, const struct known_removal *known)
+{
+    const struct version_vector *vector = &known->removal.position.vector;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        struct version_entry end = vector->entries[i];
+        const struct history_strand *strand = history_strand(&stream->world->history, end.actor);
+        if (strand->is_retired && end.counter > strand->seal &&
+            version_vector_get(&stream->place.passed, end.actor) < strand->seal) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // An `rm` includes the positions of its sources, so it is as vague as they are, unless the reader
 // has accounted for them all. A range that was given up is vague, because it has no names.
 static bool repeats_vague_removal(const struct stream *stream, uint32_t removal)
 {
     const struct known_removal *removals = stream->world->removals.removals;
-    bool has_vague = false;
+    bool has_vague = ends_after_seal(stream, &removals[removal]);
     bool has_new = false;
     for (uint32_t i = 0; removals[removal].has_sources && i < removal; i++) {
         if (removals[i].names & removals[removal].names) {
