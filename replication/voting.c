@@ -384,6 +384,24 @@ bool replica_vote_copies_log(const struct replica *replica)
            (state->writing.is_open && has_passed_slot(replica, &state->next));
 }
 
+static bool has_slot_in(const struct vote_record *record, const struct position *position)
+{
+    const struct proposal *slot = &record->slot;
+    if (!is_user_slot(slot)) {
+        return false;
+    }
+    bool is_included = false;
+    uint64_t count = position_run(position, record->series, slot->first, slot->last, &is_included);
+    return is_included || count <= slot->last - slot->first;
+}
+
+bool replica_vote_has_events(const struct replica *replica, const struct position *position)
+{
+    const struct voting_state *state = &replica->series.voting;
+    return has_slot_in(&state->saved, position) ||
+           (state->writing.is_open && has_slot_in(&state->next, position));
+}
+
 // Starts to write the record without its slot, if no vote can need that slot any more.
 static void erase_passed_slot(struct replica *replica)
 {

@@ -162,6 +162,13 @@ static void check_spreading(struct removing *removing)
     if (replica_vote_copies_log(retention->replica)) {
         return;
     }
+    if (replica_vote_has_events(retention->replica, &removing->removal.position)) {
+        if (!timer_is_set(&removing->timer)) {
+            fail_late(removing, "their bytes may still be in this node's files",
+                      "it lags behind the leader. Run the command again when it has caught up");
+        }
+        return;
+    }
     removing->stage = REMOVE_ERASING;
     removing->serial = store_port_gone_serial(service->port); // includes the parked copies
     store_request_erasure(service->node->store, removing->serial);

@@ -201,6 +201,7 @@ static int look_at_old_files(struct store *store)
     if (!disk_has_old_files(store->log, &job->compaction, &file)) {
         job->is_leaving = false;
         sweep_report_erased(store, job->serial);
+        job->serial = 0;
         return 0;
     }
     if (store->sweep->now_ms - job->ended_ms >= LEAVING_MS_MAX) {

@@ -155,6 +155,10 @@ void store_request_erasure(struct store *store, uint64_t serial)
     struct sweep *sweep = store->sweep;
     pthread_mutex_lock(&sweep->lock);
     sweep->wanted_serial = serial > sweep->wanted_serial ? serial : sweep->wanted_serial;
+    // A voter's record may have had the events during the last job, so that job does not count.
+    if (serial > 0 && sweep->erased_serial >= serial) {
+        sweep->erased_serial = serial - 1;
+    }
     sweep->has_new_request = true;
     sweep->erasure_error = 0;
     pthread_mutex_unlock(&sweep->lock);

@@ -198,6 +198,23 @@ START_TEST(a_slot_that_is_pulled_during_its_write_leaves_the_record)
 }
 END_TEST
 
+START_TEST(an_erasure_sees_the_events_that_only_the_record_has)
+{
+    struct proposal slot = open_with_accepted_slot();
+    struct position removed = {0};
+    ck_assert_int_eq(position_add(&removed, SERIES, 1, slot.first - 1), 0);
+    ck_assert(!replica_vote_has_events(fixture.replica, &removed));
+    ck_assert_int_eq(position_add(&removed, SERIES, 1, slot.first), 0);
+    ck_assert(replica_vote_has_events(fixture.replica, &removed));
+    accept_slot(2, LOW, &slot, NULL);
+    fixture_finish_write(0);
+    ck_assert(!replica_vote_has_events(fixture.replica, &removed));
+    position_deinit(&removed);
+    proposal_clear(&slot);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(a_longer_log_refuses_a_candidate)
 {
     struct proposal slot = open_with_accepted_slot();
@@ -328,6 +345,7 @@ int main(void)
     suite_add(suite, another_slot_with_the_same_counters_is_not_appended);
     suite_add(suite, a_slot_that_arrives_by_a_pull_leaves_the_record);
     suite_add(suite, a_slot_that_is_pulled_during_its_write_leaves_the_record);
+    suite_add(suite, an_erasure_sees_the_events_that_only_the_record_has);
     suite_add(suite, a_longer_log_refuses_a_candidate);
     suite_add(suite, candidates_are_ignored_until_the_leader_is_silent);
     suite_add_loop(suite, a_node_that_may_have_forgotten_becomes_another_voter, 0, 2);

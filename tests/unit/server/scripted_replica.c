@@ -253,6 +253,11 @@ bool replica_vote_copies_log(const struct replica *replica)
     return false;
 }
 
+bool replica_vote_has_events(const struct replica *replica, const struct position *position)
+{
+    return false;
+}
+
 bool replica_is_drawing_incarnation(const struct replica *replica)
 {
     return false;

@@ -550,6 +550,10 @@ START_TEST(later_removals_do_not_restart_an_erasure_that_waits_for_an_iterator)
     disk_iterator_close(reader);
     sweep_all();
     ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), 0);
+    store_request_erasure(fixture.store, 1); // a new request needs a new job
+    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), STORE_ERASING);
+    sweep_all();
+    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), 0);
     teardown();
 }
 END_TEST
