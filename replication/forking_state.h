@@ -60,9 +60,7 @@ struct unconfirmed {
     struct event_id above; // the strand's end at that start; actor 0: no unconfirmed events
     bool is_confirmed;     // a member holds some of them
     bool is_spared;        // the log has the record
-    bool may_be_sent; // a link that lacked them has ended, perhaps before it could confirm them
-    bool is_refused;  // such a link was refused, as after a broken promise
-    struct event_id offered_above; // as recorded: `above`, once a member could pull the events
+    bool is_refused;       // a link that lacked them was refused, as after a broken promise
 };
 
 struct forking_state {
@@ -71,6 +69,7 @@ struct forking_state {
     uint64_t look_up_next;
     struct rescue rescue;
     struct unconfirmed unconfirmed;
+    struct event_id offered; // members may have pulled the unconfirmed events up to this one
     struct instant due;
 };
 
@@ -101,7 +100,6 @@ bool unconfirmed_awaits(const struct replica *replica, const struct link *link);
 // Notes that the link holds this node's own history up to the counter.
 void unconfirmed_confirm(struct replica *replica, struct link *link, uint64_t counter);
 void unconfirmed_step(struct replica *replica);
-void unconfirmed_link_down(struct replica *replica, const struct link *link);
 void unconfirmed_link_refused(struct replica *replica, const struct link *link);
 // Call it when a note or a fork may have changed the doubt.
 void unconfirmed_review(struct replica *replica);

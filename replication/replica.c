@@ -520,7 +520,6 @@ static void sweep_links(struct replica *replica)
         sources_link_down(replica, link->id);
         joining_link_down(replica);
         starting_link_down(replica, link);
-        unconfirmed_link_down(replica, link);
         for (uint32_t k = 0; k < ASKS_MAX; k++) {
             if (replica->asks[k].link == link->id) {
                 ask_free(&replica->asks[k]);

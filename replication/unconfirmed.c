@@ -23,13 +23,8 @@ static void set_spared(struct replica *replica, bool is_spared)
 
 void unconfirmed_record(struct replica *replica, struct bytes value)
 {
-    replica->forking.unconfirmed.above = spare_record_decode(value);
-    replica->forking.unconfirmed.is_spared = true;
-}
-
-static bool was_offered(const struct unconfirmed *state)
-{
-    return event_id_compare(state->offered_above, state->above) == 0;
+    struct event_id above = spare_record_decode(value);
+    replica->forking.unconfirmed = (struct unconfirmed){.above = above, .is_spared = true};
 }
 
 void unconfirmed_end(struct replica *replica)
@@ -40,9 +35,7 @@ void unconfirmed_end(struct replica *replica)
 
 void unconfirmed_start(struct replica *replica)
 {
-    struct unconfirmed *state = &replica->forking.unconfirmed;
-    struct event_id above = state->above;
-    state->may_be_sent = was_offered(state);
+    struct event_id above = replica->forking.unconfirmed.above;
     const struct rescue *rescue = &replica->forking.rescue;
     bool awaits_rescue = rescue->actor == above.actor && rescue->phase == RESCUE_ADMITTING;
     if ((above.actor != replica->actor && !awaits_rescue) ||
@@ -79,44 +72,47 @@ bool unconfirmed_awaits(const struct replica *replica, const struct link *link)
 
 bool replica_is_unsent(const struct replica *replica, uint16_t actor, uint64_t counter)
 {
+    struct event_id offered = replica->forking.offered;
     return actor == replica->actor && unconfirmed_includes(replica, counter) &&
-           !replica->forking.unconfirmed.may_be_sent;
+           (offered.actor != actor || offered.counter < counter);
 }
 
-// Whether there are unconfirmed events, and the member may have pulled them.
-static bool may_have_pulled(const struct replica *replica, const struct link *link)
+// Whether the member lacks all unconfirmed events, and pulls them as soon as there are any.
+static bool may_pull(const struct replica *replica, const struct link *link)
 {
     return link->is_noted && !link->is_newcomer &&
-           unconfirmed_includes(replica, version_vector_get(&replica->held, replica->actor)) &&
            !unconfirmed_includes(replica, version_vector_get(&link->held, replica->actor));
 }
 
-// A crash ends the links too, so the disk must know beforehand that they could send the events.
+// A link or this node may fail before a member has confirmed the events that it has pulled. So the
+// record has no limit while a member can pull, and afterwards the strand's end at that time.
 void unconfirmed_step(struct replica *replica)
 {
-    struct unconfirmed *state = &replica->forking.unconfirmed;
-    if (!is_open(replica) || state->is_confirmed || was_offered(state) || !has_room(replica)) {
+    struct event_id offered = replica->forking.offered;
+    bool is_in_doubt = unconfirmed_includes(replica, COUNTER_MAX);
+    bool is_offering = false;
+    for (uint32_t i = 0; is_in_doubt && i < replica->links_count; i++) {
+        is_offering |= may_pull(replica, &replica->links[i]);
+    }
+    if (!replica->has_started || is_offering == (offered.counter == COUNTER_MAX)) {
         return;
     }
-    bool is_offered = state->may_be_sent;
-    for (uint32_t i = 0; i < replica->links_count && !is_offered; i++) {
-        is_offered = may_have_pulled(replica, &replica->links[i]);
-    }
+    offered.actor = is_offering ? replica->actor : offered.actor;
+    offered.counter = is_offering ? COUNTER_MAX : version_vector_get(&replica->held, offered.actor);
     uint8_t value[EVENT_ID_KEY_LENGTH];
-    event_id_encode_key(state->above, value);
-    if (is_offered && push_record(replica, OFFERED_KEY, 0, value, sizeof value)) {
-        state->offered_above = state->above;
+    event_id_encode_key(offered, value);
+    if (has_room(replica) && push_record(replica, OFFERED_KEY, 0, value, sizeof value)) {
+        replica->forking.offered = offered;
+    } else {
+        replica->is_unfinished = true;
     }
-}
-
-void unconfirmed_link_down(struct replica *replica, const struct link *link)
-{
-    replica->forking.unconfirmed.may_be_sent |= may_have_pulled(replica, link);
 }
 
 void unconfirmed_link_refused(struct replica *replica, const struct link *link)
 {
-    replica->forking.unconfirmed.is_refused |= may_have_pulled(replica, link);
+    replica->forking.unconfirmed.is_refused |=
+        may_pull(replica, link) &&
+        unconfirmed_includes(replica, version_vector_get(&replica->held, replica->actor));
 }
 
 void unconfirmed_begin(struct replica *replica)

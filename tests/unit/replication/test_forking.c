@@ -426,9 +426,10 @@ static struct network *with_unconfirmed_events(void)
 
 START_TEST(head_inside_swept_unconfirmed_events_is_a_fork_unless_they_were_sent)
 {
-    for (int variant = 0; variant < 4; variant++) {
+    for (int variant = 0; variant < 8; variant++) {
         bool was_linked = variant & 1;
         bool restarts = variant & 2;
+        bool is_newer = variant & 4; // the swept events were issued after that link
         struct network *network = with_unconfirmed_events();
         const struct network_strand *strand = &network->strands[3];
         if (was_linked) {
@@ -442,14 +443,18 @@ START_TEST(head_inside_swept_unconfirmed_events_is_a_fork_unless_they_were_sent)
             network_stop(network, 2);
             network_start(network, 2);
         }
-        network_run(network, 500);
+        network_run(network, 10000);
+        for (int i = 0; is_newer && i < 3; i++) {
+            network_produce(network, 2, NULL);
+        }
+        network_run(network, 100);
         network->is_dark_actor[3] = false;
         network->nodes[0].held[3] = strand->length - 2;
         network->nodes[2].swept_first = strand->counters[strand->length - 3];
         network->nodes[2].swept_end = strand->counters[strand->length - 1];
         network_start(network, 0);
         network_run(network, 10000);
-        ck_assert_int_eq(may_produce(network, 2), was_linked);
+        ck_assert_int_eq(may_produce(network, 2), was_linked && !is_newer);
         network_free(network);
     }
 }
