@@ -56,12 +56,13 @@ static void take_back(struct hosting *hosting, consumer_id consumer, const struc
 {
     const struct done_range range = range_of(run);
     struct instant now = hosting->groups->service->now;
+    struct recipient *recipient = host_recipient(hosting, consumer);
+    if (recipient && recipient->was_repeated) {
+        recipient->has_missed = true;
+        return;
+    }
     bool is_back =
         group_give_back(hosting->group, consumer, &range, attempt, duration_ms(HOST_RETRY_MS), now);
-    struct recipient *recipient = host_recipient(hosting, consumer);
-    if (recipient) {
-        recipient->has_missed = true;
-    }
     if (recipient && !is_back) {
         make_short(hosting, recipient);
     }
@@ -280,7 +281,7 @@ static void take_back_failed(struct redelivery *failed)
 uint64_t deliver_give_back(struct hosting *hosting, const struct recipient *recipient)
 {
     uint64_t count = 0;
-    if (recipient->redeliveries == 0) {
+    if (recipient->redeliveries == 0 || recipient->was_repeated) {
         return 0;
     }
     LIST_FOR_EACH(&hosting->redeliveries, link)

@@ -105,7 +105,8 @@ struct recipient {
     bool is_told;           // that the group has caught up
     bool is_short;          // there was no memory for what goes to it: it is detached soon
     bool is_denied;         // is_short, because it may not read a parked event
-    bool has_missed;        // a run for it could not be read
+    bool was_repeated;      // a worker may have its events already, so none of them goes back
+    bool has_missed;        // a run for the repeated answer could not be read
     bool was_moved;         // what it had in flight may be in flight again
     uint32_t redeliveries;  // to it, that have not gone out: what follows waits behind them
 };

@@ -193,7 +193,7 @@ static int settle_range(const struct lease_job *job, uint64_t number, struct don
     // A RETURN with a reason comes from the worker itself, which knows the events that it gives up.
     if (holder->state == HOLDER_NAMED || job->call->request.settle.reason.length > 0) {
         groups_give_back(&holder->recipient, range);
-    } else if (holder->state == HOLDER_WORKING && !holder->was_repeated) {
+    } else if (holder->state == HOLDER_WORKING && !holder->recipient.was_repeated) {
         holder_give_back(holder);
     }
     return LEASE_SETTLED;

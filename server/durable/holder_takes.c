@@ -10,6 +10,10 @@
 #include "proto/model/request_type.h"
 #include "server/durable/holders.h"
 
+#define TEXT_UNREADABLE                                                                            \
+    "the coordinator cannot read the pending events: try again, and look at weir cluster status "  \
+    "if this lasts"
+
 enum {
     READER_POLL_MS = 2,
     RESTORED_WAIT_MS = 10000, // for the events of a restored holder
@@ -181,7 +185,7 @@ static void answer_with_events(struct lease_job *job)
     } else {
         finish_job(job, WIRE_BUSY, TEXT_NO_MEMORY);
     }
-    if (!holder->was_repeated) {
+    if (!holder->recipient.was_repeated) {
         groups_give_back_last(&holder->recipient, UINT32_MAX);
     }
 }
@@ -205,7 +209,7 @@ static void end_collecting(struct holder *holder)
         groups_give_back_last(&holder->recipient, UINT32_MAX);
         holder_drop_deliveries(holder);
     }
-    bool is_incomplete = holder->recipient.is_passive && holder->recipient.has_missed;
+    bool is_incomplete = holder->recipient.has_missed;
     if (job && (is_incomplete || list_is_empty(&holder->deliveries))) {
         job->holder = NULL;
         holder->job = NULL;
@@ -327,8 +331,18 @@ static struct instant wait_for_place(struct lease_job *job)
     bool is_late = instant_reached(job->until, hosting->groups->service->now);
     bool is_full =
         hosting->recipients_count - hosting->passive_count >= hosting->definition.concurrency;
-    if (is_full && !is_late && !holder_find(hosting, holder_number(job))) {
+    const struct holder *holder = holder_find(hosting, holder_number(job));
+    if (is_full && !is_late && !holder) {
         return job->until;
+    }
+    if (holder && holder->recipient.has_missed) {
+        if (is_out_of_patience(job)) {
+            finish_job(job, WIRE_TIMEOUT, TEXT_UNREADABLE);
+            return INSTANT_NEVER;
+        }
+        if (!instant_reached(job->read_at, hosting->groups->service->now)) {
+            return job->read_at;
+        }
     }
     struct reason reason;
     int err = find_place(job, &reason);
@@ -426,9 +440,7 @@ static struct instant try_pending(struct lease_job *job)
     }
     bool is_applied = job->runs.length > 0;
     if (is_applied && is_out_of_patience(job)) {
-        finish_job(job, WIRE_TIMEOUT,
-                   "the coordinator cannot read the pending events: try again, and look at weir "
-                   "cluster status if this lasts");
+        finish_job(job, WIRE_TIMEOUT, TEXT_UNREADABLE);
         return INSTANT_NEVER;
     }
     if (!is_applied && !is_pending_ready(job) && !is_out_of_patience(job)) {
@@ -510,7 +522,7 @@ void holders_cancel(struct lease_job *job)
         return;
     }
     holder->job = NULL;
-    if (!holder->was_repeated) {
+    if (!holder->recipient.was_repeated) {
         holder_give_back(holder);
     }
 }

@@ -289,7 +289,8 @@ int holder_resend(struct holder *holder, uint32_t events_max)
         return ERR_MEMORY;
     }
     holder->state = HOLDER_COLLECTING;
-    holder->was_repeated = true;
+    holder->recipient.was_repeated = true;
+    holder->recipient.has_missed = false;
     uint64_t bytes = 0;
     // EXTEND, or the answers of two coordinators, can give a holder more than one TAKE would.
     for (uint32_t i = 0, left = events_max; i < count && left > 0; i++) {
@@ -316,7 +317,7 @@ int holder_new_reading(const struct lease_job *job, struct holder **holder_out,
     }
     assert(holder);
     holder->state = HOLDER_COLLECTING;
-    holder->was_repeated = true;
+    holder->recipient.was_repeated = true;
     for (size_t at = 0; at < job->runs.length; at += sizeof(struct group_run)) {
         struct group_action action = {.kind = GROUP_DELIVER, .consumer = holder->recipient.id};
         memcpy(&action.run, job->runs.data + at, sizeof action.run);
@@ -357,7 +358,7 @@ static size_t trim_deliveries(struct holder *holder)
             kept = total;
             continue;
         }
-        if (!holder->was_repeated) {
+        if (!holder->recipient.was_repeated) {
             give_back_delivery(holder, delivery);
         }
         list_remove(link);

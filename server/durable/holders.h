@@ -31,7 +31,7 @@ struct lease_job {
     bool is_early;           // it waits for numbered events that the client's node has
     uint64_t gone_serial;    // PENDING: leases must be checked against the removals up to it
     struct buffer runs;      // PENDING: each a struct group_run, to be read for the answer
-    struct instant read_at;  // PENDING: after a failed read, the runs are read again then
+    struct instant read_at;  // after a failed read, the events are read again then
 };
 
 // A consumer without a connection. It exists while it has events or collects them for a job.
@@ -47,7 +47,6 @@ struct holder {
         HOLDER_WORKING,    // its TAKE is answered
         HOLDER_NAMED,
     } state;
-    bool was_repeated;           // two answers may name its events, so RETURN has no effect
     struct lease_job *job;       // the request that gets `deliveries`, or NULL
     struct list_node deliveries; // ASSIGNED letters
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];

@@ -63,6 +63,20 @@ START_TEST(a_repeated_take_keeps_its_limit)
 }
 END_TEST
 
+START_TEST(a_repeated_take_keeps_its_leases_if_a_read_fails)
+{
+    begin_with_events(_i, 5);
+    EXPECT(take(&first, "a", 3), "1 2 3 ");
+    for (unsigned i = 0; i < fixture.nodes_count; i++) {
+        disk_medium_fail(fixture.nodes[i].log_medium, DISK_FAULT_READ, 1, false);
+    }
+    ask(&second, "a", 3, 0);
+    cluster_pass_ms(&fixture, 200);
+    EXPECT(answer(&second), "1 2 3 ");
+    EXPECT(settle_all(&first, SETTLE_EXTEND), "000");
+}
+END_TEST
+
 START_TEST(a_waiting_take_gets_a_new_event_at_once)
 {
     begin(_i);
@@ -489,6 +503,7 @@ int main(void)
         a_lost_event_fails_alone,
         a_repeated_take_has_the_same_events_and_renews_nothing,
         a_repeated_take_keeps_its_limit,
+        a_repeated_take_keeps_its_leases_if_a_read_fails,
         a_waiting_take_gets_a_new_event_at_once,
         a_cancelled_take_counts_no_attempt,
         a_key_stays_with_one_holder,
