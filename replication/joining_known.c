@@ -1,8 +1,8 @@
 // That this node has had other members is remembered apart from the events that say so: with these
 // lost, by damage or by a recovery that cut them off, it would take itself for the founder of a
 // cluster of its own, compare with nobody, and take its own promises for everybody's. The record
-// says how many members and how many seals it has known; neither ever becomes less. Until it has
-// pulled as many again it waits.
+// lists the members and seals that the node has known. It waits until it has pulled those again.
+// Older versions wrote and read only their counts.
 
 #include <stdio.h>
 
@@ -10,7 +10,11 @@
 
 #define KNOWN_KEY "known"
 
-enum { RECORD_VERSION = 1, RECORD_BYTES = 26 };
+enum {
+    RECORD_VERSION = 1,
+    RECORD_BYTES = 26, // before the entries
+    ENTRY_BYTES = 3,   // actor 2, whether it is sealed 1
+};
 
 static struct known_members count_members(const struct replica *replica)
 {
@@ -30,7 +34,23 @@ void known_record(struct replica *replica, struct bytes key, struct bytes value)
         known->members = load_be32(value.data + 2);
         known->seals = load_be32(value.data + 6);
         memcpy(known->cluster.bytes, value.data + 10, sizeof known->cluster.bytes);
+        // Without memory, only the counts are compared.
+        (void)!buffer_append(&replica->joining.known_entries,
+                             bytes_of(value.data + RECORD_BYTES, value.length - RECORD_BYTES));
     }
+}
+
+// The counts alone would not do: the log may have a new member that the record lacks.
+static uint32_t count_lost_members(const struct replica *replica)
+{
+    struct bytes entries = buffer_bytes(&replica->joining.known_entries);
+    uint32_t count = 0;
+    for (size_t at = 0; at + ENTRY_BYTES <= entries.length; at += ENTRY_BYTES) {
+        const struct member *member =
+            membership_of_actor(&replica->members, load_be16(entries.data + at));
+        count += !member || (entries.data[at + 2] && !member->is_sealed);
+    }
+    return count;
 }
 
 static bool is_covered(const struct replica *replica)
@@ -38,7 +58,8 @@ static bool is_covered(const struct replica *replica)
     const struct joining_state *state = &replica->joining;
     struct known_members now = count_members(replica);
     return state->has_loss || !uuid_equal(&state->known.cluster, &now.cluster) ||
-           (now.members >= state->known.members && now.seals >= state->known.seals);
+           (now.members >= state->known.members && now.seals >= state->known.seals &&
+            count_lost_members(replica) == 0);
 }
 
 void known_start(struct replica *replica)
@@ -46,11 +67,13 @@ void known_start(struct replica *replica)
     struct joining_state *state = &replica->joining;
     state->is_known_again = replica->actor == 0 || is_covered(replica);
     if (!state->is_known_again) {
+        uint32_t lost = count_lost_members(replica);
+        uint32_t left = lost > 0 ? state->known.members - lost : replica->members.count;
         alarm_raise(&replica->alarms, ALARM_MEMBERS_LOST, 0,
                     "this disk has lost events about members: %u of %u members are known. This "
                     "node fetches them again before it accepts new events: start a member it can "
                     "reach. If no copy is left: weir cluster lost ACTOR FIRST..LAST",
-                    (unsigned)replica->members.count, (unsigned)state->known.members);
+                    (unsigned)left, (unsigned)state->known.members);
     }
 }
 
@@ -78,11 +101,22 @@ void known_tick(struct replica *replica)
         state->is_forgotten) {
         return;
     }
-    uint8_t value[RECORD_BYTES] = {RECORD_VERSION};
+    size_t length = RECORD_BYTES + (size_t)now.members * ENTRY_BYTES;
+    uint8_t *value = step_alloc(replica, length);
+    if (!value) {
+        return;
+    }
+    value[0] = RECORD_VERSION;
+    value[1] = 0;
     store_be32(value + 2, now.members);
     store_be32(value + 6, now.seals);
     memcpy(value + 10, now.cluster.bytes, sizeof now.cluster.bytes);
-    if (push_record(replica, KNOWN_KEY, 0, value, sizeof value)) { // else with the next tick
+    for (size_t i = 0; i < now.members; i++) {
+        uint8_t *entry = value + RECORD_BYTES + i * ENTRY_BYTES;
+        store_be16(entry, replica->members.members[i].actor);
+        entry[2] = replica->members.members[i].is_sealed;
+    }
+    if (push_record(replica, KNOWN_KEY, 0, value, length)) { // else with the next tick
         state->known = now;
     }
 }

@@ -72,10 +72,11 @@ struct joining_state {
     char told[REASON_LENGTH_MAX + 1]; // what the member that was asked answered, when not yes
 
     // see joining_known.c
-    struct known_members known; // as the record has it
-    bool is_known_again;        // the events on this disk say as much
-    bool has_loss;              // something was given up for lost
-    bool is_forgotten;          // nothing more is recorded in this run
+    struct known_members known;  // as the record has it
+    struct buffer known_entries; // of the record that the start has found
+    bool is_known_again;         // the events on this disk say as much
+    bool has_loss;               // something was given up for lost
+    bool is_forgotten;           // nothing more is recorded in this run
 
     // see joining_anew.c
     bool is_refounder;  // this node has founded its cluster over a backup

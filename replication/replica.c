@@ -85,6 +85,7 @@ void replica_free(struct replica *replica)
     free(replica->sources.entries);
     free(replica->promises.entries);
     free(replica->joining.consents);
+    buffer_deinit(&replica->joining.known_entries);
     version_vector_deinit(&replica->joining.catch_up.target);
     free(replica->starting.runs);
     membership_deinit(&replica->members);

@@ -342,6 +342,22 @@ START_TEST(node_that_lost_its_table_of_members_is_no_founder)
 }
 END_TEST
 
+START_TEST(new_admission_does_not_make_up_for_a_lost_one)
+{
+    struct network *network = network_of(3);
+    network_run(network, 2000);
+    for (int i = 0; i < 3; i++) {
+        network_stop(network, i);
+    }
+    struct member_event *admission = &network->strands[1].events[1];
+    admission->actor = 4; // instead of 3
+    admission->node.bytes[0] ^= 1;
+    network_start(network, 0);
+    ck_assert(has_alarm(network, 0, "members_lost"));
+    network_free(network);
+}
+END_TEST
+
 START_TEST(restored_directory_is_a_copy_and_takes_its_events_back)
 {
     struct network *network = network_of(3);
@@ -750,6 +766,7 @@ int main(void)
     suite_add(suite, restarts_are_no_copies);
     suite_add(suite, nothing_is_promised_before_the_own_strand_is_compared);
     suite_add(suite, node_that_lost_its_table_of_members_is_no_founder);
+    suite_add(suite, new_admission_does_not_make_up_for_a_lost_one);
     suite_add(suite, restored_directory_is_a_copy_and_takes_its_events_back);
     suite_add(suite, copy_that_is_stopped_is_forgotten);
     suite_add_loop(suite, alarms_of_a_former_actor_end, 0, 2);
