@@ -51,6 +51,29 @@ static bool is_owed(const struct ledger *ledger, const struct history_event *eve
     return ledger_matches(ledger, event) && event->removed_ns == 0;
 }
 
+// After a clock went back, a start at a time includes an older event only if the writer still has
+// an earlier event of that strand which reaches the time.
+static bool is_after_start(const struct ledger *ledger, uint16_t writer, uint16_t actor,
+                           uint32_t index)
+{
+    const struct world *world = ledger->world;
+    const struct history_event *events = world->history.strands[actor]->events;
+    struct machine *machine = NULL;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        machine = world->machines[i]->identity.actor == writer ? world->machines[i] : machine;
+    }
+    if (ledger->start.kind != START_AT_TIME || !machine) {
+        return true;
+    }
+    for (uint32_t i = 0; i <= index; i++) {
+        if (events[i].removed_ns == 0 && events[i].timestamp_ms >= ledger->start.time_ms &&
+            start_sees_event(machine, machine->life, actor, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // A start is resolved once, by the node that was asked: it passes over nothing that is to come.
 static void judge_start(struct ledger *ledger, const struct ledger_record *created)
 {
@@ -62,7 +85,8 @@ static void judge_start(struct ledger *ledger, const struct ledger_record *creat
         uint32_t first =
             strand ? start_first(&ledger->start, NULL, strand, (uint16_t)actor) : UINT32_MAX;
         while (strand && first < strand->events_count && strand->events[first].counter <= passed) {
-            if (is_owed(ledger, &strand->events[first])) {
+            if (is_owed(ledger, &strand->events[first]) &&
+                is_after_start(ledger, created->id.actor, (uint16_t)actor, first)) {
                 world_violation(ledger->world, "start",
                                 "%s is created with a start behind event %" PRIu64
                                 ".%u, which it should begin with",

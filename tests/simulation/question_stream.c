@@ -75,29 +75,6 @@ static void judge_last_start(const struct question *question, const struct versi
     }
 }
 
-// Whether a node may lack the event although no removal takes it.
-static bool may_be_missing(const struct history *history, const struct history_strand *strand,
-                           uint32_t index)
-{
-    return history_chunk_of(strand, index)->is_lost ||
-           history_may_be_superseded(history, strand, index);
-}
-
-// Returns false also if the node that answered has ended since.
-static bool still_holds(const struct question *question, uint16_t actor, uint64_t counter)
-{
-    struct machine *machine = question->machine;
-    struct chunk_place place;
-    if (!machine->is_up || machine->life != question->life) {
-        return false;
-    }
-    int result = strand_place_of(machine->store, actor, counter, &place);
-    if (result == ERR_IO) { // a fault that was meant for the machine
-        result = strand_place_of(machine->store, actor, counter, &place);
-    }
-    return result == 0 && !place.record.is_hollow && !place.record.is_empty;
-}
-
 // An empty range has only its first timestamp, and a lost range has none. So if a clock went back,
 // a node that received the range may begin at the next event that reaches the time.
 static uint32_t first_due(const struct question *question, const struct request_start *asked,
@@ -112,8 +89,7 @@ static uint32_t first_due(const struct question *question, const struct request_
         // A read can use up a disk fault, so the disk is asked only if the verdict depends on it.
         bool has_passed_any =
             next_wanted(question, strand, first) < history_event_above(strand, start);
-        if (!has_passed_any || !may_be_missing(&question->world->history, strand, first) ||
-            still_holds(question, actor, event->counter)) {
+        if (!has_passed_any || start_sees_event(question->machine, question->life, actor, first)) {
             break;
         }
     }

@@ -40,6 +40,26 @@ uint32_t start_first(const struct request_start *start, const struct version_vec
     return first;
 }
 
+bool start_sees_event(struct machine *machine, uint32_t life, uint16_t actor, uint32_t index)
+{
+    const struct history *history = &machine->world->history;
+    const struct history_strand *strand = history->strands[actor];
+    if (!history_chunk_of(strand, index)->is_lost &&
+        !history_may_be_superseded(history, strand, index)) {
+        return true;
+    }
+    if (!machine->is_up || machine->life != life) {
+        return false;
+    }
+    struct chunk_place place;
+    uint64_t counter = strand->events[index].counter;
+    int result = strand_place_of(machine->store, actor, counter, &place);
+    if (result == ERR_IO) { // a fault that was meant for the machine
+        result = strand_place_of(machine->store, actor, counter, &place);
+    }
+    return result == 0 && !place.record.is_hollow && !place.record.is_empty;
+}
+
 void stream_deinit(struct stream *stream)
 {
     free(stream->positions);

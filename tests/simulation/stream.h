@@ -40,6 +40,10 @@ struct stream {
 uint32_t start_first(const struct request_start *start, const struct version_vector *cursor,
                      const struct history_strand *strand, uint16_t actor);
 
+// Whether the node must have known the timestamp of this event, which no removal takes. It may lack
+// one that was given up or superseded. The call may use up a fault of the disk.
+bool start_sees_event(struct machine *machine, uint32_t life, uint16_t actor, uint32_t index);
+
 void stream_deinit(struct stream *stream);
 void stream_start_over(struct stream *stream);
 // Removals from now on need a notice.
