@@ -75,6 +75,9 @@ static int job_begin(struct store *store, enum sweep_purpose purpose)
     struct sweep *sweep = store->sweep;
     sweep->job = (struct sweep_job){.is_running = true, .purpose = purpose};
     sweep->job.serial = purpose == SWEEP_FOR_ERASURE ? sweep->round.swept_serial : 0;
+    pthread_mutex_lock(&sweep->lock);
+    sweep->erasing_serial = sweep->job.serial;
+    pthread_mutex_unlock(&sweep->lock);
     if (IS_PLANTED(PLANTED_ERASURE_UNFLUSHED)) {
         return 0;
     }
@@ -200,7 +203,7 @@ static int look_at_old_files(struct store *store)
     struct reason reason;
     if (!disk_has_old_files(store->log, &job->compaction, &file)) {
         job->is_leaving = false;
-        sweep_report_erased(store, job->serial);
+        sweep_report_erased(store);
         job->serial = 0;
         return 0;
     }

@@ -155,10 +155,10 @@ void store_request_erasure(struct store *store, uint64_t serial)
     struct sweep *sweep = store->sweep;
     pthread_mutex_lock(&sweep->lock);
     sweep->wanted_serial = serial > sweep->wanted_serial ? serial : sweep->wanted_serial;
-    // A voter's record may have had the events during the last job, so that job does not count.
-    if (serial > 0 && sweep->erased_serial >= serial) {
-        sweep->erased_serial = serial - 1;
-    }
+    // A voter's record may have had the events until now, so only a job that begins later counts.
+    uint64_t before = serial > 0 ? serial - 1 : 0;
+    sweep->erased_serial = before < sweep->erased_serial ? before : sweep->erased_serial;
+    sweep->erasing_serial = before < sweep->erasing_serial ? before : sweep->erasing_serial;
     sweep->has_new_request = true;
     sweep->erasure_error = 0;
     pthread_mutex_unlock(&sweep->lock);
@@ -189,10 +189,11 @@ static void wake_ports(struct store *store)
     pthread_mutex_unlock(&store->published.lock);
 }
 
-void sweep_report_erased(struct store *store, uint64_t serial)
+void sweep_report_erased(struct store *store)
 {
     struct sweep *sweep = store->sweep;
     pthread_mutex_lock(&sweep->lock);
+    uint64_t serial = sweep->erasing_serial;
     sweep->erased_serial = serial > sweep->erased_serial ? serial : sweep->erased_serial;
     if (sweep->erased_serial >= sweep->wanted_serial) {
         sweep->erasure_error = 0;

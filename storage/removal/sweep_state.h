@@ -246,7 +246,8 @@ struct sweep {
     pthread_cond_t woken;
     bool is_woken;
     struct sweep_ledger ledger;
-    uint64_t wanted_serial; // of store_request_erasure
+    uint64_t wanted_serial;  // of store_request_erasure
+    uint64_t erasing_serial; // becomes `erased_serial` when the current job succeeds
     bool has_new_request;
     uint64_t erased_serial;
     int erasure_error;
@@ -259,7 +260,7 @@ struct sweep {
 // --- sweep.c ---
 
 // Publish the outcome of an erasure, and wake the ports.
-void sweep_report_erased(struct store *store, uint64_t serial);
+void sweep_report_erased(struct store *store);
 void sweep_report_failure(struct store *store, int error, const struct reason *reason);
 
 // Ends the store's commits after a write or flush with an unknown outcome.
