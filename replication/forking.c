@@ -73,7 +73,7 @@ void forking_record(struct replica *replica, struct bytes key, struct bytes valu
     } else if (bytes_equal(key, bytes_of_text(SPARE_RECORD_KEY))) {
         unconfirmed_record(replica, value);
     } else if (bytes_equal(key, bytes_of_text(OFFERED_KEY))) {
-        replica->forking.offered = spare_record_decode(value);
+        unconfirmed_offered_record(replica, value);
     } else if (actor != 0 && value.length == FORK_VALUE_BYTES &&
                strand_limit_set(replica, actor, LIMIT_FORKED, load_be64(value.data))) {
         say_forked(replica, actor);

@@ -63,13 +63,18 @@ struct unconfirmed {
     bool is_refused;       // a link that lacked them was refused, as after a broken promise
 };
 
+struct offered {
+    struct event_id last; // earlier links may have sent the unconfirmed events up to this one
+    uint32_t links_count; // of the members that can pull them now
+};
+
 struct forking_state {
     struct fork_search searches[SEARCHES_MAX];
     struct look_up look_ups[FOUND_MAX];
     uint64_t look_up_next;
     struct rescue rescue;
     struct unconfirmed unconfirmed;
-    struct event_id offered; // members may have pulled the unconfirmed events up to this one
+    struct offered offered;
     struct instant due;
 };
 
@@ -99,6 +104,7 @@ bool unconfirmed_includes(const struct replica *replica, uint64_t counter);
 bool unconfirmed_awaits(const struct replica *replica, const struct link *link);
 // Notes that the link holds this node's own history up to the counter.
 void unconfirmed_confirm(struct replica *replica, struct link *link, uint64_t counter);
+void unconfirmed_offered_record(struct replica *replica, struct bytes value);
 void unconfirmed_step(struct replica *replica);
 void unconfirmed_link_refused(struct replica *replica, const struct link *link);
 // Call it when a note or a fork may have changed the doubt.

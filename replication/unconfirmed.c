@@ -72,7 +72,7 @@ bool unconfirmed_awaits(const struct replica *replica, const struct link *link)
 
 bool replica_is_unsent(const struct replica *replica, uint16_t actor, uint64_t counter)
 {
-    struct event_id offered = replica->forking.offered;
+    struct event_id offered = replica->forking.offered.last;
     return actor == replica->actor && unconfirmed_includes(replica, counter) &&
            (offered.actor != actor || offered.counter < counter);
 }
@@ -84,25 +84,37 @@ static bool may_pull(const struct replica *replica, const struct link *link)
            !unconfirmed_includes(replica, version_vector_get(&link->held, replica->actor));
 }
 
-// A link or this node may fail before a member has confirmed the events that it has pulled. So the
-// record has no limit while a member can pull, and afterwards the strand's end at that time.
+void unconfirmed_offered_record(struct replica *replica, struct bytes value)
+{
+    struct event_id last = spare_record_decode(value);
+    replica->forking.offered =
+        (struct offered){.last = last, .links_count = last.counter == COUNTER_MAX};
+}
+
+// A member confirms the events that it pulls, unless its link ends first. A crash ends the links
+// too, so the record has no limit while a member can pull.
 void unconfirmed_step(struct replica *replica)
 {
-    struct event_id offered = replica->forking.offered;
+    const struct offered before = replica->forking.offered;
+    struct offered now = {.last = before.last};
     bool is_in_doubt = unconfirmed_includes(replica, COUNTER_MAX);
-    bool is_offering = false;
     for (uint32_t i = 0; is_in_doubt && i < replica->links_count; i++) {
-        is_offering |= may_pull(replica, &replica->links[i]);
+        now.links_count += !replica->links[i].is_ended && may_pull(replica, &replica->links[i]);
     }
-    if (!replica->has_started || is_offering == (offered.counter == COUNTER_MAX)) {
+    if (!replica->has_started || now.links_count == before.links_count) {
         return;
     }
-    offered.actor = is_offering ? replica->actor : offered.actor;
-    offered.counter = is_offering ? COUNTER_MAX : version_vector_get(&replica->held, offered.actor);
+    if (now.links_count < before.links_count) {
+        now.last.actor = replica->actor;
+        now.last.counter = version_vector_get(&replica->held, replica->actor);
+    }
+    const struct event_id unlimited = {.counter = COUNTER_MAX, .actor = replica->actor};
     uint8_t value[EVENT_ID_KEY_LENGTH];
-    event_id_encode_key(offered, value);
-    if (has_room(replica) && push_record(replica, OFFERED_KEY, 0, value, sizeof value)) {
-        replica->forking.offered = offered;
+    event_id_encode_key(now.links_count > 0 ? unlimited : now.last, value);
+    bool is_recorded = now.links_count > 0 && before.links_count > 0;
+    if (is_recorded ||
+        (has_room(replica) && push_record(replica, OFFERED_KEY, 0, value, sizeof value))) {
+        replica->forking.offered = now;
     } else {
         replica->is_unfinished = true;
     }

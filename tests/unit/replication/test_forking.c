@@ -460,6 +460,25 @@ START_TEST(head_inside_swept_unconfirmed_events_is_a_fork_unless_they_were_sent)
 }
 END_TEST
 
+START_TEST(link_to_a_lagging_member_hides_no_fork_in_swept_events)
+{
+    struct network *network = with_unconfirmed_events();
+    const struct network_strand *strand = &network->strands[3];
+    network->is_dark_actor[3] = true;
+    network->nodes[2].cannot_dial = true; // so no second link comes and goes
+    network_start(network, 1);
+    network_run(network, 500);
+    ck_assert_int_eq(network_links(network, 2), 1);
+    network->nodes[0].held[3] = strand->length - 2;
+    network->nodes[2].swept_first = strand->counters[strand->length - 3];
+    network->nodes[2].swept_end = strand->counters[strand->length - 1];
+    network_start(network, 0);
+    network_run(network, 10000);
+    ck_assert(!may_produce(network, 2));
+    network_free(network);
+}
+END_TEST
+
 START_TEST(rescue_issues_unconfirmed_events_again_unless_a_member_has_them)
 {
     for (int is_shared = 0; is_shared < 2; is_shared++) {
@@ -611,6 +630,7 @@ int main(void)
     suite_add(suite, restored_directory_is_rescued);
     suite_add(suite, reverted_copy_that_went_on_alone_is_rescued_with_its_branch);
     suite_add(suite, head_inside_swept_unconfirmed_events_is_a_fork_unless_they_were_sent);
+    suite_add(suite, link_to_a_lagging_member_hides_no_fork_in_swept_events);
     suite_add(suite, rescue_issues_unconfirmed_events_again_unless_a_member_has_them);
     suite_add(suite, sound_strand_is_not_rescued);
     suite_add(suite, lost_range_is_hollow_on_every_node);
