@@ -24,6 +24,7 @@ void link_deinit(struct link *link)
     version_vector_deinit(&link->held);
     free(link->hashes);
     version_vector_deinit(&link->told);
+    version_vector_deinit(&link->first_held);
     version_vector_deinit(&link->promised);
     version_vector_deinit(&link->asked);
     version_vector_deinit(&link->lost);

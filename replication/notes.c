@@ -94,8 +94,17 @@ void notes_send_whole(struct replica *replica, struct link *link)
     }
 }
 
+// Members choose this node as a coordinator once it has caught up. Its sources learn that from the
+// credits, so the others must not wait for the next tick.
 void notes_committed(struct replica *replica)
 {
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        struct version_vector *first_held = &replica->links[i].first_held;
+        if (first_held->count > 0 && version_vector_includes(&replica->held, first_held)) {
+            version_vector_clear(first_held);
+            replica->notes.due = replica->now;
+        }
+    }
     if (replica->notes.due.ns == INSTANT_NEVER.ns) {
         replica->notes.due = instant_add(replica->now, duration_ms(TICK_MS));
     }
@@ -278,6 +287,9 @@ void notes_received(struct replica *replica, struct link *link, const struct pee
         if (!note_take(replica, link, &note->entries[i])) {
             return;
         }
+    }
+    if (!link->is_noted && !version_vector_includes(&replica->held, &link->held)) {
+        (void)!version_vector_copy(&link->first_held, &link->held); // or the note comes later
     }
     link->note_flags = note->flags;
     link->is_noted |= (note->flags & NOTE_WHOLE) != 0;

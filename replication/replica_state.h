@@ -60,20 +60,21 @@ struct link {
     struct version_vector held; // what its notes say it holds
     struct hash128 *hashes;     // of held.entries, one by one
     uint32_t hashes_capacity;
-    struct version_vector told;     // what our notes have told it
-    uint32_t told_flags;            // the flags of the last note to it
-    uint32_t note_flags;            // the flags of the last note from it
-    bool is_noted;                  // its whole note has come
-    bool has_news;                  // its first promises were new to us: we believed it away
-    struct event_id knows_us;       // a newcomer's: the admission of ours that its notes cover
-    uint64_t knew_us_at;            // its own strand's head then
-    struct instant credited;        // when it last said that chunks of ours are durable there
-    bool holds_our_branch;          // what it holds of this node's own strand is what we hold
-    uint64_t own_looked_up;         // token of the look-up that is to say so; 0: none
-    uint64_t own_asked;             // token of the question that is, where it holds more; 0: none
-    struct note_entry own_noted;    // and what it had noted, or what we held
-    struct version_vector promised; // the promises that it was told, by actor
-    uint64_t promises_version;      // of promises_state, when it was told
+    struct version_vector told;       // what our notes have told it
+    struct version_vector first_held; // by its first note, until this node holds as much
+    uint32_t told_flags;              // the flags of the last note to it
+    uint32_t note_flags;              // the flags of the last note from it
+    bool is_noted;                    // its whole note has come
+    bool has_news;                    // its first promises were new to us: we believed it away
+    struct event_id knows_us;         // a newcomer's: the admission of ours that its notes cover
+    uint64_t knew_us_at;              // its own strand's head then
+    struct instant credited;          // when it last said that chunks of ours are durable there
+    bool holds_our_branch;            // what it holds of this node's own strand is what we hold
+    uint64_t own_looked_up;           // token of the look-up that is to say so; 0: none
+    uint64_t own_asked;               // token of the question that is, where it holds more; 0: none
+    struct note_entry own_noted;      // and what it had noted, or what we held
+    struct version_vector promised;   // the promises that it was told, by actor
+    uint64_t promises_version;        // of promises_state, when it was told
     struct instant promises_said;
     uint64_t members_version; // of links_state, when it was told
     struct instant members_said;

@@ -48,6 +48,31 @@ static void send_note(struct network *network, int from, int to, uint32_t flags,
     network_run(network, 10);
 }
 
+START_TEST(node_that_has_caught_up_tells_all_members_at_once)
+{
+    struct network *network = running(3, 3000);
+    network_stop(network, 1);
+    network_produce(network, 0, NULL);
+    network_run(network, 300);
+    network->is_dark_actor[1] = true; // until both links are up
+    network_start(network, 1);
+    network_run(network, 300);
+    network->is_dark_actor[1] = false;
+    uint64_t newest = network_held(network, 0, 1);
+    for (int ms = 0; ms < 3000 && network_held(network, 1, 1) < newest; ms++) {
+        network_run(network, 1);
+    }
+    network_run(network, 5);
+    for (int node = 0; node < 3; node += 2) {
+        struct replica_link links[LINKS_MAX];
+        ck_assert_uint_eq(replica_links(network->nodes[node].replica, links), 2);
+        ck_assert_uint_eq(version_vector_get(links[0].held, 1), newest);
+        ck_assert_uint_eq(version_vector_get(links[1].held, 1), newest);
+    }
+    network_free(network);
+}
+END_TEST
+
 START_TEST(members_that_hold_the_same_are_seen_as_equal)
 {
     struct network *network = running(3, 3000);
@@ -288,6 +313,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("notes");
+    suite_add(suite, node_that_has_caught_up_tells_all_members_at_once);
     suite_add(suite, members_that_hold_the_same_are_seen_as_equal);
     suite_add(suite, changes_are_told_once_in_a_while_however_many_there_are);
     suite_add(suite, less_than_before_is_believed);
