@@ -233,6 +233,7 @@ static int apply_retired(struct membership *membership, const struct member_even
     }
     if (event->id.counter > member->sealed_at) {
         member->sealed_at = event->id.counter;
+        member->sealed_by = event->id.actor;
     }
     int order = memcmp(event->seal_hash.bytes, member->seal_hash.bytes, sizeof(struct hash128));
     bool is_higher = event->seal > member->seal || (event->seal == member->seal && order > 0);

@@ -19,6 +19,7 @@ struct member {
     struct uuid claimed;      // the node of a founder; zero: it is none
     uint64_t seal;            // retired: last counter that counts
     uint64_t sealed_at;       // the highest counter of the events that sealed it; 0: none has
+    uint16_t sealed_by;       // the actor of that event
     struct hash128 seal_hash;
     bool is_forced;                           // retired without asking everybody
     char address[PEER_ADDRESS_BYTES_MAX + 1]; // the newest that is known, also from gossip

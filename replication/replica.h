@@ -424,6 +424,7 @@ struct replica_member {
     uint64_t seal;               // GONE
     struct hash128 seal_hash;    // of the chunk that ends there
     uint64_t sealed_at;          // the highest counter of the events that sealed it; 0: none has
+    uint16_t sealed_by;          // the actor of that event
     bool spares_events;          // it is linked, and applies no removal to its newest events yet
     bool is_tail_hidden;         // clients must not see its events after the seal
     enum {

@@ -561,6 +561,10 @@ uint64_t store_port_hash_name(const struct store_port *port, struct bytes name);
 bool store_port_visit_removed_names(struct store_port *port, uint64_t after,
                                     removed_name_visit *visit, void *context);
 
+// Says whether a member may lack a seal, and so still serve the events after it. Meanwhile no
+// reader accounts for a removal of such events without a notice.
+void store_set_seals_spreading(struct store *store, bool are_spreading);
+
 // Notes that the actor is retired, so that no read waits for a removal after its seal. ERR_MEMORY.
 int store_note_seal(struct store *store, uint16_t actor, uint64_t seal) MUST_CHECK;
 

@@ -126,6 +126,7 @@ static void publish_retired(struct cluster *cluster)
 // Without memory, the next look tries again.
 static void publish_seals(struct cluster *cluster)
 {
+    cluster_publish_seal_spread(cluster);
     struct replica_member member;
     for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
         replica_member_at(cluster->replica, i, &member);

@@ -201,6 +201,7 @@ struct cluster {
     uint32_t ends_capacity;
     struct strand_head *moved; // scratch, as many as ends
     uint64_t ends_ordinal;
+    uint32_t spread_seals_digest; // of the seals that all members were seen to hold
     bool are_ends_stale;
     bool is_stable_wanted;
 
@@ -411,7 +412,8 @@ bool cluster_has_alarm(const struct cluster *cluster, enum alarm_kind kind, uint
 void cluster_publish_may_lack_events(struct cluster *cluster); // each turn
 // Tells the loops which seals the node knows. The store must have got them before.
 void cluster_publish_known_seals(struct cluster *cluster);
-bool cluster_is_stuck(const struct cluster *cluster); // see cluster_view
+void cluster_publish_seal_spread(struct cluster *cluster); // before the store gets a new seal
+bool cluster_is_stuck(const struct cluster *cluster);      // see cluster_view
 // Whether this node may lack events of the member without knowing it.
 bool cluster_is_lag_unknown(const struct cluster *cluster, const struct replica_member *member);
 // Says why numbered produces and barriers fail for lack of a leader; else leaves `why_out` alone.

@@ -46,7 +46,8 @@ struct search {
     uint64_t counter_from;           // no series has a removed event above `lower` and below it
     bool is_due;                     // a removal reaches inside `upper`
     bool is_complete;                // no record on the disk can add anything
-    bool has_holes;                  // the report includes holes whose removals have not arrived
+    bool are_seals_spreading;
+    bool has_holes;      // the report includes holes whose removals have not arrived
     bool has_new_losses; // the reader has not accounted for all ranges that were given up
     uint64_t lowest;     // serial of the oldest removal that was found
     uint64_t found_count;
@@ -59,7 +60,7 @@ struct search {
 
 // --- Positions -----------------------------------------------------------------------------------
 
-enum reach { REACH_NONE, REACH_LATER, REACH_NOW };
+enum reach { REACH_NONE, REACH_ELSEWHERE, REACH_LATER, REACH_NOW };
 
 static bool is_finished(const struct search *search, uint16_t actor, uint64_t first, uint64_t last)
 {
@@ -80,9 +81,13 @@ static enum reach range_reach(const struct search *search, struct done_range ran
     if (range.first <= upper && lower < upper) {
         return REACH_NOW;
     }
-    // A writer that kept events behind a seal names them too, but no reader gets there.
+    // A writer that kept events behind a seal names them too, but a reader gets there only at a
+    // node that lacks the seal.
     uint64_t after_seal = version_vector_get(&search->seals, range.actor);
-    return after_seal != 0 && upper + 1 >= after_seal ? REACH_NONE : REACH_LATER;
+    if (after_seal == 0 || upper + 1 < after_seal) {
+        return REACH_LATER;
+    }
+    return search->are_seals_spreading ? REACH_ELSEWHERE : REACH_NONE;
 }
 
 static enum reach position_reach(const struct search *search, const struct position *position)
@@ -139,7 +144,9 @@ static int search_add(struct search *search, const struct loss *loss)
     }
     bool is_lowest = search->found_count++ == 0 || loss->serial < search->lowest;
     search->lowest = is_lowest ? loss->serial : search->lowest;
-    int err = report_add(search->report, loss);
+    struct loss told = *loss;
+    told.flags |= reach == REACH_ELSEWHERE ? GONE_MAYBE : 0;
+    int err = report_add(search->report, &told);
     if (err == 0 && loss->covers_filter) {
         err = version_vector_merge(&search->covered, &loss->position->vector);
     }
@@ -428,6 +435,7 @@ static int search_memory_locked(struct search *search, struct gone *gone)
     const struct gone_state *state = &gone->state;
     const struct position bound = {.vector = state->bound};
     search->newest = state->serial;
+    search->are_seals_spreading = atomic_load(&gone->are_seals_spreading);
     search->has_new_losses = state->losses != 0 && state->losses != search->accounted->losses;
     search->is_complete =
         state->serial <= search->after || position_reach(search, &bound) == REACH_NONE;
@@ -754,30 +762,6 @@ bool store_port_misses_only_sealed(struct store_port *port, const struct version
     bool is_only_sealed = misses_only_sealed(gone, &port->tails, removals);
     pthread_rwlock_unlock(&gone->lock);
     return is_only_sealed;
-}
-
-void store_port_cut_at_seals(struct store_port *port, struct version_vector *vector)
-{
-    struct gone *gone = port->store->gone;
-    pthread_rwlock_rdlock(&gone->lock);
-    for (uint32_t i = 0; i < gone->seals.count; i++) {
-        const struct version_entry *after_seal = &gone->seals.entries[i];
-        if (version_vector_get(vector, after_seal->actor) >= after_seal->counter) {
-            int err = version_vector_set(vector, after_seal->actor, after_seal->counter - 1);
-            assert(err == 0); // the entry exists
-        }
-    }
-    pthread_rwlock_unlock(&gone->lock);
-}
-
-int store_note_seal(struct store *store, uint16_t actor, uint64_t seal)
-{
-    assert(seal <= COUNTER_MAX);
-    struct gone *gone = store->gone;
-    pthread_rwlock_wrlock(&gone->lock);
-    int err = version_vector_set(&gone->seals, actor, seal + (seal < COUNTER_MAX));
-    pthread_rwlock_unlock(&gone->lock);
-    return err;
 }
 
 uint64_t store_port_gone_before(struct store_port *port, uint64_t counter)

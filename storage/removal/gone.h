@@ -122,6 +122,7 @@ struct gone {
     // The highest serial of a removal with sources that the sweep has begun to settle.
     atomic_uint_fast64_t replacing_serial;
     struct version_vector seals; // of retired actors, plus one
+    atomic_bool are_seals_spreading;
     struct gone_mark marks[GONE_MARKS_MAX];
     struct own_branches branches;
 };

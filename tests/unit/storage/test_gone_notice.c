@@ -337,6 +337,22 @@ START_TEST(removed_events_behind_a_seal_are_no_loss)
 }
 END_TEST
 
+START_TEST(a_removal_behind_a_seal_needs_a_notice_while_a_member_lacks_the_seal)
+{
+    begin();
+    store_set_seals_spreading(fixture.store, true);
+    ck_assert_int_eq(store_note_seal(fixture.store, 1, 100), 0);
+    remove_range("/a", 150, 150);
+    ck_assert_str_eq(report(NULL, 0, 100, 0), "");
+    ck_assert_uint_eq(step.accounted.removals.count, 0);
+    remove_range("/a", 50, 50);
+    ck_assert_str_eq(report(NULL, 0, 100, 0), "/a");
+    ck_assert_uint_eq(step.gone.flags & GONE_MAYBE, 0);
+    ck_assert_uint_eq(version_vector_get(&step.gone.up_to, 1), 150);
+    end();
+}
+END_TEST
+
 // The holes lie before the reader's position, and their removal is event 7 of actor 9.
 START_TEST(a_removal_after_a_seal_does_not_keep_other_removals_unaccounted)
 {
@@ -465,6 +481,7 @@ int main(void)
     suite_add(suite, a_later_removal_does_not_make_the_earlier_ones_new);
     suite_add(suite, a_removal_that_is_put_off_is_not_accounted_for_until_it_is_told);
     suite_add(suite, removed_events_behind_a_seal_are_no_loss);
+    suite_add(suite, a_removal_behind_a_seal_needs_a_notice_while_a_member_lacks_the_seal);
     suite_add(suite, a_removal_after_a_seal_does_not_keep_other_removals_unaccounted);
     suite_add(suite, a_removal_in_the_own_tail_does_not_end_the_wait_for_others);
     suite_add(suite, a_removal_that_never_comes_does_not_end_the_wait_for_others);
