@@ -300,9 +300,8 @@ bool subscription_take_step(struct subscription *subscription, struct session_it
     if (subscription->state == SUBSCRIPTION_LIVE) {
         subscription->ordinal_next = step->ordinal_next;
     }
-    // Numbers are checked only up to the limit, and a live read does not stop there.
-    bool is_unchecked = subscription->state == SUBSCRIPTION_LIVE &&
-                        subscription_numbers_are_in_doubt(&subscription->numbers);
+    // Numbers are checked only up to the limit, and the step may have passed holes after it.
+    bool is_unchecked = subscription_numbers_are_in_doubt(&subscription->numbers);
     if (is_limited && (is_cut || is_unchecked)) {
         subscription_pass_slices(subscription, block);
         if (subscription->state == SUBSCRIPTION_REPLAY && step->gone_serial > 0) {

@@ -502,6 +502,25 @@ START_TEST(a_tail_that_reaches_its_limit_does_not_pass_the_missing_numbers_after
 }
 END_TEST
 
+START_TEST(a_replay_that_reaches_its_limit_does_not_pass_the_missing_numbers_after_it)
+{
+    begin(FEATURE_NUMBERS | FEATURE_GONE);
+    fill();
+    struct removal removal = {.names = {bytes_of_text("/a"), true}};
+    ck_assert_int_eq(position_add(&removal.position, FIRST_SERIES, 1019, 1021), 0);
+    fixture_remove(&fixture.log, &removal);
+    removal_deinit(&removal);
+    node_settle(&fixture);
+    struct request request = from_number("/a", 1, END_NOW);
+    request.subscribe.limit = 9;
+    ask(request);
+    expect_numbers(1, 9);
+    ck_assert_uint_eq(seen.gone_marks, 0);
+    ck_assert_uint_eq(seen.end, seen.ids[8].counter);
+    end();
+}
+END_TEST
+
 // A node that catches up gets no stub of a removed number, if its peer has a later one.
 START_TEST(a_tail_above_the_version_is_told_of_numbers_that_the_node_never_knew)
 {
@@ -690,6 +709,7 @@ int main(void)
     suite_add(suite, a_forward_page_is_empty_only_without_events);
     suite_add(suite, pages_cover_their_range_once_in_both_directions);
     suite_add(suite, a_tail_that_falls_behind_a_removal_is_told_its_numbers_once);
+    suite_add(suite, a_replay_that_reaches_its_limit_does_not_pass_the_missing_numbers_after_it);
     suite_add(suite, a_tail_that_reaches_its_limit_does_not_pass_the_missing_numbers_after_it);
     suite_add(suite, a_tail_above_the_version_is_told_of_numbers_that_the_node_never_knew);
     suite_add(suite, a_resumed_read_is_told_of_numbers_that_its_first_node_did_not_know);
