@@ -502,21 +502,51 @@ START_TEST(a_tail_that_reaches_its_limit_does_not_pass_the_missing_numbers_after
 }
 END_TEST
 
+static uint64_t append_plain(const char *name)
+{
+    struct buffer bytes = {0};
+    ck_assert_int_eq(event_append_plain(&bytes, bytes_of_text(name), bytes_of_text("x")), 0);
+    const struct append_run run = {.length = (uint32_t)bytes.length, .count = 1};
+    struct append append = {.kind = APPEND_PRODUCE,
+                            .bytes = buffer_bytes(&bytes),
+                            .runs = &run,
+                            .runs_count = 1,
+                            .events = 1};
+    ck_assert_int_eq(fixture_submit(&fixture.log, &append), 0);
+    buffer_deinit(&bytes);
+    return append.first;
+}
+
+// The index still names the second plain event, which takes the read beyond its last number.
 START_TEST(a_replay_that_reaches_its_limit_does_not_pass_the_missing_numbers_after_it)
 {
     begin(FEATURE_NUMBERS | FEATURE_GONE);
+    append_plain("/x");
     fill();
     struct removal removal = {.names = {bytes_of_text("/a"), true}};
-    ck_assert_int_eq(position_add(&removal.position, FIRST_SERIES, 1019, 1021), 0);
+    ck_assert_int_eq(position_add(&removal.position, 1, 1, append_plain("/a")), 0);
+    ck_assert_int_eq(position_add(&removal.position, SECOND_SERIES, 1116, 1116), 0); // number 56
+    for (unsigned i = 0; i < 1000; i++) { // so that the read prefers the index to a scan
+        fixture_produce(&fixture.log, 64);
+    }
+    fixture_index(&fixture.log);
+    fixture_remove_held(&fixture.log, "/x");
     fixture_remove(&fixture.log, &removal);
     removal_deinit(&removal);
+    for (unsigned i = 0; store_step_sweep(fixture.log.store, 0); i++) {
+        ck_assert_uint_lt(i, 1000);
+    }
     node_settle(&fixture);
     struct request request = from_number("/a", 1, END_NOW);
-    request.subscribe.limit = 9;
+    request.subscribe.limit = 55;
     ask(request);
-    expect_numbers(1, 9);
+    expect_numbers(1, 55);
     ck_assert_uint_eq(seen.gone_marks, 0);
-    ck_assert_uint_eq(seen.end, seen.ids[8].counter);
+    struct version_vector cursor = {0};
+    struct bytes encoded = buffer_bytes(&kept.cursor);
+    ck_assert_int_eq(version_vector_decode(&encoded, &cursor), 0);
+    ck_assert_uint_lt(version_vector_get(&cursor, SECOND_SERIES), 1116);
+    version_vector_deinit(&cursor);
     end();
 }
 END_TEST
