@@ -194,13 +194,14 @@ static bool is_successor(const struct peer_hello *hello, struct run known)
     return hello->runs[back] == known.random;
 }
 
-// Another link of the same node over which an older run still speaks.
+// Another link of the same node over which an older run still speaks. A copy is no such run.
 static const struct link *predecessor_of(struct replica *replica, const struct link *link)
 {
     for (uint32_t i = 0; i < replica->links_count; i++) {
         const struct link *other = &replica->links[i];
         bool is_same = other->id != link->id && uuid_equal(&other->node, &link->node);
-        if (is_same && !other->is_ended && other->run.random != link->run.random) {
+        if (is_same && !other->is_ended && !other->is_copy &&
+            other->run.random != link->run.random) {
             return other;
         }
     }
@@ -291,17 +292,23 @@ void runs_tick(struct replica *replica)
     }
 }
 
+static void clear_alarm_without_copy(struct replica *replica, uint16_t actor)
+{
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        if (link->is_copy && !link->is_ended && link->actor == actor) {
+            return;
+        }
+    }
+    alarm_clear(&replica->alarms, ALARM_COPY, actor);
+}
+
 // Clears the alarm when a copy disconnects. If it still runs, it connects again and raises it
 // again.
 void starting_link_down(struct replica *replica, const struct link *link)
 {
-    bool is_there = !link->is_copy || link->actor == replica->actor; // see runs_deadline
-    for (uint32_t i = 0; i < replica->links_count && !is_there; i++) {
-        const struct link *other = &replica->links[i];
-        is_there = other->is_copy && !other->is_ended && other->actor == link->actor;
-    }
-    if (!is_there) {
-        alarm_clear(&replica->alarms, ALARM_COPY, link->actor);
+    if (link->is_copy && link->actor != replica->actor) { // see runs_deadline
+        clear_alarm_without_copy(replica, link->actor);
     }
 }
 
@@ -337,6 +344,6 @@ bool starting_link_up(struct replica *replica, struct link *link, const struct p
         return true;
     }
     run_remember(replica, hello->actor, &hello->node, run);
-    alarm_clear(&replica->alarms, ALARM_COPY, hello->actor);
+    clear_alarm_without_copy(replica, hello->actor);
     return true;
 }

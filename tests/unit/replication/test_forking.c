@@ -362,6 +362,35 @@ static bool has_other_branch(struct network *network)
            !alarm_text(network, 2, "sealed_tail");
 }
 
+START_TEST(original_restarts_while_its_copy_is_linked)
+{
+    struct network *network = network_of(3);
+    const struct network_node *original = &network->nodes[1];
+    struct network_node *copy = &network->nodes[2];
+    network_stop(network, 1);
+    network_stop(network, 2);
+    copy->node = original->node;
+    copy->actor = original->actor;
+    copy->run = original->run;
+    copy->runs_count = original->runs_count;
+    memcpy(copy->runs, original->runs, sizeof copy->runs);
+    network_start(network, 1);
+    network_run(network, 3000);
+    network_start(network, 2);
+    network_run(network, 3000);
+    network_stop(network, 1);
+    network_start(network, 1);
+    network_run(network, 15000);
+    ck_assert(!may_produce(network, 2));
+    uint64_t before = network_held(network, 0, original->actor);
+    network_produce(network, 1, NULL);
+    network_stop(network, 2);
+    network_run(network, 5000);
+    ck_assert_uint_gt(network_held(network, 0, original->actor), before);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(reverted_copy_that_went_on_alone_is_rescued_with_its_branch)
 {
     struct network *network = network_of(3);
@@ -628,6 +657,7 @@ int main(void)
     suite_add(suite, rescue_gives_a_new_actor_and_issues_the_branch_again);
     suite_add(suite, rescue_goes_on_after_a_crash);
     suite_add(suite, restored_directory_is_rescued);
+    suite_add(suite, original_restarts_while_its_copy_is_linked);
     suite_add(suite, reverted_copy_that_went_on_alone_is_rescued_with_its_branch);
     suite_add(suite, head_inside_swept_unconfirmed_events_is_a_fork_unless_they_were_sent);
     suite_add(suite, link_to_a_lagging_member_hides_no_fork_in_swept_events);
