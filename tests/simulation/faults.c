@@ -414,20 +414,35 @@ static bool is_walked(const struct machine *machine, uint16_t actor, uint32_t ch
     return bytes < machine->world->options.walk_bytes / 2;
 }
 
-// Tells the series book of the chunks that no other member has. A seal asks no newcomer.
-static void tear_only_copies(const struct machine *machine, uint16_t series)
+// Returns how many chunks of the strand another member has. A seal asks no newcomer.
+static uint32_t count_shared_chunks(const struct machine *machine, uint16_t actor)
 {
-    struct world *world = machine->world;
+    const struct world *world = machine->world;
     uint32_t shared = 0;
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *other = world->machines[i];
-        if (other != machine && other->identity.actor != 0 && series < other->held_capacity &&
-            other->held[series] > shared) {
-            shared = other->held[series];
+        if (other != machine && other->identity.actor != 0 && actor < other->held_capacity &&
+            other->held[actor] > shared) {
+            shared = other->held[actor];
         }
     }
-    for (uint32_t chunk = shared; chunk < machine->held[series]; chunk++) {
-        series_book_tear_chunk(&world->series, machine->identity.actor, series, chunk);
+    return shared;
+}
+
+// The loss of these chunks needs `weir cluster lost`, which only SCENARIO_LOST runs.
+static bool has_only_sealed_copy(const struct machine *machine, uint16_t actor)
+{
+    const struct history_strand *strand = history_strand(&machine->world->history, actor);
+    uint32_t shared = count_shared_chunks(machine, actor);
+    return strand->is_retired && shared < machine->held[actor] &&
+           strand->chunks[shared].last <= strand->seal;
+}
+
+static void tear_only_copies(const struct machine *machine, uint16_t series)
+{
+    for (uint32_t chunk = count_shared_chunks(machine, series); chunk < machine->held[series];
+         chunk++) {
+        series_book_tear_chunk(&machine->world->series, machine->identity.actor, series, chunk);
     }
 }
 
@@ -441,6 +456,7 @@ static bool tear_log(struct machine *machine, struct event_id first, uint32_t ch
     if (!options->vanishing || !options_have_crashes(options) || options->wrong_clock ||
         options->scenario != SCENARIO_NONE || first.actor == machine->identity.actor ||
         !is_walked(machine, first.actor, chunk) || !world_chance(world, 30) ||
+        has_only_sealed_copy(machine, first.actor) ||
         strand_place_of(machine->store, first.actor, first.counter, &place) != 0) {
         return false;
     }
