@@ -82,6 +82,7 @@ node_sources = files(
   'cluster/cluster_refold.c',
   'cluster/cluster_reissue.c',
   'cluster/cluster_repair.c',
+  'cluster/cluster_news.c',
   'cluster/cluster_replica.c',
   'cluster/cluster_reply.c',
   'cluster/cluster_series.c',

@@ -283,6 +283,8 @@ int cluster_defer_record(struct cluster *cluster, struct replica_record record) 
 void cluster_drain(struct cluster *cluster); // goes on where it stopped
 void cluster_actions_clear(struct cluster *cluster);
 
+// --- cluster_news.c ----------------------------------------------------------------------------
+
 // Reports what a chunk that was damaged at the start says of members; the same twice does no harm.
 int cluster_tell_chunk(struct cluster *cluster, struct bytes chunk) MUST_CHECK;
 // Tells what the log has brought since the last time: events of members and subscriptions.
