@@ -51,13 +51,23 @@ static int tell_event(void *context, struct bytes space, struct event_id id, str
     return err ? err : cluster_tell(cluster, &event);
 }
 
-static int tell_events(struct cluster *cluster, struct event_id id, struct bytes events)
+static int tell_only_loss(void *context, struct bytes space, struct event_id id, struct bytes data)
+{
+    struct member_event event;
+    bool is_loss = member_event_decode(data, &event) == 0 && event.kind == MEMBER_LOST;
+    return is_loss ? tell_event(context, space, id, data) : 0;
+}
+
+typedef int event_teller(void *context, struct bytes space, struct event_id id, struct bytes data);
+
+static int tell_events(struct cluster *cluster, event_teller *tell, struct event_id id,
+                       struct bytes events)
 {
     int err = 0;
     for (; err == 0 && events.length > 0; id.counter++) {
         struct event event;
         event_next_trusted(&events, &event); // checked when it came in
-        err = tell_event(cluster, event.name, id, event.data);
+        err = tell(cluster, event.name, id, event.data);
     }
     return err;
 }
@@ -72,17 +82,17 @@ int cluster_tell_chunk(struct cluster *cluster, struct bytes chunk)
     }
     int err = chunk_body(&header, chunk, &cluster->scan.body, &body);
     struct event_id first = {.counter = header.first, .actor = header.actor};
-    return err ? err : tell_events(cluster, first, body);
+    return err ? err : tell_events(cluster, tell_event, first, body);
 }
 
-static int tell_slices(struct cluster *cluster, const struct block *block)
+static int tell_slices(struct cluster *cluster, event_teller *tell, const struct block *block)
 {
     struct bytes rest = block_bytes(block);
     while (rest.length > 0) {
         struct slice slice;
         int err = slice_next(&rest, &slice);
         struct event_id first = {.counter = slice.first, .actor = slice.actor};
-        err = err ? err : tell_events(cluster, first, slice.events);
+        err = err ? err : tell_events(cluster, tell, first, slice.events);
         if (err) {
             return err;
         }
@@ -96,16 +106,54 @@ static void scan_step(struct cluster *cluster)
     service_read(cluster->service, &cluster->scan.read, READ_OF_NEWS);
 }
 
+// The scan waits at a damaged chunk, but the event that gives this chunk up comes after it.
+static void look_ahead(struct cluster *cluster)
+{
+    struct member_scan *scan = &cluster->scan;
+    const struct filter_entry members = {.text = bytes_of_text(MEMBERS_NAMESPACE),
+                                         .is_exact = true};
+    uint64_t passed = scan->ahead_ordinal > scan->ordinal ? scan->ahead_ordinal : scan->ordinal;
+    struct reason reason;
+    read_init(&scan->read, READ_ARRIVAL);
+    scan->read.ordinal = passed + 1;
+    scan->read.ordinal_end = store_port_ordinal(cluster->service->port);
+    scan->read.bytes_max = 1; // a step that fails would drop the events that it has collected
+    scan->read.slices_only = true;
+    if (passed >= scan->read.ordinal_end || cluster->is_over ||
+        filter_new(&members, 1, &scan->read.filter, &reason)) {
+        read_deinit(&scan->read);
+        return;
+    }
+    scan->is_looking_ahead = true;
+    scan_step(cluster);
+}
+
+static void end_looking_ahead(struct member_scan *scan, int err)
+{
+    if (err == 0) {
+        scan->ahead_ordinal = scan->read.done ? scan->read.ordinal_end : scan->read.ordinal - 1;
+    } else if (err == ERR_CORRUPT) {
+        scan->ahead_ordinal = scan->read.ordinal;
+    }
+    scan->is_looking_ahead = false;
+    read_deinit(&scan->read);
+}
+
 void cluster_news_read(struct cluster *cluster)
 {
     struct member_scan *scan = &cluster->scan;
     scan->is_reading = false;
     int err = scan->read.result;
     if (err == 0 && scan->read.block) {
-        err = tell_slices(cluster, scan->read.block);
+        err = tell_slices(cluster, scan->is_looking_ahead ? tell_only_loss : tell_event,
+                          scan->read.block);
     }
     block_unref(scan->read.block);
     scan->read.block = NULL;
+    if (scan->is_looking_ahead) {
+        end_looking_ahead(scan, err);
+        return;
+    }
     err = err ? err : version_vector_merge(&scan->seen, &scan->read.vector);
     if (err == 0) {
         scan->ordinal = scan->read.done ? scan->read.ordinal_end : scan->read.ordinal - 1;
@@ -113,6 +161,9 @@ void cluster_news_read(struct cluster *cluster)
     if (err || scan->read.done || cluster->is_over) {
         // After an error it is begun again, with the next news.
         read_deinit(&scan->read);
+        if (err == ERR_CORRUPT) {
+            look_ahead(cluster);
+        }
         return;
     }
     scan_step(cluster);

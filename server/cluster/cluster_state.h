@@ -40,7 +40,9 @@ struct member_scan {
     struct version_vector seen; // the same
     struct read read;           // of what the cache has lost already
     bool is_reading;
-    struct buffer body; // scratch
+    bool is_looking_ahead;  // `read` seeks only LOST events, after a damaged chunk
+    uint64_t ahead_ordinal; // they were sought up to here
+    struct buffer body;     // scratch
 };
 
 // The policies and subscriptions without the events after a seal.

@@ -1,6 +1,7 @@
 // Nodes that become a cluster and hold the same events: the driver, links and the replica together.
 
 #include "proto/base/limits.h"
+#include "server/cluster/cluster_state.h"
 #include "server/turn.h"
 #include "storage/keys.h"
 #include "tests/unit/check_main.h"
@@ -410,6 +411,36 @@ START_TEST(a_request_is_answered_once_also_at_the_end)
 }
 END_TEST
 
+START_TEST(a_chunk_that_was_damaged_before_it_was_scanned_can_be_given_up)
+{
+    static struct cluster_fixture fixture;
+    struct answered answered = {0};
+    struct session *session;
+    open_all(&fixture, 1);
+    await_members(&fixture);
+    cluster_produce(&fixture, 0, 1, 100);
+    cluster_pass_ms(&fixture, 100);
+    uint64_t lost = cluster_held(&fixture, 0, 1);
+    cluster_produce(&fixture, 0, 1, 100);
+    cluster_pass_ms(&fixture, 100);
+    cluster_node_close(&fixture, 0); // empties the cache of recent blocks
+    cluster_node_open(&fixture, 0, 1, SECRET);
+    await_members(&fixture);
+    cluster_lose_chunk(&fixture, 0, (struct event_id){.counter = lost, .actor = 1});
+    struct service *service = fixture.nodes[0].service;
+    service->cluster->scan.ordinal = 0;
+    version_vector_clear(&service->cluster->scan.seen);
+    ck_assert_int_eq(session_open(service, &fixture.nodes[0], &session), 0);
+    ask(&fixture, session, &(struct request_cluster){CLUSTER_LOST, 1, lost, lost});
+    cluster_pass_ms(&fixture, 3000);
+    take_answers(session, &answered);
+    ck_assert_uint_eq(answered.kind, REPLY_CLUSTER);
+    ck_assert(cluster_has_all_news(service->cluster));
+    session_close(session);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 // However many ask: the loop has links to keep alive.
 START_TEST(a_turn_answers_a_bounded_number_of_requests)
 {
@@ -523,6 +554,7 @@ int main(void)
     suite_add(suite, a_node_that_has_missed_a_retirement_is_out_of_touch_until_it_has_the_seal);
     suite_add(suite, a_node_that_starts_again_catches_up);
     suite_add(suite, a_request_is_answered_once_also_at_the_end);
+    suite_add(suite, a_chunk_that_was_damaged_before_it_was_scanned_can_be_given_up);
     suite_add(suite, a_turn_answers_a_bounded_number_of_requests);
     suite_add(suite, a_damaged_chunk_is_repaired_from_another_node);
     suite_add(suite, a_newcomer_passes_over_what_was_given_up);
