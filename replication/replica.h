@@ -27,6 +27,7 @@
 #include "proto/model/alarm.h"
 #include "proto/model/member_event.h"
 #include "proto/model/peer_message.h"
+#include "proto/model/position.h"
 #include "proto/model/version_vector.h"
 
 struct block;
@@ -460,6 +461,13 @@ uint32_t replica_links(const struct replica *replica, struct replica_link links_
 
 // How far events of that actor are taken from others, as some never come; UINT64_MAX: all.
 uint64_t replica_takes_up_to(const struct replica *replica, uint16_t actor);
+
+// Whether the voter's record still has a copy of events that are in the log. The next write of the
+// record drops it, and an erasure must wait for that.
+bool replica_vote_copies_log(const struct replica *replica);
+
+// Whether the voter's record has an event of the position, which the log may still lack.
+bool replica_vote_has_events(const struct replica *replica, const struct position *position);
 
 // The alarms that stand; the next step may change them.
 const struct alarm_set *replica_alarms(const struct replica *replica);

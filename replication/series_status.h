@@ -3,7 +3,6 @@
 // the leader to propose slots and to learn when it may answer.
 #pragma once
 
-#include "proto/model/position.h"
 #include "proto/model/series_event.h"
 
 struct replica;
@@ -65,10 +64,3 @@ void replica_series_why_not(const struct replica *replica, struct reason *why_ou
 // Whether this node has given up its incarnation or drawn a new one, and the disk lacks that
 // change.
 bool replica_is_drawing_incarnation(const struct replica *replica);
-
-// Whether the voter's record still has a copy of events that are in the log. The next write of the
-// record drops it, and an erasure must wait for that.
-bool replica_vote_copies_log(const struct replica *replica);
-
-// Whether the voter's record has an event of the position, which the log may still lack.
-bool replica_vote_has_events(const struct replica *replica, const struct position *position);

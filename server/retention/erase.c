@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "proto/model/slice.h"
-#include "replication/series_status.h"
 #include "server/retention/retention_state.h"
 
 enum { ERASES_MAX = 256, TIMEOUT_DEFAULT_MS = 10000 };

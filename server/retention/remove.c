@@ -8,7 +8,6 @@
 
 #include "proto/model/slice.h"
 #include "proto/model/subscription_event.h"
-#include "replication/series_status.h"
 #include "server/retention/counted_events.h"
 #include "server/retention/retention_state.h"
 #include "storage/row_lookup.h"
