@@ -533,12 +533,14 @@ int latest_raise(struct latest *latest, struct bytes name, struct event_id id) M
 // Asks the sweep to erase now: the bytes of the events that this log holds, and that the removals
 // up to `serial` (store_port_gone_serial) take, are to leave every file. Without a request, this
 // happens within an hour of a removal with `is_erasure`. A request clears the last failure.
-void store_request_erasure(struct store *store, uint64_t serial);
+// Returns a ticket, counted from 1. Only a compaction that begins later fulfils the request,
+// because a voter's record may have had the events until now.
+uint64_t store_request_erasure(struct store *store, uint64_t serial);
 
-// Returns 0 if the erasure up to `serial` is complete, STORE_ERASING if it is not, or the error of
+// Returns 0 if the ticket's erasure is complete, STORE_ERASING if it is not, or the error of
 // the last attempt, with a reason. The sweep keeps trying. Ports are woken when the result changes.
 enum { STORE_ERASING = 5 };
-int store_erasure_result(struct store *store, uint64_t serial, struct reason *reason) MUST_CHECK;
+int store_erasure_result(struct store *store, uint64_t ticket, struct reason *reason) MUST_CHECK;
 
 // Returns the number of trims that the sweep has not settled yet. Any thread.
 size_t store_removals_pending(struct store *store);

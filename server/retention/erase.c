@@ -25,6 +25,7 @@ struct erasing {
     struct retention_read reading;
     struct version_vector taken; // includes every event that the removal takes
     uint64_t serial;             // of the store
+    uint64_t ticket;             // of store_request_erasure
     struct timer timer;          // is set until the request's timeout
 };
 
@@ -51,7 +52,7 @@ static void check_sweep(struct erasing *erasing)
     struct node *node = erasing->retention->service->node;
     struct call *call = erasing->call;
     struct reason why;
-    int result = store_erasure_result(node->store, erasing->serial, &why);
+    int result = store_erasure_result(node->store, erasing->ticket, &why);
     if (result == STORE_ERASING) {
         return;
     }
@@ -73,7 +74,7 @@ static void check_parked_copies(struct erasing *erasing)
         !replica_vote_copies_log(retention->replica)) {
         erasing->stage = ERASE_AWAITING_SWEEP;
         erasing->serial = store_port_gone_serial(retention->service->port); // with the copies
-        store_request_erasure(retention->service->node->store, erasing->serial);
+        erasing->ticket = store_request_erasure(retention->service->node->store, erasing->serial);
         check_sweep(erasing);
         return;
     }

@@ -47,6 +47,7 @@ struct removing {
     struct counted_events counted;
     struct row_lookup name_lookup;
     uint64_t serial;    // of the store, once the removal is durable
+    uint64_t ticket;    // of store_request_erasure
     struct timer timer; // is set while the count or the answer waits for the members
 };
 
@@ -132,7 +133,7 @@ static void check_erasure(struct removing *removing)
 {
     struct reason why;
     int result =
-        store_erasure_result(removing->retention->service->node->store, removing->serial, &why);
+        store_erasure_result(removing->retention->service->node->store, removing->ticket, &why);
     if (result == 0) {
         answer_written(removing);
     } else if (result != STORE_ERASING) {
@@ -170,7 +171,7 @@ static void check_spreading(struct removing *removing)
     }
     removing->stage = REMOVE_ERASING;
     removing->serial = store_port_gone_serial(service->port); // includes the parked copies
-    store_request_erasure(service->node->store, removing->serial);
+    removing->ticket = store_request_erasure(service->node->store, removing->serial);
     check_erasure(removing);
 }
 

@@ -23,7 +23,8 @@ static bool is_erasure_due(struct sweep *sweep)
 {
     pthread_mutex_lock(&sweep->lock);
     uint64_t wanted = sweep->wanted_serial;
-    bool is_wanted = sweep->erased_serial < wanted && sweep->job.serial < wanted &&
+    bool is_wanted = sweep->erased_ticket < sweep->last_ticket &&
+                     (!sweep->job.is_leaving || sweep->job.serial < wanted) &&
                      sweep->round.swept_serial >= wanted;
     pthread_mutex_unlock(&sweep->lock);
     return is_wanted || (sweep->ledger.needs_erasure && sweep->now_ms >= sweep->erase_ms);
@@ -76,7 +77,8 @@ static int job_begin(struct store *store, enum sweep_purpose purpose)
     sweep->job = (struct sweep_job){.is_running = true, .purpose = purpose};
     sweep->job.serial = purpose == SWEEP_FOR_ERASURE ? sweep->round.swept_serial : 0;
     pthread_mutex_lock(&sweep->lock);
-    sweep->erasing_serial = sweep->job.serial;
+    sweep->job.ticket =
+        sweep->job.serial >= sweep->wanted_serial ? sweep->last_ticket : sweep->erased_ticket;
     pthread_mutex_unlock(&sweep->lock);
     if (IS_PLANTED(PLANTED_ERASURE_UNFLUSHED)) {
         return 0;
@@ -191,7 +193,6 @@ static int job_end(struct store *store)
     atomic_fetch_add(&sweep->compactions, err == 0 && ledger.garbage_bytes == 0);
     job->is_resting = job->has_failed || err != 0;
     job->is_leaving = !job->is_resting && job->purpose == SWEEP_FOR_ERASURE;
-    job->serial = job->is_leaving ? job->serial : 0;
     return err;
 }
 
@@ -204,7 +205,6 @@ static int look_at_old_files(struct store *store)
     if (!disk_has_old_files(store->log, &job->compaction, &file)) {
         job->is_leaving = false;
         sweep_report_erased(store);
-        job->serial = 0;
         return 0;
     }
     if (store->sweep->now_ms - job->ended_ms >= LEAVING_MS_MAX) {

@@ -150,22 +150,20 @@ int store_set_held_by_all(struct store *store, const struct version_vector *held
 
 // --- Erasure -------------------------------------------------------------------------------------
 
-void store_request_erasure(struct store *store, uint64_t serial)
+uint64_t store_request_erasure(struct store *store, uint64_t serial)
 {
     struct sweep *sweep = store->sweep;
     pthread_mutex_lock(&sweep->lock);
     sweep->wanted_serial = serial > sweep->wanted_serial ? serial : sweep->wanted_serial;
-    // A voter's record may have had the events until now, so only a job that begins later counts.
-    uint64_t before = serial > 0 ? serial - 1 : 0;
-    sweep->erased_serial = before < sweep->erased_serial ? before : sweep->erased_serial;
-    sweep->erasing_serial = before < sweep->erasing_serial ? before : sweep->erasing_serial;
+    uint64_t ticket = ++sweep->last_ticket;
     sweep->has_new_request = true;
     sweep->erasure_error = 0;
     pthread_mutex_unlock(&sweep->lock);
     sweep_wake(store);
+    return ticket;
 }
 
-int store_erasure_result(struct store *store, uint64_t serial, struct reason *reason)
+int store_erasure_result(struct store *store, uint64_t ticket, struct reason *reason)
 {
     struct sweep *sweep = store->sweep;
     int result = STORE_ERASING;
@@ -173,7 +171,7 @@ int store_erasure_result(struct store *store, uint64_t serial, struct reason *re
         return store_refusal(store, reason);
     }
     pthread_mutex_lock(&sweep->lock);
-    if (sweep->erased_serial >= serial) {
+    if (sweep->erased_ticket >= ticket) {
         result = 0;
     } else if (sweep->erasure_error) {
         result = reason_set(reason, sweep->erasure_error, "%s", sweep->erasure_reason.text);
@@ -193,9 +191,8 @@ void sweep_report_erased(struct store *store)
 {
     struct sweep *sweep = store->sweep;
     pthread_mutex_lock(&sweep->lock);
-    uint64_t serial = sweep->erasing_serial;
-    sweep->erased_serial = serial > sweep->erased_serial ? serial : sweep->erased_serial;
-    if (sweep->erased_serial >= sweep->wanted_serial) {
+    sweep->erased_ticket = sweep->job.ticket;
+    if (sweep->erased_ticket == sweep->last_ticket) {
         sweep->erasure_error = 0;
     }
     pthread_mutex_unlock(&sweep->lock);

@@ -174,6 +174,7 @@ struct sweep_job {
     bool has_failed;
     struct sweep_region failed; // the job skips the regions up to this one
     uint64_t serial;            // swept_serial at the beginning; 0 if the job erases nothing
+    uint64_t ticket;            // the last request that an erasure fulfils
     struct disk_compaction compaction;
     bool is_leaving; // the job is done, but old files may still be open
     bool is_resting; // after a failure
@@ -246,10 +247,10 @@ struct sweep {
     pthread_cond_t woken;
     bool is_woken;
     struct sweep_ledger ledger;
-    uint64_t wanted_serial;  // of store_request_erasure
-    uint64_t erasing_serial; // becomes `erased_serial` when the current job succeeds
+    uint64_t wanted_serial; // of store_request_erasure
+    uint64_t last_ticket;   // that it has returned
     bool has_new_request;
-    uint64_t erased_serial;
+    uint64_t erased_ticket;
     int erasure_error;
     struct reason erasure_reason;
 

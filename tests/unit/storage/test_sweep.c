@@ -549,11 +549,11 @@ START_TEST(later_removals_do_not_restart_an_erasure_that_waits_for_an_iterator)
     ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), ERR_IO);
     disk_iterator_close(reader);
     sweep_all();
+    uint64_t later = store_request_erasure(fixture.store, 1); // only this request needs a new job
     ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), 0);
-    store_request_erasure(fixture.store, 1); // a new request needs a new job
-    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), STORE_ERASING);
+    ck_assert_int_eq(store_erasure_result(fixture.store, later, &reason), STORE_ERASING);
     sweep_all();
-    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), 0);
+    ck_assert_int_eq(store_erasure_result(fixture.store, later, &reason), 0);
     teardown();
 }
 END_TEST
@@ -656,9 +656,9 @@ static void erase_now(void)
     struct reason reason = {0};
     uint64_t serial = store_port_gone_serial(fixture.port);
     int result;
-    store_request_erasure(fixture.store, serial);
+    uint64_t ticket = store_request_erasure(fixture.store, serial);
     sweep_all();
-    while ((result = store_erasure_result(fixture.store, serial, &reason)) == STORE_ERASING) {
+    while ((result = store_erasure_result(fixture.store, ticket, &reason)) == STORE_ERASING) {
         store_wait_sweep(fixture.store, 10);
         sweep_all();
     }
