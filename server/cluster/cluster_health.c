@@ -136,18 +136,22 @@ void cluster_publish_seal_spread(struct cluster *cluster)
     uint32_t links_count = replica_links(cluster->replica, links);
     struct known_seals seals = {0};
     uint32_t others = 0;
+    uint32_t linked = 0;
     bool are_held = true;
     for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
         struct replica_member member;
         replica_member_at(cluster->replica, i, &member);
-        others += member.state != MEMBER_GONE && !member.is_series && !member.is_self;
+        if (member.state != MEMBER_GONE && !member.is_series && !member.is_self) {
+            others++;
+            linked += member.holds != NULL;
+        }
         known_seals_add(&seals, member.actor, member.sealed_at);
         for (uint32_t k = 0; member.sealed_at > 0 && k < links_count; k++) {
             are_held &= links[k].held &&
                         version_vector_get(links[k].held, member.sealed_by) >= member.sealed_at;
         }
     }
-    if (are_held && links_count >= (is_mesh(cluster) ? others : LINKS_WANTED)) {
+    if (are_held && linked >= (is_mesh(cluster) ? others : LINKS_WANTED)) {
         cluster->spread_seals_digest = seals.digest;
     }
     store_set_seals_spreading(cluster->node->store, seals.digest != cluster->spread_seals_digest);

@@ -297,6 +297,36 @@ START_TEST(a_node_that_has_missed_a_retirement_is_out_of_touch_until_it_has_the_
 }
 END_TEST
 
+START_TEST(the_link_of_a_retired_node_does_not_replace_a_member_that_lacks_the_seal)
+{
+    static struct cluster_fixture fixture;
+    open_all(&fixture, 3);
+    await_members(&fixture);
+    await_equal(&fixture);
+    cluster_pass_ms(&fixture, 1000);
+    struct cluster_node *node = &fixture.nodes[0];
+    const struct request request = {
+        .kind = REQUEST_CLUSTER,
+        .id = ++node->request_id,
+        .cluster = {CLUSTER_RETIRE, fixture.nodes[2].identity.actor, .is_forced = true}};
+    cluster_part(&fixture, 0, 1, true);
+    cluster_part(&fixture, 0, 2, true);
+    cluster_part(&fixture, 1, 2, true);
+    cluster_pass_ms(&fixture, 10000);
+    ck_assert_int_eq(session_submit(node->session, &request, fixture.now), 0);
+    node->is_woken = true;
+    cluster_pass_ms(&fixture, 10000);
+    cluster_part(&fixture, 0, 2, false);
+    cluster_pass_ms(&fixture, 20000);
+    ck_assert_uint_ne(atomic_load(&view_of(&fixture, 2)->seals_digest), 0);
+    ck_assert_uint_eq(node->service->cluster->spread_seals_digest, 0);
+    cluster_part(&fixture, 0, 1, false);
+    cluster_pass_ms(&fixture, 20000);
+    ck_assert_uint_ne(node->service->cluster->spread_seals_digest, 0);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(a_node_that_starts_again_catches_up)
 {
     static struct cluster_fixture fixture;
@@ -552,6 +582,7 @@ int main(void)
     suite_add(suite, an_idle_founder_gives_way);
     suite_add(suite, a_part_that_was_alone_goes_on_and_comes_back);
     suite_add(suite, a_node_that_has_missed_a_retirement_is_out_of_touch_until_it_has_the_seal);
+    suite_add(suite, the_link_of_a_retired_node_does_not_replace_a_member_that_lacks_the_seal);
     suite_add(suite, a_node_that_starts_again_catches_up);
     suite_add(suite, a_request_is_answered_once_also_at_the_end);
     suite_add(suite, a_chunk_that_was_damaged_before_it_was_scanned_can_be_given_up);
