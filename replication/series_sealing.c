@@ -80,6 +80,9 @@ void series_sealing_step(struct replica *replica)
     if (series->doomed_since.ns == INSTANT_NEVER.ns || is_catching_up) {
         series->doomed_since = replica->now;
     }
+    if (has_lost_majority(replica) && voting_keep_slot(replica)) {
+        return;
+    }
     int64_t ms = wait_ms(replica);
     // A seal would choose between the histories of a fork, which is the operator's decision.
     if (ms >= 0 && series_diverged_member(replica, doomed) == 0 && series->has_all_news &&

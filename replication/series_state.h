@@ -196,6 +196,8 @@ void voting_saved(struct replica *replica, struct bytes key);
 // Draws an incarnation unless there is one. It is durable before later actions. False: no memory.
 bool voting_draw_incarnation(struct replica *replica);
 bool voting_is_ready(const struct replica *replica); // the record is durable and fits the log
+// Appends the accepted slot if no other slot can have been chosen. Returns true until that is done.
+bool voting_keep_slot(struct replica *replica);
 // Takes over the request and its proposals.
 void voting_take(struct replica *replica, struct vote_request *request);
 void voting_refuse(struct replica *replica, link_id link, const struct peer_voting *message,

@@ -468,6 +468,30 @@ void voting_advance(struct replica *replica)
     }
 }
 
+// Of two voters, neither can choose a slot alone. The lost one may have shown this slot to readers.
+bool voting_keep_slot(struct replica *replica)
+{
+    struct series_state *series = &replica->series;
+    const struct vote_record *saved = &series->voting.saved;
+    if (!series->is_able || !series->has_all_news || series->term.voters.count != 2 ||
+        !series_is_voter(replica, &series->term.voters) || saved->series != series->open ||
+        !is_user_slot(&saved->slot) || saved->slot.prev != series_head(replica)) {
+        return false;
+    }
+    if (!series->voting.writing.is_open) {
+        struct vote_request request = {
+            .is_open = true,
+            .message = {.step = VOTING_ACCEPT,
+                        .series = saved->series,
+                        .ballot = saved->promised,
+                        .head = saved->slot.last,
+                        .hash = saved->slot.hash},
+        };
+        voting_take(replica, &request); // the next step writes it
+    }
+    return true;
+}
+
 int64_t voting_write_ms(const struct replica *replica)
 {
     const struct voting_state *state = &replica->series.voting;

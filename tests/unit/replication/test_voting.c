@@ -57,6 +57,26 @@ START_TEST(the_chosen_slot_and_the_next_record_are_one_write)
 }
 END_TEST
 
+START_TEST(only_the_survivor_of_two_voters_appends_its_slot_before_the_seal)
+{
+    for (uint8_t voters = 2; voters <= 3; voters++) {
+        struct proposal slot = open_with_accepted_slot();
+        fixture.replica->series.term.voters.count = voters;
+        fixture_send_status(2, INCARNATION_2 + 1, (struct ballot){0});
+        fixture_send_status(3, INCARNATION_3 + 1, (struct ballot){0});
+        fixture_run(100);
+        if (fixture.is_writing) {
+            fixture_finish_write(0);
+        }
+        fixture_run(3000);
+        ck_assert_int_eq(fixture.ask[2].kind, ASK_FENCE);
+        ck_assert_uint_eq(fixture.head.last, voters == 2 ? slot.last : 0);
+        proposal_clear(&slot);
+        fixture_close();
+    }
+}
+END_TEST
+
 START_TEST(a_slow_voter_appends_the_slots_that_were_chosen_during_its_write)
 {
     struct proposal slots[3];
@@ -337,6 +357,7 @@ int main(void)
 {
     Suite *suite = suite_create("voting");
     suite_add(suite, the_chosen_slot_and_the_next_record_are_one_write);
+    suite_add(suite, only_the_survivor_of_two_voters_appends_its_slot_before_the_seal);
     suite_add(suite, a_slow_voter_appends_the_slots_that_were_chosen_during_its_write);
     suite_add(suite, a_skipped_slot_that_was_not_chosen_is_not_appended);
     suite_add(suite, a_promise_returns_the_accepted_slot_after_a_restart);
