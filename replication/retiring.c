@@ -18,6 +18,7 @@ enum {
     RETIRE_WAIT_MS = 10000,       // then the command is answered with who is missing
     RETIRE_FORCED_WAIT_MS = 2000, // for links that are just coming up
     FENCE_QUIET_MS = 500,         // until what was accepted before a fence of oneself is committing
+    FENCE_RAISE_MS = 3000,        // a round that takes so long lacks a member
     FENCE_PROMISES = 2,           // the first may have been on its way when it was asked for
 };
 
@@ -559,6 +560,18 @@ static void answer_unreached(struct replica *replica)
                 (unsigned)retirement->actor);
 }
 
+// The round may wait for a member whose retirement lies after this node's fence. The seal will be
+// at least the highest answer, so this node can pull the strand that far.
+static void raise_fence(struct replica *replica, const struct strand_limit *fence)
+{
+    const struct retirement *retirement = &replica->retiring.retirement;
+    struct instant due = instant_add(retirement->round.since, duration_ms(FENCE_RAISE_MS));
+    if (fence && fence->counter < retirement->seal && !is_series(replica, retirement->actor) &&
+        instant_reached(due, replica->now)) {
+        (void)!strand_limit_set(replica, retirement->actor, LIMIT_FENCED, retirement->seal);
+    }
+}
+
 static void tick_retirement(struct replica *replica)
 {
     struct retirement *retirement = &replica->retiring.retirement;
@@ -592,6 +605,7 @@ static void tick_retirement(struct replica *replica)
         return;
     }
     if (!is_over || retirement->is_forced) {
+        raise_fence(replica, fence);
         return;
     }
     if (retirement->command != 0) {

@@ -206,6 +206,23 @@ START_TEST(seal_is_the_highest_that_anybody_holds)
 }
 END_TEST
 
+START_TEST(fence_does_not_hide_that_an_awaited_member_is_retired)
+{
+    struct network *network = network_of(4);
+    network_stop(network, 3);
+    network->is_dark[1][0] = network->is_dark[2][0] = true;
+    command(network, 2, COMMAND_RETIRE, 4, false);
+    ck_assert(network_run_until(network, third_has_answer, 20000));
+    network_run(network, 1000);
+    network_stop(network, 2);
+    command(network, 0, COMMAND_RETIRE, 3, false);
+    network->is_dark[1][0] = false;
+    ck_assert(network_run_until(network, first_has_answer, 20000));
+    ck_assert_msg(network->nodes[0].answer == 0, "%s", network->nodes[0].answer_text.text);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(member_that_is_alive_fences_itself)
 {
     struct network *network = network_of(3);
@@ -734,6 +751,7 @@ int main(void)
     suite_add(suite, counter_from_nowhere_ends_with_its_actor);
     suite_add(suite, node_without_a_cluster_does_not_know_who_is_no_member);
     suite_add(suite, seal_is_the_highest_that_anybody_holds);
+    suite_add(suite, fence_does_not_hide_that_an_awaited_member_is_retired);
     suite_add(suite, member_that_is_alive_fences_itself);
     suite_add_loop(suite, answer_waits_for_the_last_events_of_a_node_that_runs, 0, 2);
     suite_add(suite, node_that_stops_with_its_last_events_fails_the_command_and_then_only_warns);
