@@ -107,8 +107,10 @@ static void submit_repair(struct cluster *cluster)
 void cluster_repair(struct cluster *cluster)
 {
     struct repair *repair = &cluster->repair;
+    const struct peer *asked = repair->is_open ? cluster_peer(cluster, repair->asked) : NULL;
+    bool has_lost_link = repair->is_open && (!asked || asked->state != PEER_LINKED);
     if (cluster->is_over || repair->is_appending ||
-        !instant_reached(repair->next_at, cluster->service->now)) {
+        (!has_lost_link && !instant_reached(repair->next_at, cluster->service->now))) {
         return;
     }
     bool is_new = !repair->is_open;

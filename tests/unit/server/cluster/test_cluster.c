@@ -349,6 +349,23 @@ START_TEST(a_node_that_starts_again_catches_up)
 }
 END_TEST
 
+START_TEST(a_repair_does_not_wait_for_an_answer_over_a_link_that_has_ended)
+{
+    static struct cluster_fixture fixture;
+    open_all(&fixture, 2);
+    await_members(&fixture);
+    cluster_pass_ms(&fixture, 3000);
+    struct cluster *cluster = fixture.nodes[0].service->cluster;
+    cluster->repair.is_open = true;
+    cluster->repair.asked = container_of(list_first(&cluster->peers), struct peer, link)->id;
+    cluster->repair.next_at = instant_add(fixture.now, duration_ms(REPAIR_ANSWER_MS));
+    cluster_node_close(&fixture, 1);
+    cluster_pass_ms(&fixture, 500);
+    ck_assert(!cluster->repair.is_open);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(a_damaged_chunk_is_repaired_from_another_node)
 {
     static struct cluster_fixture fixture;
@@ -587,6 +604,7 @@ int main(void)
     suite_add(suite, a_request_is_answered_once_also_at_the_end);
     suite_add(suite, a_chunk_that_was_damaged_before_it_was_scanned_can_be_given_up);
     suite_add(suite, a_turn_answers_a_bounded_number_of_requests);
+    suite_add(suite, a_repair_does_not_wait_for_an_answer_over_a_link_that_has_ended);
     suite_add(suite, a_damaged_chunk_is_repaired_from_another_node);
     suite_add(suite, a_newcomer_passes_over_what_was_given_up);
     suite_add(suite, a_restored_voter_renews_its_stamp_only_after_its_new_incarnation_is_durable);
