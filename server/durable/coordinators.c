@@ -125,6 +125,20 @@ static void watch_old_member(struct coordinator *other, const struct replica_lin
         !version_vector_includes(link->held, own) && version_vector_copy(&other->awaited, own) == 0;
 }
 
+// Whether this node was in step with a member well before that link came up. That member goes on
+// choosing this node, and has missed the same events.
+static bool has_stayed(const struct coordinators *coordinators, const struct coordinator *returned)
+{
+    for (uint32_t i = 0; i < coordinators->others_count; i++) {
+        const struct coordinator *other = &coordinators->others[i];
+        if (other->counts && other->is_noted && !other->is_ahead &&
+            instant_reached(instant_add(other->since, duration_ms(BRIEF_MS)), returned->since)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool coordinators_update(struct coordinators *coordinators, const struct uuid *self,
                          const struct replica_link *links, uint32_t count,
                          const struct version_vector *own, struct instant now)
@@ -140,7 +154,7 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
         if (other) {
             is_changed |= judge(other, &links[i], own, now);
             watch_old_member(other, &links[i], own, now);
-            own_counts = own_counts && !(other->is_ahead && other->counts);
+            own_counts &= !other->is_ahead || !other->counts || has_stayed(coordinators, other);
         }
     }
     is_changed |= own_counts != coordinators->own_counts;

@@ -161,6 +161,24 @@ START_TEST(node_that_was_away_leaves_all_to_the_others_until_it_has_caught_up)
 }
 END_TEST
 
+START_TEST(node_that_stayed_with_a_member_keeps_its_groups_when_another_returns)
+{
+    const struct version_vector nothing = {0};
+    struct version_vector more = {0};
+    ck_assert_int_eq(version_vector_set(&more, 3, 1), 0);
+    for (int has_stayed = 0; has_stayed < 2; has_stayed++) {
+        struct view view = {.links = {link_to(1, &nothing), link_to(2, &more)}, .links_count = 1};
+        update(&view, 0);
+        view.now = instant_add(view.now, duration_ms(has_stayed ? 5000 : 10));
+        view.links_count = 2;
+        update(&view, 0);
+        ck_assert_int_eq(chosen(&view, 0, 0) > 0, has_stayed);
+        view_close(&view);
+    }
+    version_vector_deinit(&more);
+}
+END_TEST
+
 START_TEST(nobody_is_left_out_for_good)
 {
     struct version_vector theirs = {0};
@@ -224,6 +242,7 @@ int main(void)
     suite_add(suite, member_that_cannot_coordinate_is_not_chosen);
     suite_add(suite, member_counts_once_it_holds_what_was_held_when_its_link_came_up);
     suite_add(suite, node_that_was_away_leaves_all_to_the_others_until_it_has_caught_up);
+    suite_add(suite, node_that_stayed_with_a_member_keeps_its_groups_when_another_returns);
     suite_add(suite, nobody_is_left_out_for_good);
     suite_add(suite, only_the_fittest_members_coordinate);
     suite_add(suite, member_is_not_lost_if_its_link_ends_at_once);
