@@ -250,11 +250,16 @@ struct hosting {
     uint32_t named_count;           // of the passive holders
     struct list_node jobs;          // in the order of their arrival
     struct kept_notice take_notice; // of removed events, for the next answer to a TAKE
-    uint64_t leases_serial;         // leased events are checked against removals up to it
-    uint64_t leases_checked;        // the highest leases_serial whose reads are back
-    uint32_t checks_count;          // reads of deliver_check that are not back
-    bool is_searching_removals;     // see host_search_removals
-    bool are_leases_doubted;        // that search has found a removal
+    struct {
+        struct kept_notice kept;
+        uint64_t holder;
+        struct instant until;
+    } told;                     // the last such notice, for a repetition of its TAKE
+    uint64_t leases_serial;     // leased events are checked against removals up to it
+    uint64_t leases_checked;    // the highest leases_serial whose reads are back
+    uint32_t checks_count;      // reads of deliver_check that are not back
+    bool is_searching_removals; // see host_search_removals
+    bool are_leases_doubted;    // that search has found a removal
 
     struct tree_node by_name;  // `low` is 0 while it is not in the tree
     uint64_t concerned_serial; // the removals above it, up to groups.gone_serial, do not concern it

@@ -27,4 +27,5 @@ void lease_jobs_close(struct hosting *hosting)
                          WIRE_SHUTTING_DOWN, text);
     }
     kept_notice_deinit(&hosting->take_notice);
+    kept_notice_deinit(&hosting->told.kept);
 }

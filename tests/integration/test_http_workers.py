@@ -41,6 +41,21 @@ def lines(server, target):
 
 
 @test
+def a_repeated_request_gets_its_notice_again(folder):
+    server = Server(folder)
+    create(server, "s", namespace="/a", ack_wait="5m")
+    server.produce("/a", "removed")
+    server.weir("rm", "--namespace", "/a", "--yes")
+    server.produce("/a", "kept")
+    first, other, repeated = (
+        post(server, f"/subscriptions/s/next?request={text}", b"", status=200).json()
+        for text in "aba"
+    )
+    expect("gone" not in other, "another request got the notice too")
+    expect_equal(repeated.get("gone"), first["gone"], "notice")
+
+
+@test
 def returned_events_come_again_without_an_attempt(folder):
     with Cluster(folder, 2) as cluster:
         create(cluster[1], "s", namespace="/a", attempts=1, ack_wait="5m")
