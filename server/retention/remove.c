@@ -652,11 +652,29 @@ static void await_timestamps(struct removing *removing)
     find_time_when_caught_up(removing);
 }
 
+static bool is_behind_seal(const struct replica *replica, struct event_id id)
+{
+    for (uint32_t i = 0; i < replica_members_count(replica); i++) {
+        struct replica_member member;
+        replica_member_at(replica, i, &member);
+        if (member.actor == id.actor) {
+            return member.state == MEMBER_GONE && member.seal < id.counter;
+        }
+    }
+    return false;
+}
+
 static void find_events(struct removing *removing)
 {
     const struct request_remove *request = &removing->call->request.remove;
     struct read *read = &removing->reading.read;
-    if (!event_id_is_none(request->event)) {
+    if (is_behind_seal(removing->retention->replica, request->event)) {
+        refuse_request(
+            removing, WIRE_INVALID_ARGUMENT,
+            "nothing was removed: that id lies after the retirement of its actor, so the "
+            "event may be stored again under a new id. Remove its namespace, or the copy "
+            "that has the old id in its attribute \"was\"");
+    } else if (!event_id_is_none(request->event)) {
         read_init(read, READ_EVENT);
         read->position = request->event;
         look_up(removing, event_found);

@@ -152,7 +152,8 @@ def remove_by_time_behind_a_seal(folder, program):
         cluster.wait_ready()
         retired.produce("/a", "newer")
         wait_until(lambda: texts(holder) == ["older", "newer"], "node 2 has both events")
-        time = holder.events("-n", "/a")[1]["timestamp"]
+        newer = holder.events("-n", "/a")[1]
+        time, old_id = newer["timestamp"], newer["id"]
         retired.kill()
         holder.stop()
         first.start()
@@ -161,6 +162,9 @@ def remove_by_time_behind_a_seal(folder, program):
         first.weir("rm", "--namespace", "/a", "--before", time, "--yes", status=NOT_REACHED)
         holder.start()
         wait_until(lambda: holder.has_alarm("stored_again"), "the events are stored again", 30)
+        for node in (first, holder) if program == SERVER else ():
+            refused = node.weir("rm", old_id, "--now", "--yes", status=1)
+            expect("stored again" in refused.stderr, "the error does not mention the copy")
         holder.restart()
         cluster.wait_equal()
         cluster.check_same_events()
