@@ -56,6 +56,8 @@ struct ledger_item {
     uint64_t acked_epoch;     // by whom; 0: nobody, or it is not certain
     uint64_t acked_for;       // the attachment
     uint64_t epoch;           // of who handed it out last; 0: nobody, or nobody knows
+    uint64_t known_epoch;     // the last `epoch` that was not 0
+    uint32_t known_attempt;   // of that delivery
     int64_t overtaken_ns;     // when another of its key was given to somebody else before it
     uint64_t overtaken_epoch; // by whom; 0: nobody
     uint64_t attachment;      // of who got it last

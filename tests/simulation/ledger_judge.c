@@ -405,8 +405,8 @@ bool ledger_give(struct ledger *ledger, const struct ledger_delivery *delivery,
     } else if (item->attachment == delivery->attachment && delivery->attempt <= item->attempt) {
         ledger_complain(ledger, delivery, "groups", "with an attempt that it has had already");
     }
-    bool is_outdated = epoch != 0 && item->epoch == epoch && delivery->attempt <= item->attempt &&
-                       !item->was_unread;
+    bool is_outdated = epoch != 0 && item->known_epoch == epoch &&
+                       delivery->attempt <= item->known_attempt && !item->was_unread;
     if (!is_outdated) {
         judge_again(ledger, delivery, item, epoch);
         epoch = is_of_earlier(ledger, delivery) ? 0 : epoch;
@@ -419,6 +419,10 @@ bool ledger_give(struct ledger *ledger, const struct ledger_delivery *delivery,
         }
         item->was_unread = false;
         item->epoch = epoch;
+        if (epoch != 0) {
+            item->known_epoch = epoch;
+            item->known_attempt = delivery->attempt;
+        }
         item->given_ns = now_of(ledger);
         item->holder = delivery->consumer;
         item->attempt = delivery->attempt;
