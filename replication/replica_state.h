@@ -185,6 +185,7 @@ struct retirement {
     uint64_t token;    // of its question
     uint64_t seal;     // the highest answer so far
     struct hash128 seal_hash;
+    uint64_t remaining_head; // the highest answer of the members that stay
     struct round round;
 };
 

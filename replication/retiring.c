@@ -447,6 +447,10 @@ void retiring_answer(struct replica *replica, const struct ask *ask,
             const struct link *link = link_find(replica, ask->link);
             retirement->has_answered |= link && link->actor == retirement->actor;
             take_head(replica, answer->counter, &answer->hash);
+            if (link && link->actor != retirement->actor &&
+                answer->counter > retirement->remaining_head) {
+                retirement->remaining_head = answer->counter;
+            }
         }
         retirement->round.due = replica->now;
     }
@@ -560,15 +564,16 @@ static void answer_unreached(struct replica *replica)
                 (unsigned)retirement->actor);
 }
 
-// The round may wait for a member whose retirement lies after this node's fence. The seal will be
-// at least the highest answer, so this node can pull the strand that far.
+// The round may wait for a member whose retirement lies after this node's fence. Every round asks
+// the members that stay, so this node can pull as far as one of them holds the strand.
 static void raise_fence(struct replica *replica, const struct strand_limit *fence)
 {
     const struct retirement *retirement = &replica->retiring.retirement;
     struct instant due = instant_add(retirement->round.since, duration_ms(FENCE_RAISE_MS));
-    if (fence && fence->counter < retirement->seal && !is_series(replica, retirement->actor) &&
-        instant_reached(due, replica->now)) {
-        (void)!strand_limit_set(replica, retirement->actor, LIMIT_FENCED, retirement->seal);
+    if (fence && fence->counter < retirement->remaining_head &&
+        !is_series(replica, retirement->actor) && instant_reached(due, replica->now)) {
+        (void)!strand_limit_set(replica, retirement->actor, LIMIT_FENCED,
+                                retirement->remaining_head);
     }
 }
 

@@ -223,6 +223,21 @@ START_TEST(fence_does_not_hide_that_an_awaited_member_is_retired)
 }
 END_TEST
 
+START_TEST(fence_is_not_raised_to_what_only_the_fenced_actor_holds)
+{
+    struct network *network = network_of(3);
+    network_stop(network, 1);
+    network->is_dark[2][0] = true;
+    network_produce(network, 2, NULL);
+    network_run(network, 100);
+    command(network, 0, COMMAND_RETIRE, 3, false);
+    network->is_dark[2][0] = false;
+    ck_assert(network_run_until(network, first_has_answer, 20000));
+    ck_assert_uint_eq(network->nodes[0].held[3], 0); // another round may leave actor 3 out
+    network_free(network);
+}
+END_TEST
+
 START_TEST(member_that_is_alive_fences_itself)
 {
     struct network *network = network_of(3);
@@ -752,6 +767,7 @@ int main(void)
     suite_add(suite, node_without_a_cluster_does_not_know_who_is_no_member);
     suite_add(suite, seal_is_the_highest_that_anybody_holds);
     suite_add(suite, fence_does_not_hide_that_an_awaited_member_is_retired);
+    suite_add(suite, fence_is_not_raised_to_what_only_the_fenced_actor_holds);
     suite_add(suite, member_that_is_alive_fences_itself);
     suite_add_loop(suite, answer_waits_for_the_last_events_of_a_node_that_runs, 0, 2);
     suite_add(suite, node_that_stops_with_its_last_events_fails_the_command_and_then_only_warns);
