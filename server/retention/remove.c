@@ -658,7 +658,7 @@ static bool is_behind_seal(const struct replica *replica, struct event_id id)
         struct replica_member member;
         replica_member_at(replica, i, &member);
         if (member.actor == id.actor) {
-            return member.state == MEMBER_GONE && member.seal < id.counter;
+            return member.sealed_at > 0 && member.seal < id.counter;
         }
     }
     return false;
