@@ -3,8 +3,8 @@
 // do so little that they do not limit the server.
 //
 //   etcd   puts to 1,000 keys in turn, by gRPC. A put raises the key's version and keeps its
-//   history queue  XADD, XREADGROUP, XACK and XDEL at the group "workers" of the key "queue", which
-//   must
+//          history
+//   queue  XADD, XREADGROUP, XACK and XDEL at the group "workers" of the key "queue", which must
 //          exist. Every hundredth entry stays pending
 //   floor  requests to floor.c
 #define _GNU_SOURCE
