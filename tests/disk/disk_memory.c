@@ -165,6 +165,15 @@ size_t disk_medium_unsynced(const struct disk_medium *medium)
     return unsynced;
 }
 
+void disk_medium_write_back(struct disk_medium *medium)
+{
+    medium_lock(medium);
+    if (medium->certain == UINT64_MAX) {
+        medium->synced = medium->written;
+    }
+    medium_unlock(medium);
+}
+
 void disk_medium_crash(struct disk_medium *medium, size_t dropped)
 {
     medium_lock(medium);

@@ -17,6 +17,9 @@ int disk_memory_open(struct disk_medium *medium, unsigned families,
 // How many batches are written and not yet synced.
 size_t disk_medium_unsynced(const struct disk_medium *medium);
 
+// Makes those batches durable, as the kernel may at any time, unless a write or sync has failed.
+void disk_medium_write_back(struct disk_medium *medium);
+
 // Crash: the last `dropped` unsynced batches never happened. The handle must be closed before.
 void disk_medium_crash(struct disk_medium *medium, size_t dropped);
 

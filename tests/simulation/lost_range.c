@@ -195,6 +195,7 @@ static void damage_copies(struct lost_range *range)
     for (unsigned i = 0; i < world->machines_count; i++) {
         struct machine *machine = world->machines[i];
         for (uint32_t k = 0; k < range->chunks_count && machine != range->absent; k++) {
+            disk_medium_write_back(machine->log_medium); // or a crash restores an intact version
             faults_damage_chunk(
                 machine, (struct event_id){strand->chunks[range->chunk + k].first, range->actor});
         }
