@@ -346,6 +346,8 @@ static void redelivered(struct redelivery *redelivery)
         hosting->checks_count--;
         if (has_read_whole_run(redelivery)) {
             pass_missing(redelivery);
+        } else {
+            hosting->failed_checks++;
         }
         return;
     }

@@ -258,6 +258,7 @@ struct hosting {
     uint64_t leases_serial;     // leased events are checked against removals up to it
     uint64_t leases_checked;    // the highest leases_serial whose reads are back
     uint32_t checks_count;      // reads of deliver_check that are not back
+    uint32_t failed_checks;     // each may have missed a removal
     bool is_searching_removals; // see host_search_removals
     bool are_leases_doubted;    // that search has found a removal
 

@@ -218,7 +218,8 @@ static bool has_stale_deliveries(struct holder *holder)
     {
         count += container_of(link, struct letter, link)->count;
     }
-    return count > holder_in_flight(holder);
+    return count > holder_in_flight(holder) ||
+           holder->failed_checks != holder->hosting->failed_checks;
 }
 
 // The holder's reads are back. A job that got nothing from them looks for a place again.
@@ -313,6 +314,7 @@ static void seat_job(struct lease_job *job, struct holder *holder)
                    "a later request with the same name gets the events of this one");
     }
     holder->job = job;
+    holder->failed_checks = job->hosting->failed_checks;
     job->holder = holder;
     host_mark(job->hosting);
 }
