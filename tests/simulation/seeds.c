@@ -26,7 +26,7 @@ static enum run_kind kind_for(enum planted plant)
         return RUN_FORGETTING;
     }
     bool is_of_series = plant >= PLANTED_VOTE_BEFORE_SYNC && plant <= PLANTED_FENCED_VOTES;
-    return is_of_series ? RUN_NUMBERED : RUN_PLAIN;
+    return is_of_series || plant == PLANTED_ANSWER_BEFORE_RECORD ? RUN_NUMBERED : RUN_PLAIN;
 }
 
 static struct run_result run(enum planted plant, uint64_t seed, unsigned nodes, enum run_kind kind)
