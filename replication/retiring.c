@@ -363,6 +363,11 @@ static bool lacks_series(struct replica *replica, const struct link *asker)
 
 void retiring_ask_fence(struct replica *replica, struct link *link, const struct peer_ask *question)
 {
+    if (question->actor == replica->series.open && voting_keep_slot(replica)) {
+        answer_text(replica, link, question->token, ANSWER_LATER,
+                    "waiting until its last accepted slot is in its log");
+        return;
+    }
     const struct strand_limit *fence = NULL;
     if (!IS_PLANTED(PLANTED_HEADS_WITHOUT_FENCE)) {
         fence = fence_put(replica, question->actor);

@@ -473,12 +473,18 @@ bool voting_keep_slot(struct replica *replica)
 {
     struct series_state *series = &replica->series;
     const struct vote_record *saved = &series->voting.saved;
-    if (!series->is_able || !series->has_all_news || series->term.voters.count != 2 ||
-        !series_is_voter(replica, &series->term.voters) || saved->series != series->open ||
-        !is_user_slot(&saved->slot) || saved->slot.prev != series_head(replica)) {
+    if (series->leader_link != 0 || series->leading.phase != LEADING_NOT ||
+        series->term.voters.count != 2 || !series_is_voter(replica, &series->term.voters) ||
+        saved->series != series->open || !is_user_slot(&saved->slot) ||
+        saved->slot.prev != series_head(replica)) {
         return false;
     }
-    if (!series->voting.writing.is_open) {
+    if (!series->is_able) {
+        enum starting_phase phase = replica->starting.phase;
+        return !starting_is_copy(replica) &&
+               (phase == STARTING_COMPARING || phase == STARTING_JUMPING);
+    }
+    if (series->has_all_news && !series->voting.writing.is_open) {
         struct vote_request request = {
             .is_open = true,
             .message = {.step = VOTING_ACCEPT,
