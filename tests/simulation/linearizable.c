@@ -370,21 +370,11 @@ static uint32_t find_state(const struct judging *judging, const struct operation
 
 // --- The order ---------------------------------------------------------------------------------
 
-static bool has_forced_retirement(const struct history *history)
-{
-    for (uint32_t actor = 1; actor < history->strands_count; actor++) {
-        if (history->strands[actor] && history->strands[actor]->is_forced) {
-            return true;
-        }
-    }
-    return false;
-}
-
 // Events that a forced retirement cut off explain a read that has too much, but not a stale read.
 static bool has_read_cut_events(const struct judging *judging, const struct operation *operation,
                                 uint32_t floor, struct event_id first_cut)
 {
-    if (!has_forced_retirement(&judging->world->history)) {
+    if (!series_book_has_forced_voter(&judging->world->series, first_cut)) {
         return false;
     }
     if (operation->kind == OPERATION_READ) {

@@ -51,6 +51,17 @@ bool series_book_had_majority(const struct series_book *book, uint16_t actor)
     return false;
 }
 
+bool series_book_has_forced_voter(const struct series_book *book, struct event_id id)
+{
+    const struct voters *voters = &term_before(book, id)->voters;
+    for (uint32_t i = 0; i < voters->count; i++) {
+        if (history_strand(&book->world->history, voters->items[i].actor)->is_forced) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void add_term(struct series_book *book, const struct term_event *term)
 {
     book->terms =

@@ -62,6 +62,9 @@ const struct term_event *series_book_newest(const struct series_book *book);
 // Whether the actor was a majority of some TERM, alone or with voters that are retired by now.
 bool series_book_had_majority(const struct series_book *book, uint16_t actor);
 
+// Whether one of the voters that chose this event was retired by force.
+bool series_book_has_forced_voter(const struct series_book *book, struct event_id id);
+
 // Notes that the disk of this actor's node is lost, or went back.
 void series_book_lose_disk(struct series_book *book, uint16_t actor);
 
