@@ -504,9 +504,11 @@ void deliver_check(struct hosting *hosting, const struct group_run *run)
 {
     struct redelivery *check = redelivery_new(hosting, &(struct group_action){.run = *run});
     if (!check) {
+        hosting->failed_checks++;
         return;
     }
     if (prepare(check)) {
+        hosting->failed_checks++;
         redelivery_free(check);
         return;
     }

@@ -288,8 +288,13 @@ static struct instant holder_turn(struct holder *holder)
     if (holder->state == HOLDER_WAITING && has_events(holder) && is_batch_complete(holder)) {
         group_stop_delivering(holder->hosting->group, holder->recipient.id);
         holder->state = HOLDER_COLLECTING;
+        holder->gone_serial = store_port_gone_serial(holder->groups->service->port);
     }
     if (holder->state == HOLDER_COLLECTING && holder->recipient.redeliveries == 0) {
+        if (holder->job && is_named_take(holder->job) &&
+            hosting->leases_checked < holder->gone_serial) {
+            return next_poll(holder->job);
+        }
         end_collecting(holder);
     }
     if (holder->state != HOLDER_WORKING || holder_in_flight(holder) > 0) {
@@ -552,6 +557,7 @@ void holders_cancel(struct lease_job *job)
 struct instant holders_turn(struct hosting *hosting)
 {
     struct instant due = INSTANT_NEVER;
+    holders_watch_gone(hosting);
     struct tree_node *node = hosting->holders.first;
     while (node) {
         struct holder *holder = container_of(node, struct holder, by_number);
@@ -559,7 +565,6 @@ struct instant holders_turn(struct hosting *hosting)
         due = instant_earlier(due, holder->state == HOLDER_NAMED ? named_turn(holder)
                                                                  : holder_turn(holder));
     }
-    holders_watch_gone(hosting);
     // A job can finish another one, so the jobs move back one by one.
     struct list_node jobs;
     struct list_node *link;

@@ -52,6 +52,7 @@ struct holder {
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
     struct instant seen_at; // NAMED: of its last request
     bool is_collector;      // its events move to a named holder with the answer
+    uint64_t gone_serial;   // of the store, when its batch was complete
     uint32_t failed_checks; // of the group, when the holder got its job
     uint64_t tail_serial;   // NAMED: the last tail that names it, and its index there
     uint32_t tail_index;

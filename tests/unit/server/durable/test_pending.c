@@ -428,8 +428,7 @@ START_TEST(a_coordinator_waits_for_the_deletes_that_the_forwarding_node_has)
 }
 END_TEST
 
-// `failing_read` counts the coordinator's reads from the deletion on; 0: none fails.
-static void delete_while_a_take_collects(uint64_t failing_read)
+static void begin_collecting_take(void)
 {
     begin_named(true, 2);
     // The take waits for more, because its node seems to have events that the coordinator lacks.
@@ -440,6 +439,12 @@ static void delete_while_a_take_collects(uint64_t failing_read)
     cluster_settle(&fixture);
     held->entries[0].counter -= 1000;
     EXPECT(named_answer(&first), "open");
+}
+
+// `failing_read` counts the coordinator's reads from the deletion on; 0: none fails.
+static void delete_while_a_take_collects(uint64_t failing_read)
+{
+    begin_collecting_take();
     disk_medium_fail(fixture.nodes[coordinator].log_medium, DISK_FAULT_READ, failing_read, false);
     delete_event(1);
     cluster_pass_ms(&fixture, 100);
@@ -458,6 +463,17 @@ END_TEST
 START_TEST(it_is_also_left_out_if_the_check_of_its_lease_fails)
 {
     delete_while_a_take_collects(4);
+}
+END_TEST
+
+START_TEST(it_is_also_left_out_if_that_check_is_slow)
+{
+    begin_collecting_take();
+    fixture.nodes[coordinator].read_ms = 40;
+    delete_event(1);
+    add_events(3);
+    cluster_pass_ms(&fixture, 2000);
+    EXPECT(named_answer(&first), "2 3 4 ");
 }
 END_TEST
 
@@ -524,6 +540,7 @@ int main(void)
         a_coordinator_waits_for_the_deletes_that_the_forwarding_node_has,
         an_event_that_is_deleted_while_a_take_collects_is_left_out,
         it_is_also_left_out_if_the_check_of_its_lease_fails,
+        it_is_also_left_out_if_that_check_is_slow,
         a_numbered_subscription_needs_one_name_no_key_and_the_new_format,
     };
     return run_worker_tests("pending", prepare_numbered, at_both_nodes,
