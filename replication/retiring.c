@@ -272,6 +272,11 @@ void retiring_retire(struct replica *replica, const struct replica_command *comm
     } else if (retirement->is_open && retirement->actor != command->actor) {
         push_answer(replica, command->token, ERR_BUSY, "actor %u is being retired: try again later",
                     (unsigned)retirement->actor);
+    } else if (command->actor == replica->series.open && voting_keep_slot(replica)) {
+        push_answer(replica, command->token, ERR_BUSY,
+                    "this node is still storing numbered events of series %u: try again, or run "
+                    "this on the leader",
+                    actor);
     } else {
         if (retirement->is_open && retirement->command != 0) {
             push_answer(replica, retirement->command, ERR_BUSY, SUPERSEDED);

@@ -473,10 +473,9 @@ bool voting_keep_slot(struct replica *replica)
 {
     struct series_state *series = &replica->series;
     const struct vote_record *saved = &series->voting.saved;
-    if (series->leader_link != 0 || series->leading.phase != LEADING_NOT ||
-        series->term.voters.count != 2 || !series_is_voter(replica, &series->term.voters) ||
-        saved->series != series->open || !is_user_slot(&saved->slot) ||
-        saved->slot.prev != series_head(replica)) {
+    if (series->leading.phase != LEADING_NOT || series->term.voters.count != 2 ||
+        !series_is_voter(replica, &series->term.voters) || saved->series != series->open ||
+        !is_user_slot(&saved->slot) || saved->slot.prev != series_head(replica)) {
         return false;
     }
     if (!series->is_able) {

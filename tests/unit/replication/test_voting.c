@@ -83,6 +83,7 @@ START_TEST(the_survivor_of_two_voters_appends_its_slot_before_it_accepts_a_fence
     for (int is_starting = 0; is_starting < 2; is_starting++) {
         struct proposal slot = open_with_accepted_slot();
         fixture.replica->series.term.voters.count = 2;
+        fixture_send_status(2, INCARNATION_2, LOW); // the leader's link has not ended yet
         fixture.replica->starting.phase = is_starting ? STARTING_JUMPING : STARTING_DONE;
         fixture_send_status(3, INCARNATION_3, (struct ballot){0});
         fixture_send(3, fence);
@@ -97,6 +98,22 @@ START_TEST(the_survivor_of_two_voters_appends_its_slot_before_it_accepts_a_fence
         proposal_clear(&slot);
         fixture_close();
     }
+}
+END_TEST
+
+START_TEST(it_also_appends_its_slot_before_an_operator_seals_the_series)
+{
+    struct proposal slot = open_with_accepted_slot();
+    const struct replica_event retire = {
+        REPLICA_COMMAND, .command = {.token = 1, .kind = COMMAND_RETIRE, .actor = SERIES}};
+    fixture.replica->series.term.voters.count = 2;
+    fixture_step(retire);
+    ck_assert_int_eq(fixture.answered, ERR_BUSY);
+    fixture_finish_write(0);
+    fixture_step(retire);
+    ck_assert_uint_eq(strand_limit(fixture.replica, SERIES, LIMIT_FENCED), slot.last);
+    proposal_clear(&slot);
+    fixture_close();
 }
 END_TEST
 
@@ -382,6 +399,7 @@ int main(void)
     suite_add(suite, the_chosen_slot_and_the_next_record_are_one_write);
     suite_add(suite, only_the_survivor_of_two_voters_appends_its_slot_before_the_seal);
     suite_add(suite, the_survivor_of_two_voters_appends_its_slot_before_it_accepts_a_fence);
+    suite_add(suite, it_also_appends_its_slot_before_an_operator_seals_the_series);
     suite_add(suite, a_slow_voter_appends_the_slots_that_were_chosen_during_its_write);
     suite_add(suite, a_skipped_slot_that_was_not_chosen_is_not_appended);
     suite_add(suite, a_promise_returns_the_accepted_slot_after_a_restart);
