@@ -20,6 +20,7 @@ struct member {
     uint64_t seal;            // retired: last counter that counts
     uint64_t sealed_at;       // the highest counter of the events that sealed it; 0: none has
     uint16_t sealed_by;       // the actor of that event
+    uint16_t sealed_as;       // this node's actor, if an event of that actor sealed it too
     struct hash128 seal_hash;
     bool is_forced;                           // retired without asking everybody
     char address[PEER_ADDRESS_BYTES_MAX + 1]; // the newest that is known, also from gossip

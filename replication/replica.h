@@ -426,6 +426,8 @@ struct replica_member {
     struct hash128 seal_hash;    // of the chunk that ends there
     uint64_t sealed_at;          // the highest counter of the events that sealed it; 0: none has
     uint16_t sealed_by;          // the actor of that event
+    bool is_forced;              // a member was left out of its retirement
+    bool is_sealed_here;         // this node's own strand has an event that sealed it
     bool spares_events;          // it is linked, and applies no removal to its newest events yet
     bool is_tail_hidden;         // clients must not see its events after the seal
     enum {

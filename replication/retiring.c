@@ -510,9 +510,12 @@ static void say_retired(struct replica *replica, const struct member *member)
 void retiring_member_event(struct replica *replica, const struct member_event *event)
 {
     struct retirement *retirement = &replica->retiring.retirement;
-    const struct member *member = membership_of_actor(&replica->members, event->actor);
+    struct member *member = membership_of_actor(&replica->members, event->actor);
     if (event->kind != MEMBER_RETIRED || !member) {
         return;
+    }
+    if (event->id.actor == replica->actor) {
+        member->sealed_as = replica->actor;
     }
     say_retired(replica, member);
     replica->limits_changed = true;

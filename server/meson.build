@@ -185,6 +185,7 @@ node_sources = files(
   'retention/policies.c',
   'retention/policy_requests.c',
   'retention/remove.c',
+  'retention/repeated_seals.c',
   'retention/erase.c',
   'retention/retention.c',
   'retention/retention_checks.c',

@@ -41,6 +41,7 @@ struct removing {
     struct buffer name;
     struct removal removal;
     struct removal behind_seals;
+    uint32_t seals_count;          // that the append repeats before the removal
     struct version_vector judged;  // by their timestamps: the next range begins after these events
     struct version_vector awaited; // by a removal by time: the events that linked members held
     bool is_partial;               // some of those have not arrived in time
@@ -193,6 +194,7 @@ static void removal_written(struct event_writer *writer, int err)
         return;
     }
     removing->call->reply.removed.id = writer->first;
+    removing->call->reply.removed.id.counter += removing->seals_count;
     removing->stage = REMOVE_SPREADING;
     removing->serial = store_port_gone_serial(service->port);
     if (retention->is_over) {
@@ -205,9 +207,16 @@ static void removal_written(struct event_writer *writer, int err)
                      instant_add(service->now, duration_ms(MEMBERS_WAIT_MS)));
 }
 
-static bool is_empty(const struct removal *removal)
+static int add_events(struct removing *removing)
 {
-    return removal->position.vector.count == 0 && removal->position.ranges_count == 0;
+    struct event_writer *writer = &removing->writer;
+    if (position_spans_count(&removing->behind_seals.position) == 0) {
+        return event_writer_add_removal(writer, &removing->removal);
+    }
+    int err = repeated_seals_add(removing->retention, writer);
+    removing->seals_count = writer->count;
+    err = err ? err : event_writer_add_removal(writer, &removing->removal);
+    return err ? err : event_writer_add_removal(writer, &removing->behind_seals);
 }
 
 static void write_removal(struct removing *removing)
@@ -218,9 +227,7 @@ static void write_removal(struct removing *removing)
         refuse_request(removing, error, why_not.text);
     } else if (removing->call->request.remove.is_dry_run) {
         answer_request(removing);
-    } else if (event_writer_add_removal(&removing->writer, &removing->removal) ||
-               (!is_empty(&removing->behind_seals) &&
-                event_writer_add_removal(&removing->writer, &removing->behind_seals))) {
+    } else if (add_events(removing)) {
         refuse_without_memory(removing);
     } else {
         event_writer_submit(&removing->writer, removing->retention->service);

@@ -197,6 +197,11 @@ bool retention_is_spread(const struct retention *retention, struct spreading_eve
 uint16_t retention_next_unreached(const struct retention *retention, struct spreading_event event,
                                   uint32_t *next);
 
+// --- repeated_seals.c ----------------------------------------------------------------------------
+
+// Adds the forced seals that a member may lack, and that this node's strand lacks. ERR_MEMORY.
+int repeated_seals_add(const struct retention *retention, struct event_writer *writer) MUST_CHECK;
+
 // --- superseded.c --------------------------------------------------------------------------------
 
 void superseded_init(struct retention *retention);

@@ -2,6 +2,8 @@
 
 #include <stdio.h>
 
+#include "proto/model/member_event.h"
+#include "proto/model/removal.h"
 #include "server/cluster/cluster.h"
 #include "server/session/service_state.h"
 #include "tests/unit/check_main.h"
@@ -51,6 +53,35 @@ START_TEST(an_older_policy_that_arrives_late_does_not_undo_a_deletion)
     ck_assert(cluster_is_equal(&cluster));
     ck_assert_str_eq(list(0).globs, "");
     ck_assert_str_eq(list(1).globs, "");
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(rm_repeats_a_forced_seal_once_if_a_member_may_lack_it)
+{
+    keeper_cluster_open(5);
+    const struct request retire = {
+        .kind = REQUEST_CLUSTER,
+        .cluster = {CLUSTER_RETIRE, cluster.nodes[4].identity.actor, .is_forced = true}};
+    cluster_node_close(&cluster, 3);
+    cluster_node_close(&cluster, 4);
+    ck_assert_uint_eq(ask(0, retire).error, 0);
+    cluster_pass_ms(&cluster, 1000);
+    uint64_t before = count_of(1, MEMBERS_NAMESPACE);
+    remove_namespace(1, "/a");
+    const struct event_id seal = remains_of(1, MEMBERS_NAMESPACE).newest;
+    ck_assert_uint_eq(seal.actor, cluster.nodes[1].identity.actor);
+    ck_assert_uint_lt(seal.counter, remains_of(1, REMOVALS_NAMESPACE).oldest.counter);
+
+    remove_namespace(0, "/b");
+    cluster_node_close(&cluster, 1);
+    keeper_node_open(1);
+    cluster_pass_ms(&cluster, 10000);
+    remove_namespace(1, "/c");
+    keeper_node_open(3);
+    cluster_pass_ms(&cluster, 10000);
+    remove_namespace(2, "/d");
+    ck_assert_uint_eq(count_of(2, MEMBERS_NAMESPACE), before + 1);
     keeper_cluster_close();
 }
 END_TEST
@@ -266,6 +297,7 @@ int main(void)
     Suite *suite = suite_create("policies");
     suite_add(suite, policies_reach_every_member_and_survive_a_restart);
     suite_add(suite, an_older_policy_that_arrives_late_does_not_undo_a_deletion);
+    suite_add(suite, rm_repeats_a_forced_seal_once_if_a_member_may_lack_it);
     suite_add(suite, wrong_and_surplus_policies_are_refused);
     suite_add_loop(suite, a_dry_run_counts_the_events_that_the_policy_then_takes, 0, 6);
     suite_add(suite, a_member_that_was_away_does_not_enforce_a_deleted_policy);
