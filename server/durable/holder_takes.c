@@ -291,8 +291,7 @@ static struct instant holder_turn(struct holder *holder)
         holder->gone_serial = store_port_gone_serial(holder->groups->service->port);
     }
     if (holder->state == HOLDER_COLLECTING && holder->recipient.redeliveries == 0) {
-        if (holder->job && is_named_take(holder->job) &&
-            hosting->leases_checked < holder->gone_serial) {
+        if (holder->job && is_named_take(holder->job) && holder_awaits_checks(holder)) {
             return next_poll(holder->job);
         }
         end_collecting(holder);

@@ -430,6 +430,24 @@ static void check_leases(struct holder *holder)
     free(runs);
 }
 
+bool holder_awaits_checks(const struct holder *holder)
+{
+    const struct hosting *hosting = holder->hosting;
+    if (hosting->leases_checked >= holder->gone_serial) {
+        return false;
+    }
+    uint32_t count = 0;
+    struct group_action *runs = list_runs(holder, &count);
+    bool may_be_gone = !runs;
+    for (uint32_t i = 0; !may_be_gone && i < count; i++) {
+        const struct group_run *run = &runs[i].run;
+        const struct done_range range = {run->actor, run->first, run->first + run->count - 1};
+        may_be_gone = host_may_be_gone(hosting, range, hosting->leases_checked);
+    }
+    free(runs);
+    return may_be_gone;
+}
+
 static bool check_leases_in(struct hosting *hosting, struct done_range range)
 {
     struct group_action found;

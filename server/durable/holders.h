@@ -147,6 +147,8 @@ int holder_fill_answer(struct holder *holder, struct call *call) MUST_CHECK;
 
 // Looks for leased events that new removals have taken, so that their leases end.
 void holders_watch_gone(struct hosting *hosting);
+// Whether that search may still find events that were removed before the batch was complete.
+bool holder_awaits_checks(const struct holder *holder);
 
 // --- lease_job.c -------------------------------------------------------------------------------
 
