@@ -231,7 +231,8 @@ static int apply_retired(struct membership *membership, const struct member_even
     if (err) {
         return err;
     }
-    if (event->id.counter > member->sealed_at) {
+    if (!member->is_sealed || event->seal > member->seal ||
+        (event->seal == member->seal && event->id.counter < member->sealed_at)) {
         member->sealed_at = event->id.counter;
         member->sealed_by = event->id.actor;
     }

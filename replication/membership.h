@@ -18,7 +18,7 @@ struct member {
     struct event_id admitted; // the event that holds; none for a founder
     struct uuid claimed;      // the node of a founder; zero: it is none
     uint64_t seal;            // retired: last counter that counts
-    uint64_t sealed_at;       // the highest counter of the events that sealed it; 0: none has
+    uint64_t sealed_at;       // the counter of the first event with this seal; 0: none
     uint16_t sealed_by;       // the actor of that event
     uint16_t sealed_as;       // this node's actor, if an event of that actor sealed it too
     struct hash128 seal_hash;

@@ -117,7 +117,9 @@ static int on_member_event(struct replica *replica, const struct member_event *e
     admitting_member_event(replica, event);
     joining_member_event(replica, event);
     retiring_member_event(replica, event);
-    forking_member_event(replica, event);
+    if (outcome != MEMBERSHIP_SAME) { // a repeated seal must not clear the alarm of a rescue
+        forking_member_event(replica, event);
+    }
     verifying_member_event(replica, event);
     links_membership_changed(replica);
     promises_membership_changed(replica);

@@ -424,7 +424,7 @@ struct replica_member {
     link_id source;              // its strand is pulled over this link; 0: from nowhere
     uint64_t seal;               // GONE
     struct hash128 seal_hash;    // of the chunk that ends there
-    uint64_t sealed_at;          // the highest counter of the events that sealed it; 0: none has
+    uint64_t sealed_at;          // the counter of the first event with this seal; 0: none
     uint16_t sealed_by;          // the actor of that event
     bool is_forced;              // a member was left out of its retirement
     bool is_sealed_here;         // this node's own strand has an event that sealed it

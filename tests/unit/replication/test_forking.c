@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "proto/model/cut_record.h"
+#include "replication/replica_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
 
@@ -279,6 +280,21 @@ START_TEST(rescue_gives_a_new_actor_and_issues_the_branch_again)
     ck_assert(network_run_until(network, network_is_level, 20000));
     network_produce(network, 2, NULL);
     ck_assert(network_run_until(network, network_is_level, 20000));
+    network_free(network);
+}
+END_TEST
+
+START_TEST(repeated_seal_leaves_the_advice_to_restart_after_a_rescue)
+{
+    struct network *network = forked(10, 4);
+    command(network, 2, (struct replica_command){.kind = COMMAND_RESCUE});
+    ck_assert(network_run_until(network, third_has_answer, 60000));
+    // The branch ends above this seal.
+    const struct member_event repeated = {.kind = MEMBER_RETIRED, .actor = 3, .seal = 1};
+    membership_of_actor(&network->nodes[2].replica->members, 3)->seal = repeated.seal;
+    network_produce(network, 0, &repeated);
+    network_run(network, 1000);
+    ck_assert_ptr_nonnull(alarm_text(network, 2, "forked_strand"));
     network_free(network);
 }
 END_TEST
@@ -655,6 +671,7 @@ int main(void)
     suite_add(suite, quarantine_survives_a_restart);
     suite_add(suite, reverted_owner_whose_head_is_in_a_lost_range_fetches_its_strand_back);
     suite_add(suite, rescue_gives_a_new_actor_and_issues_the_branch_again);
+    suite_add(suite, repeated_seal_leaves_the_advice_to_restart_after_a_rescue);
     suite_add(suite, rescue_goes_on_after_a_crash);
     suite_add(suite, restored_directory_is_rescued);
     suite_add(suite, original_restarts_while_its_copy_is_linked);

@@ -128,8 +128,9 @@ START_TEST(higher_seal_holds)
 {
     struct membership membership = {0};
     struct member_event events[] = {admitted(10, 1, 0, 2, 1), retired(20, 1, 2, 15),
-                                    retired(21, 1, 2, 12)};
-    fold(&membership, events, 3);
+                                    retired(21, 1, 2, 12), retired(22, 1, 2, 15)};
+    fold(&membership, events, 4);
+    ck_assert_uint_eq(membership_of_actor(&membership, 2)->sealed_at, 20);
     ck_assert_uint_eq(membership_of_actor(&membership, 2)->seal, 15);
     ck_assert(membership_of_actor(&membership, 2)->is_retired);
     ck_assert_uint_eq(membership_active_count(&membership), 1);
