@@ -68,10 +68,12 @@ static int search_settled(struct finding *finding, struct disk *log, uint64_t *s
     return result;
 }
 
+// An earlier removal does not count, because the sweep drops it in favour of the lost one.
 static int check_repeats(void *context, const struct pending_removal *found)
 {
     const struct finding *finding = context;
-    bool repeats = bytes_equal(found->removal.names.text, finding->wanted->names.text) &&
+    bool repeats = found->serial > finding->serial &&
+                   bytes_equal(found->removal.names.text, finding->wanted->names.text) &&
                    !position_is_done(&finding->lost, found->id) &&
                    removal_covers(&found->removal, finding->wanted);
     return repeats ? IS_REPEATED : 0;

@@ -671,6 +671,22 @@ static unsigned count_lost_removals(struct log_fixture *log)
     return count;
 }
 
+START_TEST(an_earlier_equal_removal_does_not_replace_a_lost_one)
+{
+    struct pair pair;
+    struct append lost = {.kind = APPEND_HOLLOW, .actor = ORIGIN, .first = 12, .last = 12};
+    setup(&pair);
+    produce_chunks(&pair.origin, 1);
+    remove_counters(&pair.origin, 3, 3);
+    remove_counters(&pair.origin, 3, 3);
+    remove_counters(&pair.origin, 5, 5);
+    lose_chunk(&pair.origin, 12);
+    ck_assert_int_eq(fixture_submit(&pair.origin, &lost), 0);
+    ck_assert_uint_eq(count_lost_removals(&pair.origin), 1);
+    teardown(&pair);
+}
+END_TEST
+
 START_TEST(a_removal_in_a_lost_range_is_found_until_it_is_repeated)
 {
     for (unsigned is_settled = 0; is_settled < 2; is_settled++) {
@@ -719,6 +735,7 @@ static Suite *suite(void)
     suite_add(suite, a_repair_keeps_the_holes_of_both_sides);
     suite_add(suite, damaged_chunks_inside_the_range_of_a_peer_become_one_range);
     suite_add(suite, a_damaged_range_is_rebuilt_after_the_damaged_chunk_before_it);
+    suite_add(suite, an_earlier_equal_removal_does_not_replace_a_lost_one);
     suite_add(suite, a_removal_in_a_lost_range_is_found_until_it_is_repeated);
     return suite;
 }
