@@ -1,7 +1,7 @@
-// Namespaces are numbered in the order of their first arrival, so numbering again after a crash
-// gives the same numbers: a name found on the disk with a number that is not given yet was written
-// by a part that the crash has cut, counts as unknown, and will get that very number again. Where a
-// chunk is missing that was there before (index_change_order), such names are deleted.
+// Namespaces are numbered in the order of their first arrival. A name on the disk whose number is
+// not given yet stems from an earlier run, and counts as unknown. A part that a crash has cut gives
+// it that very number again. Otherwise the order may differ, because a chunk was damaged, swept or
+// repaired since. So such names are deleted before any other number is given.
 // Most names are found in the table of known ones; a miss costs a read of the disk, unless the
 // table is known to hold all there are. New names are written in byte order, because the disk's
 // buffer takes a key near the one before faster.
@@ -61,6 +61,7 @@ static int add_fresh(struct index *index, struct bytes name, const struct hash12
 static int delete_later_names(struct index *index, struct disk_iterator *names)
 {
     struct disk_batch *batch = index->scratch.batch;
+    bool has_found = false;
     int err = 0;
     for (disk_iterator_seek(names, bytes_of("", 0)); !err && disk_iterator_is_valid(names);
          disk_iterator_next(names)) {
@@ -70,10 +71,11 @@ static int delete_later_names(struct index *index, struct disk_iterator *names)
         err = is_end ? 0 : index_number_decode(disk_iterator_value(names), &number);
         if (!err && !is_end && number >= index->names_next) {
             disk_batch_delete(batch, INDEX_NAMESPACES, name);
+            has_found = true;
         }
     }
     err = err ? err : disk_iterator_status(names);
-    err = err ? err : disk_write(index->disk, batch);
+    err = err || !has_found ? err : disk_write(index->disk, batch);
     disk_batch_clear(batch);
     return err;
 }
@@ -113,7 +115,8 @@ int index_number(struct index *index, struct bytes name, const struct hash128 *h
             return result;
         }
     }
-    return add_fresh(index, name, hash, number_out);
+    int err = index->redo_ordinal == 0 ? index_change_order(index) : 0;
+    return err ? err : add_fresh(index, name, hash, number_out);
 }
 
 static struct bytes fresh_name_take(const uint8_t **at)

@@ -133,6 +133,28 @@ START_TEST(names_keep_apart_when_a_chunk_is_missing_the_second_time)
 }
 END_TEST
 
+START_TEST(names_keep_apart_when_a_chunk_was_missing_the_first_time)
+{
+    begin();
+    fixture.part_events = 1;
+    index_fixture_open(&fixture);
+    index_fixture_make(&fixture, 1);
+    index_fixture_catch_up(&fixture);
+    ck_assert_int_eq(index_flush(fixture.index, true), 0);
+    const struct bytes names[] = {bytes_of_text("/repaired"), bytes_of_text("/after")};
+    const struct hash128 hashes[] = {{{1}}, {{2}}};
+    uint32_t numbers[2];
+    ck_assert_int_eq(index_number(fixture.index, names[1], &hashes[1], &numbers[1]), 0);
+    ck_assert_int_eq(index_numbers_write(fixture.index), 0);
+    index_fixture_crash(&fixture, 0);
+    for (unsigned i = 0; i < 2; i++) {
+        ck_assert_int_eq(index_number(fixture.index, names[i], &hashes[i], &numbers[i]), 0);
+    }
+    ck_assert_uint_ne(numbers[0], numbers[1]);
+    index_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(cut_part_is_made_again_although_flushed_earlier)
 {
     begin();
@@ -552,6 +574,7 @@ int main(void)
     suite_add(suite, survives_a_crash_after_every_batch);
     suite_add(suite, late_chunk_counts_once_after_any_cut);
     suite_add(suite, names_keep_apart_when_a_chunk_is_missing_the_second_time);
+    suite_add(suite, names_keep_apart_when_a_chunk_was_missing_the_first_time);
     suite_add(suite, cut_part_is_made_again_although_flushed_earlier);
     suite_add(suite, another_log_after_a_cut_part_empties_the_index);
     suite_add(suite, damaged_state_empties_the_index);
