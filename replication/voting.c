@@ -480,7 +480,7 @@ bool voting_keep_slot(struct replica *replica)
     }
     if (!series->is_able) {
         enum starting_phase phase = replica->starting.phase;
-        return !starting_is_copy(replica) &&
+        return !replica->starting.is_copy &&
                (phase == STARTING_COMPARING || phase == STARTING_JUMPING);
     }
     if (series->has_all_news && !series->voting.writing.is_open) {
