@@ -55,10 +55,31 @@ static bool has_only_removed(const struct history_strand *strand, uint64_t above
     return true;
 }
 
+// A backup may end with unconfirmed events that the others have removed since. The restored node
+// cannot compare them, and must treat them as a branch.
+static void follow_restored_fork(struct machine *machine, const struct replica *replica)
+{
+    uint16_t actor = replica->actor;
+    if (machine->may_fork || machine->branch || actor != machine->branch_actor ||
+        !strand_limit_of(replica, actor, LIMIT_FORKED) || machine->held[actor] == 0) {
+        return;
+    }
+    const struct history_strand *strand = history_strand(&machine->world->history, actor);
+    uint32_t held = machine->held[actor];
+    uint64_t above = held > 1 ? strand->chunks[held - 2].last : 0;
+    uint64_t last = strand->chunks[held - 1].last;
+    if (unconfirmed_includes(replica, last) && has_only_removed(strand, above, last)) {
+        machine->may_fork = true;
+        machine->branch = copy(strand, held);
+        machine->branch_common = held;
+    }
+}
+
 void branch_follow_rescue(struct machine *machine)
 {
     uint16_t actor = machine->branch_actor;
     const struct replica *replica = machine->service->cluster->replica;
+    follow_restored_fork(machine, replica);
     const struct strand_limit *limit =
         machine->may_fork ? strand_limit_of(replica, actor, LIMIT_GIVEN_UP) : NULL;
     if (!limit) {

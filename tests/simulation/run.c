@@ -238,7 +238,8 @@ static bool is_any_down(const struct world *world)
     return false;
 }
 
-// The operator restarts a rescued node early only if its refusal of numbered produces says so.
+// The operator restarts a rescued node early if its refusal of numbered produces says so. Outside
+// the fork scenario its alarm is reason enough, because none may remain there.
 static bool restart_for_voters(struct world *world)
 {
     int64_t converged_ms;
@@ -246,10 +247,12 @@ static bool restart_for_voters(struct world *world)
     for (unsigned i = 0; i < world->machines_count; i++) {
         struct machine *machine = world->machines[i];
         struct reason why = {0};
-        if (machine->branch && machine->is_up) {
-            replica_series_why_not(machine->service->cluster->replica, &why);
+        if (!machine->branch || !machine->is_up) {
+            continue;
         }
-        if (strstr(why.text, "restart it, as the alarm forked_strand says")) {
+        replica_series_why_not(machine->service->cluster->replica, &why);
+        if (world->options.scenario != SCENARIO_FORK ||
+            strstr(why.text, "restart it, as the alarm forked_strand says")) {
             machine_crash(machine, true);
             machine_start(machine);
             has_restarted = true;
