@@ -82,6 +82,7 @@ static struct backup_head next_head(const struct backup_chain *chain, enum backu
     uint64_t now_ms = moment_now_ms();
     head.number++;
     head.time_ms = now_ms > head.time_ms ? now_ms : head.time_ms + 1;
+    head.time_ms += head.time_ms == chain->previous_ms; // --until must tell the two apart
     head.events += chain->pending_events;
     if (mark != BACKUP_UNFINISHED) {
         head.point = head.number;

@@ -19,7 +19,8 @@ struct backup_chain {
     struct backup_list list;  // with the pending chunks
     struct buffer pending;    // chunks for the next object
     uint64_t pending_events;
-    bool may_lag; // a rival, or a put that seemed to fail, may have added objects
+    uint64_t previous_ms; // the last time in the generation that this one replaces, if known
+    bool may_lag;         // a rival, or a put that seemed to fail, may have added objects
 };
 
 // Opens a generation without objects.

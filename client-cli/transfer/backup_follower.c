@@ -394,6 +394,7 @@ static int commit_object(struct follower *follower, struct backup_chain *chain,
     struct reason reason = {0};
     uint64_t events = chain->pending_events;
     uint64_t bytes = chain->pending.length;
+    follower->next.previous_ms = follower->current.head.time_ms;
     int outcome = backup_chain_commit(chain, mark, follower->log_bytes, &reason);
     if (outcome == BUCKET_EXISTS) {
         follower->ending = follower->plan->follows ? ENDING_RIVAL : ENDING_AGAIN;

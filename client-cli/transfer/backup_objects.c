@@ -304,6 +304,26 @@ static int search_generation(struct bucket *bucket, uint64_t generation, uint64_
     return err;
 }
 
+// The times of generations overlap if a clock was set back, or if two machines made them. The exact
+// time of an object must still select it: an old generation may have events that the next one
+// lacks.
+static int prefer_exact_time(struct bucket *bucket, const struct backup_generations *generations,
+                             uint64_t until_ms, struct backup_head *point_io, struct reason *reason)
+{
+    for (size_t i = 0; i < generations->count && generations->numbers[i] < point_io->generation;
+         i++) {
+        struct backup_head head;
+        int err = search_generation(bucket, generations->numbers[i], until_ms, &head, reason);
+        if (err != 0 && err != ERR_CORRUPT) {
+            return err;
+        }
+        if (head.point != 0 && head.time_ms == until_ms) {
+            *point_io = head;
+        }
+    }
+    return 0;
+}
+
 int backup_point_find(struct bucket *bucket, uint64_t until_ms, struct backup_head *point_out,
                       struct reason *reason)
 {
@@ -317,6 +337,9 @@ int backup_point_find(struct bucket *bucket, uint64_t until_ms, struct backup_he
             damage = damage.text[0] ? damage : *reason;
             err = 0;
         }
+    }
+    if (!err && until_ms != UINT64_MAX) {
+        err = prefer_exact_time(bucket, &generations, until_ms, point_out, reason);
     }
     backup_generations_deinit(&generations);
     if (err) {

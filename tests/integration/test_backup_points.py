@@ -284,6 +284,7 @@ def a_node_that_lacks_saved_events_does_not_replace_their_generation(folder):
         cluster[1].produce("/a", "1")
         cluster[1].weir("backup", path, "--keep", "7d", status=NOT_CURRENT, seconds=LONG)
         cluster[1].stop(LONG)
+        shift_times(os.path.join(path, "000001"), 1)  # the next generation has earlier times
         cluster[2].options.append("--start-wait=100ms")
         result = cluster[2].start().weir(*renew, status=NOT_CURRENT, seconds=LONG)
         expect_equal(data(restored_events(folder, path)), ["1"], "events")
