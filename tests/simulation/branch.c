@@ -4,6 +4,7 @@
 
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
+#include "storage/store_state.h"
 #include "tests/simulation/memory.h"
 
 struct history_strand *branch_strand(const struct machine *machine, uint16_t actor)
@@ -55,6 +56,20 @@ static bool has_only_removed(const struct history_strand *strand, uint64_t above
     return true;
 }
 
+// Whether another machine has this end of a chunk inside a longer range, and so has no hash for it.
+static bool is_merged_elsewhere(const struct machine *machine, uint16_t actor, uint64_t last)
+{
+    for (unsigned i = 0; i < machine->world->machines_count; i++) {
+        const struct machine *other = machine->world->machines[i];
+        struct chunk_place place;
+        if (other != machine && other->is_up &&
+            strand_place_of(other->store, actor, last, &place) == 0 && place.record.last > last) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // A backup may end with unconfirmed events that the others have removed since. The restored node
 // cannot compare them, and must treat them as a branch.
 static void follow_restored_fork(struct machine *machine, const struct replica *replica)
@@ -68,7 +83,8 @@ static void follow_restored_fork(struct machine *machine, const struct replica *
     uint32_t held = machine->held[actor];
     uint64_t above = held > 1 ? strand->chunks[held - 2].last : 0;
     uint64_t last = strand->chunks[held - 1].last;
-    if (unconfirmed_includes(replica, last) && has_only_removed(strand, above, last)) {
+    if (unconfirmed_includes(replica, last) && has_only_removed(strand, above, last) &&
+        is_merged_elsewhere(machine, actor, last)) {
         machine->may_fork = true;
         machine->branch = copy(strand, held);
         machine->branch_common = held;
