@@ -314,11 +314,14 @@ static int prefer_exact_time(struct bucket *bucket, const struct backup_generati
          i++) {
         struct backup_head head;
         int err = search_generation(bucket, generations->numbers[i], until_ms, &head, reason);
-        if (err != 0 && err != ERR_CORRUPT) {
+        if (err == ERR_CLOSED || err == ERR_MEMORY) {
             return err;
         }
         if (head.point != 0 && head.time_ms == until_ms) {
             *point_io = head;
+        } else if (err) { // an old generation must not prevent the restore of a newer one
+            cli_say("warning: generation %" PRIu32 " cannot be searched for this time: %s",
+                    generations->numbers[i], reason->text);
         }
     }
     return 0;

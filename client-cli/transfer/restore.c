@@ -298,6 +298,20 @@ static int restore_point(const struct cli *cli, const struct options *options,
     return status;
 }
 
+// Prefers the same generation. The result's `point` is 0 if there is none.
+static struct backup_head previous_point(struct bucket *bucket, const struct backup_head *point)
+{
+    struct reason ignored = {0};
+    struct backup_head head = {0};
+    if (point->point > 1 &&
+        backup_head_read(bucket, point->generation, point->point - 1, &head, &ignored) == 0 &&
+        head.point != 0) {
+        return head;
+    }
+    int outcome = backup_point_find(bucket, point->point_ms - 1, &head, &ignored);
+    return outcome == 0 || outcome == ERR_CORRUPT ? head : (struct backup_head){0};
+}
+
 static int restore_objects(const struct cli *cli, const struct options *options)
 {
     struct source source = {0};
@@ -310,9 +324,7 @@ static int restore_objects(const struct cli *cli, const struct options *options)
         err = backup_object_read(source.bucket, found.generation, found.point, &source.point,
                                  &source.list, &reason);
         if (err == ERR_CORRUPT) { // its head is good, so the search has not noticed
-            struct reason ignored = {0};
-            int outcome = backup_point_find(source.bucket, found.point_ms - 1, &found, &ignored);
-            found.point = outcome == 0 || outcome == ERR_CORRUPT ? found.point : 0;
+            found = previous_point(source.bucket, &found);
         }
     }
     int status = err ? backup_objects_failed(cli, err, &reason, &found)

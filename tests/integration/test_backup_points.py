@@ -302,6 +302,25 @@ def a_node_that_lacks_saved_events_does_not_replace_their_generation(folder):
         wait_until(lambda: data(events_of(restored)) == ["1"], "the restored event", LONG)
 
 
+@test
+def damage_in_a_generation_with_later_times_is_reported(folder):
+    node, path = start(folder)
+    old = os.path.join(path, "000001")
+    node.produce("/a", "1")
+    add_point(node, path)
+    node.produce("/a", "2")
+    node.weir("backup", path, "--renew", "now")
+    shift_times(old, 1)
+    first, second = (generations(path)[0][key] for key in ("first_point", "last_point"))
+    name = os.path.join(old, "0000000002")
+    os.truncate(name, os.path.getsize(name) - 1)
+    result = run_restore(path, os.path.join(folder, "a"), "--until", second, status=FAILED)
+    expect_said(result, f"--until {first}")
+    os.truncate(name, 10)
+    result = run_restore(path, os.path.join(folder, "b"), "--until", second)
+    expect_said(result, "generation 1 cannot be searched", "from generation 2")
+
+
 @slow_test
 def a_backup_of_a_node_that_is_cut_off_becomes_stale(folder):
     path = os.path.join(folder, "backup")
