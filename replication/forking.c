@@ -68,7 +68,7 @@ static void say_forked(struct replica *replica, unsigned actor)
 void forking_record(struct replica *replica, struct bytes key, struct bytes value)
 {
     uint16_t actor = record_actor(key, FORK_KEY);
-    if (bytes_equal(key, bytes_of_text(RESCUE_KEY))) {
+    if (bytes_equal(key, bytes_of_text(RESCUE_RECORD_KEY))) {
         rescuing_record(replica, value);
     } else if (bytes_equal(key, bytes_of_text(SPARE_RECORD_KEY))) {
         unconfirmed_record(replica, value);

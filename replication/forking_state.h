@@ -2,6 +2,7 @@
 // actor for a node whose strand forked).
 #pragma once
 
+#include "proto/model/rescue_record.h"
 #include "replication/replica.h"
 
 struct link;
@@ -85,7 +86,6 @@ void fork_forget(struct replica *replica, uint16_t actor);
 // --- rescuing.c --------------------------------------------------------------------------------
 
 #define OFFERED_KEY "offered"
-#define RESCUE_KEY "rescue"
 
 void rescuing_record(struct replica *replica, struct bytes value);
 void rescuing_member_event(struct replica *replica, const struct member_event *event);

@@ -12,8 +12,6 @@
 #include "proto/model/cut_record.h"
 #include "replication/replica_state.h"
 
-enum { RECORD_VERSION = 1, RECORD_BYTES = 12 };
-
 // How far other members share the strand that this node gives up; COUNTER_MAX: no branch is known.
 static uint64_t rescue_common(const struct replica *replica)
 {
@@ -24,25 +22,26 @@ static uint64_t rescue_common(const struct replica *replica)
 static bool rescue_save(struct replica *replica)
 {
     const struct rescue *rescue = &replica->forking.rescue;
-    uint8_t value[RECORD_BYTES] = {RECORD_VERSION, rescue->phase == RESCUE_RETIRING};
-    store_be16(value + 2, rescue->actor);
-    store_be64(value + 4, rescue_common(replica));
-    return push_record(replica, RESCUE_KEY, 0, value, sizeof value);
+    const struct rescue_record record = {
+        .common = {.counter = rescue_common(replica), .actor = rescue->actor},
+        .is_reissued = rescue->phase == RESCUE_RETIRING,
+    };
+    uint8_t value[RESCUE_RECORD_BYTES];
+    rescue_record_encode(record, value);
+    return push_record(replica, RESCUE_RECORD_KEY, 0, value, sizeof value);
 }
 
 void rescuing_record(struct replica *replica, struct bytes value)
 {
     struct rescue *rescue = &replica->forking.rescue;
-    if (value.length != RECORD_BYTES || value.data[0] != RECORD_VERSION) {
-        return;
-    }
-    uint16_t actor = load_be16(value.data + 2);
-    if (actor == replica->actor || replica->actor == 0 ||
-        !strand_limit_set(replica, actor, LIMIT_GIVEN_UP, load_be64(value.data + 4))) {
+    struct rescue_record record = rescue_record_decode(value);
+    uint16_t actor = record.common.actor;
+    if (actor == 0 || actor == replica->actor || replica->actor == 0 ||
+        !strand_limit_set(replica, actor, LIMIT_GIVEN_UP, record.common.counter)) {
         return; // no new actor was given: the operator asks again
     }
     rescue->actor = actor;
-    rescue->phase = value.data[1] == 1 ? RESCUE_RETIRING : RESCUE_ADMITTING;
+    rescue->phase = record.is_reissued ? RESCUE_RETIRING : RESCUE_ADMITTING;
     replica->forking.due = replica->now;
 }
 
@@ -193,7 +192,7 @@ static void rescue_finish(struct replica *replica)
     if (version_vector_get(&replica->held, actor) > common) { // it is neither sent nor continued
         cut_branch(replica, common);
     } else { // the others' is its own
-        (void)push_record(replica, RESCUE_KEY, 0, NULL, 0);
+        (void)push_record(replica, RESCUE_RECORD_KEY, 0, NULL, 0);
         strand_limit_lift(replica, actor, LIMIT_GIVEN_UP);
         rescue->actor = 0;
     }

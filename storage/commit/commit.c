@@ -227,7 +227,7 @@ static void commit_begin(struct store *store)
     undo->ordinal = store->commit->ordinal;
     undo->actor = store->config.actor;
     undo->totals = store->commit->totals;
-    undo->spared = store->commit->branches.spared;
+    undo->branches = store->commit->branches;
     undo->heads_count = 0;
     store->commit->must_write = false;
     store->commit->has_thin_chunk = false;
@@ -246,7 +246,7 @@ static void commit_undo(struct store *store)
     store->commit->clock = undo->clock;
     store->commit->ordinal = undo->ordinal;
     store->commit->totals = undo->totals;
-    store->commit->branches.spared = undo->spared;
+    store->commit->branches = undo->branches;
     actor_set(store, undo->actor);
     commit_undo_gone(store);
     for (size_t i = 0; i < store->commit->blocks_count; i++) {

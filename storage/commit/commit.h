@@ -12,7 +12,7 @@ struct commit_undo {
     uint64_t ordinal;
     uint16_t actor;
     struct totals totals;
-    struct event_id spared;
+    struct own_branches branches;
     struct head *heads; // as they were before this commit touched them
     size_t heads_count;
     size_t heads_capacity;

@@ -3,6 +3,7 @@
 // as a new one. So readers and the sweep see only ordinary removals.
 //   "postponed/", the id of the removal's event -> the data of that event
 
+#include "proto/model/rescue_record.h"
 #include "proto/model/spare_record.h"
 #include "storage/commit/commit.h"
 #include "storage/commit/lifetime.h"
@@ -22,13 +23,40 @@ static int note_postponed(void *context, struct bytes id, struct bytes data)
     return 0;
 }
 
+// Notes whether the log has events of a former actor after `common`. A later start cuts them off.
+static void set_rescued(struct store *store, struct event_id common)
+{
+    struct event_id *rescued = &store->commit->branches.rescued;
+    if (common.actor == 0 || common.actor == store->config.actor) {
+        return;
+    }
+    if (version_vector_get(&store->published.vector, common.actor) > common.counter) {
+        *rescued = common;
+    } else if (rescued->actor == common.actor) {
+        *rescued = (struct event_id){0};
+    }
+}
+
+static int load_rescued(struct store *store)
+{
+    struct buffer value = {0};
+    int result =
+        disk_get(store->log, LOG_META, bytes_of_text(META_RECORD RESCUE_RECORD_KEY), &value);
+    if (result == 0) {
+        set_rescued(store, rescue_record_decode(buffer_bytes(&value)).common);
+    }
+    buffer_deinit(&value);
+    return result == DISK_NOT_FOUND ? 0 : result;
+}
+
 int commit_load_spared(struct store *store)
 {
     int err = gone_read_spared(store, &store->commit->branches.spared);
+    err = err ? err : load_rescued(store);
+    store->gone->branches = store->commit->branches;
     if (err || store->commit->branches.spared.actor == 0) {
         return err;
     }
-    store->gone->branches = store->commit->branches;
     return store_visit_meta(store, bytes_of_text(META_POSTPONED), note_postponed, store);
 }
 
@@ -66,6 +94,7 @@ static int add_postponed(void *context, struct bytes id, struct bytes data)
 int commit_update_spared(struct store *store)
 {
     struct event_id before = store->commit->branches.spared;
+    struct event_id common = {0};
     if (store->config.is_read_only) {
         return 0;
     }
@@ -74,15 +103,17 @@ int commit_update_spared(struct store *store)
         for (uint32_t i = 0; append->kind == APPEND_RECORDS && i < append->records_count; i++) {
             if (bytes_equal(append->records[i].key, bytes_of_text(SPARE_RECORD_KEY))) {
                 store->commit->branches.spared = spare_record_decode(append->records[i].value);
+            } else if (bytes_equal(append->records[i].key, bytes_of_text(RESCUE_RECORD_KEY)) &&
+                       append->records[i].value.length > 0) {
+                common = rescue_record_decode(append->records[i].value).common;
             }
         }
     }
-    if (before.actor == 0 || store->commit->branches.spared.actor != 0) {
-        return 0;
+    bool has_ended = before.actor != 0 && store->commit->branches.spared.actor == 0;
+    if (has_ended) {
+        set_rescued(store, before); // the deletion overtakes the record of the rescue
     }
-    if (before.actor != store->config.actor &&
-        version_vector_get(&store->published.vector, before.actor) > before.counter) {
-        store->commit->branches.rescued = before; // the next start cuts the branch off
-    }
-    return store_visit_meta(store, bytes_of_text(META_POSTPONED), add_postponed, store);
+    set_rescued(store, common);
+    return has_ended ? store_visit_meta(store, bytes_of_text(META_POSTPONED), add_postponed, store)
+                     : 0;
 }

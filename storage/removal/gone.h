@@ -88,7 +88,7 @@ void gone_state_deinit(struct gone_state *state);
 // The last ids before the events of this node that may be on a branch. Each has no actor if unused.
 struct own_branches {
     struct event_id spared;  // see spare_record.h
-    struct event_id rescued; // the former `spared`, while the log still has that branch
+    struct event_id rescued; // see rescue_record.h; only while the log still has that branch
 };
 
 // Whether one of a member's removals has an id at which this log may have a branch of its own.

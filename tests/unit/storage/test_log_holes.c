@@ -1,6 +1,7 @@
 // Thin chunks and empty ranges on their way from one log to another, and in repairs.
 #include "proto/base/limits.h"
 #include "proto/model/gone_notice.h"
+#include "proto/model/rescue_record.h"
 #include "proto/model/spare_record.h"
 #include "proto/model/thin_chunk.h"
 #include "storage/removal/gone.h"
@@ -219,17 +220,42 @@ START_TEST(unconfirmed_events_explain_a_hole_only_once_they_are_confirmed)
 }
 END_TEST
 
+static void rescue(struct log_fixture *log, uint64_t common)
+{
+    uint16_t former = log->config.actor++;
+    struct append append = {.kind = APPEND_ACTOR, .actor = log->config.actor, .first = 100};
+    ck_assert_int_eq(fixture_submit(log, &append), 0);
+    set_spared(log, former, false);
+    ck_assert_uint_eq(version_vector_get(&log->store->gone->state.unexplained, ORIGIN), 10);
+    uint8_t value[RESCUE_RECORD_BYTES];
+    rescue_record_encode((struct rescue_record){{common, former}, true}, value);
+    const struct append_record record = {bytes_of_text(RESCUE_RECORD_KEY),
+                                         bytes_of(value, sizeof value)};
+    append = (struct append){.kind = APPEND_RECORDS, .records = &record, .records_count = 1};
+    ck_assert_int_eq(fixture_submit(log, &append), 0);
+}
+
 START_TEST(a_rescued_branch_explains_no_hole)
 {
     struct pair pair;
     setup(&pair);
     send_hole_beside_branch(&pair);
-    uint16_t former = pair.copy.config.actor;
-    struct append become = {.kind = APPEND_ACTOR, .actor = former + 1, .first = 100};
-    ck_assert_int_eq(fixture_submit(&pair.copy, &become), 0);
-    set_spared(&pair.copy, former, false);
+    rescue(&pair.copy, 0);
+    fixture_close(&pair.copy);
+    fixture_open(&pair.copy);
     pull(&pair.origin, 11, &pair.copy);
     ck_assert_uint_eq(version_vector_get(&pair.copy.store->gone->state.unexplained, ORIGIN), 10);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(a_rescue_that_finds_no_branch_lets_the_events_explain_a_hole)
+{
+    struct pair pair;
+    setup(&pair);
+    send_hole_beside_branch(&pair);
+    rescue(&pair.copy, COUNTER_MAX);
+    ck_assert_uint_eq(pair.copy.store->gone->state.unexplained.count, 0);
     teardown(&pair);
 }
 END_TEST
@@ -722,6 +748,7 @@ static Suite *suite(void)
     suite_add(suite, a_removal_that_arrived_as_a_hole_explains_no_other_hole);
     suite_add(suite, unconfirmed_events_explain_a_hole_only_once_they_are_confirmed);
     suite_add(suite, a_rescued_branch_explains_no_hole);
+    suite_add(suite, a_rescue_that_finds_no_branch_lets_the_events_explain_a_hole);
     suite_add(suite, the_ordinal_of_a_lost_range_at_the_head_survives_a_restart);
     suite_add_loop(suite, holes_whose_removal_is_lost_are_told_once_also_after_a_restart, 0, 2);
     suite_add(suite, a_running_reader_is_told_of_further_holes_whose_removal_is_lost);
