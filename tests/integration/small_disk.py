@@ -3,11 +3,13 @@
 import contextlib
 import json
 import os
+import shutil
 import subprocess
 
-from weir_test import Skip, expect, processes
+from weir_test import Skip, expect, processes, wait_until
 
 EVENT_BYTES = 4000
+RESERVE_BYTES = 20 * 1024 * 1024  # of a node on a disk of 64 MB
 
 
 @contextlib.contextmanager
@@ -61,3 +63,19 @@ def fill_until_refused(server, size_mb):
     while not says_so(server):
         accepted += fill(server, 1)
     return accepted
+
+
+def fill_with_file(server, disk):
+    """Leaves two thirds of the reserve, and waits until the node says that its disk is full.
+
+    Events alone do not keep a disk full, because RocksDB may still be about to delete a file.
+    """
+
+    def is_refused():
+        with open(os.path.join(disk, "filler"), "ab") as filler:
+            excess = shutil.disk_usage(disk).free - RESERVE_BYTES * 2 // 3
+            if excess > 0:
+                os.posix_fallocate(filler.fileno(), filler.tell(), excess)
+        return server.weir("produce", "-n", "/full", status=None).status != 0 and says_so(server)
+
+    wait_until(is_refused, "a full disk")

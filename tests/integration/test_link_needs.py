@@ -6,14 +6,13 @@ import json
 import os
 import re
 import shlex
-import shutil
 import subprocess
 
 from cluster import Cluster, secret_env
 from fault_proxy import FaultProxy
 from http_requests import post
 from metrics import scrape, wait_for
-from small_disk import fill_until_refused, small_disk
+from small_disk import fill_until_refused, fill_with_file, small_disk
 from weir_test import ROOT, Server, expect, expect_equal, main, run_weir, test, wait_until
 
 USAGE, NOT_FOUND = 2, 5
@@ -123,8 +122,7 @@ def a_bookmark_frees_a_full_disk(folder):
     with small_disk(folder, 64) as disk:
         server = Server(disk, memory=512)
         fill_until_refused(server, 64)
-        with open(os.path.join(disk, "filler"), "wb") as filler:  # takes a third of the reserve
-            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free // 3)
+        fill_with_file(server, disk)
         create_bookmark(server, "/a")
         server.weir("retention", "set", "/a", "--done-by", BOOKMARK, "--yes", seconds=60)
         expect(server.weir("produce", "-n", "/b", status=None).status != 0, "the disk is not full")

@@ -7,7 +7,7 @@ number of events that it has applied.
 
 from cluster import Cluster
 from package_client import PACKAGES, Client, remove, scenario, texts
-from small_disk import fill_until_refused, small_disk
+from small_disk import fill_with_file, small_disk
 from weir_test import Server, expect, expect_equal, main, test
 
 NAME = "/accounts/[7]"
@@ -179,7 +179,7 @@ def a_snapshot_that_a_full_disk_refuses_does_not_hold_up_the_load(folder, packag
         node = Server(disk, memory=512)
         client = Client(package, node, timeout=3600)
         deposit(client, 3)
-        fill_until_refused(node, 64)
+        fill_with_file(node, disk)
         expect_equal(load(client), [30, 3, 3])
         expect_equal(warnings(client, "no snapshot"), 1, "warnings")
 

@@ -11,7 +11,7 @@ import shutil
 from cluster import Cluster
 from data_files import contents
 from http_requests import post
-from small_disk import fill_until_refused, small_disk
+from small_disk import fill_until_refused, fill_with_file, small_disk
 from weir_test import Server, expect, expect_equal, main, slow_test, test, test_seed, wait_until
 
 MIB = 1 << 20
@@ -96,9 +96,7 @@ def free_a_full_disk(folder, *command):
         server = Server(disk, memory=512)
         server.produce("/kept", "first")
         accepted = fill_until_refused(server, 64)
-        with open(os.path.join(disk, "filler"), "wb") as filler:  # takes a third of the reserve
-            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free // 3)
-        expect(server.weir("produce", "-n", "/b", status=None).status != 0, "the disk is not full")
+        fill_with_file(server, disk)
         server.weir(*command, "--yes", seconds=60)
         wait_until(lambda: log_bytes(server) < 4 * MIB, "a small log", 60)
         wait_until(lambda: server.weir("produce", "-n", "/b", status=None).status == 0, "a produce")

@@ -9,7 +9,7 @@ from cluster import Cluster
 from http_requests import ask, post
 from metrics import scrape
 from released import Programs
-from small_disk import fill_until_refused, small_disk
+from small_disk import fill_with_file, small_disk
 from weir_test import Server, expect, expect_equal, main, run_weir, slow_test, test, wait_until
 
 PATH = "/transactions"
@@ -308,7 +308,7 @@ def a_full_disk_and_an_old_format_store_nothing(folder):
     parts = [append("/n", 0, "x")]
     with small_disk(folder, 64) as disk:
         server = Server(disk, memory=512)
-        fill_until_refused(server, 64)
+        fill_with_file(server, disk)
         send(server, parts, 507)
         expect_words(transact(server, parts, status=FAILED).stderr, "disk")
     server = Server(folder)
