@@ -460,7 +460,10 @@ void forking_member_event(struct replica *replica, const struct member_event *ev
         bool has_branch = member && held > member->seal;
         bool is_other =
             member && held == member->seal && held > 0 && !hash128_equal(&hash, &member->seal_hash);
-        if (!has_branch && !is_other) {
+        // A rescue needs the fork until it has stored the branch again, and forgets it itself.
+        const struct rescue *rescue = &replica->forking.rescue;
+        bool is_rescuing = rescue->actor == event->actor && rescue->phase != RESCUE_NOT;
+        if (!has_branch && !is_other && !is_rescuing) {
             fork_forget(replica, event->actor);
         } else if (!member->is_series) { // no rescue follows, so the alarm of a series stays
             alarm_clear(&replica->alarms, ALARM_FORKED_STRAND, event->actor);
@@ -535,7 +538,9 @@ bool forking_may_produce(const struct replica *replica, struct reason *why)
         return false;
     }
     if (replica->forking.rescue.phase != RESCUE_NOT) {
-        (void)reason_set(why, ERR_BUSY, "this node is being rescued; produce on another node");
+        (void)reason_set(why, ERR_BUSY,
+                         "this node is being rescued, which needs the other members to be "
+                         "reachable; produce on another node");
         return false;
     }
     return true;

@@ -221,24 +221,53 @@ static void ask_to_retire(struct replica *replica)
     }
 }
 
-// Whether the branch consists of unconfirmed events that a member turns out to hold.
-static bool is_branch_shared(const struct replica *replica)
+// Whether the branch consists of unconfirmed events that a member turns out to hold. After a crash,
+// only the record of the rescue may be left to say where they begin.
+static bool is_branch_shared(const struct replica *replica, uint64_t common)
 {
     const struct unconfirmed *unconfirmed = &replica->forking.unconfirmed;
     uint16_t actor = replica->forking.rescue.actor;
     const struct member *old = membership_of_actor(&replica->members, actor);
-    if (unconfirmed->above.actor != actor || strand_limit_of(replica, actor, LIMIT_FORKED) ||
-        !forking_was_ours(replica, actor) || old->is_void) {
+    if (strand_limit_of(replica, actor, LIMIT_FORKED) || !forking_was_ours(replica, actor) ||
+        old->is_void) {
         return false;
     }
     for (uint32_t i = 0; i < replica->links_count; i++) {
         const struct link *link = &replica->links[i];
-        if (link_speaks_for(link, actor) &&
-            version_vector_get(&link->held, actor) > unconfirmed->above.counter) {
+        if (link_speaks_for(link, actor) && version_vector_get(&link->held, actor) > common) {
             return true;
         }
     }
-    return unconfirmed->is_confirmed;
+    return unconfirmed->above.actor == actor && unconfirmed->is_confirmed;
+}
+
+static bool has_other_member(const struct replica *replica)
+{
+    for (uint32_t i = 0; i < replica->members.count; i++) {
+        const struct member *member = &replica->members.members[i];
+        if (member_is_active_node(member) && !uuid_equal(&member->node, &replica->config.node)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Whether this node knows what the other members hold, and has fetched it. They may hold a removal
+// that takes events of the branch, or the branch itself.
+static bool has_caught_up(const struct replica *replica)
+{
+    bool is_informed = !has_other_member(replica);
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        if (link_speaks_for(link, replica->forking.rescue.actor)) {
+            if (!link->is_noted) {
+                return false;
+            }
+            is_informed = true;
+        }
+    }
+    return is_informed && !replica_is_comparing(replica) && replica->sources.pending_count == 0 &&
+           replica->sources.behind_count == 0;
 }
 
 void rescuing_tick(struct replica *replica)
@@ -250,20 +279,22 @@ void rescuing_tick(struct replica *replica)
         return;
     }
     if (rescue->phase != RESCUE_ADMITTING || !is_admitted ||
-        fork_search_of(replica, rescue->actor) || replica->leftovers.actor != 0) {
+        fork_search_of(replica, rescue->actor) || replica->leftovers.actor != 0 ||
+        !has_caught_up(replica)) {
         return;
     }
-    if (replica->sources.behind_count > 0) {
-        return; // a removal that this node lacks may take events of the branch
-    }
     struct strand_limit *given_up = strand_limit_of(replica, rescue->actor, LIMIT_GIVEN_UP);
-    if (given_up->counter != COUNTER_MAX && is_branch_shared(replica)) {
+    if (given_up->counter != COUNTER_MAX && is_branch_shared(replica, given_up->counter)) {
         given_up->counter = COUNTER_MAX;
         replica->limits_changed = true;
     }
     uint64_t common = rescue_common(replica);
     // That limit stays when the fork is forgotten.
     given_up->counter = common;
+    // The log learns of the branch from a record that is written under the new actor.
+    if (common != COUNTER_MAX && !rescue_save(replica)) {
+        return;
+    }
     rescue->phase = RESCUE_REISSUING;
     if (common == COUNTER_MAX) {
         forking_reissued(replica); // there is nothing to

@@ -393,7 +393,8 @@ static void fork_meet(struct scenario *scenario)
         // The owner only when it knows: one that starts before takes the others' branch for what
         // its disk lost, and waits for it in vain.
         struct machine *failing = world_chance(world, 60) ? victim : scenario->other;
-        int64_t crash_ms = rescue_ms + world_between(world, 0, 1500);
+        int64_t latest_ms = world_chance(world, 50) ? 300 : 1500; // most rescues are short
+        int64_t crash_ms = rescue_ms + world_between(world, 0, latest_ms);
         int64_t down_ms = world_between(world, 1, 1000);
         machine_plan_crash(failing, world_after_ms(world, crash_ms), down_ms * NS_PER_MS);
     }

@@ -1,9 +1,11 @@
 // Strands that fork: found, kept apart from the last common chunk on, and rescued.
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "proto/model/cut_record.h"
+#include "proto/model/spare_record.h"
 #include "replication/replica_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
@@ -320,6 +322,52 @@ START_TEST(rescue_goes_on_after_a_crash)
 }
 END_TEST
 
+static bool third_reissues(struct network *network)
+{
+    return network->nodes[2].reissued != 0;
+}
+
+static struct network *crashed_in_reissue(void)
+{
+    struct network *network = forked(10, 4);
+    network->nodes[2].is_reissue_slow = true;
+    command(network, 2, (struct replica_command){.kind = COMMAND_RESCUE});
+    ck_assert(network_run_until(network, third_reissues, 60000));
+    network_stop(network, 2);
+    network->nodes[2].reissued = 0;
+    return network;
+}
+
+START_TEST(rescue_that_restarts_alone_waits_for_the_removals_of_a_member)
+{
+    struct network *network = crashed_in_reissue();
+    network_stop(network, 0);
+    network_stop(network, 1);
+    network_start(network, 2);
+    network_run(network, 20000);
+    ck_assert_uint_eq(network->nodes[2].reissued, 0);
+    network_start(network, 0);
+    network_produce(network, 0, NULL);
+    ck_assert(network_run_until(network, third_reissues, 20000));
+    ck_assert_uint_eq(network_held(network, 2, 1), network_held(network, 0, 1));
+    network_free(network);
+}
+END_TEST
+
+START_TEST(rescue_keeps_the_fork_of_an_actor_that_is_retired_meanwhile)
+{
+    struct network *network = crashed_in_reissue();
+    network->nodes[2].held[3] = 7; // the branch ends below the seal
+    const struct member_event retired = {
+        .kind = MEMBER_RETIRED, .actor = 3, .seal = network_held(network, 0, 3)};
+    network_produce(network, 0, &retired);
+    network_start(network, 2);
+    ck_assert(network_run_until(network, third_reissues, 20000));
+    ck_assert_uint_eq(network->nodes[2].reissued_above, network->nodes[2].common[3]);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(restored_directory_is_rescued)
 {
     struct network *network = network_of(3);
@@ -524,9 +572,38 @@ START_TEST(link_to_a_lagging_member_hides_no_fork_in_swept_events)
 }
 END_TEST
 
+static bool third_has_new_actor(struct network *network)
+{
+    return network->nodes[2].actor != 3;
+}
+
+// The deletion of the record of spared events can overtake the record of the rescue.
+static void crash_without_spare_record(struct network *network)
+{
+    struct network_node *node = &network->nodes[2];
+    network->is_dark_actor[2] = true; // the rescue waits for this event
+    network_produce(network, 1, NULL);
+    ck_assert(network_run_until(network, third_has_new_actor, 60000));
+    ck_assert_int_eq(node->replica->forking.rescue.phase, RESCUE_ADMITTING);
+    network_stop(network, 2);
+    for (uint32_t i = 0; i < node->records_count; i++) {
+        struct network_record *record = &node->records[i];
+        if (bytes_equal(bytes_of(record->key, record->key_length),
+                        bytes_of_text(SPARE_RECORD_KEY))) {
+            free(record->value);
+            *record = node->records[--node->records_count];
+            break;
+        }
+    }
+    network->is_dark_actor[2] = false;
+    network_start(network, 2);
+    command(network, 2, (struct replica_command){.kind = COMMAND_RESCUE});
+}
+
 START_TEST(rescue_issues_unconfirmed_events_again_unless_a_member_has_them)
 {
-    for (int is_shared = 0; is_shared < 2; is_shared++) {
+    for (int variant = 0; variant < 4; variant++) {
+        bool is_shared = variant & 1;
         struct network *network = with_unconfirmed_events();
         struct network_node *node = &network->nodes[2];
         network_stop(network, 2);
@@ -542,6 +619,9 @@ START_TEST(rescue_issues_unconfirmed_events_again_unless_a_member_has_them)
         ck_assert_uint_eq(replica_send_limit(node->replica, 3), common);
         network->is_dark_actor[3] = true; // this network does not heed the limit
         network_start(network, 0);
+        if (variant & 2) {
+            crash_without_spare_record(network);
+        }
         ck_assert(network_run_until(network, third_has_answer, 60000));
         ck_assert_msg(node->answer == 0, "%s", node->answer_text.text);
         ck_assert_uint_eq(node->reissued, is_shared ? 0 : 3);
@@ -673,6 +753,8 @@ int main(void)
     suite_add(suite, rescue_gives_a_new_actor_and_issues_the_branch_again);
     suite_add(suite, repeated_seal_leaves_the_advice_to_restart_after_a_rescue);
     suite_add(suite, rescue_goes_on_after_a_crash);
+    suite_add(suite, rescue_that_restarts_alone_waits_for_the_removals_of_a_member);
+    suite_add(suite, rescue_keeps_the_fork_of_an_actor_that_is_retired_meanwhile);
     suite_add(suite, restored_directory_is_rescued);
     suite_add(suite, original_restarts_while_its_copy_is_linked);
     suite_add(suite, reverted_copy_that_went_on_alone_is_rescued_with_its_branch);
