@@ -197,7 +197,7 @@ struct append {
     enum append_kind kind;
     struct bytes bytes;            // the events or chunks, encoded
     const struct append_run *runs; // APPEND_PRODUCE
-    struct bytes system_event;     // PRODUCE: one encoded event that follows in the same write
+    struct bytes system_event;     // PRODUCE, SYSTEM: an encoded event that follows atomically
     uint32_t runs_count;
     uint32_t events;                     // how many events in all
     uint16_t actor;                      // ACTOR, HOLLOW; PRODUCE, SYSTEM: a result

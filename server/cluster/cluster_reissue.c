@@ -211,10 +211,10 @@ void cluster_reissue(struct cluster *cluster, uint16_t actor, uint64_t above, bo
     reissue->read.slices_only = true;
     reissue->read.skips_index = true;
     const struct version_vector *held = store_port_vector(cluster->service->port);
-    if (is_shared ? reissued_before_filter(&reissue->read.filter) ||
-                        version_vector_copy(&reissue->read.upper, held) ||
-                        groups_repeat_checkpoints(cluster->groups, reissue->read.position)
-                  : version_vector_set(&reissue->read.upper, own, end ? end->last : 0)) {
+    if (reissued_before_filter(&reissue->read.filter) ||
+        (is_shared ? version_vector_copy(&reissue->read.upper, held) ||
+                         groups_repeat_checkpoints(cluster->groups, reissue->read.position)
+                   : version_vector_set(&reissue->read.upper, own, end ? end->last : 0))) {
         cluster_fail(cluster, "out of memory");
         return;
     }

@@ -2,8 +2,8 @@
 // held the same. Such an event has the old id in the attribute `was`, and the same name and data:
 // in a strand that forked, two events have one id.
 //
-// A removal can take these copies, and a later holder must not bring them back. So each piece of
-// leftovers is written together with a receipt: a system event that names the old chunks by hash.
+// A removal can take these copies, and a later attempt must not bring them back. So each piece is
+// written together with a receipt: a system event that names the old chunks by hash.
 
 #include <stdlib.h>
 

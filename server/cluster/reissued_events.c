@@ -151,25 +151,24 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
     if (is_system && !reissue->is_system) {
         return 0; // what the system said under the old actor is its business
     }
-    bool has_receipt = reissue->is_shared && !reissue->is_system;
-    if (has_receipt && reissued_before_has_chunk(reissue, chunk)) {
-        return 0;
-    }
-    if (has_receipt && reissued_receipt_add(reissue, chunk)) {
-        return ERR_MEMORY;
-    }
+    bool has_receipt = reissued_before_has_chunk(reissue, chunk);
+    bool needs_receipt = !is_system;
     int err = chunk_body(header, chunk, scratch, &body);
     for (uint16_t i = 0; i < header->count && err == 0; i++) {
         struct event event;
         struct event_id id = {.counter = header->first + i, .actor = header->actor};
         err = event_next(&body, &event);
-        if (err == 0 && !(header->gone >> i & 1)) {
-            err = is_system && !is_copy_of_job(&event)
-                      ? add_system_event(reissue, &event)
-                      : add_event(reissue, &event, id, header->timestamp_ms);
+        if (err || header->gone >> i & 1) {
+            continue;
+        }
+        if (is_system && !is_copy_of_job(&event)) {
+            err = add_system_event(reissue, &event);
+        } else if (!has_receipt) {
+            needs_receipt = true;
+            err = add_event(reissue, &event, id, header->timestamp_ms);
         }
     }
-    return err;
+    return err == 0 && needs_receipt && !has_receipt ? reissued_receipt_add(reissue, chunk) : err;
 }
 
 // A whole produce of the strand.

@@ -309,10 +309,8 @@ int builder_add_produce(struct builder *builder, struct append *append)
         return 0;
     }
     builder->has_ttl |= append->has_ttl;
-    if (is_system) {
-        return builder_add_system(builder, append);
-    }
-    int result = builder_add_runs(builder, append);
+    int result =
+        is_system ? builder_add_system(builder, append) : builder_add_runs(builder, append);
     if (result != 0 || append->system_event.length == 0) {
         return result;
     }

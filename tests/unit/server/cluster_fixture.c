@@ -520,17 +520,12 @@ static void ignore_wake(void *context)
 {
 }
 
-void cluster_remove(struct cluster_fixture *fixture, unsigned index, uint16_t actor, uint64_t first,
-                    uint64_t last)
+void cluster_append_system(struct cluster_fixture *fixture, unsigned index, const char *name,
+                           struct bytes data)
 {
-    struct removal removal = {.names = {.text = bytes_of_text("/**")}};
-    struct buffer data = {0};
     struct buffer event = {0};
     struct store_port *port;
-    ck_assert_int_eq(position_add(&removal.position, actor, first, last), 0);
-    ck_assert_int_eq(removal_encode(&removal, &data), 0);
-    ck_assert_int_eq(
-        event_append_plain(&event, bytes_of_text(REMOVALS_NAMESPACE), buffer_bytes(&data)), 0);
+    ck_assert_int_eq(event_append_plain(&event, bytes_of_text(name), data), 0);
     struct append append = {
         .kind = APPEND_SYSTEM,
         .bytes = buffer_bytes(&event),
@@ -547,6 +542,16 @@ void cluster_remove(struct cluster_fixture *fixture, unsigned index, uint16_t ac
     ck_assert_int_eq(append.result, 0);
     store_port_close(port);
     buffer_deinit(&event);
+}
+
+void cluster_remove(struct cluster_fixture *fixture, unsigned index, uint16_t actor, uint64_t first,
+                    uint64_t last)
+{
+    struct removal removal = {.names = {.text = bytes_of_text("/**")}};
+    struct buffer data = {0};
+    ck_assert_int_eq(position_add(&removal.position, actor, first, last), 0);
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    cluster_append_system(fixture, index, REMOVALS_NAMESPACE, buffer_bytes(&data));
     buffer_deinit(&data);
     removal_deinit(&removal);
 }

@@ -105,6 +105,8 @@ void cluster_produce(struct cluster_fixture *fixture, unsigned index, unsigned c
 // Stores a removal of that actor's events from `first` to `last` on this node.
 void cluster_remove(struct cluster_fixture *fixture, unsigned index, uint16_t actor, uint64_t first,
                     uint64_t last);
+void cluster_append_system(struct cluster_fixture *fixture, unsigned index, const char *name,
+                           struct bytes data);
 
 // Takes the chunk off the node's disk, and lets its scrub find the damage.
 void cluster_lose_chunk(struct cluster_fixture *fixture, unsigned index, struct event_id first);

@@ -7,6 +7,7 @@
 #include "proto/model/event.h"
 #include "proto/model/numbered.h"
 #include "proto/model/series_event.h"
+#include "proto/model/subscription_event.h"
 #include "server/cluster/cluster_state.h"
 #include "storage/removal/due_list.h"
 #include "storage/removal/gone.h"
@@ -24,11 +25,22 @@ static void begin(struct cluster_fixture *fixture)
     }
 }
 
+// Counts the clients' events, and so no receipts.
 static uint64_t events_of(const struct cluster_fixture *fixture, unsigned index)
 {
-    struct store_status status;
-    store_status(fixture->nodes[index].store, &status);
-    return status.events;
+    struct disk_iterator *chunks;
+    uint64_t count = 0;
+    ck_assert_int_eq(
+        disk_iterator_open(fixture->nodes[index].store->log, LOG_CHUNKS, DISK_READ_SCAN, &chunks),
+        0);
+    for (disk_iterator_seek(chunks, bytes_of(NULL, 0)); disk_iterator_is_valid(chunks);
+         disk_iterator_next(chunks)) {
+        struct chunk_header header;
+        ck_assert_int_eq(chunk_header_parse(disk_iterator_value(chunks), &header), 0);
+        count += header.flags & CHUNK_HAS_SYSTEM ? 0 : chunk_events(&header);
+    }
+    disk_iterator_close(chunks);
+    return count;
 }
 
 START_TEST(events_of_a_branch_are_stored_again)
@@ -191,6 +203,46 @@ START_TEST(what_was_stored_again_before_is_left_out)
 }
 END_TEST
 
+// Returns how many events of the first node the second one stores again.
+static uint64_t reissue_at_second(struct cluster_fixture *fixture, bool is_shared)
+{
+    const struct replica_action action = {.kind = REPLICA_REISSUE,
+                                          .reissue = {.actor = 1, .is_shared = is_shared}};
+    unsigned before = scripted.reissued;
+    cluster_cut(fixture, 0, 1); // so that there is a step
+    scripted_do(2, &action, 1);
+    fixture->nodes[1].is_woken = true;
+    cluster_pass_ms(fixture, 300);
+    ck_assert_uint_eq(scripted.reissued, before + 1);
+    return fixture->nodes[1].service->cluster->reissue.events_count;
+}
+
+START_TEST(a_repeated_rescue_does_not_bring_back_removed_copies)
+{
+    static struct cluster_fixture fixture;
+    begin(&fixture);
+    cluster_produce(&fixture, 0, 200, 10);
+    cluster_settle(&fixture);
+    ck_assert_uint_eq(reissue_at_second(&fixture, false), 200);
+    cluster_remove(&fixture, 1, 2, 1, cluster_held(&fixture, 1, 2));
+    ck_assert_uint_eq(reissue_at_second(&fixture, false), 0);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
+START_TEST(a_parked_job_is_stored_again_only_once)
+{
+    static struct cluster_fixture fixture;
+    for (int is_shared = 0; is_shared < 2; is_shared++) {
+        begin(&fixture);
+        cluster_append_system(&fixture, 0, PARKED_NAMESPACE "jobs", bytes_of_text("job"));
+        ck_assert_uint_eq(reissue_at_second(&fixture, is_shared), 1);
+        ck_assert_uint_eq(reissue_at_second(&fixture, is_shared), 0);
+        cluster_fixture_deinit(&fixture);
+    }
+}
+END_TEST
+
 START_TEST(a_second_holder_does_not_bring_back_removed_copies)
 {
     static struct cluster_fixture fixture;
@@ -203,7 +255,7 @@ START_TEST(a_second_holder_does_not_bring_back_removed_copies)
     scripted_do(2, &action, 1);
     fixture.nodes[1].is_woken = true;
     cluster_pass_ms(&fixture, 300);
-    ck_assert_uint_eq(events_of(&fixture, 0), 2 * 200 + 1);
+    ck_assert_uint_eq(events_of(&fixture, 0), 2 * 200);
     cluster_remove(&fixture, 1, 2, 1, cluster_held(&fixture, 1, 2));
     cluster_settle(&fixture);
     cluster_produce(&fixture, 0, 10, 10); // only the second holder stores these
@@ -237,7 +289,7 @@ START_TEST(a_removal_of_a_branch_is_stored_again_without_the_ids_of_the_branch)
     scripted_do(0, &action, 1);
     fixture.nodes[0].is_woken = true;
     cluster_pass_ms(&fixture, 300);
-    ck_assert_uint_eq(cluster_held(&fixture, 0, 1), before + 6 + 1);
+    ck_assert_uint_eq(cluster_held(&fixture, 0, 1), before + 6 + 2); // a receipt, the removal
     const struct gone *gone = fixture.nodes[0].store->gone;
     ck_assert_uint_eq(gone->pending_count, 2);
     const struct position *position =
@@ -287,6 +339,8 @@ START_TEST(copies_of_a_series_are_plain_and_have_no_terms)
     block_unref(reissue.block);
     buffer_deinit(&reissue.events);
     buffer_deinit(&reissue.attributes);
+    buffer_deinit(&reissue.chunk_hashes);
+    buffer_deinit(&reissue.receipt);
     free(reissue.runs);
 }
 END_TEST
@@ -299,6 +353,8 @@ int main(void)
     suite_add(suite, many_small_events_of_a_branch_are_stored_again);
     suite_add(suite, an_event_without_room_for_its_old_id_is_stored_again);
     suite_add(suite, what_was_stored_again_before_is_left_out);
+    suite_add(suite, a_repeated_rescue_does_not_bring_back_removed_copies);
+    suite_add(suite, a_parked_job_is_stored_again_only_once);
     suite_add(suite, a_second_holder_does_not_bring_back_removed_copies);
     suite_add(suite, a_removal_of_a_branch_is_stored_again_without_the_ids_of_the_branch);
     suite_add(suite, copies_of_a_series_are_plain_and_have_no_terms);
