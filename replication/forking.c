@@ -207,6 +207,16 @@ bool forking_may_be_lost(const struct link *link, const struct peer_answer *answ
            answer->counter == 0;
 }
 
+// Compares the end of one side's strand with the chunk that the other side has there.
+static enum likeness likeness_of(const struct note_entry *end, uint64_t counter,
+                                 const struct hash128 *hash)
+{
+    if (is_swept(counter, hash) || is_swept(end->counter, &end->hash)) {
+        return LIKENESS_UNKNOWN;
+    }
+    return forking_fits_end(end, counter, hash) ? LIKENESS_SAME : LIKENESS_OTHER;
+}
+
 // Whether the other side's strand goes on where this node's own ends: it has a chunk that ends
 // there, and it is this one. An empty range does not confirm events that were never passed on.
 static void own_answered(struct replica *replica, struct link *link,
@@ -218,6 +228,10 @@ static void own_answered(struct replica *replica, struct link *link,
     bool is_same = (may_be_lost || forking_fits_end(noted, answer->counter, &answer->hash)) &&
                    !(lacks_hash && unconfirmed_includes(replica, noted->counter));
     link->own_asked = 0;
+    if (answer->result == ANSWER_OK && forking_gave_up(replica, noted->actor)) {
+        link->given_up =
+            may_be_lost ? LIKENESS_UNKNOWN : likeness_of(noted, answer->counter, &answer->hash);
+    }
     if (answer->result != ANSWER_OK || noted->actor != replica->actor) {
         return; // its next note is looked at
     }
@@ -229,11 +243,11 @@ static void own_answered(struct replica *replica, struct link *link,
 }
 
 // It is fetched back, unless it is another branch.
-static void ask_own(struct replica *replica, struct link *link, uint64_t held)
+static void ask_own(struct replica *replica, struct link *link, uint16_t actor, uint64_t held)
 {
     struct peer_ask question = {
         .kind = ASK_HEAD,
-        .actor = replica->actor,
+        .actor = actor,
         .counter = held,
         .node = replica->config.node,
     };
@@ -241,8 +255,8 @@ static void ask_own(struct replica *replica, struct link *link, uint64_t held)
     uint64_t token = !is_busy && has_room(replica) ? ask_send(replica, link, &question) : 0;
     if (token != 0) {
         link->own_asked = token;
-        link->own_noted = (struct note_entry){
-            .actor = replica->actor, .counter = held, .hash = head_hash(replica, replica->actor)};
+        link->own_noted =
+            (struct note_entry){.actor = actor, .counter = held, .hash = head_hash(replica, actor)};
     }
 }
 
@@ -292,7 +306,7 @@ void forking_noted_own(struct replica *replica, struct link *link, const struct 
     }
     if (entry->counter > held) {
         if (held > 0 && starting_pulls_own(replica) && !link->is_newcomer) {
-            ask_own(replica, link, held);
+            ask_own(replica, link, replica->actor, held);
         }
     } else if (entry->counter == held) {
         if (hash128_equal(&entry->hash, &head)) {
@@ -304,6 +318,43 @@ void forking_noted_own(struct replica *replica, struct link *link, const struct 
     }
 }
 
+bool forking_compare_given_up(struct replica *replica, struct link *link)
+{
+    uint16_t actor = replica->forking.rescue.actor;
+    uint64_t held = version_vector_get(&replica->held, actor);
+    const struct note_entry theirs = {
+        .actor = actor,
+        .counter = version_vector_get(&link->held, actor),
+        .hash = strands_hash(&link->held, link->hashes, actor),
+    };
+    if (held == 0 || theirs.counter == 0) {
+        return true;
+    }
+    uint64_t end = theirs.counter < held ? theirs.counter : held;
+    if (link->given_up == LIKENESS_UNCOMPARED) {
+        if (link->own_looked_up != 0 || ask_find(replica, link->own_asked) || !has_room(replica)) {
+            return false;
+        }
+        link->own_asked = 0;
+        link->given_up_end = end;
+        if (theirs.counter > held) {
+            ask_own(replica, link, actor, held);
+        } else if (theirs.counter < held) {
+            link->own_looked_up = forking_look_up(replica, actor, end);
+            link->own_noted = theirs;
+        } else {
+            struct hash128 head = head_hash(replica, actor);
+            link->given_up = likeness_of(&theirs, held, &head);
+        }
+    }
+    // A search that began under the old actor has lost its link, and continues with this one.
+    if (link->given_up == LIKENESS_OTHER ||
+        (link->given_up == LIKENESS_UNKNOWN && fork_search_of(replica, actor))) {
+        forking_suspect(replica, link, actor, end);
+    }
+    return link->given_up != LIKENESS_UNCOMPARED;
+}
+
 static void found_own(struct replica *replica, struct link *link, const struct replica_found *found)
 {
     const struct note_entry *noted = &link->own_noted;
@@ -311,6 +362,10 @@ static void found_own(struct replica *replica, struct link *link, const struct r
                    !(is_swept(found->counter, &found->hash) &&
                      replica_is_unsent(replica, noted->actor, noted->counter));
     link->own_looked_up = 0;
+    if (forking_gave_up(replica, noted->actor)) {
+        link->given_up =
+            found->is_unknown ? LIKENESS_UNKNOWN : likeness_of(noted, found->counter, &found->hash);
+    }
     if (link->is_ended || found->is_unknown || noted->actor != replica->actor) {
         return; // its next note is looked at
     }
@@ -476,6 +531,7 @@ void forking_became(struct replica *replica)
 {
     for (uint32_t i = 0; i < replica->links_count; i++) {
         replica->links[i].holds_our_branch = false; // that was another strand
+        replica->links[i].given_up = LIKENESS_UNCOMPARED;
     }
     if (replica->forking.rescue.phase == RESCUE_NOT) {
         unconfirmed_end(replica);

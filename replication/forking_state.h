@@ -48,6 +48,14 @@ enum rescue_phase {
     RESCUE_RETIRING,  // the old actor
 };
 
+// How a member's copy of a strand compares with this node's, up to the end of the shorter one.
+enum likeness {
+    LIKENESS_UNCOMPARED,
+    LIKENESS_SAME,
+    LIKENESS_OTHER,
+    LIKENESS_UNKNOWN, // one side no longer has the hash
+};
+
 struct rescue {
     enum rescue_phase phase;
     uint16_t actor;   // the old one: see LIMIT_GIVEN_UP
@@ -82,6 +90,8 @@ struct forking_state {
 // NULL: none. Of actor 0: a free one.
 struct fork_search *fork_search_of(const struct replica *replica, uint16_t actor);
 void fork_forget(struct replica *replica, uint16_t actor);
+// Sets link->given_up, and searches for the fork if the copies differ. False: call it again later.
+bool forking_compare_given_up(struct replica *replica, struct link *link);
 
 // --- rescuing.c --------------------------------------------------------------------------------
 

@@ -70,6 +70,8 @@ struct link {
     uint64_t knew_us_at;              // its own strand's head then
     struct instant credited;          // when it last said that chunks of ours are durable there
     bool holds_our_branch;            // what it holds of this node's own strand is what we hold
+    enum likeness given_up;           // its copy of the strand that a rescue gives up
+    uint64_t given_up_end;            // the counter at which they were compared
     uint64_t own_looked_up;           // token of the look-up that is to say so; 0: none
     uint64_t own_asked;               // token of the question that is, where it holds more; 0: none
     struct note_entry own_noted;      // and what it had noted, or what we held

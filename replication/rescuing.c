@@ -221,24 +221,41 @@ static void ask_to_retire(struct replica *replica)
     }
 }
 
+// Whether the given-up actor was this node's, and the point of a fork is not known.
+static bool may_share_strand(const struct replica *replica)
+{
+    uint16_t actor = replica->forking.rescue.actor;
+    return forking_was_ours(replica, actor) &&
+           !membership_of_actor(&replica->members, actor)->is_void &&
+           (!strand_limit_of(replica, actor, LIMIT_FORKED) || fork_search_of(replica, actor));
+}
+
+// A member that has returned since the rescue began may have another history. False: not done yet.
+static bool compare_with_members(struct replica *replica)
+{
+    uint16_t actor = replica->forking.rescue.actor;
+    bool is_done = true;
+    for (uint32_t i = 0; i < replica->links_count && may_share_strand(replica); i++) {
+        if (link_speaks_for(&replica->links[i], actor)) {
+            is_done &= forking_compare_given_up(replica, &replica->links[i]);
+        }
+    }
+    return is_done && !fork_search_of(replica, actor);
+}
+
 // Whether the branch consists of unconfirmed events that a member turns out to hold. After a crash,
 // only the record of the rescue may be left to say where they begin.
 static bool is_branch_shared(const struct replica *replica, uint64_t common)
 {
     const struct unconfirmed *unconfirmed = &replica->forking.unconfirmed;
     uint16_t actor = replica->forking.rescue.actor;
-    const struct member *old = membership_of_actor(&replica->members, actor);
-    if (strand_limit_of(replica, actor, LIMIT_FORKED) || !forking_was_ours(replica, actor) ||
-        old->is_void) {
-        return false;
-    }
+    bool is_shared = unconfirmed->above.actor == actor && unconfirmed->is_confirmed;
     for (uint32_t i = 0; i < replica->links_count; i++) {
         const struct link *link = &replica->links[i];
-        if (link_speaks_for(link, actor) && version_vector_get(&link->held, actor) > common) {
-            return true;
-        }
+        is_shared |= link_speaks_for(link, actor) && link->given_up == LIKENESS_SAME &&
+                     link->given_up_end > common;
     }
-    return unconfirmed->above.actor == actor && unconfirmed->is_confirmed;
+    return is_shared && may_share_strand(replica);
 }
 
 static bool has_other_member(const struct replica *replica)
@@ -278,9 +295,8 @@ void rescuing_tick(struct replica *replica)
         ask_to_retire(replica);
         return;
     }
-    if (rescue->phase != RESCUE_ADMITTING || !is_admitted ||
-        fork_search_of(replica, rescue->actor) || replica->leftovers.actor != 0 ||
-        !has_caught_up(replica)) {
+    if (rescue->phase != RESCUE_ADMITTING || !is_admitted || replica->leftovers.actor != 0 ||
+        !has_caught_up(replica) || !compare_with_members(replica)) {
         return;
     }
     struct strand_limit *given_up = strand_limit_of(replica, rescue->actor, LIMIT_GIVEN_UP);

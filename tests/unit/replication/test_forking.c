@@ -572,6 +572,27 @@ START_TEST(link_to_a_lagging_member_hides_no_fork_in_swept_events)
 }
 END_TEST
 
+// The rescue has begun without node 0, which lacks so many of the three events.
+static struct network *rescuing_unconfirmed_events(uint32_t lacking)
+{
+    struct network *network = with_unconfirmed_events();
+    struct network_node *node = &network->nodes[2];
+    network_stop(network, 2);
+    network->nodes[0].held[3] = network->strands[3].length - lacking;
+    node->run.number = 0; // the members remember another first run
+    node->runs_count = 0;
+    network_start(network, 2);
+    network_start(network, 1);
+    network_run(network, 20000);
+    ck_assert_ptr_nonnull(alarm_text(network, 2, "copy"));
+    command(network, 2, (struct replica_command){.kind = COMMAND_RESCUE});
+    uint64_t common = network_held(network, 1, 3);
+    ck_assert_uint_eq(replica_send_limit(node->replica, 3), common);
+    network->is_dark_actor[3] = true; // this network does not heed the limit
+    network_start(network, 0);
+    return network;
+}
+
 static bool third_has_new_actor(struct network *network)
 {
     return network->nodes[2].actor != 3;
@@ -604,21 +625,9 @@ START_TEST(rescue_issues_unconfirmed_events_again_unless_a_member_has_them)
 {
     for (int variant = 0; variant < 4; variant++) {
         bool is_shared = variant & 1;
-        struct network *network = with_unconfirmed_events();
+        struct network *network = rescuing_unconfirmed_events(is_shared ? 1 : 3);
         struct network_node *node = &network->nodes[2];
-        network_stop(network, 2);
-        network->nodes[0].held[3] = network->strands[3].length - (is_shared ? 1 : 3);
-        node->run.number = 0; // the members remember another first run
-        node->runs_count = 0;
-        network_start(network, 2);
-        network_start(network, 1);
-        network_run(network, 20000);
-        ck_assert_ptr_nonnull(alarm_text(network, 2, "copy"));
-        command(network, 2, (struct replica_command){.kind = COMMAND_RESCUE});
         uint64_t common = network_held(network, 1, 3);
-        ck_assert_uint_eq(replica_send_limit(node->replica, 3), common);
-        network->is_dark_actor[3] = true; // this network does not heed the limit
-        network_start(network, 0);
         if (variant & 2) {
             crash_without_spare_record(network);
         }
@@ -627,6 +636,24 @@ START_TEST(rescue_issues_unconfirmed_events_again_unless_a_member_has_them)
         ck_assert_uint_eq(node->reissued, is_shared ? 0 : 3);
         ck_assert_uint_eq(replica_send_limit(node->replica, 3),
                           is_shared ? network_held(network, 2, 3) : common);
+        network_free(network);
+    }
+}
+END_TEST
+
+START_TEST(restarted_rescue_does_not_take_another_history_for_its_own)
+{
+    for (int variant = 0; variant < 3; variant++) { // the member has as much, less, or more
+        struct network *network = rescuing_unconfirmed_events(variant == 1);
+        struct network_node *node = &network->nodes[2];
+        crash_without_spare_record(network);
+        network_stop(network, 2);
+        node->held[3] -= variant == 2;
+        node->branch[3] = 1;
+        node->common[3] = network_held(network, 1, 3);
+        network_start(network, 2);
+        ck_assert(network_run_until(network, third_reissues, 60000));
+        ck_assert_uint_eq(node->reissued_above, node->common[3]);
         network_free(network);
     }
 }
@@ -761,6 +788,7 @@ int main(void)
     suite_add(suite, head_inside_swept_unconfirmed_events_is_a_fork_unless_they_were_sent);
     suite_add(suite, link_to_a_lagging_member_hides_no_fork_in_swept_events);
     suite_add(suite, rescue_issues_unconfirmed_events_again_unless_a_member_has_them);
+    suite_add(suite, restarted_rescue_does_not_take_another_history_for_its_own);
     suite_add(suite, sound_strand_is_not_rescued);
     suite_add(suite, lost_range_is_hollow_on_every_node);
     suite_add(suite, verify_asks_all_and_waits_for_nobody_for_long);
