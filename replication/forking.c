@@ -565,24 +565,6 @@ struct instant forking_deadline(const struct replica *replica)
 
 // --- What others want to know ------------------------------------------------------------------
 
-bool forking_was_ours(const struct replica *replica, uint16_t actor)
-{
-    const struct member *member = membership_of_actor(&replica->members, actor);
-    return member && actor != replica->actor && uuid_equal(&member->node, &replica->config.node);
-}
-
-bool forking_doubts_own(const struct replica *replica)
-{
-    uint64_t own = version_vector_get(&replica->held, replica->actor);
-    bool is_doubted = strand_limit_of(replica, replica->actor, LIMIT_FORKED) != NULL;
-    for (uint32_t i = 0; i < replica->links_count && !is_doubted && replica->actor != 0; i++) {
-        const struct link *link = &replica->links[i];
-        is_doubted = !link->is_ended && !link->is_newcomer &&
-                     version_vector_get(&link->held, replica->actor) > own;
-    }
-    return is_doubted;
-}
-
 bool forking_may_produce(const struct replica *replica, struct reason *why)
 {
     if (strand_limit_of(replica, replica->actor, LIMIT_FORKED)) {

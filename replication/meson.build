@@ -19,6 +19,7 @@ replication_sources = files(
   'links_gossip.c',
   'membership.c',
   'notes.c',
+  'own_strand.c',
   'promises.c',
   'promises_record.c',
   'proposal.c',

@@ -320,8 +320,3 @@ void rescuing_tick(struct replica *replica)
     action->reissue.actor = rescue->actor;
     action->reissue.above = common;
 }
-
-bool forking_gave_up(const struct replica *replica, uint16_t actor)
-{
-    return actor != replica->actor && strand_limit_of(replica, actor, LIMIT_GIVEN_UP);
-}

@@ -315,12 +315,6 @@ struct instant starting_deadline(const struct replica *replica)
 
 // --- What others want to know ------------------------------------------------------------------
 
-bool starting_pulls_own(const struct replica *replica)
-{
-    const struct starting_state *state = &replica->starting;
-    return state->phase != STARTING_DONE || state->is_copy;
-}
-
 bool replica_is_comparing(const struct replica *replica)
 {
     return replica->starting.phase == STARTING_COMPARING;

@@ -1,0 +1,33 @@
+// Questions about the strands that this node issues or has issued. They change nothing, so the
+// promises can ask them without depending on the start, the fork search or the rescue.
+
+#include "replication/replica_state.h"
+
+bool starting_pulls_own(const struct replica *replica)
+{
+    const struct starting_state *state = &replica->starting;
+    return state->phase != STARTING_DONE || state->is_copy;
+}
+
+bool forking_doubts_own(const struct replica *replica)
+{
+    uint64_t own = version_vector_get(&replica->held, replica->actor);
+    bool is_doubted = strand_limit_of(replica, replica->actor, LIMIT_FORKED) != NULL;
+    for (uint32_t i = 0; i < replica->links_count && !is_doubted && replica->actor != 0; i++) {
+        const struct link *link = &replica->links[i];
+        is_doubted = !link->is_ended && !link->is_newcomer &&
+                     version_vector_get(&link->held, replica->actor) > own;
+    }
+    return is_doubted;
+}
+
+bool forking_was_ours(const struct replica *replica, uint16_t actor)
+{
+    const struct member *member = membership_of_actor(&replica->members, actor);
+    return member && actor != replica->actor && uuid_equal(&member->node, &replica->config.node);
+}
+
+bool forking_gave_up(const struct replica *replica, uint16_t actor)
+{
+    return actor != replica->actor && strand_limit_of(replica, actor, LIMIT_GIVEN_UP);
+}
