@@ -347,9 +347,11 @@ bool forking_compare_given_up(struct replica *replica, struct link *link)
             link->given_up = likeness_of(&theirs, held, &head);
         }
     }
-    // A search that began under the old actor has lost its link, and continues with this one.
+    // A search that began under the old actor has lost its link, and continues with this one. A
+    // member that only lags behind would make it end too low.
+    const struct fork_search *search = fork_search_of(replica, actor);
     if (link->given_up == LIKENESS_OTHER ||
-        (link->given_up == LIKENESS_UNKNOWN && fork_search_of(replica, actor))) {
+        (link->given_up == LIKENESS_UNKNOWN && search && end + 1 >= search->high)) {
         forking_suspect(replica, link, actor, end);
     }
     return link->given_up != LIKENESS_UNCOMPARED;

@@ -221,21 +221,22 @@ static void ask_to_retire(struct replica *replica)
     }
 }
 
-// Whether the given-up actor was this node's, and the point of a fork is not known.
-static bool may_share_strand(const struct replica *replica)
+// Whether the other members accept the given-up actor as this node's.
+static bool owned_strand(const struct replica *replica)
 {
     uint16_t actor = replica->forking.rescue.actor;
     return forking_was_ours(replica, actor) &&
-           !membership_of_actor(&replica->members, actor)->is_void &&
-           (!strand_limit_of(replica, actor, LIMIT_FORKED) || fork_search_of(replica, actor));
+           !membership_of_actor(&replica->members, actor)->is_void;
 }
 
 // A member that has returned since the rescue began may have another history. False: not done yet.
 static bool compare_with_members(struct replica *replica)
 {
     uint16_t actor = replica->forking.rescue.actor;
+    bool is_open = owned_strand(replica) && (!strand_limit_of(replica, actor, LIMIT_FORKED) ||
+                                             fork_search_of(replica, actor));
     bool is_done = true;
-    for (uint32_t i = 0; i < replica->links_count && may_share_strand(replica); i++) {
+    for (uint32_t i = 0; i < replica->links_count && is_open; i++) {
         if (link_speaks_for(&replica->links[i], actor)) {
             is_done &= forking_compare_given_up(replica, &replica->links[i]);
         }
@@ -255,7 +256,7 @@ static bool is_branch_shared(const struct replica *replica, uint64_t common)
         is_shared |= link_speaks_for(link, actor) && link->given_up == LIKENESS_SAME &&
                      link->given_up_end > common;
     }
-    return is_shared && may_share_strand(replica);
+    return is_shared;
 }
 
 static bool has_other_member(const struct replica *replica)
@@ -300,13 +301,13 @@ void rescuing_tick(struct replica *replica)
         return;
     }
     struct strand_limit *given_up = strand_limit_of(replica, rescue->actor, LIMIT_GIVEN_UP);
-    if (given_up->counter != COUNTER_MAX && is_branch_shared(replica, given_up->counter)) {
-        given_up->counter = COUNTER_MAX;
-        replica->limits_changed = true;
-    }
+    const struct strand_limit *fork = strand_limit_of(replica, rescue->actor, LIMIT_FORKED);
     uint64_t common = rescue_common(replica);
-    // That limit stays when the fork is forgotten.
-    given_up->counter = common;
+    if (owned_strand(replica) && (fork || is_branch_shared(replica, common))) {
+        common = fork ? fork->counter : COUNTER_MAX;
+    }
+    replica->limits_changed |= given_up->counter != common;
+    given_up->counter = common; // this limit stays when the fork is forgotten
     // The log learns of the branch from a record that is written under the new actor.
     if (common != COUNTER_MAX && !rescue_save(replica)) {
         return;

@@ -650,7 +650,8 @@ START_TEST(restarted_rescue_does_not_take_another_history_for_its_own)
         network_stop(network, 2);
         node->held[3] -= variant == 2;
         node->branch[3] = 1;
-        node->common[3] = network_held(network, 1, 3);
+        // In the first variant, the member shares one of the unconfirmed events.
+        node->common[3] = network->strands[3].counters[network->nodes[1].held[3] - (variant > 0)];
         network_start(network, 2);
         ck_assert(network_run_until(network, third_reissues, 60000));
         ck_assert_uint_eq(node->reissued_above, node->common[3]);
