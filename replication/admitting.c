@@ -371,6 +371,7 @@ void admitting_ask(struct replica *replica, struct link *link, const struct peer
     bool is_joined = question->kind == ASK_JOINED;
     const struct member *member = membership_of_actor(&replica->members, question->actor);
     struct reason why = {0};
+    link->wants_actor |= !is_joined;
     if (is_joined && member && uuid_equal(&member->node, &question->node) &&
         !event_id_is_none(member->admitted)) {
         answer_joined(replica, link, question->token, member);

@@ -75,11 +75,15 @@ static int round_follow(struct replica *replica, struct round *round)
     return 0;
 }
 
-// The link over which a member can be asked: its own, not that of a copy of it.
-static struct link *round_link(const struct replica *replica, const struct round_member *member)
+// The link over which a member can be asked: its own, not that of a copy of it. But a copy in a
+// rescue has replaced its original. It must be able to consent, or two admissions would wait for
+// each other.
+static struct link *round_link(const struct replica *replica, const struct round *round,
+                               const struct round_member *member)
 {
     struct link *link = link_of_node(replica, &member->node);
-    return link && !link->is_copy ? link : NULL;
+    bool may_answer = link && (!link->is_copy || (link->wants_actor && round->kind == ASK_CONSENT));
+    return may_answer ? link : NULL;
 }
 
 // An open question is repeated with its token, so that a late answer still counts. A slow disk may
@@ -114,7 +118,7 @@ int round_tick(struct replica *replica, struct round *round)
     uint32_t sent = 0;
     for (uint32_t i = 0; err == 0 && i < round->count && sent < ROUND_SENDS_MAX; i++) {
         struct round_member *member = &round->members[i];
-        struct link *link = round_link(replica, member);
+        struct link *link = round_link(replica, round, member);
         struct ask *old = ask_find(replica, member->token);
         bool is_cut = member->token != 0 && !old; // the link went: another may be there
         if (member->is_answered || !link ||
@@ -151,7 +155,7 @@ bool round_is_complete(const struct replica *replica, const struct round *round,
     for (uint32_t i = 0; i < round->count; i++) {
         const struct round_member *member = &round->members[i];
         bool may_be_missing = is_forced || member->actor == round->optional;
-        if (!member->is_answered && !(may_be_missing && !round_link(replica, member))) {
+        if (!member->is_answered && !(may_be_missing && !round_link(replica, round, member))) {
             return false;
         }
     }

@@ -1,7 +1,9 @@
-// A newcomer whose actor goes to another node before its admission is an event.
+// A newcomer whose actor goes to another node before its admission is an event, and copies
+// that ask for a new actor.
 
 #include <string.h>
 
+#include "replication/replica_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
 
@@ -36,6 +38,66 @@ static bool has_joined(struct network *network)
     return replica_may_produce(network->nodes[NEWCOMER].replica, &why);
 }
 
+static bool all_produce(struct network *network)
+{
+    struct reason why = {0};
+    for (int i = 0; i < network->count; i++) {
+        if (network->nodes[i].replica && !replica_may_produce(network->nodes[i].replica, &why)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void restart_as_copy(struct network *network, int node)
+{
+    network_stop(network, node);
+    network->nodes[node].run.number = 0; // the members remember another first run
+    network->nodes[node].runs_count = 0;
+    network_start(network, node);
+    network_run(network, JOIN_MS);
+    ck_assert(starting_is_copy(network->nodes[node].replica));
+}
+
+static void rescue(struct network *network, int node)
+{
+    struct replica_event event = {.kind = REPLICA_COMMAND,
+                                  .command = {.token = 1, .kind = COMMAND_RESCUE}};
+    network_step(network, node, &event);
+    ck_assert_msg(!network->nodes[node].has_answer, "%s", network->nodes[node].answer_text.text);
+}
+
+START_TEST(two_copies_are_rescued_together)
+{
+    struct network *network = network_new(3, test_seed(), true);
+    network_start_all(network);
+    ck_assert(network_run_until(network, all_produce, JOIN_MS));
+    restart_as_copy(network, 1);
+    restart_as_copy(network, 2);
+    rescue(network, 1);
+    rescue(network, 2);
+    ck_assert(network_run_until(network, all_produce, 3 * JOIN_MS));
+    network_free(network);
+}
+END_TEST
+
+START_TEST(copy_is_rescued_while_a_newcomer_waits_for_its_consent)
+{
+    struct network *network = network_new(3, test_seed(), false);
+    network->nodes[0].bootstrap = true;
+    network_start(network, 0);
+    network_start(network, 1);
+    network_run(network, JOIN_MS);
+    restart_as_copy(network, 1);
+    network_start(network, 2);
+    network_run(network, JOIN_MS);
+    ck_assert_uint_eq(network->nodes[2].actor, 0); // a mere copy cannot consent
+    rescue(network, 1);
+    ck_assert(network_run_until(network, all_produce, 3 * JOIN_MS));
+    network_free(network);
+}
+END_TEST
+
 START_TEST(newcomer_asks_for_another_actor_each_time_it_loses_one)
 {
     struct network *network = network_new(2, test_seed(), false);
@@ -58,6 +120,8 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("replication/joining_again");
+    suite_add(suite, two_copies_are_rescued_together);
+    suite_add(suite, copy_is_rescued_while_a_newcomer_waits_for_its_consent);
     suite_add(suite, newcomer_asks_for_another_actor_each_time_it_loses_one);
     return check_main(suite);
 }
