@@ -306,9 +306,9 @@ static bool can_admit(struct replica *replica, const struct link *link,
     const struct admission *admission = &replica->joining.admission;
     if (!joining_is_member(replica) || !starting_may_produce(replica, why) ||
         !retiring_may_produce(replica, why) || !forking_may_produce(replica, why)) {
-        if (why->text[0] == '\0') {
-            (void)reason_set(why, ERR_BUSY, "the member that was asked is not ready");
-        }
+        // The newcomer shows this text, so advice for this node would mislead there.
+        (void)reason_set(why, ERR_BUSY, "the member that was asked is not ready: actor %u %s",
+                         (unsigned)replica->actor, replica_refusal_summary(replica));
         return false;
     }
     if (!uuid_equal(&question->node, &link->node)) {
@@ -470,6 +470,17 @@ static void say_for_whom(struct replica *replica)
                    "waiting for the consent of %s: start it or, if it is gone for good, run "
                    "weir cluster retire ACTOR on a member",
                    missing.text);
+    for (uint32_t i = 0; i < admission->round.count; i++) {
+        const struct round_member *member = &admission->round.members[i];
+        const struct link *other = link_of_node(replica, &member->node);
+        if (!member->is_answered && other && other->is_copy && !other->wants_actor) {
+            message_format(
+                text, sizeof text,
+                "waiting for the consent of %s. Actor %u runs from a copied or restored directory: "
+                "start its original or, if that is gone, run weir cluster rescue on the copy",
+                missing.text, (unsigned)member->actor);
+        }
+    }
     alarm_raise(&replica->alarms, ALARM_WAITING_FOR_MEMBERS, 0,
                 "a node wants to join as actor %u: %s", (unsigned)admission->actor, text);
     if (link && admission->token != 0) {

@@ -163,7 +163,8 @@ static void cut_branch(struct replica *replica, uint64_t common)
     alarm_clear(&replica->alarms, ALARM_SEALED_TAIL, rescue->actor);
     alarm_raise(&replica->alarms, ALARM_FORKED_STRAND, rescue->actor,
                 "the events of actor %u that only this node had are stored again, as actor %u. "
-                "Restart this node: it then fetches what the others have of actor %u after %llu",
+                "Restart this node: it then drops the originals, and fetches what the others have "
+                "of actor %u after %llu",
                 (unsigned)rescue->actor, (unsigned)replica->actor, (unsigned)rescue->actor,
                 (unsigned long long)common);
 }

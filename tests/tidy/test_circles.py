@@ -17,7 +17,7 @@ LINES_MAX = {
     "client": (1700, 1700),
     "client-cli": (0, 1900),
     "proto": (0, 0),
-    "replication": (1600, 1600),
+    "replication": (1400, 1400),
     "server": (3850, 4000),
     "storage": (900, 1500),
 }

@@ -75,6 +75,14 @@ START_TEST(two_copies_are_rescued_together)
     restart_as_copy(network, 1);
     restart_as_copy(network, 2);
     rescue(network, 1);
+    bool is_advised = false;
+    for (int ms = 0; ms < JOIN_MS; ms += 10) {
+        network_run(network, 10);
+        const char *phase = replica_phase(network->nodes[1].replica);
+        ck_assert_ptr_null(strstr(phase, "this data directory"));
+        is_advised |= strstr(phase, "weir cluster rescue on the copy") != NULL;
+    }
+    ck_assert(is_advised);
     rescue(network, 2);
     ck_assert(network_run_until(network, all_produce, 3 * JOIN_MS));
     network_free(network);
