@@ -122,7 +122,12 @@ bool store_read_is_stale(const struct store_port *port, const struct read *read,
         return false;
     }
     pthread_rwlock_rdlock(&gone->lock);
-    bool is_reached = version_vector_get(&gone->state.bound, read->position.actor) > above;
+    uint16_t actor = read->position.actor;
+    uint64_t after_seal = version_vector_get(&gone->seals, actor);
+    // The bound leaves out the removals of events after a seal.
+    bool passes_seal = after_seal != 0 && version_vector_get(&read->upper, actor) >= after_seal;
+    bool is_reached = version_vector_get(&gone->state.bound, actor) > above ||
+                      (passes_seal && gone->behind_seals_serial > read->hides_by);
     pthread_rwlock_unlock(&gone->lock);
     return is_reached;
 }

@@ -320,6 +320,9 @@ void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *
     LIST_FOR_EACH(removals, link)
     {
         note_name(gone, pending_of(link));
+        if (pending_of(link)->removal.is_behind_seals) {
+            gone->behind_seals_serial = pending_of(link)->serial;
+        }
     }
     recent_add(gone, removals, state);
     gone_set_mark(gone, state);

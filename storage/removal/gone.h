@@ -121,7 +121,8 @@ struct gone {
     struct pending_removal *lingering[GONE_LINGERING_MAX];
     // The highest serial of a removal with sources that the sweep has begun to settle.
     atomic_uint_fast64_t replacing_serial;
-    struct version_vector seals; // of retired actors, plus one
+    struct version_vector seals;  // of retired actors, plus one
+    uint64_t behind_seals_serial; // of this run's last removal of events after seals
     atomic_bool are_seals_spreading;
     struct gone_mark marks[GONE_MARKS_MAX];
     struct own_branches branches;

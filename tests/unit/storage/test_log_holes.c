@@ -507,6 +507,27 @@ START_TEST(empty_ranges_do_not_hide_the_ends_of_produces)
 }
 END_TEST
 
+START_TEST(a_removal_after_a_seal_makes_only_reads_beyond_the_seal_stale)
+{
+    for (uint64_t upper = 20; upper <= 30; upper += 10) {
+        struct pair pair;
+        struct read read;
+        struct removal removal = {.names = {.text = bytes_of_text("/**")}, .is_behind_seals = true};
+        setup(&pair);
+        produce_chunks(&pair.origin, 3);
+        ck_assert_int_eq(version_vector_set(&pair.origin.store->gone->seals, ORIGIN, 21), 0);
+        strand_init(&read, 10, upper);
+        fixture_read(&pair.origin, &read);
+        ck_assert_int_eq(position_add(&removal.position, ORIGIN, 21, 30), 0);
+        fixture_remove(&pair.origin, &removal);
+        ck_assert_int_eq(store_read_is_stale(pair.origin.port, &read, 10), upper > 20);
+        removal_deinit(&removal);
+        read_deinit(&read);
+        teardown(&pair);
+    }
+}
+END_TEST
+
 START_TEST(a_read_is_stale_only_after_a_removal_that_reaches_it)
 {
     struct pair pair;
@@ -757,6 +778,7 @@ static Suite *suite(void)
     suite_add(suite, duplicates_with_other_holes_are_not_forks);
     suite_add(suite, an_empty_range_is_cut_at_a_seal);
     suite_add(suite, empty_ranges_do_not_hide_the_ends_of_produces);
+    suite_add(suite, a_removal_after_a_seal_makes_only_reads_beyond_the_seal_stale);
     suite_add(suite, a_read_is_stale_only_after_a_removal_that_reaches_it);
     suite_add(suite, only_the_events_of_users_are_counted_and_only_after_the_sweep);
     suite_add(suite, a_repair_keeps_the_holes_of_both_sides);
