@@ -92,17 +92,24 @@ static bool is_held(const struct access_book *book, const struct machine *machin
            !book->world->history.strands[rule->id.actor]->chunks[rule->chunk].is_lost;
 }
 
-static bool is_over(const struct access_book *book, const struct machine *machine,
-                    const struct uuid *about)
+// Whether the machine holds the end of that token or ON, and held it at that time already.
+static bool was_over(const struct access_book *book, const struct machine *machine,
+                     const struct uuid *about, struct instant at)
 {
     for (uint32_t i = 0; i < book->count; i++) {
         const struct rule *rule = &book->rules[i];
         if (rule->kind == ACCESS_ENDED && uuid_equal(&rule->about, about) &&
-            is_held(book, machine, rule)) {
+            is_held(book, machine, rule) && instant_reached(rule->held_at[machine->index], at)) {
             return true;
         }
     }
     return false;
+}
+
+static bool is_over(const struct access_book *book, const struct machine *machine,
+                    const struct uuid *about)
+{
+    return was_over(book, machine, about, book->world->schedule.now);
 }
 
 uint32_t access_book_rights(const struct access_book *book, const struct machine *machine,
@@ -169,14 +176,15 @@ static bool has_heard(const struct access_book *book, const struct machine *mach
     for (uint32_t i = 0; i < book->count; i++) {
         const struct rule *rule = &book->rules[i];
         if (rule->kind != ACCESS_SWITCHED_ON || !is_held(book, other, rule) ||
-            is_over(book, other, &rule->about)) {
+            was_over(book, other, &rule->about, link->since)) {
             continue;
         }
         if (is_over(book, machine, &rule->about)) {
             return false;
         }
         struct instant known_at = instant_add(rule->held_at[other->index], duration_ms(GRACE_MS));
-        has_heard |= instant_reached(known_at, link->since) && other->identity.actor != 0 &&
+        has_heard |= instant_reached(known_at, link->since) &&
+                     !is_over(book, other, &rule->about) && other->identity.actor != 0 &&
                      instant_reached(other->has_actor_since, link->since);
     }
     return has_heard;
