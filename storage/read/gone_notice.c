@@ -411,7 +411,14 @@ static int search_doubted(struct search *search, const struct gone_state *state)
     if (result != 0 || !search->report || position_reach(search, &position) == REACH_NONE) {
         return result;
     }
-    return version_vector_merge(&search->report->sources, &state->ids);
+    // Their sources are the removals that gone_are_doubts_accounted asks for.
+    for (uint32_t i = 0; result == 0 && i < state->skipped_lasts.count; i++) {
+        const struct version_entry *last = &state->skipped_lasts.entries[i];
+        uint64_t newest = version_vector_get(&state->ids, last->actor);
+        result = version_vector_raise(&search->report->sources, last->actor,
+                                      newest < last->counter ? newest : last->counter);
+    }
+    return result;
 }
 
 // --- Searching -----------------------------------------------------------------------------------

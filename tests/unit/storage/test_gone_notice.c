@@ -240,6 +240,23 @@ START_TEST(a_read_waits_at_holes_for_their_removals_unless_these_cannot_come)
 }
 END_TEST
 
+START_TEST(doubted_holes_have_only_the_skipped_removals_as_sources)
+{
+    begin();
+    struct gone_state *state = &fixture.store->gone->state;
+    state->serial = state->doubted_serial = 1;
+    ck_assert_int_eq(version_vector_set(&state->doubted, 1, 40), 0);
+    ck_assert_int_eq(version_vector_set(&state->bound, 1, 40), 0);
+    ck_assert_int_eq(version_vector_set(&state->skipped_lasts, 2, 50), 0);
+    ck_assert_int_eq(version_vector_set(&state->ids, 2, 70), 0);
+    ck_assert_int_eq(version_vector_set(&state->ids, 3, 80), 0);
+    ck_assert_str_eq(report("/a", 39, 100, 0), "**");
+    ck_assert_uint_eq(version_vector_get(&step.gone.sources, 2), 50);
+    ck_assert_uint_eq(step.gone.sources.count, 1);
+    end();
+}
+END_TEST
+
 START_TEST(a_reader_is_not_told_of_what_it_has_accounted_for)
 {
     uint64_t serial;
@@ -475,6 +492,7 @@ int main(void)
     suite_add(suite, a_notice_of_one_name_includes_no_removal_of_other_names);
     suite_add(suite, a_lost_range_is_told_even_if_an_older_version_gave_it_up);
     suite_add(suite, a_read_waits_at_holes_for_their_removals_unless_these_cannot_come);
+    suite_add(suite, doubted_holes_have_only_the_skipped_removals_as_sources);
     suite_add(suite, a_reader_is_not_told_of_what_it_has_accounted_for);
     suite_add(suite, a_notice_is_accounted_for_while_the_holes_of_another_actor_lack_their_removal);
     suite_add(suite, a_hole_that_may_be_a_superseded_removal_is_not_accounted_for);
