@@ -598,7 +598,10 @@ void removal_book_check_commit(struct removal_book *book, const struct machine *
         return;
     }
     world_note(book->world, RARE_HOLE_BEFORE_REMOVAL);
-    if (!version_vector_covers(&machine->store->gone->state.unexplained, id)) {
+    const struct gone_state *state = &machine->store->gone->state;
+    bool is_doubted = removal_book_may_have_skipped(book, machine->index) &&
+                      version_vector_covers(&state->doubted, id);
+    if (!is_doubted && !version_vector_covers(&state->unexplained, id)) {
         world_violation(book->world, "subscription",
                         "m%u has a hole in place of event %" PRIu64
                         ".%u, without a removal or a note of it",
