@@ -444,6 +444,10 @@ static void tear_only_copies(const struct machine *machine, uint16_t series)
          chunk++) {
         series_book_tear_chunk(&machine->world->series, machine->identity.actor, series, chunk);
     }
+    for (unsigned i = 0; i < machine->world->machines_count; i++) {
+        struct machine *other = machine->world->machines[i];
+        other->was_new_at_tear |= other->identity.actor == 0;
+    }
 }
 
 // The machine crashes, and a synced write of a peer's chunk is missing from its write-ahead log.

@@ -39,6 +39,7 @@ struct machine {
     struct version_vector held_earlier; // the most that it held at the end of any earlier life
     bool may_have_lost;   // its disk was damaged or went back: less may be found than was there
     bool is_rotten;       // chunks of it are damaged
+    bool was_new_at_tear; // it was a newcomer when a member lost the end of a series
     bool has_lost_events; // with its disk: those that were acknowledged for it alone
     uint32_t disk_life;   // counts how often its disks were lost, or went back
     bool is_restored;     // by somebody, and it does not know yet what it has issued since

@@ -239,7 +239,8 @@ static bool is_any_down(const struct world *world)
 }
 
 // The operator restarts a rescued node early if its refusal of numbered produces says so. Outside
-// the fork scenario its alarm is reason enough, because none may remain there.
+// the fork scenario its alarm is reason enough, because none may remain there. A node that was
+// still joining when a torn series was sealed may be asked for a restart too.
 static bool restart_for_voters(struct world *world)
 {
     int64_t converged_ms;
@@ -247,12 +248,15 @@ static bool restart_for_voters(struct world *world)
     for (unsigned i = 0; i < world->machines_count; i++) {
         struct machine *machine = world->machines[i];
         struct reason why = {0};
-        if (!machine->branch || !machine->is_up) {
+        if (!machine->is_up) {
             continue;
         }
         replica_series_why_not(machine->service->cluster->replica, &why);
-        if (world->options.scenario != SCENARIO_FORK ||
-            strstr(why.text, "restart it, as the alarm forked_strand says")) {
+        bool is_rescued =
+            machine->branch && (world->options.scenario != SCENARIO_FORK ||
+                                strstr(why.text, "restart it, as the alarm forked_strand says"));
+        bool has_leftovers = machine->was_new_at_tear && strstr(why.text, "the alarm stored_again");
+        if (is_rescued || has_leftovers) {
             machine_crash(machine, true);
             machine_start(machine);
             has_restarted = true;
