@@ -70,7 +70,7 @@ static bool detail_is_valid(const struct detail *detail, bool is_named)
         return detail->kind == DETAIL_TAKEN && detail->name.length > 0 &&
                detail->name.length <= NAMESPACE_BYTES_MAX;
     }
-    return detail->kind >= DETAIL_TAKEN && detail->kind <= DETAIL_SOURCE &&
+    return detail->kind >= DETAIL_TAKEN && detail->kind <= DETAIL_ORIGINAL &&
            detail->name.length == 0;
 }
 

@@ -21,6 +21,7 @@ enum detail_kind {
     DETAIL_TAKEN = 1,    // the removal takes the event `last`, and perhaps others from `first` on
     DETAIL_REPEATED = 2, // the same for events that one of its sources has taken already
     DETAIL_SOURCE = 3,   // the removals of this actor up to the counter `last` are its sources
+    DETAIL_ORIGINAL = 4, // it is a copy of this actor's removal `last`, which lies after a seal
 };
 
 struct detail {

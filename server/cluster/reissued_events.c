@@ -94,8 +94,18 @@ static int add_event(struct reissue *reissue, const struct event *event, struct 
     return err ? err : count_event(reissue, before);
 }
 
-// On the other nodes the ids of a branch name other events, so the removal must not keep them.
-static int append_removal_of_branch(struct reissue *reissue, const struct event *event)
+// Names the original in the details, which end the data, so that no reader is told of a loss twice.
+static int copy_sealed_removal(const struct removal *removal, struct bytes original,
+                               struct event_id id, struct buffer *out)
+{
+    const struct detail detail = {DETAIL_ORIGINAL, {id.actor, id.counter, id.counter}};
+    bool has_room = removal->details.length > 0 && !removal_has_list(removal) &&
+                    original.length + DETAIL_HEAD_LENGTH <= EVENT_DATA_BYTES_CEILING;
+    int err = buffer_append(out, original);
+    return err == 0 && has_room ? details_add(out, &detail) : err;
+}
+
+static int append_removal(struct reissue *reissue, const struct event *event, struct event_id id)
 {
     struct removal removal;
     struct buffer data = {0};
@@ -103,8 +113,13 @@ static int append_removal_of_branch(struct reissue *reissue, const struct event 
     if (err) {
         return err == ERR_MEMORY ? err : 0; // every node ignores a malformed removal
     }
-    (void)removal_cut(&removal, (struct event_id){reissue->above, reissue->actor});
-    err = removal_encode(&removal, &data);
+    if (reissue->is_shared) {
+        err = copy_sealed_removal(&removal, event->data, id, &data);
+    } else {
+        // On the other nodes the ids of a branch name other events, so the copy must not keep them.
+        (void)removal_cut(&removal, (struct event_id){reissue->above, reissue->actor});
+        err = removal_encode(&removal, &data);
+    }
     if (err == 0) {
         err = event_append_plain(&reissue->events, event->name, buffer_bytes(&data));
     }
@@ -131,15 +146,14 @@ static bool is_kept_system_event(const struct event *event)
 }
 
 // These events get no `was`, because a second copy of them changes nothing.
-static int add_system_event(struct reissue *reissue, const struct event *event)
+static int add_system_event(struct reissue *reissue, const struct event *event, struct event_id id)
 {
     size_t before = reissue->events.length;
     if (!is_kept_system_event(event)) {
         return 0;
     }
-    int err = is_removal(event) && !reissue->is_shared
-                  ? append_removal_of_branch(reissue, event)
-                  : event_append_plain(&reissue->events, event->name, event->data);
+    int err = is_removal(event) ? append_removal(reissue, event, id)
+                                : event_append_plain(&reissue->events, event->name, event->data);
     return err || reissue->events.length == before ? err : count_event(reissue, before);
 }
 
@@ -162,7 +176,7 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
             continue;
         }
         if (is_system && !is_copy_of_job(&event)) {
-            err = add_system_event(reissue, &event);
+            err = add_system_event(reissue, &event, id);
         } else if (!has_receipt) {
             needs_receipt = true;
             err = add_event(reissue, &event, id, header->timestamp_ms);

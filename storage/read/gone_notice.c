@@ -229,6 +229,19 @@ static bool are_sources_accounted(const struct search *search, struct bytes deta
     return true;
 }
 
+static bool is_original_accounted(const struct search *search, struct bytes details)
+{
+    struct detail detail;
+    for (struct bytes entries = details_entries(details); details_next(&entries, &detail);) {
+        if (detail.kind == DETAIL_ORIGINAL &&
+            version_vector_get(&search->accounted->removals, detail.range.actor) >=
+                detail.range.last) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // `loss` has the whole position, which counts only if the details do not explain all of it.
 static int search_details(struct search *search, const struct pending_removal *found,
                           struct loss loss)
@@ -319,7 +332,9 @@ static int search_removal(void *context, const struct pending_removal *found)
                          names_cover(search->filter, found),
     };
     if (removal->details.length > 0) {
-        return search_details(search, found, loss);
+        return is_original_accounted(search, removal->details)
+                   ? 0
+                   : search_details(search, found, loss);
     }
     loss.flags |= ends_at_events(removal) ? 0 : GONE_MAYBE;
     return removal->trimmed.length > 0 ? search_trim(search, loss) : search_add(search, &loss);

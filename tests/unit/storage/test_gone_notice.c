@@ -257,6 +257,26 @@ START_TEST(doubted_holes_have_only_the_skipped_removals_as_sources)
 }
 END_TEST
 
+START_TEST(a_reader_that_knows_a_removal_is_not_told_of_its_copy)
+{
+    begin();
+    struct buffer details = {0};
+    ck_assert_int_eq(details_begin(&details, DETAILS_COMPLETE), 0);
+    ck_assert_int_eq(details_add(&details, &(struct detail){DETAIL_TAKEN, {1, 50, 50}}), 0);
+    ck_assert_int_eq(details_add(&details, &(struct detail){DETAIL_ORIGINAL, {2, 93, 93}}), 0);
+    struct removal copy = {.names = {bytes_of_text("/a"), true}, .details = buffer_bytes(&details)};
+    ck_assert_int_eq(position_add(&copy.position, 1, 1, 50), 0);
+    fixture_remove(&fixture, &copy);
+    ck_assert_int_eq(version_vector_set(&accounted.removals, 2, 92), 0);
+    ck_assert_str_eq(report("/a", 0, 100, 0), "/a");
+    ck_assert_int_eq(version_vector_set(&accounted.removals, 2, 93), 0);
+    ck_assert_str_eq(report("/a", 0, 100, 0), "");
+    removal_deinit(&copy);
+    buffer_deinit(&details);
+    end();
+}
+END_TEST
+
 START_TEST(a_reader_is_not_told_of_what_it_has_accounted_for)
 {
     uint64_t serial;
@@ -493,6 +513,7 @@ int main(void)
     suite_add(suite, a_lost_range_is_told_even_if_an_older_version_gave_it_up);
     suite_add(suite, a_read_waits_at_holes_for_their_removals_unless_these_cannot_come);
     suite_add(suite, doubted_holes_have_only_the_skipped_removals_as_sources);
+    suite_add(suite, a_reader_that_knows_a_removal_is_not_told_of_its_copy);
     suite_add(suite, a_reader_is_not_told_of_what_it_has_accounted_for);
     suite_add(suite, a_notice_is_accounted_for_while_the_holes_of_another_actor_lack_their_removal);
     suite_add(suite, a_hole_that_may_be_a_superseded_removal_is_not_accounted_for);
