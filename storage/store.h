@@ -372,6 +372,7 @@ struct gone_report {
     struct version_vector sources; // includes the ids of the reported removals
     // In place of a report: the step has read nothing. Submit it again once the log holds this.
     struct version_vector awaited;
+    bool has_doubts; // it includes holes whose removals may be lost
 };
 
 // What a read with `tells_gone` does about holes whose removals have not arrived.

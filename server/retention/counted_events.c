@@ -24,6 +24,7 @@ int counted_events_add(struct counted_events *counted, const struct read *read,
         version_vector_merge(&counted->sources, &read->gone.sources)) {
         return ERR_MEMORY;
     }
+    counted->has_doubts |= read->gone.has_doubts;
     struct bytes rest = read->block ? block_bytes(read->block) : bytes_of(NULL, 0);
     struct slice slice;
     while (rest.length > 0 && slice_next(&rest, &slice) == 0) {
@@ -87,7 +88,7 @@ int counted_events_describe(struct counted_events *counted, const struct version
                             struct removal *removal)
 {
     struct position *position = &removal->position;
-    bool is_complete = version_vector_includes(passed, &position->vector);
+    bool is_complete = !counted->has_doubts && version_vector_includes(passed, &position->vector);
     if (narrow_position(counted, passed, &position->vector) ||
         details_begin(&counted->details, is_complete ? DETAILS_COMPLETE : 0) ||
         add_taken(counted, position) || add_repeated(counted, position) ||

@@ -14,6 +14,7 @@ struct counted_events {
     struct version_vector repeated; // the newest of those that certainly existed
     struct version_vector sources;  // the removals that took them
     struct buffer details;
+    bool has_doubts; // other nodes may still serve events that are holes here
 };
 
 void counted_events_deinit(struct counted_events *counted);

@@ -426,6 +426,7 @@ static int search_doubted(struct search *search, const struct gone_state *state)
     if (result != 0 || !search->report || position_reach(search, &position) == REACH_NONE) {
         return result;
     }
+    search->report->has_doubts = true;
     // Their sources are the removals that gone_are_doubts_accounted asks for.
     for (uint32_t i = 0; result == 0 && i < state->skipped_lasts.count; i++) {
         const struct version_entry *last = &state->skipped_lasts.entries[i];

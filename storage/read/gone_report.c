@@ -12,6 +12,7 @@ void report_clear(struct gone_report *report)
     version_vector_clear(&report->sources);
     version_vector_clear(&report->awaited);
     report->flags = 0;
+    report->has_doubts = false;
     report->covers_filter = false;
 }
 

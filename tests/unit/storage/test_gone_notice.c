@@ -253,6 +253,7 @@ START_TEST(doubted_holes_have_only_the_skipped_removals_as_sources)
     ck_assert_str_eq(report("/a", 39, 100, 0), "**");
     ck_assert_uint_eq(version_vector_get(&step.gone.sources, 2), 50);
     ck_assert_uint_eq(step.gone.sources.count, 1);
+    ck_assert(step.gone.has_doubts);
     end();
 }
 END_TEST
