@@ -50,7 +50,9 @@ static bool continues_lost_history(const struct number_reader *reader)
         return false;
     }
     const struct history_strand *strand = history_strand(&world->history, at.actor);
-    return strand->is_retired && at.counter > strand->seal &&
+    // The only node needs no seal if it goes back to a backup from before its series.
+    bool is_cut_off = strand->is_retired ? at.counter > strand->seal : world->machines_count == 1;
+    return is_cut_off &&
            series_book_admits_loss(&world->series, world->machines[reader->client.machine], at);
 }
 
