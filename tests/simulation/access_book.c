@@ -28,7 +28,8 @@ struct access_book {
     struct rule *rules;
     uint32_t count;
     uint32_t capacity;
-    struct instant changed_at[HOSTS_WITH_PATHS_MAX]; // by machine
+    struct instant changed_at[HOSTS_WITH_PATHS_MAX];                     // by machine
+    struct instant hello_at[HOSTS_WITH_PATHS_MAX][HOSTS_WITH_PATHS_MAX]; // the last one: from, to
 };
 
 struct access_book *access_book_new(struct world *world)
@@ -82,6 +83,13 @@ void access_book_hold(struct access_book *book, unsigned machine, uint16_t actor
             book->rules[i - 1].held_at[machine] = book->world->schedule.now;
             book->changed_at[machine] = book->world->schedule.now;
         }
+    }
+}
+
+void access_book_note_hello(struct access_book *book, unsigned from, unsigned to)
+{
+    if (from < HOSTS_WITH_PATHS_MAX && to < HOSTS_WITH_PATHS_MAX) {
+        book->hello_at[from][to] = book->world->schedule.now;
     }
 }
 
@@ -166,26 +174,28 @@ void access_book_check(const struct access_book *book, const struct machine *mac
     }
 }
 
-// Whether the other machine was held to tokens, when the link began, by what is not over on this
+// Whether the other machine was held to tokens, when it said hello, by what is not over on this
 // one. Nobody believes a newcomer, who may know it from a backup. A hello names only one ON, so of
 // two concurrent ones it may name the one that is over here.
 static bool has_heard(const struct access_book *book, const struct machine *machine,
                       const struct machine *other, const struct link *link)
 {
+    struct instant hello_at =
+        instant_earlier(book->hello_at[other->index][machine->index], link->since);
     bool has_heard = false;
     for (uint32_t i = 0; i < book->count; i++) {
         const struct rule *rule = &book->rules[i];
         if (rule->kind != ACCESS_SWITCHED_ON || !is_held(book, other, rule) ||
-            was_over(book, other, &rule->about, link->since)) {
+            was_over(book, other, &rule->about, hello_at)) {
             continue;
         }
         if (is_over(book, machine, &rule->about)) {
             return false;
         }
         struct instant known_at = instant_add(rule->held_at[other->index], duration_ms(GRACE_MS));
-        has_heard |= instant_reached(known_at, link->since) &&
-                     !is_over(book, other, &rule->about) && other->identity.actor != 0 &&
-                     instant_reached(other->has_actor_since, link->since);
+        has_heard |= instant_reached(known_at, hello_at) && !is_over(book, other, &rule->about) &&
+                     other->identity.actor != 0 &&
+                     instant_reached(other->has_actor_since, hello_at);
     }
     return has_heard;
 }

@@ -19,6 +19,7 @@ void access_book_take(struct access_book *book, struct event_id id, uint32_t chu
                       const struct event *event);
 // A machine holds that chunk from now on.
 void access_book_hold(struct access_book *book, unsigned machine, uint16_t actor, uint32_t chunk);
+void access_book_note_hello(struct access_book *book, unsigned from, unsigned to);
 
 // What a token is good for on a machine that is up: bits of names (HISTORY_NAMES) that it may read,
 // above them of those that it may write, and one that it is valid at all. NULL: no token.

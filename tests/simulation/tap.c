@@ -8,6 +8,7 @@
 #include "proto/model/peer_message.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/peer_wire.h"
+#include "tests/simulation/access_book.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/narration.h"
@@ -91,6 +92,9 @@ static void take_frame(struct tap *tap, struct world *world, const struct tap_st
     uint8_t kind = stream->front[kind_at(stream)];
     size_t at = kind_at(stream) + 2; // after the id, which has one byte in CREDIT and CHUNKS
     tap->has_received_hello |= stream == &tap->in && kind == PEER_HELLO;
+    if (stream == &tap->out && kind == PEER_HELLO) {
+        access_book_note_hello(world->access, tap->machine, tap->other);
+    }
     if (stream == &tap->out && kind < MESSAGE_KINDS) {
         world->sent.messages[kind]++;
         world->sent.bytes[kind] += FRAME_HEADER_LENGTH + stream->length;
