@@ -140,9 +140,11 @@ bool commit_may_cache(struct store *store, const struct block *block);
 
 // Obeys the records among the commit's appends. Call it before any append is added. ERR_*.
 int commit_update_spared(struct store *store) MUST_CHECK;
-// Cuts the spared events out of a new removal, and keeps its data for later. Returns false if
-// that has left the removal without events.
-bool commit_spare_events(struct store *store, struct pending_removal *pending, struct bytes data);
+enum { COMMIT_ALL_SPARED = 1 };
+// Cuts the spared events out of a new removal, and keeps its data for later. Returns 0, ERR_MEMORY,
+// or COMMIT_ALL_SPARED if that has left the removal without events.
+int commit_spare_events(struct store *store, struct pending_removal *pending,
+                        struct bytes data) MUST_CHECK;
 
 // --- commit_repair.c ---------------------------------------------------------------------------
 

@@ -33,9 +33,10 @@ int commit_add_removal(struct store *store, struct event_id id, struct bytes dat
     if (err) {
         return err == ERR_MEMORY ? err : 0; // every node ignores a malformed removal
     }
-    if (!commit_spare_events(store, pending, data)) {
+    int result = commit_spare_events(store, pending, data);
+    if (result != 0) {
         pending_removal_free(pending);
-        return version_vector_raise(&state->ids, id.actor, id.counter);
+        return result < 0 ? result : version_vector_raise(&state->ids, id.actor, id.counter);
     }
     state->serial++;
     list_append(&store->commit->removals, &pending->link);

@@ -16,11 +16,17 @@ enum {
     KEY_LENGTH = PREFIX_LENGTH + EVENT_ID_KEY_LENGTH
 };
 
+static int mark_postponed(struct gone_state *state, struct event_id id)
+{
+    return version_vector_raise(&state->postponed, id.actor, id.counter);
+}
+
 static int note_postponed(void *context, struct bytes id, struct bytes data)
 {
     struct store *store = context;
-    store->gone->state.has_postponed = true;
-    return 0;
+    return id.length == EVENT_ID_KEY_LENGTH
+               ? mark_postponed(&store->gone->state, event_id_decode_key(id.data))
+               : 0;
 }
 
 // Notes whether the log has events of a former actor after `common`. A later start cuts them off.
@@ -60,19 +66,21 @@ int commit_load_spared(struct store *store)
     return store_visit_meta(store, bytes_of_text(META_POSTPONED), note_postponed, store);
 }
 
-bool commit_spare_events(struct store *store, struct pending_removal *pending, struct bytes data)
+int commit_spare_events(struct store *store, struct pending_removal *pending, struct bytes data)
 {
     struct event_id spared = store->commit->branches.spared;
     if (spared.actor == 0 || pending->id.actor == spared.actor ||
         !removal_cut(&pending->removal, spared)) {
-        return true;
+        return 0;
     }
     assert(store->commit->has_changed_gone);
-    store->commit->gone.has_postponed = true;
+    if (mark_postponed(&store->commit->gone, pending->id)) {
+        return ERR_MEMORY;
+    }
     uint8_t key[KEY_LENGTH] = META_POSTPONED;
     event_id_encode_key(pending->id, key + PREFIX_LENGTH);
     disk_batch_put(store->commit->batch, LOG_META, bytes_of(key, sizeof key), data);
-    return pending->removal.position.vector.count > 0 || pending->removal.position.ranges_count > 0;
+    return position_spans_count(&pending->removal.position) > 0 ? 0 : COMMIT_ALL_SPARED;
 }
 
 static int add_postponed(void *context, struct bytes id, struct bytes data)
@@ -85,7 +93,7 @@ static int add_postponed(void *context, struct bytes id, struct bytes data)
     memcpy(key + PREFIX_LENGTH, id.data, id.length);
     disk_batch_delete(store->commit->batch, LOG_META, bytes_of(key, sizeof key));
     int err = commit_add_removal(store, event_id_decode_key(id.data), data);
-    store->commit->gone.has_postponed = false;
+    version_vector_clear(&store->commit->gone.postponed);
     return err;
 }
 

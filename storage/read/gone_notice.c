@@ -590,13 +590,12 @@ static int search_disk(struct search *search, struct store *store)
 
 // A hole may be a superseded removal whose successor has not arrived. So while a removal is
 // missing, only the removals of actors without such holes count as checked. A removal after a seal
-// is missing for good, so it holds back only its own actor. None counts while a removal is
-// postponed. ERR_MEMORY.
+// is missing for good, so it holds back only its own actor. ERR_MEMORY.
 static int note_checked_locked(struct search *search, const struct gone *gone)
 {
     const struct gone_state *state = &gone->state;
     search->checked.losses = state->losses;
-    if (state->serial <= search->after || state->has_postponed) {
+    if (state->serial <= search->after) {
         return 0;
     }
     bool are_holes_accounted =
@@ -610,7 +609,8 @@ static int note_checked_locked(struct search *search, const struct gone *gone)
         if (!are_holes_accounted && !has_all &&
             version_vector_get(&state->unexplained, entry->actor) > 0) {
             lacks_some = true;
-        } else if (version_vector_set(&search->checked.removals, entry->actor, entry->counter)) {
+        } else if (version_vector_set(&search->checked.removals, entry->actor,
+                                      gone_accountable(state, *entry))) {
             return ERR_MEMORY;
         }
     }

@@ -85,14 +85,14 @@ int gone_state_copy(struct gone_state *to, const struct gone_state *from)
     to->unexplained_serial = from->unexplained_serial;
     to->doubted_serial = from->doubted_serial;
     to->losses = from->losses;
-    to->has_postponed = from->has_postponed;
     bool has_failed = version_vector_copy(&to->ids, &from->ids) ||
                       version_vector_copy(&to->bound, &from->bound) ||
                       version_vector_copy(&to->unexplained, &from->unexplained) ||
                       version_vector_copy(&to->needed, &from->needed) ||
                       version_vector_copy(&to->skipped_firsts, &from->skipped_firsts) ||
                       version_vector_copy(&to->skipped_lasts, &from->skipped_lasts) ||
-                      version_vector_copy(&to->doubted, &from->doubted);
+                      version_vector_copy(&to->doubted, &from->doubted) ||
+                      version_vector_copy(&to->postponed, &from->postponed);
     return has_failed ? ERR_MEMORY : 0;
 }
 
@@ -115,6 +115,7 @@ void gone_state_deinit(struct gone_state *state)
     version_vector_deinit(&state->skipped_firsts);
     version_vector_deinit(&state->skipped_lasts);
     version_vector_deinit(&state->doubted);
+    version_vector_deinit(&state->postponed);
 }
 
 uint32_t lost_range_digest(struct done_range range)

@@ -53,8 +53,9 @@ struct gone_state {
     struct version_vector doubted;
     uint64_t doubted_serial;
     // These two are not written to `meta`.
-    bool has_postponed; // a removal will take effect once more, under the same id
-    uint32_t losses;    // the digest of the ranges that were given up
+    // Each actor's last removal that will take effect once more, under the same id.
+    struct version_vector postponed;
+    uint32_t losses; // the digest of the ranges that were given up
 };
 
 // Returns the digest of one lost range. That of several ranges is the sum of theirs.
@@ -140,6 +141,13 @@ void gone_drop(struct gone *gone, struct pending_removal *const *settled, size_t
 uint64_t gone_serial(struct gone *gone);
 
 uint64_t gone_hash_name(const struct gone *gone, struct bytes name); // never 0
+
+// Returns how far a reader can account for this actor's removals. If one is postponed, none
+// counts, because it may have replaced earlier ones that this node never applied.
+static inline uint64_t gone_accountable(const struct gone_state *state, struct version_entry newest)
+{
+    return version_vector_get(&state->postponed, newest.actor) != 0 ? 0 : newest.counter;
+}
 
 // Whether the reader has accounted for the removals that the doubted holes may have had.
 bool gone_are_doubts_accounted(const struct gone_state *state, const struct accounted *accounted);

@@ -278,6 +278,20 @@ START_TEST(a_reader_that_knows_a_removal_is_not_told_of_its_copy)
 }
 END_TEST
 
+START_TEST(a_postponed_removal_holds_back_only_the_account_of_its_actor)
+{
+    begin();
+    remove_range("/a", 50, 50);
+    struct gone_state *state = &fixture.store->gone->state;
+    ck_assert_int_eq(version_vector_set(&state->ids, 2, 80), 0);
+    ck_assert_int_eq(version_vector_set(&state->postponed, 2, 70), 0);
+    ck_assert_str_eq(report("/a", 0, 100, 0), "/a");
+    ck_assert_uint_eq(version_vector_get(&step.accounted.removals, 1), 101);
+    ck_assert_uint_eq(version_vector_get(&step.accounted.removals, 2), 0);
+    end();
+}
+END_TEST
+
 START_TEST(a_reader_is_not_told_of_what_it_has_accounted_for)
 {
     uint64_t serial;
@@ -515,6 +529,7 @@ int main(void)
     suite_add(suite, a_read_waits_at_holes_for_their_removals_unless_these_cannot_come);
     suite_add(suite, doubted_holes_have_only_the_skipped_removals_as_sources);
     suite_add(suite, a_reader_that_knows_a_removal_is_not_told_of_its_copy);
+    suite_add(suite, a_postponed_removal_holds_back_only_the_account_of_its_actor);
     suite_add(suite, a_reader_is_not_told_of_what_it_has_accounted_for);
     suite_add(suite, a_notice_is_accounted_for_while_the_holes_of_another_actor_lack_their_removal);
     suite_add(suite, a_hole_that_may_be_a_superseded_removal_is_not_accounted_for);
