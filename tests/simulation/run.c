@@ -238,6 +238,17 @@ static bool is_any_down(const struct world *world)
     return false;
 }
 
+static bool has_stored_again(const struct machine *machine)
+{
+    const struct alarm_set *set = replica_alarms(machine->service->cluster->replica);
+    for (uint32_t i = 0; i < set->count; i++) {
+        if (set->alarms[i].kind == ALARM_STORED_AGAIN) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // The operator restarts a rescued node early if its refusal of numbered produces says so. Outside
 // the fork scenario its alarm is reason enough, because none may remain there. A node that was
 // still joining when a torn series was sealed may be asked for a restart too.
@@ -255,7 +266,10 @@ static bool restart_for_voters(struct world *world)
         bool is_rescued =
             machine->branch && (world->options.scenario != SCENARIO_FORK ||
                                 strstr(why.text, "restart it, as the alarm forked_strand says"));
-        bool has_leftovers = machine->was_new_at_tear && strstr(why.text, "the alarm stored_again");
+        bool has_leftovers = machine->was_new_at_tear &&
+                             strstr(why.text, "the alarm stored_again") &&
+                             has_stored_again(machine);
+        machine->was_new_at_tear &= !has_leftovers;
         if (is_rescued || has_leftovers) {
             machine_crash(machine, true);
             machine_start(machine);
