@@ -178,3 +178,6 @@ void machine_free_disk(struct machine *machine);
 
 // Returns how often any machine has lost its disk so far.
 uint32_t machines_lost_disks(const struct world *world);
+
+// Whether the machine waits for a peer's proof on a connection that was cut without its knowing.
+bool sockets_have_cut_handshake(struct machine *machine);

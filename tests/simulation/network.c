@@ -357,6 +357,11 @@ void network_cut(struct connection *connection)
     }
 }
 
+bool network_is_cut(const struct endpoint *endpoint)
+{
+    return endpoint->connection && endpoint->connection->is_cut;
+}
+
 void network_sever(struct network *network, unsigned a, unsigned b, bool tells_a)
 {
     LIST_FOR_EACH(&network->connections, link)

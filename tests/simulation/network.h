@@ -91,6 +91,7 @@ void network_cut(struct connection *connection);
 // Ends all connections between two hosts, and drops the bytes that are under way. Host `b` learns
 // it; host `a` only if `tells_a`.
 void network_sever(struct network *network, unsigned a, unsigned b, bool tells_a);
+bool network_is_cut(const struct endpoint *endpoint);
 // A connection between two different hosts, chosen evenly; NULL: there is none. `hosts_only`: not
 // one of a client.
 struct connection *network_any(struct network *network, bool hosts_only);

@@ -11,6 +11,7 @@
 
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
+#include "server/cluster/peer_state.h"
 #include "tests/simulation/admin.h"
 #include "tests/simulation/ambush.h"
 #include "tests/simulation/check_groups.h"
@@ -181,11 +182,23 @@ static bool is_reissuing_slowly(const struct world *world)
     return false;
 }
 
+// A connection that was cut silently in its handshake is a fault until the dialer's timeout.
+static int64_t cut_handshake_ms(const struct world *world)
+{
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        if (world->machines[i]->is_up && sockets_have_cut_handshake(world->machines[i])) {
+            return PEER_HANDSHAKE_MS;
+        }
+    }
+    return 0;
+}
+
 // Everybody must come to hold the same.
 static bool converge(struct world *world, int64_t *converged_ms_out)
 {
     bool waits = is_founder_alone(world) || is_only_member(world);
-    int64_t bound_ms = CONVERGE_MS + (int64_t)(world->history.events / 20) +
+    int64_t bound_ms = CONVERGE_MS + cut_handshake_ms(world) +
+                       (int64_t)(world->history.events / 20) +
                        (waits ? world->options.start_wait_ms : 0) +
                        (world->options.damage ? MENDED_MS : 0); // what is damaged is not sent on
     *converged_ms_out = world_pass_until(world, check_is_converged, bound_ms, POLL_MS);

@@ -395,3 +395,16 @@ void sockets_close(struct machine *machine, bool tells)
         socket_free(container_of(link, struct socket, link), tells);
     }
 }
+
+bool sockets_have_cut_handshake(struct machine *machine)
+{
+    LIST_FOR_EACH(&machine->sockets, link)
+    {
+        const struct socket *socket = container_of(link, struct socket, link);
+        if (socket->dial != 0 && !socket->tap.has_received_proof &&
+            network_is_cut(&socket->endpoint) && !network_has_ended(&socket->endpoint)) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -92,6 +92,7 @@ static void take_frame(struct tap *tap, struct world *world, const struct tap_st
     uint8_t kind = stream->front[kind_at(stream)];
     size_t at = kind_at(stream) + 2; // after the id, which has one byte in CREDIT and CHUNKS
     tap->has_received_hello |= stream == &tap->in && kind == PEER_HELLO;
+    tap->has_received_proof |= stream == &tap->in && kind == PEER_PROOF;
     if (stream == &tap->out && kind == PEER_HELLO) {
         access_book_note_hello(world->access, tap->machine, tap->other);
     }

@@ -26,6 +26,7 @@ struct tap {
     uint64_t granted;  // beyond the first window
     uint64_t sent;     // bytes of chunks
     bool has_received_hello;
+    bool has_received_proof;
 };
 
 void tap_deinit(struct tap *tap);
