@@ -27,9 +27,10 @@ struct stream {
     uint32_t segments_count;
     uint32_t segments_capacity;
     struct instant busy_until;
-    struct instant written_at; // of the first segment of the last arrival
-    bool has_ended;            // the end has arrived
-    bool is_writer_waiting;    // for room
+    struct instant backed_up_until; // bytes that filled the window of a narrow path leave by then
+    struct instant written_at;      // of the first segment of the last arrival
+    bool has_ended;                 // the end has arrived
+    bool is_writer_waiting;         // for room
 };
 
 struct connection {
@@ -155,6 +156,9 @@ static void stream_push(struct stream *stream, size_t length)
     int64_t start = stream->busy_until.ns > network->schedule->now.ns ? stream->busy_until.ns
                                                                       : network->schedule->now.ns;
     stream->busy_until.ns = start + (int64_t)length * path->ns_per_kib / 1024;
+    if (path->ns_per_kib > 0 && stream_waiting(stream) >= STREAM_WINDOW) {
+        stream->backed_up_until = stream->busy_until;
+    }
     int64_t jitter =
         path->jitter_ns > 0 ? (int64_t)random_below(network->random, (uint64_t)path->jitter_ns) : 0;
     struct instant at = {.ns = stream->busy_until.ns + path->latency_ns + jitter};
@@ -355,6 +359,21 @@ void network_cut(struct connection *connection)
         drop(stream);
         tell(connection->ends[1 - i]);
     }
+}
+
+bool network_is_backed_up(struct network *network, unsigned from, unsigned to, int64_t since_ns)
+{
+    LIST_FOR_EACH(&network->connections, link)
+    {
+        const struct connection *connection = container_of(link, struct connection, link);
+        unsigned side = connection->hosts[1] == from;
+        const struct stream *stream = &connection->streams[side];
+        if (from != to && connection->hosts[side] == from && connection->hosts[!side] == to &&
+            stream->backed_up_until.ns > since_ns) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool network_is_cut(const struct endpoint *endpoint)

@@ -92,6 +92,8 @@ void network_cut(struct connection *connection);
 // it; host `a` only if `tells_a`.
 void network_sever(struct network *network, unsigned a, unsigned b, bool tells_a);
 bool network_is_cut(const struct endpoint *endpoint);
+// Whether a narrow path has had a full window to carry since then, so that its sender had to wait.
+bool network_is_backed_up(struct network *network, unsigned from, unsigned to, int64_t since_ns);
 // A connection between two different hosts, chosen evenly; NULL: there is none. `hosts_only`: not
 // one of a client.
 struct connection *network_any(struct network *network, bool hosts_only);
