@@ -110,6 +110,9 @@ static int append_removal(struct reissue *reissue, const struct event *event, st
     struct removal removal;
     struct buffer data = {0};
     int err = removal_decode(event->data, &removal);
+    if (err == ERR_VERSION && reissue->is_shared) { // newer members can obey it
+        return event_append_plain(&reissue->events, event->name, event->data);
+    }
     if (err) {
         return err == ERR_MEMORY ? err : 0; // every node ignores a malformed removal
     }

@@ -243,6 +243,17 @@ START_TEST(a_parked_job_is_stored_again_only_once)
 }
 END_TEST
 
+START_TEST(a_removal_of_a_newer_version_after_a_seal_is_stored_again)
+{
+    static struct cluster_fixture fixture;
+    const uint8_t newer[32] = {2};
+    begin(&fixture);
+    cluster_append_system(&fixture, 0, REMOVALS_NAMESPACE, bytes_of(newer, sizeof newer));
+    ck_assert_uint_eq(reissue_at_second(&fixture, true), 1);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(a_second_holder_does_not_bring_back_removed_copies)
 {
     static struct cluster_fixture fixture;
@@ -355,6 +366,7 @@ int main(void)
     suite_add(suite, what_was_stored_again_before_is_left_out);
     suite_add(suite, a_repeated_rescue_does_not_bring_back_removed_copies);
     suite_add(suite, a_parked_job_is_stored_again_only_once);
+    suite_add(suite, a_removal_of_a_newer_version_after_a_seal_is_stored_again);
     suite_add(suite, a_second_holder_does_not_bring_back_removed_copies);
     suite_add(suite, a_removal_of_a_branch_is_stored_again_without_the_ids_of_the_branch);
     suite_add(suite, copies_of_a_series_are_plain_and_have_no_terms);
