@@ -391,6 +391,7 @@ unit_tests += {
       'retiring',
       'sources',
       'starting',
+      'verifying',
     ],
     'sources': files(
       'replication/replica_network.c',

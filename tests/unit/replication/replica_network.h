@@ -130,6 +130,8 @@ uint64_t network_held(const struct network *network, int node, uint16_t actor); 
 // The highest counter of the replica's own strand that so many nodes hold.
 uint64_t counter_held_by(const struct replica *replica, uint32_t nodes);
 struct hash128 network_hash(uint16_t actor, uint64_t counter, uint8_t branch);
+bool may_produce(struct network *network, int node);
+bool all_produce(struct network *network);      // every running node accepts events
 bool network_is_level(struct network *network); // all that run hold the same
 bool network_is_meshed(struct network *network);
 int network_links(const struct network *network, int node); // that both sides have

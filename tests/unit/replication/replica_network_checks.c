@@ -2,6 +2,22 @@
 
 #include "tests/unit/replication/replica_network.h"
 
+bool may_produce(struct network *network, int node)
+{
+    struct reason why = {0};
+    return network->nodes[node].replica && replica_may_produce(network->nodes[node].replica, &why);
+}
+
+bool all_produce(struct network *network)
+{
+    for (int i = 0; i < network->count; i++) {
+        if (network->nodes[i].replica && !may_produce(network, i)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool network_is_level(struct network *network)
 {
     for (int i = 0; i < network->count; i++) {

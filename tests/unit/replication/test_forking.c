@@ -10,22 +10,6 @@
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
 
-static bool may_produce(struct network *network, int node)
-{
-    struct reason why = {0};
-    return network->nodes[node].replica && replica_may_produce(network->nodes[node].replica, &why);
-}
-
-static bool all_produce(struct network *network)
-{
-    for (int i = 0; i < network->count; i++) {
-        if (network->nodes[i].replica && !may_produce(network, i)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static struct network *network_of(int count)
 {
     struct network *network = network_new(count, test_seed(), true);
@@ -689,86 +673,6 @@ START_TEST(lost_range_is_hollow_on_every_node)
 }
 END_TEST
 
-static int verdict_on(const struct network *network, int of)
-{
-    struct replica_member member;
-    replica_member_at(network->nodes[0].replica, (uint32_t)of, &member);
-    return (int)member.verified;
-}
-
-START_TEST(verify_asks_all_and_waits_for_nobody_for_long)
-{
-    struct network *network = network_of(3);
-    command(network, 0, (struct replica_command){.kind = COMMAND_VERIFY});
-    ck_assert(network_run_until(network, first_has_answer, 500));
-    ck_assert_str_eq(network->nodes[0].answer_text.text, "2 of 2 other members answered");
-    network->nodes[2].is_frozen = true;
-    command(network, 0, (struct replica_command){.kind = COMMAND_VERIFY});
-    ck_assert(network_run_until(network, first_has_answer, 2100));
-    ck_assert_str_eq(network->nodes[0].answer_text.text, "1 of 2 other members answered");
-    ck_assert_int_eq(verdict_on(network, 1), VERIFIED_EQUAL);
-    ck_assert_int_eq(verdict_on(network, 2), VERIFIED_UNKNOWN);
-    network->nodes[2].is_frozen = false;
-    network_run(network, 5000);
-    ck_assert_int_eq(verdict_on(network, 2), VERIFIED_EQUAL);
-    network_free(network);
-}
-END_TEST
-
-START_TEST(who_has_gone_since_it_answered_is_not_equal)
-{
-    struct network *network = network_of(3);
-    command(network, 0, (struct replica_command){.kind = COMMAND_VERIFY});
-    ck_assert(network_run_until(network, first_has_answer, 500));
-    network_stop(network, 2);
-    network_run(network, 100);
-    command(network, 0, (struct replica_command){.kind = COMMAND_VERIFY});
-    ck_assert(network_run_until(network, first_has_answer, 2100));
-    ck_assert_int_eq(verdict_on(network, 1), VERIFIED_EQUAL);
-    ck_assert_int_eq(verdict_on(network, 2), VERIFIED_UNKNOWN);
-    network_free(network);
-}
-END_TEST
-
-enum { LARGE = 24, ASKED = 20 };
-
-static bool asked_has_answer(struct network *network)
-{
-    return network->nodes[ASKED].has_answer;
-}
-
-static void assert_verified(struct network *network, int stopped)
-{
-    for (uint32_t i = 0; i < replica_members_count(network->nodes[ASKED].replica); i++) {
-        struct replica_member member;
-        replica_member_at(network->nodes[ASKED].replica, i, &member);
-        int expected = (int)i == stopped ? VERIFIED_UNKNOWN : VERIFIED_EQUAL;
-        ck_assert_msg((int)member.verified == expected, "actor %u: %d", member.actor,
-                      (int)member.verified);
-    }
-}
-
-START_TEST(verify_asks_members_without_a_link)
-{
-    struct network *network = network_of(LARGE);
-    network_run(network, 20000);
-    ck_assert_int_lt(network_links(network, ASKED), LARGE - 1);
-    command(network, ASKED, (struct replica_command){.kind = COMMAND_VERIFY});
-    ck_assert(network_run_until(network, asked_has_answer, 10000));
-    ck_assert_str_eq(network->nodes[ASKED].answer_text.text, "23 of 23 other members answered");
-    assert_verified(network, -1);
-    network_stop(network, 5);
-    network_run(network, 20000); // what was said has been forgotten
-    command(network, ASKED, (struct replica_command){.kind = COMMAND_VERIFY});
-    ck_assert(network_run_until(network, asked_has_answer, 10000));
-    ck_assert_str_eq(network->nodes[ASKED].answer_text.text, "22 of 23 other members answered");
-    assert_verified(network, 5);
-    network_run(network, 20000);
-    ck_assert_int_lt(network_links(network, ASKED), LARGE - 2);
-    network_free(network);
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("forking");
@@ -792,8 +696,5 @@ int main(void)
     suite_add(suite, restarted_rescue_does_not_take_another_history_for_its_own);
     suite_add(suite, sound_strand_is_not_rescued);
     suite_add(suite, lost_range_is_hollow_on_every_node);
-    suite_add(suite, verify_asks_all_and_waits_for_nobody_for_long);
-    suite_add(suite, who_has_gone_since_it_answered_is_not_equal);
-    suite_add(suite, verify_asks_members_without_a_link);
     return check_main(suite);
 }

@@ -9,22 +9,6 @@
 
 enum { FOUND_MS = 20000, JOIN_MS = 20000, SOON_MS = 3500 };
 
-static bool may_produce(struct network *network, int node)
-{
-    struct reason why = {0};
-    return network->nodes[node].replica && replica_may_produce(network->nodes[node].replica, &why);
-}
-
-static bool all_produce(struct network *network)
-{
-    for (int i = 0; i < network->count; i++) {
-        if (network->nodes[i].replica && !may_produce(network, i)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static void assert_one_cluster(struct network *network)
 {
     for (int i = 0; i < network->count; i++) {

@@ -38,17 +38,6 @@ static bool has_joined(struct network *network)
     return replica_may_produce(network->nodes[NEWCOMER].replica, &why);
 }
 
-static bool all_produce(struct network *network)
-{
-    struct reason why = {0};
-    for (int i = 0; i < network->count; i++) {
-        if (network->nodes[i].replica && !replica_may_produce(network->nodes[i].replica, &why)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static void restart_as_copy(struct network *network, int node)
 {
     network_stop(network, node);

@@ -10,12 +10,6 @@
 
 enum { OLD = 2, RESTORED = 2, FRESH = 3, COUNT = 4, SOON_MS = 30000, UNHEARD = 1 << 30 };
 
-static bool may_produce(struct network *network, int node)
-{
-    struct reason why = {0};
-    return network->nodes[node].replica && replica_may_produce(network->nodes[node].replica, &why);
-}
-
 // Nodes 0 and 1 are members and hold the same, node 2 has a backup of it, node 3 is new.
 static struct network *network_with_backup(uint64_t seed)
 {

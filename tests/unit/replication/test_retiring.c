@@ -6,22 +6,6 @@
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
 
-static bool may_produce(struct network *network, int node)
-{
-    struct reason why = {0};
-    return network->nodes[node].replica && replica_may_produce(network->nodes[node].replica, &why);
-}
-
-static bool all_produce(struct network *network)
-{
-    for (int i = 0; i < network->count; i++) {
-        if (network->nodes[i].replica && !may_produce(network, i)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static struct network *network_of(int count)
 {
     struct network *network = network_new(count, test_seed(), true);

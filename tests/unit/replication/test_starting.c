@@ -7,22 +7,6 @@
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
 
-static bool may_produce(struct network *network, int node)
-{
-    struct reason why = {0};
-    return network->nodes[node].replica && replica_may_produce(network->nodes[node].replica, &why);
-}
-
-static bool all_produce(struct network *network)
-{
-    for (int i = 0; i < network->count; i++) {
-        if (network->nodes[i].replica && !may_produce(network, i)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static bool has_alarm(const struct network *network, int node, const char *code)
 {
     const struct replica *replica = network->nodes[node].replica;
