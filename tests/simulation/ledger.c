@@ -249,8 +249,7 @@ bool ledger_was_held_up(struct world *world, unsigned coordinator, unsigned mach
 {
     const struct path *path = network_path(&world->network, coordinator, machine);
     return ledger_is_disturbed(world, coordinator, since_ns) ||
-           ledger_is_disturbed(world, machine, since_ns) || path->blocked_until.ns > since_ns ||
-           network_is_backed_up(&world->network, coordinator, machine, since_ns);
+           ledger_is_disturbed(world, machine, since_ns) || path->blocked_until.ns > since_ns;
 }
 
 struct ledger_route ledger_route(const struct ledger *ledger, unsigned machine)

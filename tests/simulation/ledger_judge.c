@@ -187,6 +187,8 @@ static void judge_again(struct ledger *ledger, const struct ledger_delivery *del
         return;
     }
     if (delivery->coordinator == COORDINATOR_UNKNOWN || was_held_up(ledger, delivery, before_ns) ||
+        network_is_backed_up(&ledger->world->network, delivery->coordinator, delivery->machine,
+                             before_ns) ||
         is_from_former_disks(ledger, delivery, before_ns)) {
         return;
     }

@@ -179,5 +179,6 @@ void machine_free_disk(struct machine *machine);
 // Returns how often any machine has lost its disk so far.
 uint32_t machines_lost_disks(const struct world *world);
 
-// Whether the machine waits for a peer's proof on a connection that was cut without its knowing.
-bool sockets_have_cut_handshake(struct machine *machine);
+// Returns when the newest handshake began whose connection was cut without this dialer's knowing,
+// or 0 if there is none.
+int64_t sockets_cut_handshake_ns(struct machine *machine);

@@ -183,14 +183,18 @@ static bool is_reissuing_slowly(const struct world *world)
 }
 
 // A connection that was cut silently in its handshake is a fault until the dialer's timeout.
+// Returns how much longer that takes than finding a dead link.
 static int64_t cut_handshake_ms(const struct world *world)
 {
+    int64_t longest_ms = 0;
     for (unsigned i = 0; i < world->machines_count; i++) {
-        if (world->machines[i]->is_up && sockets_have_cut_handshake(world->machines[i])) {
-            return PEER_HANDSHAKE_MS;
-        }
+        int64_t began_ns =
+            world->machines[i]->is_up ? sockets_cut_handshake_ns(world->machines[i]) : 0;
+        int64_t ms =
+            PEER_HANDSHAKE_MS - LINK_DEAD_MS - (world->schedule.now.ns - began_ns) / 1000000;
+        longest_ms = began_ns > 0 && ms > longest_ms ? ms : longest_ms;
     }
-    return 0;
+    return longest_ms;
 }
 
 // Everybody must come to hold the same.

@@ -396,15 +396,18 @@ void sockets_close(struct machine *machine, bool tells)
     }
 }
 
-bool sockets_have_cut_handshake(struct machine *machine)
+int64_t sockets_cut_handshake_ns(struct machine *machine)
 {
+    int64_t newest_ns = 0;
     LIST_FOR_EACH(&machine->sockets, link)
     {
         const struct socket *socket = container_of(link, struct socket, link);
         if (socket->dial != 0 && !socket->tap.has_received_proof &&
             network_is_cut(&socket->endpoint) && !network_has_ended(&socket->endpoint)) {
-            return true;
+            int64_t began_ns =
+                socket->tap.opened_ns > 0 ? socket->tap.opened_ns : machine->world->schedule.now.ns;
+            newest_ns = began_ns > newest_ns ? began_ns : newest_ns;
         }
     }
-    return false;
+    return newest_ns;
 }
