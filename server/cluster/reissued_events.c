@@ -110,11 +110,13 @@ static int append_removal(struct reissue *reissue, const struct event *event, st
     struct removal removal;
     struct buffer data = {0};
     int err = removal_decode(event->data, &removal);
-    if (err == ERR_VERSION && reissue->is_shared) { // newer members can obey it
-        return event_append_plain(&reissue->events, event->name, event->data);
+    if (err == ERR_MEMORY) {
+        return err;
     }
-    if (err) {
-        return err == ERR_MEMORY ? err : 0; // every node ignores a malformed removal
+    if (err) { // Newer members may be able to read it, but the ids of a branch cannot be cut from
+               // it.
+        return reissue->is_shared ? event_append_plain(&reissue->events, event->name, event->data)
+                                  : 0;
     }
     if (reissue->is_shared) {
         err = copy_sealed_removal(&removal, event->data, id, &data);

@@ -246,11 +246,15 @@ END_TEST
 START_TEST(a_removal_of_a_newer_version_after_a_seal_is_stored_again)
 {
     static struct cluster_fixture fixture;
-    const uint8_t newer[32] = {2};
-    begin(&fixture);
-    cluster_append_system(&fixture, 0, REMOVALS_NAMESPACE, bytes_of(newer, sizeof newer));
-    ck_assert_uint_eq(reissue_at_second(&fixture, true), 1);
-    cluster_fixture_deinit(&fixture);
+    const uint8_t newer[2][32] = {{2}, {2, 0, 0xff, 0xff}}; // the second has another layout
+    for (unsigned i = 0; i < 4; i++) {
+        bool is_shared = i < 2;
+        begin(&fixture);
+        cluster_append_system(&fixture, 0, REMOVALS_NAMESPACE,
+                              bytes_of(newer[i % 2], sizeof *newer));
+        ck_assert_uint_eq(reissue_at_second(&fixture, is_shared), is_shared);
+        cluster_fixture_deinit(&fixture);
+    }
 }
 END_TEST
 
