@@ -55,6 +55,8 @@ static void say_forked(struct replica *replica, unsigned actor)
     const char *remedy = "run weir cluster rescue on its node";
     if (actor == replica->actor) {
         remedy = "run weir cluster rescue here";
+    } else if (actor == replica->forking.rescue.actor) {
+        remedy = "this node's rescue continues when other members are linked";
     } else if (member ? member->is_series : actor >= SERIES_ACTOR_MIN) { // records come first
         remedy = "see \"Numbered events\" in docs/recovery.md";
     }
@@ -70,6 +72,9 @@ void forking_record(struct replica *replica, struct bytes key, struct bytes valu
     uint16_t actor = record_actor(key, FORK_KEY);
     if (bytes_equal(key, bytes_of_text(RESCUE_RECORD_KEY))) {
         rescuing_record(replica, value);
+        if (strand_limit_of(replica, replica->forking.rescue.actor, LIMIT_FORKED)) {
+            say_forked(replica, replica->forking.rescue.actor); // with another remedy
+        }
     } else if (bytes_equal(key, bytes_of_text(SPARE_RECORD_KEY))) {
         unconfirmed_record(replica, value);
     } else if (bytes_equal(key, bytes_of_text(OFFERED_KEY))) {
@@ -137,6 +142,15 @@ static void found_common(struct replica *replica, struct fork_search *search)
     }
 }
 
+// Whether the node with the other history has left for good. If another member has that history
+// too, its next note begins a new search. The fork of a series stays until the operator seals it.
+static bool is_abandoned(const struct replica *replica, const struct fork_search *search)
+{
+    const struct member *owner = membership_of_actor(&replica->members, search->actor);
+    const struct member *other = membership_of_node(&replica->members, &search->node);
+    return owner && !owner->is_series && other && other->is_retired;
+}
+
 static void search_on(struct replica *replica, struct fork_search *search)
 {
     bool is_waiting = search->token != 0 || search->look_up != 0;
@@ -146,6 +160,10 @@ static void search_on(struct replica *replica, struct fork_search *search)
         return;
     }
     struct link *link = link_find(replica, search->link);
+    if (!link && is_abandoned(replica, search)) {
+        fork_forget(replica, search->actor);
+        return;
+    }
     if (!link || link->is_ended) {
         return; // somebody else shows the other branch, or the same one comes back
     }
@@ -486,6 +504,7 @@ void forking_suspect(struct replica *replica, struct link *link, uint16_t actor,
         *search = (struct fork_search){
             .actor = actor,
             .link = link->id,
+            .node = link->node,
             .low = strand_limit(replica, actor, LIMIT_FORKED),
             .high = (counter < held ? counter : held) + 1,
         };

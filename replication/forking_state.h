@@ -17,8 +17,9 @@ enum {
 // LIMIT_FORKED is the last chunk known to be common. No chunk that can be compared ends above it
 // and up to `low`; the last common chunk ends below `high`.
 struct fork_search {
-    uint16_t actor; // 0: free
-    link_id link;   // 0: gone
+    uint16_t actor;   // 0: free
+    link_id link;     // 0: gone
+    struct uuid node; // at the other end of that link
     uint64_t low;
     uint64_t high;
     uint64_t middle;     // of the present step

@@ -216,6 +216,34 @@ START_TEST(reverted_owner_whose_head_is_in_a_lost_range_fetches_its_strand_back)
 }
 END_TEST
 
+static bool owner_searches(struct network *network)
+{
+    return fork_search_of(network->nodes[2].replica, 3) != NULL;
+}
+
+START_TEST(search_ends_when_the_only_member_with_the_other_history_is_retired)
+{
+    struct network *network = network_with_branch(20, 4);
+    network_stop(network, 0);
+    network->nodes[0].held[3] = 4;
+    network->nodes[0].branch[3] = 1; // it will fetch the owner's history
+    network->nodes[0].common[3] = network->nodes[2].common[3];
+    network_start(network, 2);
+    ck_assert(network_run_until(network, owner_searches, 20000));
+    network_stop(network, 1);
+    network_start(network, 0);
+    network_run(network, 20000);
+    ck_assert(owner_searches(network) && !may_produce(network, 2));
+    const struct member_event retired = {
+        .kind = MEMBER_RETIRED, .actor = 2, .seal = network_held(network, 0, 2)};
+    network_produce(network, 0, &retired);
+    ck_assert(network_run_until(network, all_produce, 20000));
+    ck_assert(network_run_until(network, network_is_level, 20000));
+    ck_assert_ptr_null(alarm_text(network, 2, "forked_strand"));
+    network_free(network);
+}
+END_TEST
+
 START_TEST(quarantine_survives_a_restart)
 {
     struct network *network = forked(10, 4);
@@ -330,6 +358,7 @@ START_TEST(rescue_that_restarts_alone_waits_for_the_removals_of_a_member)
     network_start(network, 2);
     network_run(network, 20000);
     ck_assert_uint_eq(network->nodes[2].reissued, 0);
+    ck_assert_ptr_nonnull(strstr(alarm_text(network, 2, "forked_strand"), "rescue continues"));
     network_start(network, 0);
     network_produce(network, 0, NULL);
     ck_assert(network_run_until(network, third_reissues, 20000));
@@ -680,6 +709,7 @@ int main(void)
     suite_add(suite, the_search_for_a_fork_passes_an_empty_range_on_either_side);
     suite_add(suite, last_common_chunk_is_found);
     suite_add(suite, owner_that_went_on_alone_finds_others_behind_it);
+    suite_add(suite, search_ends_when_the_only_member_with_the_other_history_is_retired);
     suite_add(suite, quarantine_survives_a_restart);
     suite_add(suite, reverted_owner_whose_head_is_in_a_lost_range_fetches_its_strand_back);
     suite_add(suite, rescue_gives_a_new_actor_and_issues_the_branch_again);
