@@ -237,8 +237,12 @@ static bool has_stayed(const struct machine *machine, uint16_t actor,
                        const struct history_chunk *chunk)
 {
     const struct history_strand *strand = machine->world->history.strands[actor];
-    return !chunk->is_lost && (!strand->is_sealed || chunk->last <= strand->seal) &&
-           chunk->last <= version_vector_get(&machine->store->published.vector, actor);
+    // An answer can arrive after its node has stopped.
+    bool is_held =
+        machine->store
+            ? chunk->last <= version_vector_get(&machine->store->published.vector, actor)
+            : actor < machine->held_capacity && chunk - strand->chunks < machine->held[actor];
+    return is_held && !chunk->is_lost && (!strand->is_sealed || chunk->last <= strand->seal);
 }
 
 bool series_book_admits_loss(const struct series_book *book, const struct machine *machine,
