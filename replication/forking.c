@@ -142,13 +142,32 @@ static void found_common(struct replica *replica, struct fork_search *search)
     }
 }
 
-// Whether the node with the other history has left for good. If another member has that history
-// too, its next note begins a new search. The fork of a series stays until the operator seals it.
-static bool is_abandoned(const struct replica *replica, const struct fork_search *search)
+// The node with the other history may have been retired. Its removals and its readers' cursors
+// still name the ids of that history, so the owner needs a rescue all the same. It continues the
+// search with the member that holds the most of its strand.
+static void replace_retired_peer(struct replica *replica, struct fork_search *search)
 {
-    const struct member *owner = membership_of_actor(&replica->members, search->actor);
-    const struct member *other = membership_of_node(&replica->members, &search->node);
-    return owner && !owner->is_series && other && other->is_retired;
+    uint16_t actor = search->actor;
+    const struct member *peer = membership_of_node(&replica->members, &search->node);
+    if (!peer || !peer->is_retired || link_find(replica, search->link) ||
+        (actor != replica->actor && !forking_gave_up(replica, actor))) {
+        return;
+    }
+    uint64_t most = 0;
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        uint64_t held = version_vector_get(&link->held, actor);
+        if (link_speaks_for(link, actor) && link->is_noted && held >= most) {
+            most = held;
+            search->link = link->id;
+        }
+    }
+    // That member may hold a part of the branch, which includes the events that were accepted
+    // alone.
+    struct event_id alone = replica->forking.unconfirmed.above;
+    if (alone.actor == actor && alone.counter < search->high) {
+        search->high = alone.counter + 1;
+    }
 }
 
 static void search_on(struct replica *replica, struct fork_search *search)
@@ -159,11 +178,8 @@ static void search_on(struct replica *replica, struct fork_search *search)
     if (is_waiting && !is_late) {
         return;
     }
+    replace_retired_peer(replica, search);
     struct link *link = link_find(replica, search->link);
-    if (!link && is_abandoned(replica, search)) {
-        fork_forget(replica, search->actor);
-        return;
-    }
     if (!link || link->is_ended) {
         return; // somebody else shows the other branch, or the same one comes back
     }

@@ -19,7 +19,7 @@ enum {
 struct fork_search {
     uint16_t actor;   // 0: free
     link_id link;     // 0: gone
-    struct uuid node; // at the other end of that link
+    struct uuid node; // that showed the other history
     uint64_t low;
     uint64_t high;
     uint64_t middle;     // of the present step

@@ -226,8 +226,7 @@ START_TEST(search_ends_when_the_only_member_with_the_other_history_is_retired)
     struct network *network = network_with_branch(20, 4);
     network_stop(network, 0);
     network->nodes[0].held[3] = 4;
-    network->nodes[0].branch[3] = 1; // it will fetch the owner's history
-    network->nodes[0].common[3] = network->nodes[2].common[3];
+    network->is_dark_actor[3] = true; // this network ignores the limits of senders
     network_start(network, 2);
     ck_assert(network_run_until(network, owner_searches, 20000));
     network_stop(network, 1);
@@ -237,9 +236,11 @@ START_TEST(search_ends_when_the_only_member_with_the_other_history_is_retired)
     const struct member_event retired = {
         .kind = MEMBER_RETIRED, .actor = 2, .seal = network_held(network, 0, 2)};
     network_produce(network, 0, &retired);
-    ck_assert(network_run_until(network, all_produce, 20000));
-    ck_assert(network_run_until(network, network_is_level, 20000));
-    ck_assert_ptr_null(alarm_text(network, 2, "forked_strand"));
+    ck_assert(network_run_until(network, owner_is_quarantined, 20000));
+    command(network, 2, (struct replica_command){.kind = COMMAND_RESCUE});
+    network_run(network, 20000);
+    ck_assert_uint_eq(network->nodes[2].reissued, 3);
+    ck_assert_uint_eq(network->nodes[2].reissued_above, network->nodes[2].common[3]);
     network_free(network);
 }
 END_TEST
