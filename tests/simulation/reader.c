@@ -71,7 +71,10 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
     struct reader *reader = container_of(client, struct reader, client);
     const struct machine *machine = client->world->machines[client->machine];
     if (!machine->is_up && (machine->is_restored || machine->identity.actor == 0)) {
-        return; // it was said of disks that have been replaced, or wiped, since
+        // The reply is about disks that have been replaced since. Later replies build on it.
+        plain_client_close(client);
+        forget(reader);
+        return;
     }
     for (unsigned i = 0; i < QUESTIONS_MAX; i++) {
         struct question *question = &reader->questions[i];
