@@ -322,12 +322,14 @@ void retiring_leave(struct replica *replica, const struct replica_command *comma
 {
     struct retiring_state *state = &replica->retiring;
     struct reason why = {0};
-    if (!joining_may_produce(replica, &why)) {
+    const struct member *self = membership_of_actor(&replica->members, replica->actor);
+    bool is_sealed = self && self->is_sealed;
+    // The members refuse a retired node, so it cannot fetch lost events about members again.
+    bool is_beyond_repair = is_sealed && !joining_knows_members(replica);
+    if (!is_beyond_repair && !joining_may_produce(replica, &why)) {
         push_answer(replica, command->token, ERR_BUSY, "%s", why.text);
         return;
     }
-    const struct member *self = membership_of_actor(&replica->members, replica->actor);
-    bool is_sealed = self && self->is_sealed;
     if (is_sealed && !state->is_leaving && is_handed_over(replica)) {
         push_answer(replica, command->token, 0, "actor %u is retired already: stop this node",
                     (unsigned)replica->actor);

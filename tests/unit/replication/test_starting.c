@@ -326,6 +326,28 @@ START_TEST(node_that_lost_its_table_of_members_is_no_founder)
 }
 END_TEST
 
+START_TEST(retired_node_that_lost_an_admission_can_still_leave)
+{
+    struct network *network = network_of(3);
+    struct replica_event leave = {.kind = REPLICA_COMMAND,
+                                  .command = {.kind = COMMAND_LEAVE, .token = 1}};
+    network_run(network, 2000);
+    network_step(network, 2, &leave);
+    network_run(network, 10000);
+    network_stop(network, 2);
+    network->strands[1].events[0].kind = 0; // the admission of actor 2 cannot be read
+    network_start(network, 2);
+    network_run(network, 10000);
+    ck_assert(has_alarm(network, 2, "members_lost") && has_alarm(network, 2, "retired"));
+    network->nodes[2].has_answer = false;
+    network_step(network, 2, &leave);
+    network_run(network, 10000);
+    ck_assert(network->nodes[2].has_answer);
+    ck_assert_msg(network->nodes[2].answer == 0, "%s", network->nodes[2].answer_text.text);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(new_admission_does_not_make_up_for_a_lost_one)
 {
     struct network *network = network_of(3);
@@ -750,6 +772,7 @@ int main(void)
     suite_add(suite, restarts_are_no_copies);
     suite_add(suite, nothing_is_promised_before_the_own_strand_is_compared);
     suite_add(suite, node_that_lost_its_table_of_members_is_no_founder);
+    suite_add(suite, retired_node_that_lost_an_admission_can_still_leave);
     suite_add(suite, new_admission_does_not_make_up_for_a_lost_one);
     suite_add(suite, restored_directory_is_a_copy_and_takes_its_events_back);
     suite_add(suite, copy_that_is_stopped_is_forgotten);
