@@ -8,9 +8,10 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
+#include "tests/simulation/producer.h"
 #include "tests/simulation/world_run.h"
 
-enum { READING_MS = 20000, READING_POLL_MS = 20, ARRIVED_MS = 200 };
+enum { READING_MS = 20000, READING_POLL_MS = 20, ANSWERED_MS = 12000, ARRIVED_MS = 200 };
 
 struct reader {
     struct endpoint endpoint;
@@ -245,6 +246,10 @@ void check_reading(struct world *world)
     bool is_everywhere = world->options.scenario == SCENARIO_PAUSES;
     unsigned first = (unsigned)random_below(&world->random, world->machines_count);
     unsigned count = is_everywhere ? world->machines_count : 1;
+    // Over HTTP, a produce can be queued after others that wait for replicas.
+    if (world_pass_until(world, producers_are_answered, ANSWERED_MS, READING_POLL_MS) != 0) {
+        (void)world_pass_until(world, check_is_converged, READING_MS, READING_POLL_MS);
+    }
     world_pass(world, ARRIVED_MS); // what was sent last
     for (unsigned i = 0; i < count && !has_lost_disks(world) && !world->violation.check; i++) {
         read_from(world, (first + i) % world->machines_count);

@@ -394,3 +394,13 @@ void producer_stop(struct producer *producer)
 {
     producer->is_stopped = true;
 }
+
+bool producers_are_answered(struct world *world)
+{
+    for (unsigned i = 0; i < world->producers_count; i++) {
+        if (world->producers[i]->outstanding_count > 0) {
+            return false;
+        }
+    }
+    return true;
+}

@@ -2,6 +2,8 @@
 // to a machine that it changes now and then. What it is told goes into the history.
 #pragma once
 
+#include <stdbool.h>
+
 struct world;
 
 enum { PRODUCER_EVENTS_MAX = 264 }; // in one produce
@@ -10,3 +12,4 @@ struct producer *producer_new(struct world *world, unsigned index);
 void producer_free(struct producer *producer);
 void producer_start(struct producer *producer);
 void producer_stop(struct producer *producer); // sends nothing more; answers still come
+bool producers_are_answered(struct world *world);
