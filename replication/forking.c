@@ -142,6 +142,28 @@ static void found_common(struct replica *replica, struct fork_search *search)
     }
 }
 
+// Returns the member that holds the most of the strand, or NULL until all have been compared.
+static const struct link *longest_copy(struct replica *replica, uint16_t actor)
+{
+    const struct link *longest = NULL;
+    for (uint32_t i = 0; i < replica->members.count; i++) {
+        const struct member *member = &replica->members.members[i];
+        if (!member_is_active_node(member) || uuid_equal(&member->node, &replica->config.node)) {
+            continue;
+        }
+        const struct link *link = link_of_node(replica, &member->node);
+        if (!link || !link->is_noted || link->own_looked_up != 0 ||
+            ask_find(replica, link->own_asked)) {
+            return NULL;
+        }
+        if (!longest ||
+            version_vector_get(&link->held, actor) > version_vector_get(&longest->held, actor)) {
+            longest = link;
+        }
+    }
+    return longest;
+}
+
 // The node with the other history may have been retired. Its removals and its readers' cursors
 // still name the ids of that history, so the owner needs a rescue all the same. It continues the
 // search with the member that holds the most of its strand.
@@ -153,20 +175,17 @@ static void replace_retired_peer(struct replica *replica, struct fork_search *se
         (actor != replica->actor && !forking_gave_up(replica, actor))) {
         return;
     }
-    uint64_t most = 0;
-    for (uint32_t i = 0; i < replica->links_count; i++) {
-        const struct link *link = &replica->links[i];
-        uint64_t held = version_vector_get(&link->held, actor);
-        if (link_speaks_for(link, actor) && link->is_noted && held >= most) {
-            most = held;
-            search->link = link->id;
-        }
+    const struct link *link = longest_copy(replica, actor);
+    if (!link) {
+        return;
     }
+    search->link = link->id;
     // That member may hold a part of the branch, which includes the events that were accepted
     // alone.
     struct event_id alone = replica->forking.unconfirmed.above;
     if (alone.actor == actor && alone.counter < search->high) {
         search->high = alone.counter + 1;
+        search->swept = search->swept < search->high ? search->swept : search->high;
     }
 }
 
