@@ -325,7 +325,9 @@ void retiring_leave(struct replica *replica, const struct replica_command *comma
     const struct member *self = membership_of_actor(&replica->members, replica->actor);
     bool is_sealed = self && self->is_sealed;
     // The members refuse a retired node, so it cannot fetch lost events about members again.
-    bool is_beyond_repair = is_sealed && !joining_knows_members(replica);
+    // Its own admission may be among them.
+    bool is_beyond_repair = is_sealed && !joining_knows_members(replica) &&
+                            (uuid_is_zero(&self->node) || joining_owns_strand(replica));
     if (!is_beyond_repair && !joining_may_produce(replica, &why)) {
         push_answer(replica, command->token, ERR_BUSY, "%s", why.text);
         return;
