@@ -19,12 +19,10 @@ enum { READING_MS = 10000, POLL_MS = 5, SUBSCRIPTION_ID = 2 };
 struct reading {
     struct plain_client client;
     bool is_done;
-    struct finding *findings;   // by operation
+    struct found_log log;
     struct found_event *events; // that leaders have stored for operations
     uint32_t events_count;
     uint32_t events_capacity;
-    uint32_t *order;
-    uint32_t order_count;
     uint64_t times_ms[NAMES_COUNT]; // of the last numbered event
 };
 
@@ -47,10 +45,10 @@ static void take_event(struct reading *reading, const struct found_event *event)
     struct world *world = reading->client.world;
     struct event_number number = event->known.number;
     uint32_t index = event->known.operation;
-    struct finding *finding = &reading->findings[index];
+    struct finding *finding = &reading->log.findings[index];
     if (finding->count == 0) {
         finding->events = event;
-        reading->order[reading->order_count++] = index;
+        reading->log.order[reading->log.order_count++] = index;
     }
     uint32_t place = finding->count++;
     uint64_t *time_ms = &reading->times_ms[event->known.name];
@@ -121,6 +119,7 @@ static void take_events(struct reading *reading)
             take_event(reading, &reading->events[count++]);
         }
     }
+    reading->events_count = count;
 }
 
 static void on_reply(struct plain_client *client, const struct reply *reply)
@@ -193,8 +192,9 @@ static void check_pipeline(struct world *world, const struct finding *findings, 
         if (findings[i].count > 0) {
             return; // its own predecessors were checked
         }
+        // If it was stored and then lost, check_linearizable decides.
         bool is_skipped = is_unconditional(earlier) && earlier->error != WIRE_REFUSED &&
-                          !series_book_has_loss(&world->series);
+                          world->history.produces[earlier->produce].stored == 0;
         if (operation_was_turned_away(earlier) || is_skipped) {
             complain(world, index, "was judged after an earlier produce of its connection failed");
         }
@@ -209,6 +209,30 @@ static void note_transaction(struct world *world, const struct operation *stored
     if (stored->count > 2 * CHUNK_EVENTS_MAX) {
         world_note(world, RARE_TRANSACTION_LARGE);
     }
+}
+
+// Whether a namespace of the operation has lost its number 1, and may begin with a plain event now.
+static bool has_lost_first_number(struct world *world, const struct operation *operation)
+{
+    uint32_t names = 0;
+    for (uint32_t i = 0; i < operation->parts.count; i++) {
+        names |= 1U << operation->parts.items[i].name;
+    }
+    for (uint32_t i = 0; i < world->series.losses_count; i++) {
+        const struct series_loss *loss = &world->series.losses[i];
+        const struct history_strand *strand = history_strand(&world->history, loss->first.actor);
+        uint32_t end = loss->is_admitted && loss->from.ns <= operation->answered_at.ns
+                           ? history_event_above(strand, loss->last)
+                           : 0;
+        for (uint32_t k = history_event_above(strand, loss->first.counter - 1); k < end; k++) {
+            if (strand->events[k].number.number == 1 &&
+                (names >> strand->events[k].name_at_issue & 1)) {
+                exception_note(world, EXCEPTION_MAJORITY_LOST);
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 static void check_operation(struct world *world, const struct finding *findings, uint32_t index)
@@ -228,11 +252,80 @@ static void check_operation(struct world *world, const struct finding *findings,
         complain(world, index, "is in the log in part");
     } else if (found > 0 && is_denied) {
         complain(world, index, "is in the log, although its answer says that it is not");
-    } else if (operation->error == WIRE_REFUSED && !series_book_has_loss(&world->series)) {
+    } else if (operation->error == WIRE_REFUSED && !has_lost_first_number(world, operation)) {
         complain(world, index, "is refused, although its namespace began with a numbered event");
     } else if (!operation->is_redis && (found > 0 || operation_has_verdict(operation))) {
         check_pipeline(world, findings, index);
     }
+}
+
+static struct reading reading_new(struct world *world)
+{
+    uint32_t count = world->operations.count;
+    return (struct reading){
+        .client.world = world,
+        .log.findings = memory_new(count, sizeof(struct finding)),
+        .log.order = memory_new(count, sizeof(uint32_t)),
+    };
+}
+
+static void reading_deinit(struct reading *reading)
+{
+    free(reading->log.findings);
+    free(reading->log.order);
+    free(reading->events);
+}
+
+// Rebuilds the log as it was before the loss. Earlier series may have been lost along with it.
+static struct reading read_lost_log(const struct reading *final, const struct series_loss *loss)
+{
+    struct world *world = final->client.world;
+    struct reading reading = reading_new(world);
+    for (uint32_t i = 0; i < final->events_count; i++) {
+        const struct found_event *event = &final->events[i];
+        if (history_stored_at(&world->history, event->id).ns <= loss->from.ns) {
+            add_event(&reading, event->id.actor, event->known);
+        }
+    }
+    for (uint32_t i = 0; i < world->series.losses_count; i++) {
+        const struct series_loss *part = &world->series.losses[i];
+        const struct history_strand *strand = history_strand(&world->history, part->first.actor);
+        bool is_before = part->until.ns == loss->until.ns && part->from.ns < loss->from.ns;
+        uint64_t last = part == loss                      ? loss->last
+                        : is_before && strand->is_retired ? strand->seal
+                                                          : 0;
+        uint32_t end = history_event_above(strand, last);
+        for (uint32_t k = history_event_above(strand, part->first.counter - 1); k < end; k++) {
+            struct history_event event = strand->events[k];
+            event.name = event.name_at_issue;
+            if (event.name != NAME_SYSTEM) {
+                add_event(&reading, part->first.actor, event);
+            }
+        }
+    }
+    if (reading.events_count > 0) {
+        qsort(reading.events, reading.events_count, sizeof *reading.events, compare_found);
+    }
+    take_events(&reading);
+    return reading;
+}
+
+static void check_with_lost_logs(const struct reading *final)
+{
+    struct world *world = final->client.world;
+    uint32_t count = world->series.losses_count;
+    struct reading *readings = memory_new(count + 1, sizeof *readings);
+    struct found_log *logs = memory_new(count + 1, sizeof *logs);
+    for (uint32_t i = 0; i < count; i++) {
+        readings[i] = read_lost_log(final, &world->series.losses[i]);
+        logs[i] = readings[i].log;
+    }
+    check_linearizable(world, &final->log, logs);
+    for (uint32_t i = 0; i < count; i++) {
+        reading_deinit(&readings[i]);
+    }
+    free(logs);
+    free(readings);
 }
 
 void check_numbered(struct world *world)
@@ -241,10 +334,7 @@ void check_numbered(struct world *world)
     if (count == 0 || world->violation.check) {
         return;
     }
-    struct reading reading = {
-        .findings = memory_new(count, sizeof *reading.findings),
-        .order = memory_new(count, sizeof *reading.order),
-    };
+    struct reading reading = reading_new(world);
     plain_client_init(&reading.client, world, &OPS, "final read");
     read_all(&reading, (unsigned)(world->options.seed % world->machines_count));
     plain_client_deinit(&reading.client);
@@ -253,15 +343,13 @@ void check_numbered(struct world *world)
     series_book_settle(&world->series, world->machines[reading.client.machine]);
     for (uint32_t i = 0; i < count && !world->violation.check; i++) {
         if (world->operations.items[i].kind == OPERATION_PRODUCE) {
-            check_operation(world, reading.findings, i);
+            check_operation(world, reading.log.findings, i);
         }
     }
     if (!world->violation.check) {
-        check_linearizable(world, reading.findings, reading.order, reading.order_count);
+        check_with_lost_logs(&reading);
     }
-    free(reading.findings);
-    free(reading.order);
-    free(reading.events);
+    reading_deinit(&reading);
 }
 
 // --- After healing -----------------------------------------------------------------------------

@@ -26,9 +26,10 @@ struct judging {
     const struct finding *findings;
     const uint32_t *stored; // operations
     uint32_t stored_count;
-    struct versions *versions; // by state
-    uint32_t *states;          // by operation: the state that it leaves
-    bool *is_placed;           // by operation
+    struct versions *versions;  // by state
+    uint32_t *states;           // by operation: the state that it leaves
+    bool *is_placed;            // by operation
+    const struct judging *lost; // by loss
 };
 
 // The first part of an operation that cannot be done.
@@ -327,6 +328,14 @@ static bool fits(const struct judging *judging, const struct operation *operatio
     return true;
 }
 
+static bool is_missing_from_scan(const struct judging *judging, const struct operation *operation,
+                                 const struct found_event *event)
+{
+    struct history_event known = *look_up(judging, event);
+    known.name = event->known.name; // the history forgets the names of lost events
+    return scan_lacks(operation->scan, operation->answered_at, event->id.actor, &known);
+}
+
 // A scan fits each state that has all of its events, and no event that it lacks. Returns the first
 // of those from `floor` on, or a state after the last one.
 static uint32_t find_state_of_scan(const struct judging *judging, const struct operation *operation,
@@ -345,8 +354,7 @@ static uint32_t find_state_of_scan(const struct judging *judging, const struct o
             if (shown < scan->ids_count && event_id_compare(event->id, scan->ids[shown]) == 0) {
                 shown++;
             } else if (event_id_compare(event->id, scan->from) >= 0 &&
-                       scan_lacks(scan, operation->answered_at, event->id.actor,
-                                  look_up(judging, event))) {
+                       is_missing_from_scan(judging, operation, event)) {
                 return judging->stored_count + 1;
             }
         }
@@ -370,19 +378,29 @@ static uint32_t find_state(const struct judging *judging, const struct operation
 
 // --- The order ---------------------------------------------------------------------------------
 
-// Events that a forced retirement cut off explain a read that has too much, but not a stale read.
-static bool has_read_cut_events(const struct judging *judging, const struct operation *operation,
-                                uint32_t floor, struct event_id first_cut)
+static bool claims_events(const struct operation *operation)
 {
-    if (!series_book_has_forced_voter(&judging->world->series, first_cut)) {
-        return false;
-    }
-    if (operation->kind == OPERATION_READ) {
-        return operation->verdict.version >= judging->versions[floor].of[operation->intent.name];
-    }
-    for (uint32_t i = 0; i < operation->scan->ids_count; i++) {
-        struct event_id id = operation->scan->ids[i];
-        if (id.actor == first_cut.actor && id.counter >= first_cut.counter) {
+    return operation->count > 0 && operation->verdict.outcome == OUTCOME_STORED;
+}
+
+// Whether the answer was right for a log whose end may be lost, and was lost later. That log shares
+// the states up to `floor` with the final one.
+static bool is_explained_by_loss(const struct judging *judging, uint32_t index, uint32_t floor)
+{
+    const struct operation *operation = &judging->operations[index];
+    const struct series_book *book = &judging->world->series;
+    for (uint32_t i = 0; i < book->losses_count; i++) {
+        const struct series_loss *loss = &book->losses[i];
+        const struct judging *lost = &judging->lost[i];
+        bool is_allowed = loss->is_admitted || (operation_is_read(operation) &&
+                                                series_book_has_forced_voter(book, loss->first));
+        if (!is_allowed || !series_loss_overlaps(loss, operation)) {
+            continue;
+        }
+        if (claims_events(operation) ? lost->states[index] > floor
+                                     : find_state(lost, operation, floor) <= lost->stored_count) {
+            exception_note(judging->world,
+                           loss->is_admitted ? EXCEPTION_MAJORITY_LOST : EXCEPTION_READ_CUT_OFF);
             return true;
         }
     }
@@ -410,15 +428,14 @@ static void place(struct judging *judging, uint32_t index, uint32_t floor)
     if (!operation_has_verdict(operation)) {
         return;
     }
-    bool is_lost = operation->count > 0 && operation->verdict.outcome == OUTCOME_STORED;
+    bool is_lost = claims_events(operation);
     uint32_t state = is_lost ? floor : find_state(judging, operation, floor);
     bool is_wrong = is_lost || state > judging->stored_count;
     const struct series_loss *loss = series_book_loss_during(&judging->world->series, operation);
-    if (loss && is_wrong &&
-        (loss->is_admitted || has_read_cut_events(judging, operation, floor, loss->first))) {
-        exception_note(judging->world,
-                       loss->is_admitted ? EXCEPTION_MAJORITY_LOST : EXCEPTION_READ_CUT_OFF);
-    } else if (is_lost) {
+    if (is_wrong && is_explained_by_loss(judging, index, floor)) {
+        return;
+    }
+    if (is_lost) {
         complain(judging, index, "was acknowledged, and is not in the log", floor);
     } else if (is_wrong) {
         complain(judging, index, "has an answer that is wrong at any time after it was sent",
@@ -453,25 +470,47 @@ static void place_all(struct judging *judging)
     }
 }
 
-void check_linearizable(struct world *world, const struct finding *findings, const uint32_t *order,
-                        uint32_t order_count)
+// Judges the operations of the log, and notes the state after each.
+static struct judging judge_log(struct world *world, const struct found_log *log)
 {
     uint32_t count = world->operations.count;
     struct judging judging = {
         .world = world,
         .operations = world->operations.items,
-        .findings = findings,
-        .stored = order,
-        .stored_count = order_count,
-        .versions = memory_new(order_count + 1, sizeof(struct versions)),
+        .findings = log->findings,
+        .stored = log->order,
+        .stored_count = log->order_count,
+        .versions = memory_new(log->order_count + 1, sizeof(struct versions)),
         .states = memory_new(count + 1, sizeof(uint32_t)),
         .is_placed = memory_new(count + 1, sizeof(bool)),
     };
-    for (uint32_t state = 0; state < order_count && !world->violation.check; state++) {
+    for (uint32_t state = 0; state < log->order_count && !world->violation.check; state++) {
         take_stored(&judging, state);
     }
+    return judging;
+}
+
+static void judging_deinit(struct judging *judging)
+{
+    free(judging->versions);
+    free(judging->states);
+    free(judging->is_placed);
+}
+
+void check_linearizable(struct world *world, const struct found_log *final,
+                        const struct found_log *lost)
+{
+    uint32_t losses_count = world->series.losses_count;
+    struct judging judging = judge_log(world, final);
+    struct judging *judged = memory_new(losses_count + 1, sizeof *judged);
+    for (uint32_t i = 0; i < losses_count; i++) {
+        judged[i] = judge_log(world, &lost[i]);
+    }
+    judging.lost = judged;
     place_all(&judging);
-    free(judging.versions);
-    free(judging.states);
-    free(judging.is_placed);
+    for (uint32_t i = 0; i < losses_count; i++) {
+        judging_deinit(&judged[i]);
+    }
+    free(judged);
+    judging_deinit(&judging);
 }

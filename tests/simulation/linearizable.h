@@ -16,6 +16,13 @@ struct finding {
     uint32_t count;
 };
 
-// `findings` has an item for each operation. `order` lists the operations that were found, by id.
-void check_linearizable(struct world *world, const struct finding *findings, const uint32_t *order,
-                        uint32_t order_count);
+// The operations that a log contains.
+struct found_log {
+    struct finding *findings; // by operation
+    uint32_t *order;          // the operations that were found, by id
+    uint32_t order_count;
+};
+
+// For each loss of the series book, `lost` has the log as it was before that loss.
+void check_linearizable(struct world *world, const struct found_log *final,
+                        const struct found_log *lost);

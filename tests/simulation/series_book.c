@@ -283,12 +283,16 @@ void series_book_settle(struct series_book *book, const struct machine *machine)
         const struct history_strand *strand = history->strands[actor];
         for (uint32_t i = 0; strand && strand->is_series && i < strand->chunks_count; i++) {
             const struct history_chunk *chunk = &strand->chunks[i];
-            if (has_stayed(machine, (uint16_t)actor, chunk) ||
-                (i > 0 && !has_stayed(machine, (uint16_t)actor, chunk - 1))) {
+            if (has_stayed(machine, (uint16_t)actor, chunk)) {
+                continue;
+            }
+            if (i > 0 && !has_stayed(machine, (uint16_t)actor, chunk - 1)) {
+                book->losses[book->losses_count - 1].last = chunk->last;
                 continue;
             }
             struct series_loss loss = {
                 .first = {.counter = chunk->first, .actor = (uint16_t)actor},
+                .last = chunk->last,
                 .from = chunk->first_at,
                 .until = next_that_stayed(machine, chunk->first_at),
                 .is_admitted = has_lost_majority(book, (uint16_t)actor, chunk),
@@ -301,9 +305,9 @@ void series_book_settle(struct series_book *book, const struct machine *machine)
     }
 }
 
-bool series_book_has_loss(const struct series_book *book)
+bool series_loss_overlaps(const struct series_loss *loss, const struct operation *operation)
 {
-    return book->losses_count > 0;
+    return operation->answered_at.ns >= loss->from.ns && operation->sent_at.ns <= loss->until.ns;
 }
 
 const struct series_loss *series_book_loss_during(const struct series_book *book,
@@ -313,7 +317,7 @@ const struct series_loss *series_book_loss_during(const struct series_book *book
     for (uint32_t i = 0; i < book->losses_count && !(found && found->is_admitted); i++) {
         const struct series_loss *loss = &book->losses[i];
         if ((loss->is_admitted || operation_is_read(operation)) &&
-            operation->answered_at.ns >= loss->from.ns && operation->sent_at.ns <= loss->until.ns) {
+            series_loss_overlaps(loss, operation)) {
             found = loss;
         }
     }

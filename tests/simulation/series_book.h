@@ -10,6 +10,7 @@ struct machine;
 // A run of chunks that were in a log once, and are in none at the end.
 struct series_loss {
     struct event_id first;
+    uint64_t last;
     struct instant from;  // the first of them was written
     struct instant until; // the next chunk that stayed was written
     bool is_admitted;     // a majority of the first chunk's voters have lost their disks since
@@ -79,9 +80,11 @@ bool series_book_is_torn_off(const struct series_book *book, uint16_t actor);
 bool series_book_admits_loss(const struct series_book *book, const struct machine *machine,
                              struct event_id id);
 
-// Finds the losses, by what this machine holds at the end. The next two functions need that.
+// Finds the losses, by what this machine holds at the end. The functions below need that.
 void series_book_settle(struct series_book *book, const struct machine *machine);
-bool series_book_has_loss(const struct series_book *book);
+
+// Whether the operation was under way while the lost events may have been in a log.
+bool series_loss_overlaps(const struct series_loss *loss, const struct operation *operation);
 
 // The loss of events that the operation may have depended on, or NULL. Only a read can depend on
 // events that no majority held.
