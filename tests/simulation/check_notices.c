@@ -370,7 +370,8 @@ static int64_t check_notice(const struct stream *stream, uint32_t named, uint32_
 {
     struct world *world = stream->world;
     bool is_maybe = flags & GONE_MAYBE;
-    if ((flags & GONE_LOST) && world->removals.has_losses) {
+    if ((flags & GONE_LOST) &&
+        !version_vector_includes(&stream->place.passed, &world->removals.given_up)) {
         return 0; // a range that was given up has no names
     }
     bool may_be_holes = is_maybe && has_words(text, "**") && !has_words(text, "/**");

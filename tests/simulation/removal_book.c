@@ -29,6 +29,7 @@ void removal_book_deinit(struct removal_book *book)
         version_vector_deinit(&book->removals[i].sources);
     }
     free(book->removals);
+    version_vector_deinit(&book->given_up);
     free(book->policies);
     free(book->requests);
     free(book->steps);
@@ -361,7 +362,9 @@ static void take_loss(struct removal_book *book, const struct machine *writer, s
     struct member_event member;
     memory_must(member_event_decode(data, &member));
     struct history_strand *strand = history_strand(&book->world->history, member.actor);
-    book->has_losses |= member.kind == MEMBER_LOST;
+    if (member.kind == MEMBER_LOST) {
+        memory_must(version_vector_raise(&book->given_up, member.actor, member.last));
+    }
     if (member.kind != MEMBER_LOST || strand->is_series) {
         return;
     }

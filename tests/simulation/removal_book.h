@@ -63,7 +63,7 @@ struct removal_book {
         struct event_id above; // the log spared its events after this one (spare_record.h)
         int64_t until_ns;      // INT64_MAX: it still does
     } spared[SIMULATION_NODES_MAX];
-    bool has_losses;      // a range was given up, perhaps of a series
+    struct version_vector given_up; // the end of each actor's last range that was given up
     struct event_id hole; // the last one of the current commit that came without its removal
 };
 
