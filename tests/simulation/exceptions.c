@@ -20,6 +20,7 @@ static const char *const NAMES[EXCEPTIONS_COUNT] = {
     [EXCEPTION_REMOVAL_SEALED_OFF] = "REMOVAL_SEALED_OFF",
     [EXCEPTION_REMOVAL_POSTPONED] = "REMOVAL_POSTPONED",
     [EXCEPTION_SEAL_UNKNOWN] = "SEAL_UNKNOWN",
+    [EXCEPTION_CLOCK_AHEAD] = "CLOCK_AHEAD",
 };
 
 void exception_note(struct world *world, enum exception exception)

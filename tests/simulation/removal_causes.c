@@ -33,19 +33,24 @@ struct judging {
     const struct removal_book *book;
     const struct machine *writer;
     const struct known_removal *known;
-    uint64_t now_ms; // the highest time that the writer may believe
+    uint64_t now_ms;
     struct survivors survivors;
     struct match *matches; // newest first
     uint32_t matches_count;
     uint32_t matches_capacity;
 };
 
+static uint64_t true_time_ms(const struct world *world)
+{
+    return world->wall_ms + (uint64_t)(world->schedule.now.ns / 1000000) + CLOCK_SLACK_MS;
+}
+
 // A clock that is ahead may be believed only at the times that sweeping_look notes.
 static uint64_t highest_time_ms(const struct machine *writer)
 {
     const struct world *world = writer->world;
     int64_t now_ns = world->schedule.now.ns;
-    uint64_t true_ms = world->wall_ms + (uint64_t)(now_ns / 1000000) + CLOCK_SLACK_MS;
+    uint64_t true_ms = true_time_ms(world);
     int64_t since_ns = writer->sweeping.unconfirmed_ns > writer->frozen_until.ns
                            ? writer->sweeping.unconfirmed_ns
                            : writer->frozen_until.ns;
@@ -331,6 +336,17 @@ static bool has_cause(const struct judging *judging, struct event_id id,
     return false;
 }
 
+static bool has_cause_by_fast_clock(struct judging judging, struct event_id id,
+                                    const struct history_event *event)
+{
+    judging.now_ms = highest_time_ms(judging.writer);
+    if (!has_cause(&judging, id, event)) {
+        return false;
+    }
+    exception_note(judging.book->world, EXCEPTION_CLOCK_AHEAD);
+    return true;
+}
+
 static void judge_strand(const struct judging *judging, const struct history_strand *strand,
                          uint16_t actor)
 {
@@ -339,7 +355,7 @@ static void judge_strand(const struct judging *judging, const struct history_str
         const struct history_event *event = &strand->events[i];
         struct event_id id = {.counter = event->counter, .actor = actor};
         if (event->removed_ns == 0 && known_removal_takes(known, actor, event) &&
-            !has_cause(judging, id, event)) {
+            !has_cause(judging, id, event) && !has_cause_by_fast_clock(*judging, id, event)) {
             world_violation(
                 judging->book->world, "kept",
                 "event %" PRIu64 ".%u is taken by removal %" PRIu64
@@ -356,7 +372,7 @@ void removal_check_cause(const struct removal_book *book, const struct machine *
 {
     const struct history *history = &book->world->history;
     struct judging judging = {
-        .book = book, .writer = writer, .known = known, .now_ms = highest_time_ms(writer)};
+        .book = book, .writer = writer, .known = known, .now_ms = true_time_ms(book->world)};
     if (writer->wall_offset_ms > 0 && !known->removal.is_erasure) {
         world_note(book->world, RARE_KEEPER_CLOCK_AHEAD);
     }
