@@ -557,9 +557,11 @@ static void forgetful_restore(struct ambush *ambush)
     uint16_t actor = machine->identity.actor;
     machine_crash(machine, true);
     schedule_set(&world->schedule, &machine->start, world_after_ms(world, between(ambush, 1, 20)));
+    // Without a member to ask, the node takes its next ids from its clock, which must be right.
+    bool lacks_clock = world->options.clock_jumps && check_is_only_member(world, machine);
     // Losing plain events as well would need a rescue.
-    if (history_strand(&world->history, actor)->chunks_count ==
-        own_chunks(snapshot->held, snapshot->held_count, actor)) {
+    if (!lacks_clock && history_strand(&world->history, actor)->chunks_count ==
+                            own_chunks(snapshot->held, snapshot->held_count, actor)) {
         snapshot->identity = machine->identity;
         machine_restore(machine, snapshot);
         ambush->snapshot = NULL;
