@@ -122,6 +122,13 @@ void verifying_forgive(struct replica *replica, const struct replica_command *co
 {
     if (command->actor == 0) {
         push_answer(replica, command->token, ERR_INVALID, "expected the ACTOR to forgive");
+    } else if (!joining_is_member(replica) &&
+               strand_limit(replica, command->actor, LIMIT_COUNTER) == 0) {
+        // It refuses the links that could bring a member's FORGIVEN, and cannot issue that itself.
+        counters_forgive(replica, command->actor);
+        push_answer(replica, command->token, 0,
+                    "actor %u is forgiven on this node only, which is not a member yet",
+                    (unsigned)command->actor);
     } else {
         tell_members(replica, command, MEMBER_FORGIVEN);
     }

@@ -56,6 +56,26 @@ static void rescue(struct network *network, int node)
     ck_assert_msg(!network->nodes[node].has_answer, "%s", network->nodes[node].answer_text.text);
 }
 
+START_TEST(newcomer_can_forgive_the_jump_of_a_restored_member)
+{
+    struct network *network = network_new(2, test_seed(), false);
+    network->nodes[MEMBER].bootstrap = true;
+    network_start_all(network);
+    run_until_next_actor(network);
+    network_stop(network, MEMBER);
+    network->nodes[MEMBER].is_last = true;
+    network->nodes[MEMBER].clock_unheard = 5 * COUNTER_JUMP_MAX;
+    network_start(network, MEMBER);
+    ck_assert(!network_run_until(network, has_joined, JOIN_MS));
+    struct replica_event forgive = {.kind = REPLICA_COMMAND,
+                                    .command = {.token = 1, .kind = COMMAND_FORGIVE, .actor = 1}};
+    network_step(network, NEWCOMER, &forgive);
+    ck_assert(network_run_until(network, has_joined, JOIN_MS));
+    ck_assert(network->nodes[NEWCOMER].has_answer && network->nodes[NEWCOMER].answer == 0);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(two_copies_are_rescued_together)
 {
     struct network *network = network_new(3, test_seed(), true);
@@ -117,6 +137,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("replication/joining_again");
+    suite_add(suite, newcomer_can_forgive_the_jump_of_a_restored_member);
     suite_add(suite, two_copies_are_rescued_together);
     suite_add(suite, copy_is_rescued_while_a_newcomer_waits_for_its_consent);
     suite_add(suite, newcomer_asks_for_another_actor_each_time_it_loses_one);
