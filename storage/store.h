@@ -132,6 +132,10 @@ uint64_t store_port_accounted_serial(struct store_port *port, const struct accou
 // Whether one of a member's removals has an id at which the log may have an event of a branch.
 bool store_port_reaches_branch(struct store_port *port, const struct version_vector *removals);
 
+// Whether one of these removals may have arrived as a hole, and the later removal that replaced it
+// is still missing.
+bool store_port_may_lack_successors(struct store_port *port, const struct version_vector *removals);
+
 // Whether the log lacks only retired actors' removals of these, and one of them may never arrive.
 bool store_port_misses_only_sealed(struct store_port *port, const struct version_vector *removals);
 

@@ -45,9 +45,10 @@ struct subscription {
     struct list_node wait_link;  // of those that wait for a place to read, or for the next chunk
     struct sleeper sleeper;      // wake it before you use its position
     struct waiter waiter;
-    struct waiter holes_waiter; // for removals that are on their way
-    uint64_t holes_lag;         // behind them, at the last look
-    struct instant holes_until; // the wait ends then, unless the lag shrinks
+    struct waiter holes_waiter;      // for removals that are on their way
+    uint64_t holes_lag;              // behind them, at the last look
+    struct instant holes_until;      // the wait ends then, unless the lag shrinks
+    struct instant successors_until; // no further wait begins after this; 0 in the first wait
 
     // what is wanted
     struct shared_filter *filter;

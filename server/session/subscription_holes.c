@@ -50,22 +50,9 @@ static void begin_waiting(struct subscription *subscription)
     }
 }
 
-// All holes inside the read's bounds had arrived before the wait began. So they are explained now,
-// also if the node lacks newer removals.
-void subscription_holes_resolved(struct waiter *waiter, int result)
+static void give_up(struct subscription *subscription)
 {
-    struct subscription *subscription = container_of(waiter, struct subscription, holes_waiter);
-    const struct service *service = subscription->session->service;
-    if (result == ERR_CLOSED) {
-        subscription_finish(subscription, END_SHUTDOWN);
-    } else if (waiter_is_covered(waiter)) {
-        read_on(subscription, HOLES_IGNORED);
-    } else if (store_port_misses_only_sealed(service->port, &waiter->need)) {
-        read_on(subscription, HOLES_AWAITED);
-    } else if (find_lag(subscription) < subscription->holes_lag ||
-               !instant_reached(subscription->holes_until, service->now)) {
-        begin_waiting(subscription);
-    } else if (subscription->session->features & FEATURE_GONE) {
+    if (subscription->session->features & FEATURE_GONE) {
         subscription->read.notice_waits = 0;
         read_on(subscription, HOLES_REPORTED);
     } else {
@@ -76,11 +63,49 @@ void subscription_holes_resolved(struct waiter *waiter, int result)
     }
 }
 
+// All holes inside the read's bounds had arrived before the wait began. So they are explained now,
+// also if the node lacks newer removals, unless one of those has replaced an awaited removal.
+static void end_waiting(struct subscription *subscription)
+{
+    const struct service *service = subscription->session->service;
+    if (!store_port_may_lack_successors(service->port, &subscription->holes_waiter.need)) {
+        read_on(subscription, HOLES_IGNORED);
+        return;
+    }
+    if (subscription->successors_until.ns == 0) {
+        subscription->successors_until = instant_add(service->now, duration_ms(PATIENCE_MS));
+    }
+    if (instant_reached(subscription->successors_until, service->now)) {
+        give_up(subscription); // the node may never get ahead of the replacements
+    } else {
+        read_on(subscription, HOLES_AWAITED);
+    }
+}
+
+void subscription_holes_resolved(struct waiter *waiter, int result)
+{
+    struct subscription *subscription = container_of(waiter, struct subscription, holes_waiter);
+    const struct service *service = subscription->session->service;
+    if (result == ERR_CLOSED) {
+        subscription_finish(subscription, END_SHUTDOWN);
+    } else if (waiter_is_covered(waiter)) {
+        end_waiting(subscription);
+    } else if (store_port_misses_only_sealed(service->port, &waiter->need)) {
+        read_on(subscription, HOLES_AWAITED);
+    } else if (find_lag(subscription) < subscription->holes_lag ||
+               !instant_reached(subscription->holes_until, service->now)) {
+        begin_waiting(subscription);
+    } else {
+        give_up(subscription);
+    }
+}
+
 bool subscription_await_removals(struct subscription *subscription)
 {
     struct version_vector *awaited = &subscription->read.gone.awaited;
     struct waiter *waiter = &subscription->holes_waiter;
     if (awaited->count == 0) {
+        subscription->successors_until = (struct instant){0};
         return false;
     }
     version_vector_deinit(&waiter->need);
@@ -88,7 +113,7 @@ bool subscription_await_removals(struct subscription *subscription)
     waiter->needs_removals = true;
     *awaited = (struct version_vector){0};
     if (waiter_is_covered(waiter)) {
-        read_on(subscription, HOLES_IGNORED);
+        end_waiting(subscription);
         return true;
     }
     read_park(&subscription->read);

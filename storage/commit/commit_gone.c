@@ -69,17 +69,10 @@ int commit_add_removals(struct store *store, const struct chunk_header *header, 
 // removal of the same actor that superseded it is here too.
 static bool holds_removals(const struct store *store, const struct version_vector *removals)
 {
-    const struct gone_state *state = &store->gone->state;
-    for (uint32_t i = 0; i < removals->count; i++) {
-        uint16_t actor = removals->entries[i].actor;
-        uint64_t held = version_vector_get(&store->published.vector, actor);
-        bool may_be_hole = version_vector_get(&state->unexplained, actor) > 0 &&
-                           held < version_vector_get(&state->needed, actor);
-        if (held < removals->entries[i].counter || may_be_hole) {
-            return false;
-        }
-    }
-    return !own_branches_reach(&store->commit->branches, removals);
+    const struct version_vector *held = &store->published.vector;
+    return version_vector_includes(held, removals) &&
+           !gone_may_lack_successors(&store->gone->state, held, removals) &&
+           !own_branches_reach(&store->commit->branches, removals);
 }
 
 static const struct gone_state *newest_state(const struct store *store)

@@ -86,6 +86,10 @@ struct gone_mark {
 int gone_state_copy(struct gone_state *to, const struct gone_state *from) MUST_CHECK;
 void gone_state_deinit(struct gone_state *state);
 
+// See store_port_may_lack_successors. `held` is the vector of the log.
+bool gone_may_lack_successors(const struct gone_state *state, const struct version_vector *held,
+                              const struct version_vector *removals);
+
 // The last ids before the events of this node that may be on a branch. Each has no actor if unused.
 struct own_branches {
     struct event_id spared;  // see spare_record.h

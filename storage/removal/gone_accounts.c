@@ -72,3 +72,25 @@ bool store_port_reaches_branch(struct store_port *port, const struct version_vec
     pthread_rwlock_unlock(&gone->lock);
     return reaches;
 }
+
+bool gone_may_lack_successors(const struct gone_state *state, const struct version_vector *held,
+                              const struct version_vector *removals)
+{
+    for (uint32_t i = 0; i < removals->count; i++) {
+        uint16_t actor = removals->entries[i].actor;
+        if (version_vector_get(&state->unexplained, actor) > 0 &&
+            version_vector_get(held, actor) < version_vector_get(&state->needed, actor)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool store_port_may_lack_successors(struct store_port *port, const struct version_vector *removals)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    bool may_lack = gone_may_lack_successors(&gone->state, store_port_vector(port), removals);
+    pthread_rwlock_unlock(&gone->lock);
+    return may_lack;
+}

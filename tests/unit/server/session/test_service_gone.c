@@ -303,6 +303,34 @@ START_TEST(a_notice_waits_until_the_reader_can_account_for_it)
 }
 END_TEST
 
+// Actor 2 sends the awaited removal as a hole, and names a later one.
+static void replace_awaited_removal(void)
+{
+    struct gone_state *state = &fixture.log.store->gone->state;
+    uint64_t awaited = version_vector_get(&state->needed, 2);
+    ck_assert_int_eq(version_vector_set(&state->unexplained, 2, awaited), 0);
+    ck_assert_int_eq(version_vector_set(&state->needed, 2, COUNTER_MAX), 0);
+    fixture_replicate(&fixture.log, 0, 7);
+    uint64_t held = version_vector_get(&fixture.log.store->published.vector, 2);
+    ck_assert_int_eq(version_vector_set(&state->needed, 2, held + 1), 0);
+    client_run(&client);
+}
+
+START_TEST(a_reader_awaits_the_successors_of_replaced_removals_for_five_seconds)
+{
+    begin(0);
+    const struct stream *stream = wait_at_holes(2, PATTERNS[UNTOUCHED]);
+    for (int i = 0; i < 4; i++) {
+        ck_assert_uint_eq(stream->error, 0);
+        node_pass_ms(&fixture, 2000);
+        replace_awaited_removal();
+        ck_assert_uint_eq(stream->count, 0);
+    }
+    ck_assert_uint_eq(stream->error, WIRE_BUSY);
+    end();
+}
+END_TEST
+
 static void spare_own_events(bool is_spared)
 {
     uint8_t value[EVENT_ID_KEY_LENGTH];
@@ -376,6 +404,7 @@ int main(void)
     suite_add(suite, the_wait_for_a_removal_ends_when_a_seal_cuts_it_off);
     suite_add(suite, the_wait_for_a_removal_ends_after_five_seconds_without_progress);
     suite_add(suite, a_notice_waits_until_the_reader_can_account_for_it);
+    suite_add(suite, a_reader_awaits_the_successors_of_replaced_removals_for_five_seconds);
     suite_add(suite, an_unconfirmed_event_does_not_count_as_the_awaited_removal);
     suite_add(suite, stable_order_tells_the_end_of_a_round_before_it_leaves_out_events);
     return check_main(suite);
