@@ -444,6 +444,7 @@ struct read {
     struct accounted accounted; // with tells_gone: these need no report either (advanced by reads)
     struct position finished;   // with tells_gone: nor do these events, which the reader has had
     enum read_holes holes;
+    uint64_t holes_serial; // the store's: the newest serial when it last looked for such holes
     // CANONICAL, LAST, NEIGHBOR, without tells_gone: if not 0, the events of later removals are
     // read until the sweep takes them. So a short read can finish while trims keep replacing its
     // events.

@@ -88,7 +88,10 @@ static int doubt_holes(struct store *store, uint16_t actor, const struct version
     uint64_t first = version_vector_get(&newest_state(store)->skipped_firsts, actor);
     uint64_t last = version_vector_get(&newest_state(store)->skipped_lasts, actor);
     uint64_t removal = version_vector_get(removals, actor);
-    if (removal < first || holes.first >= last) {
+    // An earlier removal may have arrived as a hole, because a lost one had replaced it.
+    bool may_be_replaced =
+        removal > 0 && version_vector_get(&newest_state(store)->doubted, actor) > 0;
+    if ((removal < first && !may_be_replaced) || holes.first >= last) {
         return 0;
     }
     uint64_t end = holes.last < last ? holes.last : last;
@@ -124,6 +127,9 @@ int commit_add_hole(struct store *store, const struct append *append, struct don
         return ERR_MEMORY;
     }
     state->unexplained_serial = ++state->serial;
+    if (append->kind == APPEND_REPAIR) {
+        state->repaired_serial = state->serial;
+    }
     return 0;
 }
 

@@ -397,14 +397,21 @@ static bool misses_only_sealed(const struct gone *gone, const struct sealed_tail
 }
 
 // Sets `awaited`, or adds the holes to the report. ERR_MEMORY.
-static int search_holes_locked(struct search *search, const struct gone *gone,
-                               enum read_holes holes)
+static int search_holes_locked(struct search *search, const struct gone *gone, struct read *read)
 {
     const struct gone_state *state = &gone->state;
-    if (holes == HOLES_IGNORED || !meets_holes(search, state)) {
+    if (read->holes == HOLES_IGNORED && read->holes_serial != 0 &&
+        state->repaired_serial > read->holes_serial) {
+        read->holes = HOLES_AWAITED; // only a repair adds holes inside the bounds of a read
+    }
+    if (read->holes == HOLES_IGNORED) {
         return 0;
     }
-    if (holes == HOLES_AWAITED && !misses_only_sealed(gone, &search->tails, &state->needed)) {
+    read->holes_serial = state->serial;
+    if (!meets_holes(search, state)) {
+        return 0;
+    }
+    if (read->holes == HOLES_AWAITED && !misses_only_sealed(gone, &search->tails, &state->needed)) {
         return version_vector_copy(&search->report->awaited, &state->needed);
     }
     const struct position position = {.vector = state->unexplained};
@@ -619,14 +626,14 @@ static int note_checked_locked(struct search *search, const struct gone *gone)
 }
 
 // Memory comes first, because the sweep writes a settled record before it frees the pending one.
-static int search_all(struct search *search, struct store *store, enum read_holes holes)
+static int search_all(struct search *search, struct store *store, struct read *read)
 {
     struct gone *gone = store->gone;
     if (sealed_tails_find(store, &search->tails)) {
         return ERR_MEMORY;
     }
     pthread_rwlock_rdlock(&gone->lock);
-    int result = search_holes_locked(search, gone, holes);
+    int result = search_holes_locked(search, gone, read);
     bool waits = search->report->awaited.count > 0;
     if (result == 0 && !waits) {
         result = note_checked_locked(search, gone);
@@ -695,7 +702,7 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
         .report = report,
     };
     report_clear(report);
-    int result = search_all(&search, store, read->holes);
+    int result = search_all(&search, store, read);
     if (result == SEARCH_OVER) {
         result = report_all_the_rest(report, store->gone);
     }
@@ -785,16 +792,4 @@ bool store_port_misses_only_sealed(struct store_port *port, const struct version
     bool is_only_sealed = misses_only_sealed(gone, &port->tails, removals);
     pthread_rwlock_unlock(&gone->lock);
     return is_only_sealed;
-}
-
-uint64_t store_port_gone_before(struct store_port *port, uint64_t counter)
-{
-    struct gone *gone = port->store->gone;
-    pthread_rwlock_rdlock(&gone->lock);
-    struct accounted earlier = {.losses = gone->state.losses};
-    int err = version_vector_merge_up_to(&earlier.removals, &gone->state.ids, counter - 1);
-    uint64_t serial = err ? 0 : gone_accounted_serial(gone, &earlier);
-    pthread_rwlock_unlock(&gone->lock);
-    accounted_deinit(&earlier);
-    return serial;
 }

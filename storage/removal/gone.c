@@ -84,6 +84,7 @@ int gone_state_copy(struct gone_state *to, const struct gone_state *from)
     to->serial = from->serial;
     to->unexplained_serial = from->unexplained_serial;
     to->doubted_serial = from->doubted_serial;
+    to->repaired_serial = from->repaired_serial;
     to->losses = from->losses;
     bool has_failed = version_vector_copy(&to->ids, &from->ids) ||
                       version_vector_copy(&to->bound, &from->bound) ||

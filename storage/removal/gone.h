@@ -52,7 +52,8 @@ struct gone_state {
     // Includes the holes that such a removal may have made. `ids` includes that removal too.
     struct version_vector doubted;
     uint64_t doubted_serial;
-    // These two are not written to `meta`.
+    // The rest is not written to `meta`.
+    uint64_t repaired_serial; // of the last repair that brought unexplained holes
     // Each actor's last removal that will take effect once more, under the same id.
     struct version_vector postponed;
     uint32_t losses; // the digest of the ranges that were given up

@@ -94,3 +94,15 @@ bool store_port_may_lack_successors(struct store_port *port, const struct versio
     pthread_rwlock_unlock(&gone->lock);
     return may_lack;
 }
+
+uint64_t store_port_gone_before(struct store_port *port, uint64_t counter)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    struct accounted earlier = {.losses = gone->state.losses};
+    int err = version_vector_merge_up_to(&earlier.removals, &gone->state.ids, counter - 1);
+    uint64_t serial = err ? 0 : gone_accounted_serial(gone, &earlier);
+    pthread_rwlock_unlock(&gone->lock);
+    accounted_deinit(&earlier);
+    return serial;
+}

@@ -196,6 +196,7 @@ unit_tests += {
       'log_recovery',
       'many_removals',
       'mend',
+      'missing_removals',
       'rows',
       'stamp',
       'sweep',

@@ -7,93 +7,7 @@
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
-#include "tests/unit/storage/log_fixture.h"
-
-enum { ORIGIN = 1 };
-
-// The origin produces. The copy pulls from it, and holds no removal unless it pulls that too.
-struct pair {
-    struct log_fixture origin;
-    struct log_fixture copy;
-};
-
-static void setup(struct pair *pair)
-{
-    fixture_init(&pair->origin, 5);
-    fixture_init(&pair->copy, 6);
-    pair->copy.config.actor = 9;
-    fixture_open(&pair->origin);
-    fixture_open(&pair->copy);
-}
-
-static void teardown(struct pair *pair)
-{
-    fixture_close(&pair->origin);
-    fixture_close(&pair->copy);
-    fixture_deinit(&pair->origin);
-    fixture_deinit(&pair->copy);
-}
-
-static uint64_t head_of(const struct log_fixture *log)
-{
-    return version_vector_get(store_port_vector(log->port), ORIGIN);
-}
-
-static void produce_chunks(struct log_fixture *log, unsigned chunks)
-{
-    for (unsigned i = 0; i < chunks; i++) {
-        fixture_produce(log, 10);
-    }
-}
-
-static void remove_counters(struct log_fixture *log, uint64_t first, uint64_t last)
-{
-    struct removal removal = {.names = {.text = bytes_of_text("/**")}};
-    ck_assert_int_eq(position_add(&removal.position, ORIGIN, first, last), 0);
-    fixture_remove(log, &removal);
-    removal_deinit(&removal);
-}
-
-static void strand_init(struct read *read, uint64_t after, uint64_t upper)
-{
-    read_init(read, READ_STRAND);
-    read->position = (struct event_id){.counter = after, .actor = ORIGIN};
-    read->tells_hollow = true;
-    ck_assert_int_eq(version_vector_set(&read->upper, ORIGIN, upper), 0);
-}
-
-// Reads one step and appends it to the other log. Returns the result of the append.
-static int send_step(struct log_fixture *from, struct read *read, struct log_fixture *to)
-{
-    fixture_read(from, read);
-    ck_assert_int_eq(read->result, 0);
-    ck_assert_ptr_nonnull(read->block);
-    struct append append = {.kind = APPEND_CHUNKS,
-                            .bytes = block_bytes(read->block),
-                            .is_half = true,
-                            .removals = &read->removals};
-    int result = fixture_submit(to, &append);
-    block_unref(read->block);
-    read->block = NULL;
-    return result;
-}
-
-static int send_range(struct log_fixture *from, uint64_t after, uint64_t upper,
-                      struct log_fixture *to)
-{
-    struct read read;
-    strand_init(&read, after, upper);
-    int result = send_step(from, &read, to);
-    ck_assert_uint_eq(read.position.counter, upper);
-    read_deinit(&read);
-    return result;
-}
-
-static void pull(struct log_fixture *from, uint64_t upper, struct log_fixture *to)
-{
-    ck_assert_int_eq(send_range(from, head_of(to), upper, to), 0);
-    ck_assert_uint_eq(head_of(to), upper);
-}
+#include "tests/unit/storage/log_pair.h"
 
 // Compares the chunks as a peer would get them: "first-last:events" for each.
 static void expect_chunks(struct log_fixture *log, uint64_t upper, const char *expected)
@@ -281,126 +195,6 @@ START_TEST(the_ordinal_of_a_lost_range_at_the_head_survives_a_restart)
 }
 END_TEST
 
-static void skip_lost(struct log_fixture *log, struct done_range range)
-{
-    const struct hash128 hash = {{1}};
-    struct append lost = {.kind = APPEND_HOLLOW,
-                          .actor = range.actor,
-                          .first = range.first,
-                          .last = range.last,
-                          .bytes = bytes_of(hash.bytes, sizeof hash.bytes)};
-    ck_assert_int_eq(fixture_submit(log, &lost), 0);
-}
-
-// Returns the counter up to which a new read of the first 20 events is told "may be", or 0.
-static uint64_t find_doubted(struct log_fixture *log, struct accounted *accounted)
-{
-    struct read read;
-    read_init(&read, READ_CANONICAL);
-    read.tells_gone = true;
-    read.holes = HOLES_AWAITED;
-    read.gone_serial = store_port_accounted_serial(log->port, accounted);
-    read.began_serial = store_port_gone_serial(log->port);
-    ck_assert_int_eq(accounted_copy(&read.accounted, accounted), 0);
-    ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
-    fixture_read(log, &read);
-    ck_assert(read.result == 0 && read.gone.awaited.count == 0);
-    uint64_t doubted = version_vector_get(&read.gone.up_to, ORIGIN);
-    ck_assert_int_eq(accounted_copy(accounted, &read.accounted), 0);
-    read_deinit(&read);
-    return doubted;
-}
-
-static void expect_one_notice(struct log_fixture *log, uint64_t up_to)
-{
-    struct accounted accounted = {0};
-    ck_assert_uint_eq(find_doubted(log, &accounted), up_to);
-    ck_assert_uint_eq(find_doubted(log, &accounted), 0);
-    accounted_deinit(&accounted);
-}
-
-// Sends the origin's next ten events, as if the removal 15.2 had made their holes.
-static void send_with_other_removal(struct pair *pair)
-{
-    struct read read;
-    strand_init(&read, head_of(&pair->copy), head_of(&pair->copy) + 10);
-    fixture_read(&pair->origin, &read);
-    version_vector_clear(&read.removals);
-    ck_assert_int_eq(version_vector_set(&read.removals, 2, 15), 0);
-    struct append append = {
-        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.removals};
-    ck_assert_int_eq(fixture_submit(&pair->copy, &append), 0);
-    read_deinit(&read);
-}
-
-// The loop's index is 1 if the lost range arrives before the holes.
-START_TEST(holes_whose_removal_is_lost_are_told_once_also_after_a_restart)
-{
-    const struct done_range lost = {2, 1, 16};
-    struct pair pair;
-    struct read read;
-    setup(&pair);
-    produce_chunks(&pair.origin, 2);
-    remove_counters(&pair.origin, 3, 3);
-    if (_i == 1) {
-        skip_lost(&pair.copy, lost);
-    }
-    send_with_other_removal(&pair);
-    send_with_other_removal(&pair);
-    skip_lost(&pair.copy, lost);
-    expect_one_notice(&pair.copy, 10);
-    fixture_close(&pair.copy);
-    fixture_open(&pair.copy);
-    expect_one_notice(&pair.copy, 10);
-    strand_init(&read, 0, 20);
-    fixture_read(&pair.copy, &read);
-    ck_assert_uint_eq(version_vector_get(&read.removals, 2), 15); // the next node must doubt too
-    read_deinit(&read);
-    teardown(&pair);
-}
-END_TEST
-
-START_TEST(a_running_reader_is_told_of_further_holes_whose_removal_is_lost)
-{
-    struct pair pair;
-    struct accounted accounted = {0};
-    setup(&pair);
-    produce_chunks(&pair.origin, 2);
-    remove_counters(&pair.origin, 10, 11);
-    skip_lost(&pair.copy, (struct done_range){2, 1, 16});
-    send_with_other_removal(&pair);
-    uint64_t began;
-    ck_assert_int_eq(store_port_account_all(pair.copy.port, &accounted, &began), 0);
-    send_with_other_removal(&pair);
-    struct read read;
-    read_init(&read, READ_CANONICAL);
-    read.tells_gone = true;
-    read.gone_serial = read.began_serial = began;
-    read.accounted = accounted;
-    ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
-    fixture_read(&pair.copy, &read);
-    ck_assert_uint_eq(read.gone.flags, GONE_PARTLY | GONE_MAYBE);
-    ck_assert_uint_eq(version_vector_get(&read.gone.up_to, ORIGIN), 16);
-    read_deinit(&read);
-    teardown(&pair);
-}
-END_TEST
-
-START_TEST(a_lost_range_that_cannot_have_the_removal_of_a_hole_causes_no_doubt)
-{
-    struct pair pair;
-    setup(&pair);
-    produce_chunks(&pair.origin, 2);
-    remove_counters(&pair.origin, 13, 13);
-    skip_lost(&pair.copy, (struct done_range){2, 1, 9});  // ends before the hole
-    skip_lost(&pair.copy, (struct done_range){3, 1, 30}); // its actor has written no removal
-    send_with_other_removal(&pair);
-    send_with_other_removal(&pair);
-    ck_assert_uint_eq(pair.copy.store->gone->state.doubted.count, 0);
-    teardown(&pair);
-}
-END_TEST
-
 START_TEST(a_head_inside_an_empty_range_gets_the_rest_of_it)
 {
     struct pair pair;
@@ -582,37 +376,6 @@ END_TEST
 
 // --- Repairs -------------------------------------------------------------------------------------
 
-static void lose_chunk(struct log_fixture *log, uint64_t first)
-{
-    uint8_t key[EVENT_ID_KEY_LENGTH];
-    event_id_encode_key((struct event_id){.counter = first, .actor = ORIGIN}, key);
-    ck_assert_int_eq(disk_medium_remove(log->log_medium, LOG_CHUNKS, bytes_of(key, sizeof key)), 0);
-}
-
-static void read_chunk(struct log_fixture *log, uint64_t first, struct read *read)
-{
-    read_init(read, READ_CHUNK);
-    read->position = (struct event_id){.counter = first, .actor = ORIGIN};
-    ck_assert_int_eq(version_vector_set(&read->upper, ORIGIN, head_of(log)), 0);
-    fixture_read(log, read);
-    ck_assert_int_eq(read->result, 0);
-}
-
-// Releases the read. Without a read, the log gets no copy.
-static int repair(struct log_fixture *log, uint64_t first, struct read *read)
-{
-    struct append append = {.kind = APPEND_REPAIR, .actor = ORIGIN, .first = first};
-    if (read) {
-        append.bytes = block_bytes(read->block);
-        append.removals = &read->removals;
-    }
-    int result = fixture_submit(log, &append);
-    if (read) {
-        read_deinit(read);
-    }
-    return result;
-}
-
 START_TEST(a_repair_keeps_the_holes_of_both_sides)
 {
     struct pair pair;
@@ -771,9 +534,6 @@ static Suite *suite(void)
     suite_add(suite, a_rescued_branch_explains_no_hole);
     suite_add(suite, a_rescue_that_finds_no_branch_lets_the_events_explain_a_hole);
     suite_add(suite, the_ordinal_of_a_lost_range_at_the_head_survives_a_restart);
-    suite_add_loop(suite, holes_whose_removal_is_lost_are_told_once_also_after_a_restart, 0, 2);
-    suite_add(suite, a_running_reader_is_told_of_further_holes_whose_removal_is_lost);
-    suite_add(suite, a_lost_range_that_cannot_have_the_removal_of_a_hole_causes_no_doubt);
     suite_add(suite, a_head_inside_an_empty_range_gets_the_rest_of_it);
     suite_add(suite, duplicates_with_other_holes_are_not_forks);
     suite_add(suite, an_empty_range_is_cut_at_a_seal);

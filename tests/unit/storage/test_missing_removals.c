@@ -1,0 +1,171 @@
+// Readers do not pass holes silently if their removals are lost, or have not arrived.
+#include "proto/model/gone_notice.h"
+#include "storage/removal/gone.h"
+#include "tests/unit/storage/log_pair.h"
+
+// Returns the counter up to which a new read of the first 20 events is told "may be", or 0.
+static uint64_t find_doubted(struct log_fixture *log, struct accounted *accounted)
+{
+    struct read read;
+    read_init(&read, READ_CANONICAL);
+    read.tells_gone = true;
+    read.holes = HOLES_AWAITED;
+    read.gone_serial = store_port_accounted_serial(log->port, accounted);
+    read.began_serial = store_port_gone_serial(log->port);
+    ck_assert_int_eq(accounted_copy(&read.accounted, accounted), 0);
+    ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
+    fixture_read(log, &read);
+    ck_assert(read.result == 0 && read.gone.awaited.count == 0);
+    uint64_t doubted = version_vector_get(&read.gone.up_to, ORIGIN);
+    ck_assert_int_eq(accounted_copy(accounted, &read.accounted), 0);
+    read_deinit(&read);
+    return doubted;
+}
+
+static void expect_one_notice(struct log_fixture *log, uint64_t up_to)
+{
+    struct accounted accounted = {0};
+    ck_assert_uint_eq(find_doubted(log, &accounted), up_to);
+    ck_assert_uint_eq(find_doubted(log, &accounted), 0);
+    accounted_deinit(&accounted);
+}
+
+// Sends the origin's next ten events, as if the removal 15.2 had made their holes.
+static void send_with_other_removal(struct pair *pair)
+{
+    struct read read;
+    strand_init(&read, head_of(&pair->copy), head_of(&pair->copy) + 10);
+    fixture_read(&pair->origin, &read);
+    version_vector_clear(&read.removals);
+    ck_assert_int_eq(version_vector_set(&read.removals, 2, 15), 0);
+    struct append append = {
+        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.removals};
+    ck_assert_int_eq(fixture_submit(&pair->copy, &append), 0);
+    read_deinit(&read);
+}
+
+// The loop's index is 1 if the lost range arrives before the holes.
+START_TEST(holes_whose_removal_is_lost_are_told_once_also_after_a_restart)
+{
+    const struct done_range lost = {2, 1, 16};
+    struct pair pair;
+    struct read read;
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    remove_counters(&pair.origin, 3, 3);
+    if (_i == 1) {
+        skip_lost(&pair.copy, lost);
+    }
+    send_with_other_removal(&pair);
+    send_with_other_removal(&pair);
+    skip_lost(&pair.copy, lost);
+    expect_one_notice(&pair.copy, 10);
+    fixture_close(&pair.copy);
+    fixture_open(&pair.copy);
+    expect_one_notice(&pair.copy, 10);
+    strand_init(&read, 0, 20);
+    fixture_read(&pair.copy, &read);
+    ck_assert_uint_eq(version_vector_get(&read.removals, 2), 15); // the next node must doubt too
+    read_deinit(&read);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(a_running_reader_is_told_of_further_holes_whose_removal_is_lost)
+{
+    struct pair pair;
+    struct accounted accounted = {0};
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    remove_counters(&pair.origin, 10, 11);
+    skip_lost(&pair.copy, (struct done_range){2, 1, 16});
+    send_with_other_removal(&pair);
+    uint64_t began;
+    ck_assert_int_eq(store_port_account_all(pair.copy.port, &accounted, &began), 0);
+    send_with_other_removal(&pair);
+    struct read read;
+    read_init(&read, READ_CANONICAL);
+    read.tells_gone = true;
+    read.gone_serial = read.began_serial = began;
+    read.accounted = accounted;
+    ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
+    fixture_read(&pair.copy, &read);
+    ck_assert_uint_eq(read.gone.flags, GONE_PARTLY | GONE_MAYBE);
+    ck_assert_uint_eq(version_vector_get(&read.gone.up_to, ORIGIN), 16);
+    read_deinit(&read);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(holes_are_doubted_if_a_lost_removal_may_have_replaced_theirs)
+{
+    struct pair pair;
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    remove_counters(&pair.origin, 3, 3);
+    skip_lost(&pair.copy, (struct done_range){2, 1, 30});
+    // As if only 20.2 to 30.2 were lost, and 15.2 had arrived as a hole before.
+    struct gone_state *state = &pair.copy.store->gone->state;
+    ck_assert_int_eq(version_vector_set(&state->skipped_firsts, 2, 20), 0);
+    ck_assert_int_eq(version_vector_set(&state->doubted, 2, 15), 0);
+    ck_assert_int_eq(version_vector_set(&state->ids, 2, 25), 0);
+    send_with_other_removal(&pair);
+    ck_assert_uint_eq(version_vector_get(&state->doubted, ORIGIN), 10);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(a_read_that_has_waited_waits_again_at_the_holes_of_a_repair)
+{
+    struct pair pair;
+    struct read thin;
+    struct read read;
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    remove_counters(&pair.origin, 2, 3);
+    pull(&pair.origin, 20, &pair.copy);
+    read_init(&read, READ_CANONICAL);
+    read.tells_gone = true;
+    read.holes = HOLES_AWAITED;
+    ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
+    fixture_read(&pair.copy, &read);
+    ck_assert_uint_eq(version_vector_get(&read.gone.awaited, ORIGIN), 21);
+    pull(&pair.origin, 21, &pair.copy);
+    read.holes = HOLES_IGNORED;
+
+    remove_counters(&pair.origin, 15, 15);
+    read_chunk(&pair.origin, 11, &thin);
+    lose_chunk(&pair.copy, 11);
+    ck_assert_int_eq(repair(&pair.copy, 11, &thin), 0);
+    fixture_read(&pair.copy, &read);
+    ck_assert_uint_eq(version_vector_get(&read.gone.awaited, ORIGIN), 22);
+    read_deinit(&read);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(a_lost_range_that_cannot_have_the_removal_of_a_hole_causes_no_doubt)
+{
+    struct pair pair;
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    remove_counters(&pair.origin, 13, 13);
+    skip_lost(&pair.copy, (struct done_range){2, 1, 9});  // ends before the hole
+    skip_lost(&pair.copy, (struct done_range){3, 1, 30}); // its actor has written no removal
+    send_with_other_removal(&pair);
+    send_with_other_removal(&pair);
+    ck_assert_uint_eq(pair.copy.store->gone->state.doubted.count, 0);
+    teardown(&pair);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("missing_removals");
+    suite_add_loop(suite, holes_whose_removal_is_lost_are_told_once_also_after_a_restart, 0, 2);
+    suite_add(suite, a_running_reader_is_told_of_further_holes_whose_removal_is_lost);
+    suite_add(suite, holes_are_doubted_if_a_lost_removal_may_have_replaced_theirs);
+    suite_add(suite, a_read_that_has_waited_waits_again_at_the_holes_of_a_repair);
+    suite_add(suite, a_lost_range_that_cannot_have_the_removal_of_a_hole_causes_no_doubt);
+    return check_main(suite);
+}
