@@ -30,8 +30,34 @@ static bool is_accounted(const struct stream *stream, uint32_t removal)
     return removal < stream->place.accounted_capacity && stream->place.is_accounted[removal];
 }
 
+static uint64_t last_counter(const struct known_removal *known, uint16_t actor)
+{
+    struct version_vector bound = {0};
+    memory_must(removal_raise_bound(&known->removal, &bound));
+    uint64_t last = version_vector_get(&bound, actor);
+    version_vector_deinit(&bound);
+    return last;
+}
+
+// Whether the node had postponed a removal of this actor for its unconfirmed events. That removal
+// takes effect once more, so a cursor that accounted for it would pass those events silently.
+static bool has_postponed(const struct stream *stream, uint16_t actor, int64_t at_ns)
+{
+    const struct removal_book *book = &stream->world->removals;
+    struct event_id above = book->spared[stream->machine].above;
+    bool is_sparing = above.actor != 0 && book->spared[stream->machine].until_ns >= at_ns;
+    for (uint32_t i = 0; is_sparing && i < book->removals_count; i++) {
+        const struct known_removal *known = &book->removals[i];
+        if (known->id.actor == actor && known->held_ns[stream->machine] > 0 &&
+            last_counter(known, above.actor) > above.counter) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Accounts for the removals that the reader's node has got by this time.
-static void account_until(struct stream *stream, int64_t until_ns)
+static void account_until(struct stream *stream, int64_t until_ns, bool is_fresh)
 {
     const struct removal_book *book = &stream->world->removals;
     struct reader_place *place = &stream->place;
@@ -39,13 +65,15 @@ static void account_until(struct stream *stream, int64_t until_ns)
                                       book->removals_count, sizeof *place->is_accounted);
     for (uint32_t i = 0; i < book->removals_count; i++) {
         int64_t held_ns = book->removals[i].held_ns[stream->machine];
-        place->is_accounted[i] |= held_ns > 0 && held_ns <= until_ns;
+        place->is_accounted[i] |=
+            held_ns > 0 && held_ns <= until_ns &&
+            (is_fresh || !has_postponed(stream, book->removals[i].id.actor, until_ns));
     }
 }
 
 void notices_start_fresh(struct stream *stream)
 {
-    account_until(stream, stream->asked_ns - LEARNT_NS);
+    account_until(stream, stream->asked_ns - LEARNT_NS, true);
 }
 
 void notices_forget(struct stream *stream)
@@ -74,15 +102,6 @@ static bool reaches_reader(const struct stream *stream, const struct known_remov
     bool reaches = !version_vector_includes(&stream->place.passed, &bound);
     version_vector_deinit(&bound);
     return reaches;
-}
-
-static uint64_t last_counter(const struct known_removal *known, uint16_t actor)
-{
-    struct version_vector bound = {0};
-    memory_must(removal_raise_bound(&known->removal, &bound));
-    uint64_t last = version_vector_get(&bound, actor);
-    version_vector_deinit(&bound);
-    return last;
 }
 
 // A removal with sources names the earlier removals of its events. That spares a reader who has
@@ -408,7 +427,7 @@ static int64_t check_notice(const struct stream *stream, uint32_t named, uint32_
 void notices_check_mark(struct stream *stream, const struct gone_notice *notice)
 {
     uint32_t named = names_matching(&(struct filter_entry){.text = notice->names});
-    account_until(stream, check_notice(stream, named, notice->flags, notice->names));
+    account_until(stream, check_notice(stream, named, notice->flags, notice->names), false);
 }
 
 // The error has its flags only in words.
