@@ -33,7 +33,7 @@ static bool has_failed_alone(const struct group_consumer *consumer)
     int64_t wait_ns = (int64_t)consumer->ledger->definition.ack_wait_ms * 1000000;
     return consumer->is_attached && consumer->in_flight_max == 1 && consumer->held_count == 1 &&
            held->attachment == consumer->attachment && held->work_until_ns == 0 &&
-           !consumer->has_hung && !consumer->is_stopping &&
+           !consumer->has_hung && !consumer->is_stopping && !consumer->is_dismissed &&
            consumer->coordinator == consumer->client.machine &&
            held->at_ns > world->schedule.now.ns - wait_ns + 2 * LEDGER_GRACE_NS;
 }
@@ -69,7 +69,7 @@ static void forget(struct group_consumer *consumer)
         consumer->held_count = 0;
     }
     consumer->is_attached = consumer->is_stopping = consumer->has_named_read = false;
-    consumer->has_hung = consumer->is_dying = false;
+    consumer->has_hung = consumer->is_dying = consumer->is_dismissed = false;
     consumer->attach = 0;
     consumer->coordinator = COORDINATOR_UNKNOWN;
 }
@@ -315,6 +315,7 @@ static void take_refusal(struct group_consumer *consumer, const struct reply *re
         take_hint(consumer, reply->error.text);
     }
     consumer->creates |= code == WIRE_NOT_FOUND;
+    consumer->is_dismissed = code == WIRE_GONE;
     if (code == WIRE_INVALID_ARGUMENT || code == WIRE_INVALID_GLOB || code == WIRE_UNSUPPORTED ||
         (code == WIRE_INTERNAL && !world->options.disk_faults) || code == WIRE_NOT_IN_FLIGHT) {
         world_violation(world, "groups", "consumer %u of %s is refused: %.*s", consumer->index,
