@@ -79,6 +79,13 @@ static void starting_end(struct replica *replica)
     promises_clock_raised(replica); // none was made before
 }
 
+// The log must have reached this counter first. A mere request to raise its clock can still wait
+// after other actions when the first produce arrives.
+static uint64_t lowest_clock(const struct starting_state *state)
+{
+    return state->forgotten > state->promised ? state->forgotten : state->promised;
+}
+
 // Goes on when this disk has all that others hold of its strand, or when nobody is there to ask.
 static void starting_go_on(struct replica *replica)
 {
@@ -93,9 +100,9 @@ static void starting_go_on(struct replica *replica)
     if (joining_is_anew(replica)) {
         state->forgotten = anew_clock(replica); // it may have crashed before its jump
     }
-    if (state->forgotten > replica->clock) {
+    if (lowest_clock(state) > replica->clock) {
         state->phase = STARTING_JUMPING;
-        push(replica, REPLICA_JUMP)->counter = state->forgotten;
+        push(replica, REPLICA_JUMP)->counter = lowest_clock(state);
         return;
     }
     starting_end(replica);
@@ -104,7 +111,7 @@ static void starting_go_on(struct replica *replica)
 void starting_raised(struct replica *replica)
 {
     if (replica->starting.phase == STARTING_JUMPING &&
-        replica->clock >= replica->starting.forgotten) {
+        replica->clock >= lowest_clock(&replica->starting)) {
         starting_end(replica);
     }
 }
@@ -229,6 +236,7 @@ void starting_answer(struct replica *replica, struct link *link, const struct as
         state->since = replica->now; // the others may take as long as ever
     }
     state->has_answer = true;
+    state->promised = answer->promised > state->promised ? answer->promised : state->promised;
     uint64_t held = version_vector_get(&replica->held, replica->actor);
     struct hash128 hash = head_hash(replica, replica->actor);
     if (answer->counter == held && held > 0 && !hash128_equal(&answer->hash, &hash)) {

@@ -45,6 +45,7 @@ struct starting_state {
     bool lacks_answers; // start_wait ended before all members had answered
     uint64_t unheard;   // above all that this node can have issued until now; 0: nothing
     uint64_t forgotten; // up to here others may have issued what a restored cluster has forgotten
+    uint64_t promised;  // the highest promise of this node that a member remembers
     struct instant since;
 };
 

@@ -384,7 +384,8 @@ static void act_on_link(struct network *network, int node, const struct replica_
 static void act_on_self(struct network *network, int node, const struct replica_action *action)
 {
     struct network_node *self = &network->nodes[node];
-    if (action->kind == REPLICA_RAISE_CLOCK || action->kind == REPLICA_JUMP) {
+    bool is_raise = action->kind == REPLICA_RAISE_CLOCK || action->kind == REPLICA_JUMP;
+    if (is_raise && !self->defers_raises) {
         assert(action->kind == REPLICA_JUMP || action->counter <= self->clock + COUNTER_JUMP_MAX);
         self->clock = action->counter > self->clock ? action->counter : self->clock;
         struct replica_event event = {.kind = REPLICA_RAISED, .raised = action->counter};

@@ -60,6 +60,7 @@ struct network_node {
     uint32_t unread;        // abilities that it lacks
     uint32_t further;       // abilities beyond PEER_ABILITIES
     bool bootstrap;
+    bool defers_raises;       // its clock stays until the test raises it
     bool has_produce;         // of a client's, on its way to the log when it is to become another
     uint16_t reissued;        // the actor whose branch it issued again
     uint64_t reissued_above;  // this counter

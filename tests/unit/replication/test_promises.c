@@ -76,6 +76,26 @@ START_TEST(a_reader_in_stable_order_makes_it_fast)
 }
 END_TEST
 
+START_TEST(a_node_accepts_no_event_until_its_clock_is_past_a_forgotten_promise)
+{
+    struct network *network = running(3, 2000);
+    const struct network_node before = network->nodes[1];
+    struct replica_event raised = {.kind = REPLICA_RAISED, .raised = before.clock + 50};
+    network->nodes[1].clock = raised.raised;
+    network_step(network, 1, &raised);
+    network_run(network, 2000);
+    network_stop(network, 1);
+    network->nodes[1].clock = before.clock;
+    network->nodes[1].defers_raises = true;
+    network_start(network, 1);
+    network_run(network, 10000);
+    ck_assert(!may_produce(network, 1));
+    network_step(network, 1, &raised);
+    ck_assert(may_produce(network, 1));
+    network_free(network);
+}
+END_TEST
+
 START_TEST(an_idle_cluster_promises_nothing_new)
 {
     struct network *network = running(3, 10000);
@@ -296,6 +316,7 @@ int main(void)
     Suite *suite = suite_create("promises");
     suite_add(suite, the_frontier_reaches_the_last_event_of_an_idle_cluster);
     suite_add(suite, a_reader_in_stable_order_makes_it_fast);
+    suite_add(suite, a_node_accepts_no_event_until_its_clock_is_past_a_forgotten_promise);
     suite_add(suite, an_idle_cluster_promises_nothing_new);
     suite_add(suite, nothing_comes_at_or_below_the_frontier);
     suite_add(suite, it_waits_for_a_member_that_is_away_and_says_so);
