@@ -445,6 +445,7 @@ struct read {
     struct position finished;   // with tells_gone: nor do these events, which the reader has had
     enum read_holes holes;
     uint64_t holes_serial; // the store's: the newest serial when it last looked for such holes
+    enum read_holes holes_before; // the store's: the value of `holes` then
     // CANONICAL, LAST, NEIGHBOR, without tells_gone: if not 0, the events of later removals are
     // read until the sweep takes them. So a short read can finish while trims keep replacing its
     // events.

@@ -400,14 +400,14 @@ static bool misses_only_sealed(const struct gone *gone, const struct sealed_tail
 static int search_holes_locked(struct search *search, const struct gone *gone, struct read *read)
 {
     const struct gone_state *state = &gone->state;
-    if (read->holes == HOLES_IGNORED && read->holes_serial != 0 &&
-        state->repaired_serial > read->holes_serial) {
-        read->holes = HOLES_AWAITED; // only a repair adds holes inside the bounds of a read
+    if (read->holes == HOLES_IGNORED && state->repaired_serial > read->holes_serial) {
+        read->holes = read->holes_before; // only a repair adds holes inside the bounds of a read
     }
     if (read->holes == HOLES_IGNORED) {
         return 0;
     }
     read->holes_serial = state->serial;
+    read->holes_before = read->holes;
     if (!meets_holes(search, state)) {
         return 0;
     }

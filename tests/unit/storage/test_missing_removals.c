@@ -115,8 +115,9 @@ START_TEST(holes_are_doubted_if_a_lost_removal_may_have_replaced_theirs)
 }
 END_TEST
 
-START_TEST(a_read_that_has_waited_waits_again_at_the_holes_of_a_repair)
+START_TEST(a_read_awaits_or_reports_the_holes_of_a_later_repair_too)
 {
+    bool awaits = _i == 0;
     struct pair pair;
     struct read thin;
     struct read read;
@@ -126,10 +127,10 @@ START_TEST(a_read_that_has_waited_waits_again_at_the_holes_of_a_repair)
     pull(&pair.origin, 20, &pair.copy);
     read_init(&read, READ_CANONICAL);
     read.tells_gone = true;
-    read.holes = HOLES_AWAITED;
+    read.holes = awaits ? HOLES_AWAITED : HOLES_REPORTED;
     ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
     fixture_read(&pair.copy, &read);
-    ck_assert_uint_eq(version_vector_get(&read.gone.awaited, ORIGIN), 21);
+    ck_assert_uint_eq(version_vector_get(&read.gone.awaited, ORIGIN), awaits ? 21 : 0);
     pull(&pair.origin, 21, &pair.copy);
     read.holes = HOLES_IGNORED;
 
@@ -138,7 +139,8 @@ START_TEST(a_read_that_has_waited_waits_again_at_the_holes_of_a_repair)
     lose_chunk(&pair.copy, 11);
     ck_assert_int_eq(repair(&pair.copy, 11, &thin), 0);
     fixture_read(&pair.copy, &read);
-    ck_assert_uint_eq(version_vector_get(&read.gone.awaited, ORIGIN), 22);
+    ck_assert_uint_eq(version_vector_get(&read.gone.awaited, ORIGIN), awaits ? 22 : 0);
+    ck_assert_uint_eq(version_vector_get(&read.gone.up_to, ORIGIN), awaits ? 0 : 20);
     read_deinit(&read);
     teardown(&pair);
 }
@@ -165,7 +167,7 @@ int main(void)
     suite_add_loop(suite, holes_whose_removal_is_lost_are_told_once_also_after_a_restart, 0, 2);
     suite_add(suite, a_running_reader_is_told_of_further_holes_whose_removal_is_lost);
     suite_add(suite, holes_are_doubted_if_a_lost_removal_may_have_replaced_theirs);
-    suite_add(suite, a_read_that_has_waited_waits_again_at_the_holes_of_a_repair);
+    suite_add_loop(suite, a_read_awaits_or_reports_the_holes_of_a_later_repair_too, 0, 2);
     suite_add(suite, a_lost_range_that_cannot_have_the_removal_of_a_hole_causes_no_doubt);
     return check_main(suite);
 }
