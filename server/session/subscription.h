@@ -49,6 +49,7 @@ struct subscription {
     uint64_t holes_lag;              // behind them, at the last look
     struct instant holes_until;      // the wait ends then, unless the lag shrinks
     struct instant successors_until; // no further wait begins after this; 0 in the first wait
+    uint64_t successors_lag;         // at the start of that first wait
 
     // what is wanted
     struct shared_filter *filter;

@@ -117,6 +117,12 @@ bool subscription_await_removals(struct subscription *subscription)
         return true;
     }
     read_park(&subscription->read);
+    if (find_lag(subscription) < subscription->successors_lag / 2) {
+        subscription->successors_until = (struct instant){0}; // the node is gaining on them
+    }
+    if (subscription->successors_until.ns == 0) {
+        subscription->successors_lag = find_lag(subscription);
+    }
     subscription->holes_lag = UINT64_MAX;
     begin_waiting(subscription);
     subscription_return_place(subscription);

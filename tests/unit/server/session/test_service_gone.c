@@ -304,7 +304,7 @@ START_TEST(a_notice_waits_until_the_reader_can_account_for_it)
 END_TEST
 
 // Actor 2 sends the awaited removal as a hole, and names a later one.
-static void replace_awaited_removal(void)
+static void replace_awaited_removal(uint64_t lag)
 {
     struct gone_state *state = &fixture.log.store->gone->state;
     uint64_t awaited = version_vector_get(&state->needed, 2);
@@ -312,7 +312,7 @@ static void replace_awaited_removal(void)
     ck_assert_int_eq(version_vector_set(&state->needed, 2, COUNTER_MAX), 0);
     fixture_replicate(&fixture.log, 0, 7);
     uint64_t held = version_vector_get(&fixture.log.store->published.vector, 2);
-    ck_assert_int_eq(version_vector_set(&state->needed, 2, held + 1), 0);
+    ck_assert_int_eq(version_vector_set(&state->needed, 2, held + lag), 0);
     client_run(&client);
 }
 
@@ -320,10 +320,10 @@ START_TEST(a_reader_awaits_the_successors_of_replaced_removals_for_five_seconds)
 {
     begin(0);
     const struct stream *stream = wait_at_holes(2, PATTERNS[UNTOUCHED]);
-    for (int i = 0; i < 4; i++) {
+    for (int i = 0; i < 6; i++) {
         ck_assert_uint_eq(stream->error, 0);
         node_pass_ms(&fixture, 2000);
-        replace_awaited_removal();
+        replace_awaited_removal(i == 0 ? 7 : 1); // the time begins anew when the lag halves
         ck_assert_uint_eq(stream->count, 0);
     }
     ck_assert_uint_eq(stream->error, WIRE_BUSY);
