@@ -100,6 +100,8 @@ static void starting_go_on(struct replica *replica)
     if (joining_is_anew(replica)) {
         state->forgotten = anew_clock(replica); // it may have crashed before its jump
     }
+    uint64_t heard = promises_heard(replica, replica->actor); // perhaps without an answer
+    state->promised = heard > state->promised ? heard : state->promised;
     if (lowest_clock(state) > replica->clock) {
         state->phase = STARTING_JUMPING;
         push(replica, REPLICA_JUMP)->counter = lowest_clock(state);
