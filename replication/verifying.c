@@ -123,7 +123,7 @@ void verifying_forgive(struct replica *replica, const struct replica_command *co
     if (command->actor == 0) {
         push_answer(replica, command->token, ERR_INVALID, "expected the ACTOR to forgive");
     } else if (!joining_is_member(replica) &&
-               strand_limit(replica, command->actor, LIMIT_COUNTER) == 0) {
+               strand_limit_of(replica, command->actor, LIMIT_COUNTER)) {
         // It refuses the links that could bring a member's FORGIVEN, and cannot issue that itself.
         counters_forgive(replica, command->actor);
         push_answer(replica, command->token, 0,

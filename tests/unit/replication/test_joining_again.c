@@ -70,6 +70,7 @@ START_TEST(newcomer_can_forgive_the_jump_of_a_restored_member)
     struct replica_event forgive = {.kind = REPLICA_COMMAND,
                                     .command = {.token = 1, .kind = COMMAND_FORGIVE, .actor = 1}};
     network_step(network, NEWCOMER, &forgive);
+    network_step(network, NEWCOMER, &forgive); // a repeat succeeds too
     ck_assert(network_run_until(network, has_joined, JOIN_MS));
     ck_assert(network->nodes[NEWCOMER].has_answer && network->nodes[NEWCOMER].answer == 0);
     network_free(network);
