@@ -1,6 +1,7 @@
 // A newcomer whose actor goes to another node before its admission is an event, and copies
 // that ask for a new actor.
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "replication/replica_state.h"
@@ -77,6 +78,40 @@ START_TEST(newcomer_can_forgive_the_jump_of_a_restored_member)
 }
 END_TEST
 
+START_TEST(rescue_gives_no_frontier_to_a_node_that_never_finished_joining)
+{
+    struct network *network = network_new(2, test_seed(), false);
+    struct network_node *newcomer = &network->nodes[NEWCOMER];
+    network->nodes[MEMBER].bootstrap = true;
+    network_start_all(network);
+    run_until_next_actor(network);
+    struct network_record *record = newcomer->records;
+    while (memcmp(record->key, "joining", strlen("joining")) != 0) {
+        ck_assert(++record < newcomer->records + newcomer->records_count);
+    }
+    struct network_record joining = *record;
+    joining.value = malloc(joining.value_length);
+    ck_assert_ptr_nonnull(joining.value);
+    memcpy(joining.value, record->value, joining.value_length);
+    network_run(network, JOIN_MS);
+
+    // The disk goes back to before the node knew all members.
+    restart_as_copy(network, NEWCOMER);
+    network_stop(network, MEMBER);
+    network_stop(network, NEWCOMER);
+    newcomer->records[newcomer->records_count++] = joining;
+    network_start(network, NEWCOMER);
+    ck_assert(joining_is_settling(newcomer->replica));
+    rescue(network, NEWCOMER);
+    network_run(network, 1000);
+    for (uint16_t actor = 1; actor <= 2; actor++) {
+        promises_restore(newcomer->replica, &(struct promise){.actor = actor, .counter = 9});
+    }
+    ck_assert_uint_eq(replica_frontier(newcomer->replica), 0);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(two_copies_are_rescued_together)
 {
     struct network *network = network_new(3, test_seed(), true);
@@ -139,6 +174,7 @@ int main(void)
 {
     Suite *suite = suite_create("replication/joining_again");
     suite_add(suite, newcomer_can_forgive_the_jump_of_a_restored_member);
+    suite_add(suite, rescue_gives_no_frontier_to_a_node_that_never_finished_joining);
     suite_add(suite, two_copies_are_rescued_together);
     suite_add(suite, copy_is_rescued_while_a_newcomer_waits_for_its_consent);
     suite_add(suite, newcomer_asks_for_another_actor_each_time_it_loses_one);
