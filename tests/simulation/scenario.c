@@ -449,6 +449,13 @@ static void fork_back(struct scenario *scenario)
     next_step(scenario, fork_alone, 10);
 }
 
+// Such a snapshot would fork the series too. That is VOTER_REVERTED, which reverts.c judges.
+static bool is_only_voter(const struct machine *machine)
+{
+    const struct voters *voters = &machine->service->cluster->replica->series.term.voters;
+    return voters->count == 1 && voters_find(voters, machine->identity.actor);
+}
+
 static void fork_begin(struct scenario *scenario)
 {
     struct world *world = scenario->world;
@@ -456,7 +463,7 @@ static void fork_begin(struct scenario *scenario)
         return; // too late for all that follows
     }
     // An admission that only the others' branch holds is one that the owner never comes to know.
-    if (!choose_two(scenario) || has_newcomer(world)) {
+    if (!choose_two(scenario) || has_newcomer(world) || is_only_voter(scenario->victim)) {
         next_step(scenario, fork_begin, 300);
         return;
     }
