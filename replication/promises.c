@@ -200,7 +200,7 @@ static bool is_in_table(const struct replica *replica)
 {
     const struct member *self = membership_of_actor(&replica->members, replica->actor);
     // A newcomer's rescue ends its settling, perhaps before it has those admissions.
-    bool is_new = !joining_is_member(replica) && !replica_has_caught_up(replica);
+    bool is_new = !joining_is_member(replica) && replica->joining.catch_up.is_pending;
     return replica->actor != 0 && !is_new && !joining_is_settling(replica) && self &&
            uuid_equal(&self->node, &replica->config.node) && joining_knows_members(replica);
 }
