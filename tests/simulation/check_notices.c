@@ -39,16 +39,17 @@ static uint64_t last_counter(const struct known_removal *known, uint16_t actor)
     return last;
 }
 
-// Whether the node had postponed a removal of this actor for its unconfirmed events. That removal
-// takes effect once more, so a cursor that accounted for it would pass those events silently.
-static bool has_postponed(const struct stream *stream, uint16_t actor, int64_t at_ns)
+// Whether the node had postponed this removal, or an earlier one of its actor. A postponed removal
+// takes effect once more, so a cursor that accounted for it would pass events silently.
+static bool has_postponed(const struct stream *stream, struct event_id id, int64_t at_ns)
 {
     const struct removal_book *book = &stream->world->removals;
     struct event_id above = book->spared[stream->machine].above;
     bool is_sparing = above.actor != 0 && book->spared[stream->machine].until_ns >= at_ns;
     for (uint32_t i = 0; is_sparing && i < book->removals_count; i++) {
         const struct known_removal *known = &book->removals[i];
-        if (known->id.actor == actor && known->held_ns[stream->machine] > 0 &&
+        if (known->id.actor == id.actor && known->id.counter <= id.counter &&
+            known->held_ns[stream->machine] > 0 &&
             last_counter(known, above.actor) > above.counter) {
             return true;
         }
@@ -67,7 +68,7 @@ static void account_until(struct stream *stream, int64_t until_ns, bool is_fresh
         int64_t held_ns = book->removals[i].held_ns[stream->machine];
         place->is_accounted[i] |=
             held_ns > 0 && held_ns <= until_ns &&
-            (is_fresh || !has_postponed(stream, book->removals[i].id.actor, until_ns));
+            (is_fresh || !has_postponed(stream, book->removals[i].id, until_ns));
     }
 }
 
