@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "tests/unit/check_main.h"
-#include "tests/unit/replication/replica_network.h"
+#include "tests/unit/replication/running_network.h"
 
 static bool has_alarm(const struct network *network, int node, const char *code)
 {
@@ -16,15 +16,6 @@ static bool has_alarm(const struct network *network, int node, const char *code)
         }
     }
     return false;
-}
-
-static struct network *network_of(int count)
-{
-    struct network *network = network_new(count, test_seed(), true);
-    network_start_all(network);
-    ck_assert(network_run_until(network, all_produce, 20000));
-    ck_assert(network_run_until(network, network_is_level, 20000));
-    return network;
 }
 
 START_TEST(first_start_of_all_compares_and_produces)

@@ -1,16 +1,7 @@
 // `weir cluster verify` asks every member, and reports those that do not answer.
 
 #include "tests/unit/check_main.h"
-#include "tests/unit/replication/replica_network.h"
-
-static struct network *network_of(int count)
-{
-    struct network *network = network_new(count, test_seed(), true);
-    network_start_all(network);
-    ck_assert(network_run_until(network, all_produce, 20000));
-    ck_assert(network_run_until(network, network_is_level, 20000));
-    return network;
-}
+#include "tests/unit/replication/running_network.h"
 
 static void verify(struct network *network, int node)
 {
