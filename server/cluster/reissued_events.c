@@ -113,8 +113,8 @@ static int append_removal(struct reissue *reissue, const struct event *event, st
     if (err == ERR_MEMORY) {
         return err;
     }
-    if (err) { // Newer members may be able to read it, but the ids of a branch cannot be cut from
-               // it.
+    // A newer member may understand the removal. A branch's removal would need its ids cut first.
+    if (err) {
         return reissue->is_shared ? event_append_plain(&reissue->events, event->name, event->data)
                                   : 0;
     }

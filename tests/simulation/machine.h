@@ -179,6 +179,6 @@ void machine_free_disk(struct machine *machine);
 // Returns how often any machine has lost its disk so far.
 uint32_t machines_lost_disks(const struct world *world);
 
-// Returns when the newest handshake began whose connection was cut without this dialer's knowing,
-// or 0 if there is none.
+// Returns the start time of the machine's newest handshake on a silently cut connection.
+// Returns 0 if the machine has no such handshake.
 int64_t sockets_cut_handshake_ns(struct machine *machine);
