@@ -7,6 +7,7 @@
 #include "proto/base/limits.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
+#include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -23,6 +24,7 @@ struct order {
     unsigned machine;
     uint64_t first; // LOST
     uint64_t last;
+    struct uuid node;      // RETIRE: the node whose disk was lost, or zero
     bool is_forced;        // RETIRE
     bool is_force_advised; // by an answer
 };
@@ -201,6 +203,18 @@ static bool needs_force(const struct admin *admin, const struct order *order)
             has_other_gone(admin, order->actor));
 }
 
+// A newcomer may lose its actor to another node before it becomes a member. The operator sees that
+// in the status of the asked machine, and does not retire the other node.
+static bool names_other_node(const struct machine *asked, const struct order *order)
+{
+    if (!asked->is_up || uuid_is_zero(&order->node)) {
+        return false;
+    }
+    const struct member *member =
+        membership_of_actor(&asked->service->cluster->replica->members, order->actor);
+    return member && !uuid_equal(&member->node, &order->node);
+}
+
 static void on_next(struct happening *happening)
 {
     struct admin *admin = container_of(happening, struct admin, next);
@@ -216,6 +230,10 @@ static void on_next(struct happening *happening)
     const struct order *order = &admin->orders[0];
     unsigned machine = whom(admin, order);
     schedule_set(&world->schedule, happening, world_after_ms(world, PAUSE_MS));
+    if (names_other_node(world->machines[machine], order)) {
+        take_first(admin, true);
+        return;
+    }
     if (machine_accept(world->machines[machine], &admin->endpoint)) {
         struct buffer out = {0};
         struct request request = {.kind = REQUEST_HELLO, .id = 1};
@@ -269,6 +287,12 @@ void admin_order(struct admin *admin, enum cluster_request_kind which, uint16_t 
                  unsigned machine)
 {
     put(admin, (struct order){.which = which, .actor = actor, .machine = machine});
+}
+
+void admin_retire_lost_node(struct admin *admin, uint16_t actor, struct uuid node)
+{
+    put(admin, (struct order){
+                   .which = CLUSTER_RETIRE, .actor = actor, .machine = UINT32_MAX, .node = node});
 }
 
 void admin_give_up_tails(struct admin *admin, const struct machine *machine, uint16_t except)

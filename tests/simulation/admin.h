@@ -21,6 +21,9 @@ void admin_order_forced(struct admin *admin, uint16_t actor, unsigned machine);
 void admin_order(struct admin *admin, enum cluster_request_kind which, uint16_t actor,
                  unsigned machine);
 
+// Retires the actor of a node whose disk is lost, unless the cluster has given it to another node.
+void admin_retire_lost_node(struct admin *admin, uint16_t actor, struct uuid node);
+
 // Retires the actors again whose retirement was only on a disk that is lost, as the alarm `fenced`
 // asks.
 void admin_repeat_lost_retirements(struct admin *admin);

@@ -180,12 +180,13 @@ void faults_wipe(struct machine *machine)
 {
     struct world *world = machine->world;
     uint16_t actor = machine->identity.actor;
+    struct uuid node = machine->identity.node;
     machine_crash(machine, true);
     world_trace(world, "wiped", machine->index, actor, 0);
     machine_wipe(machine);
     schedule_set(&world->schedule, &machine->start, world_after(world, down_ns(world)));
     if (actor != 0) {
-        admin_order(world->admin, CLUSTER_RETIRE, actor, UINT32_MAX);
+        admin_retire_lost_node(world->admin, actor, node);
         admin_repeat_lost_retirements(world->admin);
     }
 }
