@@ -308,6 +308,17 @@ static void take_back_in_order(struct redelivery *failed)
     }
 }
 
+// The check is repeated later, memory permitting (group_recheck.c).
+static void note_failed_check(struct hosting *hosting, struct done_range range)
+{
+    hosting->failed_checks++;
+    if (position_spans_count(&hosting->failed_ranges) == 0) {
+        hosting->failed_retry_at =
+            instant_add(hosting->groups->service->now, duration_ms(HOST_RETRY_MS));
+    }
+    (void)!position_add(&hosting->failed_ranges, range.actor, range.first, range.last);
+}
+
 // Counts the events of the run that its finished read did not find as done.
 static void pass_missing(struct redelivery *redelivery)
 {
@@ -347,7 +358,7 @@ static void redelivered(struct redelivery *redelivery)
         if (has_read_whole_run(redelivery)) {
             pass_missing(redelivery);
         } else {
-            hosting->failed_checks++;
+            note_failed_check(hosting, range_of(&redelivery->run));
         }
         return;
     }
@@ -504,11 +515,11 @@ void deliver_check(struct hosting *hosting, const struct group_run *run)
 {
     struct redelivery *check = redelivery_new(hosting, &(struct group_action){.run = *run});
     if (!check) {
-        hosting->failed_checks++;
+        note_failed_check(hosting, range_of(run));
         return;
     }
     if (prepare(check)) {
-        hosting->failed_checks++;
+        note_failed_check(hosting, range_of(run));
         redelivery_free(check);
         return;
     }

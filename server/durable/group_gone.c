@@ -99,6 +99,17 @@ static void end_search(struct hosting *hosting, const struct gone_check *check)
     host_mark(hosting);
 }
 
+// The open events end whether or not their removal was found, so a failed search must not be
+// silent.
+static void tell_maybe_gone(struct hosting *hosting, const struct version_vector *up_to)
+{
+    struct kept_notice kept = {0};
+    if (kept_notice_make(&kept, bytes_of_text("**"), up_to, GONE_PARTLY | GONE_MAYBE) == 0) {
+        host_tell_gone(hosting, &kept.notice);
+    }
+    kept_notice_deinit(&kept);
+}
+
 void groups_gone_check_read(struct read *read)
 {
     struct gone_check *check = container_of(read, struct gone_check, read);
@@ -109,6 +120,8 @@ void groups_gone_check_read(struct read *read)
         hosting->durable && event_id_compare(check->generation, hosting->generation) == 0;
     if (is_current && check->is_for_leases) {
         end_search(hosting, check);
+    } else if (is_current && read->result < 0) {
+        tell_maybe_gone(hosting, &read->upper);
     } else if (is_current && report->names.length > 0 &&
                kept_notice_make(&kept, buffer_bytes(&report->names), &report->up_to,
                                 report->flags) == 0) {
@@ -136,6 +149,9 @@ static bool check_launch(struct hosting *hosting, const struct position *done, u
     check->read.tells_gone = true;
     check->read.is_gone_check = true;
     check->read.gone_serial = serial;
+    // The reader has dealt with the holes that it passed, but a repair may have added others since.
+    check->read.holes_serial = serial;
+    check->read.holes_before = HOLES_REPORTED;
     if (version_vector_copy(&check->read.lower, &done->vector) ||
         position_merge(&check->read.finished, done) ||
         version_vector_copy(&check->read.upper, reader_reach(hosting))) {
@@ -195,7 +211,9 @@ static void check_open_events(struct hosting *hosting)
     if (store_port_may_be_gone(port, hosting->filter, &done.vector, reader_reach(hosting),
                                &serial)) {
         reader_distrust_held(hosting);
-        (void)check_launch(hosting, &done, hosting->gone_serial, false);
+        if (!check_launch(hosting, &done, hosting->gone_serial, false)) {
+            tell_maybe_gone(hosting, reader_reach(hosting));
+        }
         recheck_note_removals(hosting, hosting->gone_serial);
     }
     // The store may be ahead of the port, but the reader's next block is checked only up to here.

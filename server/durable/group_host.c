@@ -507,6 +507,9 @@ void host_arm(struct hosting *hosting, struct instant jobs_due)
     if (hosting->recheck.is_put_off) {
         due = instant_earlier(due, hosting->recheck.next);
     }
+    if (position_spans_count(&hosting->failed_ranges) > 0) {
+        due = instant_earlier(due, hosting->failed_retry_at);
+    }
     if (hosting->idle_since.ns != INSTANT_NEVER.ns) {
         bool is_overdue = instant_reached(idle_until(hosting), service->now); // a write is missing
         due =

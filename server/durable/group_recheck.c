@@ -87,6 +87,33 @@ static void check_next_run(struct hosting *hosting, struct done_range *range)
     range->first = run->first + run->count;
 }
 
+bool recheck_leases_in(struct hosting *hosting, struct done_range range)
+{
+    struct group_action found;
+    while (range.first <= range.last && group_find_open(hosting->group, range, &found)) {
+        const struct recipient *recipient = host_recipient(hosting, found.consumer);
+        if (recipient && recipient->is_holder) {
+            deliver_check(hosting, &found.run);
+        }
+        range.first = found.run.first + found.run.count;
+    }
+    return false;
+}
+
+static void repeat_failed_checks(struct hosting *hosting, struct instant now)
+{
+    struct position failed = hosting->failed_ranges;
+    if (position_spans_count(&failed) == 0 || !instant_reached(hosting->failed_retry_at, now)) {
+        return;
+    }
+    hosting->failed_ranges = (struct position){0};
+    for (uint32_t i = 0; i < position_spans_count(&failed); i++) {
+        (void)recheck_leases_in(hosting, position_span(&failed, i));
+        add_doubt(hosting, position_span(&failed, i));
+    }
+    position_deinit(&failed);
+}
+
 static void end_round(struct recheck *recheck, struct instant now)
 {
     int64_t pause_ms = PAUSE_MS_MIN + (now.ns - recheck->began.ns) / 1000000 * PAUSE_FACTOR;
@@ -100,6 +127,7 @@ void recheck_turn(struct hosting *hosting)
     struct recheck *recheck = &hosting->recheck;
     struct instant now = hosting->groups->service->now;
     recheck->is_put_off = false;
+    repeat_failed_checks(hosting, now);
     if (position_spans_count(&recheck->round) == 0) {
         if (position_spans_count(&recheck->doubted) == 0) {
             return;
@@ -125,6 +153,7 @@ void recheck_turn(struct hosting *hosting)
 
 void recheck_close(struct hosting *hosting)
 {
+    position_deinit(&hosting->failed_ranges);
     position_deinit(&hosting->recheck.doubted);
     position_deinit(&hosting->recheck.round);
     hosting->recheck = (struct recheck){0};

@@ -265,6 +265,8 @@ struct hosting {
     struct tree_node by_name;  // `low` is 0 while it is not in the tree
     uint64_t concerned_serial; // the removals above it, up to groups.gone_serial, do not concern it
     struct recheck recheck;
+    struct position failed_ranges;  // whose checks have failed
+    struct instant failed_retry_at; // then they are checked again
 
     struct checkpoint *checkpoint; // that is being written; NULL: none
 };
@@ -388,7 +390,7 @@ void deliver_run(struct hosting *hosting, const struct group_action *action);
 // Reads the run from the log, and then delivers it.
 void deliver_from_log(struct hosting *hosting, struct recipient *recipient,
                       const struct group_action *action);
-// Reads the run from the log only to count its removed events as done. Does nothing without memory.
+// Reads the run from the log only to count its removed events as done. A failure is retried.
 void deliver_check(struct hosting *hosting, const struct group_run *run);
 // The right to read a parked event depends on its original namespace, which the definition does not
 // show. Returns ERR_DENIED unless the `encoded` rights cover these runs, or an error of decoding.
@@ -476,6 +478,8 @@ void durable_keep_report(struct durable *durable, const struct gone_report *repo
 
 // The removals above `serial` may have taken open events.
 void recheck_note_removals(struct hosting *hosting, uint64_t serial);
+// Checks the leased events of the range at once. Returns false, as a removed_range_visit.
+bool recheck_leases_in(struct hosting *hosting, struct done_range range);
 void recheck_turn(struct hosting *hosting);
 void recheck_close(struct hosting *hosting);
 

@@ -448,19 +448,6 @@ bool holder_awaits_checks(const struct holder *holder)
     return may_be_gone;
 }
 
-static bool check_leases_in(struct hosting *hosting, struct done_range range)
-{
-    struct group_action found;
-    while (range.first <= range.last && group_find_open(hosting->group, range, &found)) {
-        const struct recipient *recipient = host_recipient(hosting, found.consumer);
-        if (recipient && recipient->is_holder) {
-            deliver_check(hosting, &found.run);
-        }
-        range.first = found.run.first + found.run.count;
-    }
-    return false;
-}
-
 void holders_watch_gone(struct hosting *hosting)
 {
     uint64_t serial = store_port_gone_serial(hosting->groups->service->port);
@@ -475,7 +462,7 @@ void holders_watch_gone(struct hosting *hosting)
     }
     // A group may have thousands of leased runs. All are read only if the removals are no longer in
     // memory, and one of them takes an open event.
-    if (host_visit_removed(hosting, hosting->leases_serial, check_leases_in)) {
+    if (host_visit_removed(hosting, hosting->leases_serial, recheck_leases_in)) {
         if (!hosting->are_leases_doubted && group_open_retries(hosting->group) == 0 &&
             group_counts(hosting->group).in_flight > CHECKED_AT_ONCE_MAX &&
             host_search_removals(hosting)) {

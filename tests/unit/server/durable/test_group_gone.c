@@ -1,7 +1,9 @@
 // Removed events of a durable subscription count as done, wherever they are, and never come again.
 
 #include "proto/model/removal.h"
+#include "proto/model/thin_chunk.h"
 #include "server/durable/groups_state.h"
+#include "storage/store_state.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 
 static struct cluster_fixture fixture;
@@ -25,12 +27,24 @@ static void begin(uint32_t attempts, enum group_key_kind key)
     base = version_vector_get(store_port_vector(fixture.nodes[0].service->port), 1) - 10;
 }
 
+static void commit_append(struct append *append)
+{
+    struct store_port *port;
+    ck_assert_int_eq(store_port_open(fixture.nodes[0].store, no_wake, NULL, &port), 0);
+    store_append(port, append);
+    store_port_flush(port);
+    cluster_settle(&fixture);
+    store_port_refresh(port);
+    ck_assert_ptr_eq(store_port_take_append(port), append);
+    store_port_close(port);
+    ck_assert_int_eq(append->result, 0);
+}
+
 static void remove_events(uint64_t first, uint64_t last)
 {
     struct removal removal = {.names = {bytes_of_text(EVENTS_SPACE), true}};
     struct buffer data = {0};
     struct buffer event = {0};
-    struct store_port *port;
     ck_assert_int_eq(position_add(&removal.position, 1, base + first, base + last), 0);
     ck_assert_int_eq(removal_encode(&removal, &data), 0);
     ck_assert_int_eq(event_append(&event, bytes_of_text(REMOVALS_NAMESPACE), buffer_bytes(&data),
@@ -39,13 +53,7 @@ static void remove_events(uint64_t first, uint64_t last)
     const struct append_run run = {.length = (uint32_t)event.length, .count = 1};
     struct append append = {.kind = APPEND_SYSTEM, .bytes = buffer_bytes(&event), .runs = &run};
     append.runs_count = append.events = 1;
-    ck_assert_int_eq(store_port_open(fixture.nodes[0].store, no_wake, NULL, &port), 0);
-    store_append(port, &append);
-    store_port_flush(port);
-    cluster_settle(&fixture);
-    store_port_refresh(port);
-    ck_assert_ptr_eq(store_port_take_append(port), &append);
-    store_port_close(port);
+    commit_append(&append);
     buffer_deinit(&data);
     buffer_deinit(&event);
     removal_deinit(&removal);
@@ -134,6 +142,61 @@ START_TEST(the_removal_of_finished_events_causes_no_notice)
     ck_assert_uint_eq(taker_ack(&taker, 0, 1), 1);
     remove_events(10, 10);
     expect_rest_and_end(9, "10 ");
+}
+END_TEST
+
+// Replaces the chunk by a copy without the events 4 to 8, whose removal has not arrived.
+static void repair_with_holes(void)
+{
+    struct cluster_node *node = &fixture.nodes[0];
+    struct disk_iterator *chunks;
+    struct chunk_header header;
+    struct thin_scratch scratch = {0};
+    struct buffer thin = {0};
+    uint8_t encoded[EVENT_ID_KEY_LENGTH] = {0};
+    const struct bytes key = bytes_of(encoded, sizeof encoded);
+    event_id_encode_key((struct event_id){.counter = base + 1, .actor = 1}, encoded);
+    ck_assert_int_eq(disk_iterator_open(node->store->log, LOG_CHUNKS, DISK_READ_SCAN, &chunks), 0);
+    disk_iterator_seek(chunks, key);
+    struct bytes chunk = disk_iterator_value(chunks);
+    ck_assert_int_eq(chunk_header_parse(chunk, &header), 0);
+    ck_assert_int_eq(thin_chunk_append(&thin, &header, chunk, 0xf8, 0, &scratch), 0);
+    disk_iterator_close(chunks);
+    ck_assert_int_eq(disk_medium_remove(node->log_medium, LOG_CHUNKS, key), 0);
+    struct version_entry removal = {.actor = 2, .counter = 1000};
+    const struct version_vector removals = {.entries = &removal, .count = 1};
+    commit_append(&(struct append){.kind = APPEND_REPAIR,
+                                   .bytes = buffer_bytes(&thin),
+                                   .actor = 1,
+                                   .first = base + 1,
+                                   .removals = &removals});
+    buffer_deinit(&thin);
+    thin_scratch_deinit(&scratch);
+}
+
+// `_i` counts the read after the repair that fails; 0: none does.
+START_TEST(open_events_that_a_repair_leaves_out_cause_a_notice)
+{
+    struct cluster_node *node = &fixture.nodes[0];
+    begin(0, GROUP_KEY_NONE);
+    taker_attach(&fixture, &taker, 2);
+    node->read_ms = 1;
+    node->next_read = instant_add(fixture.now, duration_ms(1));
+    repair_with_holes();
+    disk_medium_fail(node->log_medium, DISK_FAULT_READ, (uint64_t)_i, false);
+    cluster_pass_ms(&fixture, 100);
+    node->read_ms = 0;
+    cluster_pass_ms(&fixture, 2 * HOST_RETRY_MS);
+    disk_medium_fail(node->log_medium, DISK_FAULT_READ, 0, false);
+    ck_assert_uint_eq(taker.notices, 1);
+    ck_assert(groups_last_notice(groups_of(&fixture), bytes_of_text(GROUP_NAME))->flags &
+              GONE_MAYBE);
+    ck_assert_uint_eq(taker_ack(&taker, 0, 2), 2);
+    cluster_pass_ms(&fixture, 10);
+    ck_assert_uint_eq(taker.count, 4);
+    ck_assert_uint_eq(taker.events[3].id.counter, base + 9);
+    taker_deinit(&taker);
+    groups_close(&fixture);
 }
 END_TEST
 
@@ -243,6 +306,7 @@ int main(void)
     suite_add(suite, events_in_flight_do_not_come_again);
     suite_add(suite, a_removed_event_is_not_parked);
     suite_add(suite, the_removal_of_finished_events_causes_no_notice);
+    suite_add_loop(suite, open_events_that_a_repair_leaves_out_cause_a_notice, 0, 5);
     suite_add(suite, a_new_subscription_gets_no_notice_of_earlier_removals);
     suite_add(suite, events_after_a_seal_do_not_go_out);
     suite_add(suite, a_checkpoint_after_a_seal_reaches_all_members);

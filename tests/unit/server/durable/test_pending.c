@@ -477,6 +477,22 @@ START_TEST(it_is_also_left_out_if_that_check_is_slow)
 }
 END_TEST
 
+START_TEST(a_failed_check_of_a_lease_is_repeated)
+{
+    begin_named(false, 8);
+    struct disk_medium *log = fixture.nodes[coordinator].log_medium;
+    take_named("a", 8);
+    for (uint64_t number = 1; number <= 8; number++) { // another read fails each time
+        disk_medium_fail(log, DISK_FAULT_READ, number, false);
+        delete_event(number);
+        cluster_pass_ms(&fixture, 2 * HOST_RETRY_MS);
+        disk_medium_fail(log, DISK_FAULT_READ, 0, false);
+        SUMMARY();
+        ck_assert_uint_eq(got.count, 8 - number);
+    }
+}
+END_TEST
+
 START_TEST(bad_requests_are_refused)
 {
     char name[LEASE_HOLDER_NAME_BYTES_MAX + 2] = {0};
@@ -541,6 +557,7 @@ int main(void)
         an_event_that_is_deleted_while_a_take_collects_is_left_out,
         it_is_also_left_out_if_the_check_of_its_lease_fails,
         it_is_also_left_out_if_that_check_is_slow,
+        a_failed_check_of_a_lease_is_repeated,
         a_numbered_subscription_needs_one_name_no_key_and_the_new_format,
     };
     return run_worker_tests("pending", prepare_numbered, at_both_nodes,
