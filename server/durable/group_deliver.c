@@ -82,6 +82,18 @@ static void take_back_behind(struct hosting *hosting, consumer_id consumer, stru
     }
 }
 
+// Workers of a Redis group rely on the order of its entries. So after a failed delivery, nothing
+// else goes out until those events are due again. `next` is the first redelivery after them.
+static void keep_numbers_in_order(struct hosting *hosting, const struct recipient *recipient,
+                                  struct list_node *next)
+{
+    if (hosting->definition.is_numbered && recipient->is_holder && !recipient->was_repeated) {
+        take_back_behind(hosting, recipient->id, next, NULL);
+        group_hold_back(hosting->group,
+                        instant_add(hosting->groups->service->now, duration_ms(HOST_RETRY_MS)));
+    }
+}
+
 static void take_back_piece(struct hosting *hosting, consumer_id consumer,
                             const struct piece *piece)
 {
@@ -154,6 +166,7 @@ void deliver_flush(struct hosting *hosting)
         make_short(hosting, recipient);
         take_back_piece(hosting, recipient->id, &piece);
         take_back_behind(hosting, recipient->id, hosting->redeliveries.next, NULL);
+        keep_numbers_in_order(hosting, recipient, &hosting->redeliveries);
         block_unref(piece.block);
     }
 }
@@ -384,6 +397,7 @@ static void redelivered(struct redelivery *redelivery)
     }
     if (!has_read_whole_run(redelivery)) {
         take_back_in_order(redelivery);
+        keep_numbers_in_order(hosting, recipient, redelivery->link.next);
         return;
     }
     pass_missing(redelivery);
@@ -504,6 +518,7 @@ void deliver_from_log(struct hosting *hosting, struct recipient *recipient,
             redelivery_free(redelivery);
         }
         take_back(hosting, action->consumer, &action->run, action->attempt);
+        keep_numbers_in_order(hosting, recipient, &hosting->redeliveries);
         return;
     }
     list_append(&hosting->redeliveries, &redelivery->link);
@@ -578,6 +593,7 @@ void deliver_run(struct hosting *hosting, const struct group_action *action)
             deliver_piece(hosting, recipient, &piece);
         } else if (!piece.block || !queue(hosting, recipient, &part, &piece)) {
             take_back(hosting, left.consumer, &left.run, left.attempt); // also what is behind it
+            keep_numbers_in_order(hosting, recipient, &hosting->redeliveries);
             return;
         }
         left.run.first += part.run.count;

@@ -409,7 +409,7 @@ static struct instant wait_for_events(struct lease_job *job)
     if (!instant_reached(job->until, job->hosting->groups->service->now)) {
         return job->until;
     }
-    if (has_seen_everything(job)) {
+    if (has_seen_everything(job) && !group_is_holding_back(job->hosting->group)) {
         finish_take(job);
     } else if (is_out_of_patience(job)) {
         finish_job(

@@ -55,6 +55,7 @@ int group_new(const struct group_config *config, struct group **group_out)
     group->alone_late = INSTANT_NEVER;
     list_init(&group->in_flight);
     list_init(&group->to_park);
+    group->held_until = INSTANT_NEVER;
     group->park_after = BEFORE_ALL;
     group->checkpoint_not_before = BEFORE_ALL;
     group->many_not_before = BEFORE_ALL;
@@ -636,12 +637,16 @@ static bool deliver(struct group *group, struct instant now, struct group_action
 bool group_next_action(struct group *group, struct instant now, struct group_action *action_out)
 {
     due_look(group, now);
+    if (instant_reached(group->held_until, now)) {
+        group->held_until = INSTANT_NEVER;
+    }
     if (due_checkpoint(group, now)) {
         *action_out = (struct group_action){.kind = GROUP_CHECKPOINT};
         return true;
     }
+    bool delivers = !group->is_paused && !group_is_holding_back(group);
     bool is_found =
-        due_park(group, now, action_out) || (!group->is_paused && deliver(group, now, action_out));
+        due_park(group, now, action_out) || (delivers && deliver(group, now, action_out));
     if (!is_found && group->is_short && instant_reached(group->divide_after, now)) {
         group->is_short = false; // nothing is to be divided any more
     }
@@ -651,6 +656,16 @@ bool group_next_action(struct group *group, struct instant now, struct group_act
 void group_pause(struct group *group, bool is_paused)
 {
     group->is_paused = is_paused;
+}
+
+void group_hold_back(struct group *group, struct instant until)
+{
+    group->held_until = until;
+}
+
+bool group_is_holding_back(const struct group *group)
+{
+    return group->held_until.ns != INSTANT_NEVER.ns;
 }
 
 const struct version_vector *group_read(const struct group *group)

@@ -331,6 +331,10 @@ void group_forget_retries(struct group *group);
 // A paused group delivers nothing and ends no lease or delay. Its checkpoints have all leases.
 void group_pause(struct group *group, bool is_paused);
 
+// The group delivers nothing before `until`, so that no event overtakes those that are due then.
+void group_hold_back(struct group *group, struct instant until);
+bool group_is_holding_back(const struct group *group);
+
 // --- For status --------------------------------------------------------------------------------
 
 struct group_counts {

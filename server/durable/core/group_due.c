@@ -239,7 +239,7 @@ void group_repeat_checkpoint(struct group *group, struct instant now)
 
 struct instant group_deadline(const struct group *group)
 {
-    struct instant due = checkpoint_due(group);
+    struct instant due = instant_earlier(checkpoint_due(group), group->held_until);
     const struct segment *silent = in_flight_first(group);
     const struct segment *delayed = delayed_first(group);
     if (!group->is_paused) {

@@ -226,6 +226,7 @@ struct group {
     struct tree delayed;        // segments, by when they are due
     struct list_node to_park;
     uint32_t parkings;           // that are being written
+    struct instant held_until;   // see group_hold_back; INSTANT_NEVER if it delivers
     struct instant park_after;   // nothing is parked before
     struct instant divide_after; // only while is_short: for want of memory
     bool is_short;

@@ -493,6 +493,27 @@ START_TEST(a_failed_check_of_a_lease_is_repeated)
 }
 END_TEST
 
+START_TEST(no_event_overtakes_one_whose_read_has_failed)
+{
+    definition.concurrency = 2;
+    begin_named(_i, 3);
+    add_events(3);
+    EXPECT(take_named("a", 1), "1 ");
+    delete_event(2); // so that the waiting events are read from the log again
+    cluster_pass_ms(&fixture, 100);
+    disk_medium_fail(fixture.nodes[coordinator].log_medium, DISK_FAULT_READ, 1, false);
+    EXPECT(take_named("a", 2), "open");
+    ask_named(&second, "b", 1, 0);
+    EXPECT(named_answer(&second), "open");
+    worker_close(&second);
+    worker_open(&second, second.node);
+    cluster_pass_ms(&fixture, HOST_RETRY_MS + 100);
+    EXPECT(named_answer(&first), "3 4 ");
+    EXPECT(take_named("a", 9), "5 6 ");
+    EXPECT(LIST(), "1a#1 3a#1 4a#1 5a#1 6a#1 ");
+}
+END_TEST
+
 START_TEST(bad_requests_are_refused)
 {
     char name[LEASE_HOLDER_NAME_BYTES_MAX + 2] = {0};
@@ -547,6 +568,7 @@ int main(void)
         holders_are_added_deleted_and_forgotten,
         deleted_events_leave_the_list_and_are_not_delivered,
         answers_are_bounded_and_lose_nothing,
+        no_event_overtakes_one_whose_read_has_failed,
         bad_requests_are_refused,
     };
     const TTest *once[] = {
