@@ -15,6 +15,8 @@
 
 #define WEEK_MS (UINT64_C(7) * 24 * 3600 * 1000)
 #define AGE_MS_MAX (WEEK_MS * 52 * 1000)
+#define FILE_BYTES (1024 * MIB)
+#define FILE_WITH_HOLES_BYTES (64 * MIB) // after an interruption, such a file is fetched again
 
 enum {
     OPTION_VERIFY = 0x200,
@@ -169,16 +171,29 @@ static int say_reason(const struct reason *reason, int err)
     return cli_status(err);
 }
 
-static int append_to_file(struct backup_fetch *fetch, struct bytes chunks, uint64_t events)
+static int fail_fetch(struct backup_fetch *fetch, const struct reason *reason)
+{
+    progress_clear(&fetch->progress);
+    cli_say("%s", reason->text);
+    return STATUS_FAILURE;
+}
+
+static int end_file(struct backup_fetch *fetch)
 {
     struct reason reason;
+    return backup_writer_end_file(fetch->context, &reason) ? fail_fetch(fetch, &reason) : 0;
+}
+
+static int append_to_file(struct backup_fetch *fetch, struct bytes chunks, uint64_t events)
+{
+    struct backup_writer *writer = fetch->context;
+    struct reason reason;
     (void)events;
-    if (backup_writer_append(fetch->context, chunks, &reason) == 0) {
-        return 0;
+    if (backup_writer_append(writer, chunks, &reason)) {
+        return fail_fetch(fetch, &reason);
     }
-    progress_clear(&fetch->progress);
-    cli_say("%s", reason.text);
-    return STATUS_FAILURE;
+    uint64_t enough = fetch->has_any_holes ? FILE_WITH_HOLES_BYTES : FILE_BYTES;
+    return writer->length < enough ? 0 : backup_fetch_save(fetch, end_file);
 }
 
 static int add_events(const struct cli *cli, const struct options *options, struct weir *weir,

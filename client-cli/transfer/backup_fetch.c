@@ -88,6 +88,7 @@ static int take_chunks(struct backup_fetch *fetch, const struct strand *strand, 
         }
         fetch->events += chunk_events(&header);
         fetch->has_holes |= header.gone != 0;
+        fetch->has_any_holes |= header.gone != 0;
     }
     *taken_out = chunks.length - rest.length;
     return 0;
@@ -250,8 +251,7 @@ static int fetch_round(struct backup_fetch *fetch, const struct backup_source *s
     }
     fetch->list->node = source->node;
     fetch->has_holes = false;
-    int status = update_missing(fetch, source); // a long round saves its list on the way
-    status = status ? status : fetch_vector(fetch, &source->cursor, is_partial_out);
+    int status = fetch_vector(fetch, &source->cursor, is_partial_out);
     progress_clear(&fetch->progress);
     return status ? status : update_missing(fetch, source);
 }
@@ -265,11 +265,14 @@ static int fetch_next_round(struct backup_fetch *fetch, bool *is_partial_out)
     return status;
 }
 
-// No round follows the last holes, so any event that the backup lacks may be their removal.
+// Until a whole round follows the last holes, any event that the backup lacks may be their removal.
 static int note_rest_as_missing(struct backup_fetch *fetch)
 {
     struct backup_source source;
     int status = backup_source_ask(&source, fetch->cli, fetch->weir);
+    if (status != 0 && status < STATUS_SIGNAL) {
+        fetch->obstacle = BACKUP_NODE_LOST;
+    }
     for (uint32_t i = 0; status == 0 && i < source.cursor.count; i++) {
         const struct version_entry *end = &source.cursor.entries[i];
         if (held_up_to(fetch, end->actor) < end->counter &&
@@ -280,6 +283,24 @@ static int note_rest_as_missing(struct backup_fetch *fetch)
     }
     status = status ? status : update_missing(fetch, &source);
     backup_source_deinit(&source);
+    return status;
+}
+
+int backup_fetch_save(struct backup_fetch *fetch, int (*save)(struct backup_fetch *fetch))
+{
+    if (!fetch->has_any_holes) {
+        return save(fetch);
+    }
+    // This run goes on without the guess, which it could not drop after a lost range.
+    struct version_vector known = {0};
+    if (version_vector_copy(&known, &fetch->list->missing)) {
+        cli_say("%s", err_text(ERR_MEMORY));
+        return cli_status(ERR_MEMORY);
+    }
+    int status = note_rest_as_missing(fetch);
+    status = status ? status : save(fetch);
+    version_vector_deinit(&fetch->list->missing);
+    fetch->list->missing = known;
     return status;
 }
 

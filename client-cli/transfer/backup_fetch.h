@@ -44,8 +44,14 @@ struct backup_fetch {
     struct backup_held broken;
     bool has_continued; // the node did continue `broken` at first, so it contradicts itself
     bool has_holes;     // this round has brought a thin chunk
+    bool has_any_holes; // any round has
     struct buffer cut;  // scratch
 };
+
+// For `append`, after its last use of the chunks: lets `save` store the list of an unfinished run.
+// The next run may use a node that lacks the removals of the holes so far, so that list names them
+// as missing. Returns 0 or an exit status, as `save` does.
+int backup_fetch_save(struct backup_fetch *fetch, int (*save)(struct backup_fetch *fetch));
 
 // 0: the backup has everything that the source has, and its list names the source. Otherwise says
 // why not, and returns the exit status; *is_partial_out: the node has damaged events, and the

@@ -410,6 +410,12 @@ static int commit_object(struct follower *follower, struct backup_chain *chain,
     return 0;
 }
 
+static int commit_unfinished(struct backup_fetch *fetch)
+{
+    const struct filling *filling = fetch->context;
+    return commit_object(filling->follower, filling->chain, BACKUP_UNFINISHED);
+}
+
 static int append_chunks(struct backup_fetch *fetch, struct bytes chunks, uint64_t events)
 {
     const struct filling *filling = fetch->context;
@@ -423,7 +429,7 @@ static int append_chunks(struct backup_fetch *fetch, struct bytes chunks, uint64
     if (chain->pending.length < OBJECT_BYTES) {
         return 0;
     }
-    int status = commit_object(follower, chain, BACKUP_UNFINISHED);
+    int status = backup_fetch_save(fetch, commit_unfinished);
     if (status == 0 && chain == &follower->next &&
         instant_reached(follower->next_run, clock_now())) {
         follower->ending = ENDING_AGAIN; // the old generation is due

@@ -69,6 +69,9 @@ static int take_whole(struct backup_walk *walk, struct buffer *buffer, struct re
         struct chunk_header header;
         struct bytes before = rest;
         err = backup_take_chunk(walk->seen, &rest, &header, reason);
+        if (!err && walk->refuses_holes && header.gone != 0) {
+            err = reason_set(reason, ERR_INVALID, "it has a hole");
+        }
         if (err) {
             rest = before;
             break;

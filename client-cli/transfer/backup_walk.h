@@ -18,8 +18,9 @@ struct backup_walk {
     struct backup_list *seen; // where the strands end: what the chunks must follow
     backup_sink *sink;        // may be NULL
     void *context;
-    uint64_t offset;   // after backup_walk_file: up to there all is right
-    uint64_t complete; // and there, or before, the last produce ends that is whole
+    bool refuses_holes; // a thin chunk ends the walk with ERR_INVALID
+    uint64_t offset;    // after backup_walk_file: up to there all is right
+    uint64_t complete;  // and there, or before, the last produce ends that is whole
 };
 
 // Reads `length` bytes of a file, or up to its end if that comes first. ERR_CORRUPT, ERR_VERSION,

@@ -14,7 +14,6 @@
 #include "client-cli/common/whole_file.h"
 #include "client-cli/transfer/backup_walk.h"
 
-#define FILE_BYTES (1024 * MIB)
 // What is not on the disk yet; a node there waits for that, too, when it syncs its events.
 #define PUSH_BYTES (2 * MIB)
 
@@ -91,13 +90,13 @@ static int end_file(struct backup_writer *writer, struct reason *reason)
 // --- What an interrupted run has left ----------------------------------------------------------
 
 // Takes what is right of the file into the list, and cuts off the rest. Positive: something was.
-// ERR_IO: see errno.
+// ERR_IO: see errno. Holes are cut off too, because no list names their removals as missing.
 static int adopt_file(struct backup_writer *writer)
 {
     bool is_cut = false;
     for (;;) {
         struct backup_list seen = {0};
-        struct backup_walk walk = {.seen = &seen};
+        struct backup_walk walk = {.seen = &seen, .refuses_holes = true};
         int err = backup_list_copy(&writer->list, &seen);
         if (err) {
             return err;
@@ -190,7 +189,7 @@ static int begin_list(struct backup_writer *writer, const struct uuid *cluster,
 int backup_writer_open(struct backup_writer *writer, const char *path, const struct uuid *cluster,
                        const char *cluster_name, struct reason *reason)
 {
-    *writer = (struct backup_writer){.fd = -1, .file_bytes = FILE_BYTES};
+    *writer = (struct backup_writer){.fd = -1};
     int err = backup_dir_open(&writer->dir, path, reason);
     err = err ? err : begin_list(writer, cluster, cluster_name, reason);
     err = err ? err : backup_check_lengths(&writer->dir, &writer->list, reason);
@@ -245,12 +244,11 @@ int backup_writer_append(struct backup_writer *writer, struct bytes chunks, stru
         return fail_to_write(writer, name, reason);
     }
     writer->length += chunks.length;
-    if (!push_to_disk(writer)) {
-        return discard_file(writer, name, reason);
-    }
-    if (writer->length < writer->file_bytes) {
-        return 0;
-    }
+    return push_to_disk(writer) ? 0 : discard_file(writer, name, reason);
+}
+
+int backup_writer_end_file(struct backup_writer *writer, struct reason *reason)
+{
     int err = end_file(writer, reason);
     return err ? err : backup_dir_write(&writer->dir, BACKUP_BEGUN_NAME, &writer->list, reason);
 }

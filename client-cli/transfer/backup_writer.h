@@ -1,5 +1,5 @@
 // Adding to a backup. What a run writes counts once the list names it: an interrupted one leaves
-// files that the next run checks, cuts where a produce is not whole, and continues.
+// files that the next run checks, cuts before a hole or a partial produce, and continues.
 #pragma once
 
 #include "client-cli/transfer/backup_dir.h"
@@ -11,7 +11,6 @@ struct backup_writer {
     int fd;                  // of the file that is being written; -1: none
     uint64_t length;         // of it
     uint64_t pushed;         // of it, that the system was told to write
-    uint64_t file_bytes;     // then the next file begins
 };
 
 // Opens the directory for a backup of that cluster. ERR_FOREIGN (it has another cluster's, or
@@ -24,6 +23,10 @@ void backup_writer_close(struct backup_writer *writer);
 // ERR_LIMIT (too many files).
 int backup_writer_append(struct backup_writer *writer, struct bytes chunks,
                          struct reason *reason) MUST_CHECK;
+
+// Makes the current file durable, and saves the list for a run that continues this one. The next
+// append begins another file. ERR_IO, ERR_MEMORY.
+int backup_writer_end_file(struct backup_writer *writer, struct reason *reason) MUST_CHECK;
 
 // Makes everything durable, and then the list, which counts from now on. ERR_IO, ERR_MEMORY.
 int backup_writer_finish(struct backup_writer *writer, struct reason *reason) MUST_CHECK;

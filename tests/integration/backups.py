@@ -6,13 +6,43 @@ import json
 import os
 import random
 import re
+import select
 import shutil
+import socket
 import tempfile
+import threading
 
 from weir_test import SERVER, Server, run_weir
 
 POINT = re.compile(r"point (\d{6}/\d{10}) at (\S+)")
 PATH = {"PATH": os.path.dirname(SERVER) + ":" + os.environ["PATH"]}
+
+
+class Relay:
+    """Passes on what a client and a node say, but only `limit` bytes of the node. Then it is
+    silent, or closes the connection."""
+
+    def __init__(self, port, limit, closes):
+        self.port, self.limit, self.closes = port, limit, closes
+        self.is_silent = threading.Event()
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        threading.Thread(target=self.run, daemon=True).start()
+
+    def run(self):
+        client, _ = self.listener.accept()
+        with client, socket.create_connection(("127.0.0.1", self.port)) as node:
+            others = {client: node, node: client}
+            while self.limit > 0:
+                for ready in select.select([client, node], [], [])[0]:
+                    data = ready.recv(min(65536, self.limit))
+                    if not data:
+                        return
+                    others[ready].sendall(data)
+                    self.limit -= len(data) if ready is node else 0
+            self.is_silent.set()
+            while not self.closes and client.recv(65536):
+                pass
 
 
 def administrator(node):

@@ -14,7 +14,7 @@ import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
-from backups import run_restore
+from backups import Relay, run_restore
 from cluster import Cluster, damage_tables
 from http_requests import ask, post
 from readers import GONE, FileReader, LinesReader, Readers
@@ -432,6 +432,32 @@ def workers_are_told_after_a_restore_that_has_a_hole_without_its_removal(folder)
                 60,
             )
             expect_equal(restored_notices(folder, location, "others"), [], "notices without a loss")
+
+
+@slow_test
+def workers_miss_nothing_unnoticed_after_a_backup_that_changed_nodes(folder):
+    """Node 1 is lost after it has sent a hole, and node 2 lacks the removal."""
+    plain, points = os.path.join(folder, "plain"), os.path.join(folder, "points")
+    with Cluster(folder, 2) as cluster:
+        cluster[1].weir("subscriptions", "create", "losers", "-n", "/a/*", "--from", "beginning")
+        cluster[1].produce("/a/user", "removed")
+        cluster[1].produce("/a/kept", "2")
+        produce_ballast(cluster[1], 64)
+        root = {"WEIR_TOKEN": cluster[1].weir("access", "add", "root", "--admin").stdout.strip()}
+        settle(cluster)
+        cluster.proxy.part([1], [2])
+        cluster[1].weir("rm", "--yes", "--now", "--namespace", "/a/user", status=9)
+        for arguments in ([plain], [points, "--keep", "1d"]):
+            relay = Relay(cluster[1].port, 13 << 20, closes=True)
+            cluster[1].weir("-H", relay.address, "backup", *arguments, env=root, status=None)
+            expect(relay.is_silent.is_set(), "the first node was not lost")
+            cluster[2].weir("backup", *arguments, status=9, seconds=60)
+    for location in (plain, points):
+        restored = Server(tempfile.mkdtemp(dir=folder), start=False)
+        run_restore(location, restored.data)
+        jobs, notices = take_jobs(restored.start(), "losers", 1)
+        restored.stop()
+        expect(jobs == ["removed"] or notices, "the worker is not told", location)
 
 
 # --- Members of version 0.3.0 --------------------------------------------------------------------

@@ -76,7 +76,7 @@ static void open_writer(struct backup_writer *writer)
 }
 
 // Writes what is missing of the first `count` produces, as a run does.
-static void write_up_to(struct backup_writer *writer, size_t count)
+static void write_up_to(struct backup_writer *writer, size_t count, uint64_t file_bytes)
 {
     for (size_t i = 0; i < count; i++) {
         struct bytes rest = buffer_bytes(&produces[i]);
@@ -91,6 +91,9 @@ static void write_up_to(struct backup_writer *writer, size_t count)
             ck_assert_int_eq(backup_take_chunk(&writer->list, &rest, &header, &reason), 0);
         }
         ck_assert_int_eq(backup_writer_append(writer, buffer_bytes(&produces[i]), &reason), 0);
+        if (writer->length >= file_bytes) {
+            ck_assert_int_eq(backup_writer_end_file(writer, &reason), 0);
+        }
     }
 }
 
@@ -120,8 +123,7 @@ static void write_whole(uint64_t file_bytes)
 {
     struct backup_writer writer;
     open_writer(&writer);
-    writer.file_bytes = file_bytes;
-    write_up_to(&writer, PRODUCES);
+    write_up_to(&writer, PRODUCES, file_bytes);
     ck_assert_int_eq(backup_writer_finish(&writer, &reason), 0);
     backup_writer_close(&writer);
 }
@@ -142,7 +144,7 @@ START_TEST(every_run_adds_a_file_with_what_is_new)
     ck_assert_int_eq(verify_all(&events), ERR_NOT_FOUND);
     for (size_t count = 2; count <= PRODUCES; count += 2) {
         open_writer(&writer);
-        write_up_to(&writer, count);
+        write_up_to(&writer, count, UINT64_MAX);
         ck_assert_int_eq(backup_writer_finish(&writer, &reason), 0);
         ck_assert_uint_eq(writer.list.files_count, count / 2);
         ck_assert_uint_eq(backup_list_bytes(&writer.list) - writer.old_bytes,
@@ -168,7 +170,7 @@ START_TEST(what_was_cut_anywhere_is_continued)
         struct backup_writer writer;
         uint64_t events;
         open_writer(&writer);
-        write_up_to(&writer, PRODUCES);
+        write_up_to(&writer, PRODUCES, UINT64_MAX);
         backup_writer_close(&writer); // killed
         ck_assert_int_eq(verify_all(&events), ERR_NOT_FOUND);
         int fd = open_file("000001.chunks", O_WRONLY);
@@ -189,8 +191,7 @@ START_TEST(full_files_are_not_read_again)
     struct backup_writer writer;
     uint64_t events;
     open_writer(&writer);
-    writer.file_bytes = 1;
-    write_up_to(&writer, 3);
+    write_up_to(&writer, 3, 1);
     backup_writer_close(&writer);
     int fd = open_file("000001.chunks", O_WRONLY);
     ck_assert_int_eq(pwrite(fd, "?", 1, 20), 1);
