@@ -412,6 +412,10 @@ bool store_step_commit(struct store *store, uint64_t now_ms)
         return false;
     }
     commit_run(store, now_ms);
+    if (store->commit->is_repairing) {
+        store->commit->is_repairing = false;
+        pthread_rwlock_unlock(&store->gone->repair_lock);
+    }
     if (store->commit->is_reading) {
         store->commit->is_reading = false;
         store_end_reading(store);

@@ -184,11 +184,23 @@ static int chunk_whole(struct store *store, uint16_t actor, uint64_t first)
     return result;
 }
 
+// The published vector does not hide a change of old chunks. A read that had looked for removals
+// and losses before this commit is published would pass the missing events without a notice.
+static void exclude_readers(struct store *store)
+{
+    assert(store->commit->is_reading);
+    if (!store->commit->is_repairing) {
+        pthread_rwlock_wrlock(&store->gone->repair_lock);
+        store->commit->is_repairing = true;
+    }
+}
+
 // Puts a thin chunk into this record's place, and lists it for the sweep like one from a peer.
 static void put_thin_chunk(struct store *store, struct bytes chunk,
                            const struct strand_record *record)
 {
     struct chunk_header header;
+    exclude_readers(store);
     chunk_header_load(chunk.data, &header);
     strand_put_chunk(store->commit->batch, &header, chunk, record->timestamp_ms_max,
                      record->ordinal);
@@ -570,6 +582,7 @@ static int hollow_inside(struct store *store, const struct append *append)
     }
     disk_iterator_close(strands);
     if (result == 0) {
+        exclude_readers(store);
         hollow_put(store, &range, expected.bytes, timestamp_ms_max);
         disk_batch_put(store->commit->batch, LOG_META, bytes_of_text(META_GIVEN_UP),
                        bytes_of_text("1"));

@@ -111,13 +111,26 @@ static int read_step_locked(struct store *store, struct read *read)
     return read_step(store, read);
 }
 
+// Whether the read tells a consumer or a member why events are missing.
+static bool explains_holes(const struct read *read)
+{
+    return read->tells_gone || read->kind == READ_STRAND || read->kind == READ_CHUNK;
+}
+
 // The first check may read many records, so it runs before the lock holds up the sweep.
 static int read_step_checked(struct store *store, struct read *read)
 {
     int result = read_check_gone(store, read);
     if (result == 0) {
+        bool excludes_repairs = explains_holes(read);
         store_begin_reading(store);
+        if (excludes_repairs) {
+            pthread_rwlock_rdlock(&store->gone->repair_lock);
+        }
         result = read_step_locked(store, read);
+        if (excludes_repairs) {
+            pthread_rwlock_unlock(&store->gone->repair_lock);
+        }
         store_end_reading(store);
     }
     return result == READ_REPORTED ? 0 : result;

@@ -135,6 +135,7 @@ struct gone *gone_new(uint64_t seed)
     }
     *gone = (struct gone){.buckets_count = BUCKETS_FIRST, .seed = seed};
     rwlock_init_writer_first(&gone->lock);
+    rwlock_init_writer_first(&gone->repair_lock);
     list_init(&gone->pending);
     gone->buckets = calloc(gone->buckets_count, sizeof(struct pending_removal *));
     gone->recent = calloc(GONE_RECENT_MAX, sizeof *gone->recent);
@@ -167,6 +168,7 @@ void gone_free(struct gone *gone)
     free(gone->recent);
     free(gone->buckets);
     pthread_rwlock_destroy(&gone->lock);
+    pthread_rwlock_destroy(&gone->repair_lock);
     free(gone);
 }
 

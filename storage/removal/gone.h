@@ -132,6 +132,10 @@ struct gone {
     atomic_bool are_seals_spreading;
     struct gone_mark marks[GONE_MARKS_MAX];
     struct own_branches branches;
+    // A commit that puts holes or a lost range among published events holds it alone, until it has
+    // published the state that explains them. The steps of reads that report such events share it.
+    // It is taken after chunks_lock, and before `lock`.
+    pthread_rwlock_t repair_lock;
 };
 
 struct gone *gone_new(uint64_t seed); // NULL: no memory

@@ -146,6 +146,102 @@ START_TEST(a_read_awaits_or_reports_the_holes_of_a_later_repair_too)
 }
 END_TEST
 
+// Runs a read as a reader thread would that arrives just after the write of a commit.
+static struct {
+    struct disk_ops ops;
+    const struct disk_ops *plain_ops;
+    struct log_fixture *log;
+    struct read *read;
+    bool has_run;
+} race;
+
+static int sync_and_read(struct disk *disk)
+{
+    struct store *store = race.log->store;
+    disk->ops = race.plain_ops;
+    if (pthread_rwlock_tryrdlock(&store->gone->repair_lock) == 0) { // otherwise the thread waits
+        pthread_rwlock_unlock(&store->gone->repair_lock);
+        store_read(race.log->port, race.read);
+        race.has_run = store_step_read(store);
+    }
+    return disk_sync(disk);
+}
+
+static void race_begin(struct log_fixture *log, struct read *read)
+{
+    race.log = log;
+    race.read = read;
+    race.has_run = false;
+    race.plain_ops = log->log->ops;
+    race.ops = *race.plain_ops;
+    race.ops.write_synced = NULL;
+    race.ops.sync = sync_and_read;
+    log->log->ops = &race.ops;
+}
+
+static void race_end(void)
+{
+    ck_assert_ptr_eq(race.log->log->ops, race.plain_ops);
+    if (race.has_run) {
+        ck_assert_ptr_eq(store_port_take_read(race.log->port), race.read);
+    } else {
+        fixture_read(race.log, race.read);
+    }
+    ck_assert_int_eq(race.read->result, 0);
+}
+
+enum { BY_THIN_CHUNK, BY_EMPTY_RANGE, BY_GIVING_UP, REPLACEMENTS_COUNT };
+
+START_TEST(a_read_during_the_commit_of_a_repair_does_not_pass_its_holes)
+{
+    struct pair pair;
+    struct read copy;
+    struct read read;
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    pull(&pair.origin, 20, &pair.copy);
+    remove_counters(&pair.origin, 11, _i == BY_EMPTY_RANGE ? 20 : 15);
+    lose_chunk(&pair.copy, 11);
+    read_init(&read, READ_CANONICAL);
+    read.tells_gone = true;
+    read.holes = HOLES_REPORTED;
+    ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
+    race_begin(&pair.copy, &read);
+    if (_i == BY_GIVING_UP) {
+        struct append lost = {.kind = APPEND_HOLLOW, .actor = ORIGIN, .first = 11, .last = 20};
+        ck_assert_int_eq(fixture_submit(&pair.copy, &lost), 0);
+    } else {
+        read_chunk(&pair.origin, 11, &copy);
+        ck_assert_int_eq(repair(&pair.copy, 11, &copy), 0);
+    }
+    race_end();
+    ck_assert_uint_eq(version_vector_get(&read.gone.up_to, ORIGIN), 20);
+    read_deinit(&read);
+    teardown(&pair);
+}
+END_TEST
+
+START_TEST(holes_that_are_sent_during_the_commit_of_a_repair_name_their_removals)
+{
+    struct pair pair;
+    struct read copy;
+    struct read read;
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    pull(&pair.origin, 20, &pair.copy);
+    remove_counters(&pair.origin, 15, 15);
+    read_chunk(&pair.origin, 11, &copy);
+    lose_chunk(&pair.copy, 11);
+    strand_init(&read, 0, 20);
+    race_begin(&pair.copy, &read);
+    ck_assert_int_eq(repair(&pair.copy, 11, &copy), 0);
+    race_end();
+    ck_assert_uint_eq(version_vector_get(&read.removals, ORIGIN), 21);
+    read_deinit(&read);
+    teardown(&pair);
+}
+END_TEST
+
 START_TEST(a_lost_range_that_cannot_have_the_removal_of_a_hole_causes_no_doubt)
 {
     struct pair pair;
@@ -168,6 +264,9 @@ int main(void)
     suite_add(suite, a_running_reader_is_told_of_further_holes_whose_removal_is_lost);
     suite_add(suite, holes_are_doubted_if_a_lost_removal_may_have_replaced_theirs);
     suite_add_loop(suite, a_read_awaits_or_reports_the_holes_of_a_later_repair_too, 0, 2);
+    suite_add_loop(suite, a_read_during_the_commit_of_a_repair_does_not_pass_its_holes, 0,
+                   REPLACEMENTS_COUNT);
+    suite_add(suite, holes_that_are_sent_during_the_commit_of_a_repair_name_their_removals);
     suite_add(suite, a_lost_range_that_cannot_have_the_removal_of_a_hole_causes_no_doubt);
     return check_main(suite);
 }
