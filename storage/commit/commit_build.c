@@ -511,12 +511,14 @@ int builder_add_chunks(struct builder *builder, struct append *append)
     for (size_t i = 0; rest.length > 0 && result == 0; i++) {
         result = chunk_next(&rest, &header, &chunk);
         assert(result == 0);
-        if (i >= skip) {
-            result = builder_add_following(builder, &header, chunk);
-        }
-        if (i >= skip && result == 0 && header.gone != 0) {
-            const struct done_range range = {header.actor, header.first, chunk_last(&header)};
+        // The holes come first, because a removal of the same chunk may have replaced one of them.
+        if (i >= skip && header.gone != 0) {
+            uint64_t first = header.first + (unsigned)__builtin_ctzll(header.gone);
+            const struct done_range range = {header.actor, first, chunk_last(&header)};
             result = commit_add_hole(builder->store, append, range);
+        }
+        if (i >= skip && result == 0) {
+            result = builder_add_following(builder, &header, chunk);
         }
     }
     return result;

@@ -105,6 +105,14 @@ static int doubt_holes(struct store *store, uint16_t actor, const struct version
     return 0;
 }
 
+// Later holes lie above the first, except those of a repair, whose removals this log has applied.
+static int note_first_hole(struct gone_state *state, struct done_range holes)
+{
+    return version_vector_get(&state->unexplained, holes.actor) == 0
+               ? version_vector_set(&state->unexplained_firsts, holes.actor, holes.first)
+               : 0;
+}
+
 int commit_add_hole(struct store *store, const struct append *append, struct done_range chunk)
 {
     if (!append->removals || IS_PLANTED(PLANTED_HOLE_UNMARKED)) {
@@ -121,7 +129,8 @@ int commit_add_hole(struct store *store, const struct append *append, struct don
         return 0;
     }
     struct gone_state *state = commit_change_gone(store);
-    if (!state || version_vector_merge(&state->needed, append->removals) ||
+    if (!state || note_first_hole(state, chunk) ||
+        version_vector_merge(&state->needed, append->removals) ||
         version_vector_raise(&state->unexplained, chunk.actor, chunk.last) ||
         version_vector_raise(&state->bound, chunk.actor, chunk.last)) {
         return ERR_MEMORY;

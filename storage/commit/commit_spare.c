@@ -2,6 +2,7 @@
 // without them. The whole removal waits in `meta`, and the commit that deletes the record adds it
 // as a new one. So readers and the sweep see only ordinary removals.
 //   "postponed/", the id of the removal's event -> the data of that event
+// An empty value only marks the id from which on readers must not account for an actor's removals.
 
 #include "proto/model/rescue_record.h"
 #include "proto/model/spare_record.h"
@@ -16,9 +17,17 @@ enum {
     KEY_LENGTH = PREFIX_LENGTH + EVENT_ID_KEY_LENGTH
 };
 
+static bool is_first_postponed(const struct gone_state *state, struct event_id id)
+{
+    uint64_t first = version_vector_get(&state->postponed, id.actor);
+    return first == 0 || id.counter < first;
+}
+
 static int mark_postponed(struct gone_state *state, struct event_id id)
 {
-    return version_vector_raise(&state->postponed, id.actor, id.counter);
+    return is_first_postponed(state, id)
+               ? version_vector_set(&state->postponed, id.actor, id.counter)
+               : 0;
 }
 
 static int note_postponed(void *context, struct bytes id, struct bytes data)
@@ -66,6 +75,31 @@ int commit_load_spared(struct store *store)
     return store_visit_meta(store, bytes_of_text(META_POSTPONED), note_postponed, store);
 }
 
+static int put_postponed(struct store *store, struct event_id id, struct bytes data)
+{
+    assert(store->commit->has_changed_gone);
+    uint8_t key[KEY_LENGTH] = META_POSTPONED;
+    event_id_encode_key(id, key + PREFIX_LENGTH);
+    disk_batch_put(store->commit->batch, LOG_META, bytes_of(key, sizeof key), data);
+    return mark_postponed(&store->commit->gone, id);
+}
+
+// Returns the first counter of the removal's actor that readers must not account for. It follows
+// the last removal that has taken full effect, unless a hole before that one may be a removal of
+// spared events that this one has replaced. A removal takes only events below its own counter.
+static uint64_t first_unaccountable(const struct gone_state *state, struct event_id removal,
+                                    struct event_id spared)
+{
+    uint64_t next = version_vector_get(&state->ids, removal.actor) + 1;
+    if (version_vector_get(&state->unexplained, removal.actor) <= spared.counter ||
+        version_vector_get(&state->needed, removal.actor) < removal.counter) {
+        return next;
+    }
+    uint64_t hole = version_vector_get(&state->unexplained_firsts, removal.actor);
+    hole = hole > spared.counter ? hole : spared.counter + 1;
+    return hole < next ? hole : next;
+}
+
 int commit_spare_events(struct store *store, struct pending_removal *pending, struct bytes data)
 {
     struct event_id spared = store->commit->branches.spared;
@@ -73,13 +107,13 @@ int commit_spare_events(struct store *store, struct pending_removal *pending, st
         !removal_cut(&pending->removal, spared)) {
         return 0;
     }
-    assert(store->commit->has_changed_gone);
-    if (mark_postponed(&store->commit->gone, pending->id)) {
+    const struct gone_state *state = &store->commit->gone;
+    const struct event_id first = {.counter = first_unaccountable(state, pending->id, spared),
+                                   .actor = pending->id.actor};
+    if (put_postponed(store, pending->id, data) ||
+        (is_first_postponed(state, first) && put_postponed(store, first, bytes_of_text("")))) {
         return ERR_MEMORY;
     }
-    uint8_t key[KEY_LENGTH] = META_POSTPONED;
-    event_id_encode_key(pending->id, key + PREFIX_LENGTH);
-    disk_batch_put(store->commit->batch, LOG_META, bytes_of(key, sizeof key), data);
     return position_spans_count(&pending->removal.position) > 0 ? 0 : COMMIT_ALL_SPARED;
 }
 
@@ -92,9 +126,12 @@ static int add_postponed(void *context, struct bytes id, struct bytes data)
     }
     memcpy(key + PREFIX_LENGTH, id.data, id.length);
     disk_batch_delete(store->commit->batch, LOG_META, bytes_of(key, sizeof key));
-    int err = commit_add_removal(store, event_id_decode_key(id.data), data);
-    version_vector_clear(&store->commit->gone.postponed);
-    return err;
+    struct gone_state *state = commit_change_gone(store);
+    if (!state) {
+        return ERR_MEMORY;
+    }
+    version_vector_clear(&state->postponed);
+    return data.length > 0 ? commit_add_removal(store, event_id_decode_key(id.data), data) : 0;
 }
 
 // The record takes effect for the whole commit, so no postponed removal is only in the batch when

@@ -93,6 +93,7 @@ int gone_state_copy(struct gone_state *to, const struct gone_state *from)
                       version_vector_copy(&to->skipped_firsts, &from->skipped_firsts) ||
                       version_vector_copy(&to->skipped_lasts, &from->skipped_lasts) ||
                       version_vector_copy(&to->doubted, &from->doubted) ||
+                      version_vector_copy(&to->unexplained_firsts, &from->unexplained_firsts) ||
                       version_vector_copy(&to->postponed, &from->postponed);
     return has_failed ? ERR_MEMORY : 0;
 }
@@ -116,6 +117,7 @@ void gone_state_deinit(struct gone_state *state)
     version_vector_deinit(&state->skipped_firsts);
     version_vector_deinit(&state->skipped_lasts);
     version_vector_deinit(&state->doubted);
+    version_vector_deinit(&state->unexplained_firsts);
     version_vector_deinit(&state->postponed);
 }
 

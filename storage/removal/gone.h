@@ -54,7 +54,9 @@ struct gone_state {
     uint64_t doubted_serial;
     // The rest is not written to `meta`.
     uint64_t repaired_serial; // of the last repair that brought unexplained holes
-    // Each actor's last removal that will take effect once more, under the same id.
+    // Where the holes of each actor in `unexplained` begin. Unknown for those of an earlier run.
+    struct version_vector unexplained_firsts;
+    // Of each actor with a postponed removal, the first counter that readers must not account for.
     struct version_vector postponed;
     uint32_t losses; // the digest of the ranges that were given up
 };
@@ -151,11 +153,12 @@ uint64_t gone_serial(struct gone *gone);
 
 uint64_t gone_hash_name(const struct gone *gone, struct bytes name); // never 0
 
-// Returns how far a reader can account for this actor's removals. If one is postponed, none
-// counts, because it may have replaced earlier ones that this node never applied.
+// Returns how far a reader can account for this actor's removals. A postponed removal takes effect
+// once more under the same id, so the reader must stay below it.
 static inline uint64_t gone_accountable(const struct gone_state *state, struct version_entry newest)
 {
-    return version_vector_get(&state->postponed, newest.actor) != 0 ? 0 : newest.counter;
+    uint64_t postponed = version_vector_get(&state->postponed, newest.actor);
+    return postponed != 0 && postponed <= newest.counter ? postponed - 1 : newest.counter;
 }
 
 // Whether the reader has accounted for the removals that the doubted holes may have had.

@@ -287,7 +287,7 @@ START_TEST(a_postponed_removal_holds_back_only_the_account_of_its_actor)
     ck_assert_int_eq(version_vector_set(&state->postponed, 2, 70), 0);
     ck_assert_str_eq(report("/a", 0, 100, 0), "/a");
     ck_assert_uint_eq(version_vector_get(&step.accounted.removals, 1), 101);
-    ck_assert_uint_eq(version_vector_get(&step.accounted.removals, 2), 0);
+    ck_assert_uint_eq(version_vector_get(&step.accounted.removals, 2), 69);
     end();
 }
 END_TEST

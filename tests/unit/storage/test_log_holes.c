@@ -134,6 +134,59 @@ START_TEST(unconfirmed_events_explain_a_hole_only_once_they_are_confirmed)
 }
 END_TEST
 
+static void remove_named(struct log_fixture *log, const char *names, uint16_t actor, uint64_t last)
+{
+    struct removal removal = {.names = {.text = bytes_of_text(names)}};
+    ck_assert_int_eq(version_vector_set(&removal.position.vector, actor, last), 0);
+    fixture_remove(log, &removal);
+    removal_deinit(&removal);
+}
+
+// Returns up to which counter a new reader accounts for the origin's removals with its notice.
+static uint64_t find_accounted(struct log_fixture *log)
+{
+    struct read read;
+    read_init(&read, READ_CANONICAL);
+    read.tells_gone = true;
+    ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(log->port)), 0);
+    fixture_read(log, &read);
+    ck_assert(read.result == 0 && read.gone.names.length > 0);
+    uint64_t accounted = version_vector_get(&read.accounted.removals, ORIGIN);
+    read_deinit(&read);
+    return accounted;
+}
+
+// The loop's index is 1 if the removal 12 arrives as a hole, because the postponed 14 replaces it.
+START_TEST(a_reader_accounts_for_the_removals_before_a_postponed_one)
+{
+    bool has_hole = _i == 1;
+    struct pair pair;
+    setup(&pair);
+    uint16_t own = pair.copy.config.actor;
+    set_spared(&pair.copy, own, true);
+    produce_chunks(&pair.copy, 1);
+    produce_chunks(&pair.origin, 1);
+    remove_named(&pair.origin, "/**", ORIGIN, 3);
+    pull(&pair.origin, 11, &pair.copy);
+    remove_named(&pair.origin, "/kind0/**", has_hole ? own : ORIGIN, 4);
+    remove_named(&pair.origin, "/kind1/**", ORIGIN, 5);
+    remove_named(&pair.origin, "/kind0/**", own, 6);
+    remove_named(&pair.origin, "/kind2/**", own, 7);
+    for (int i = 0; i < 100; i++) {
+        fixture_index(&pair.origin);
+        store_step_sweep(pair.origin.store, pair.origin.now_ms);
+    }
+    pull(&pair.origin, 15, &pair.copy);
+    ck_assert_uint_eq(find_accounted(&pair.copy), has_hole ? 11 : 13);
+    fixture_close(&pair.copy);
+    fixture_open(&pair.copy);
+    ck_assert_uint_eq(find_accounted(&pair.copy), has_hole ? 11 : 13);
+    set_spared(&pair.copy, own, false);
+    ck_assert_uint_eq(find_accounted(&pair.copy), 15);
+    teardown(&pair);
+}
+END_TEST
+
 static void rescue(struct log_fixture *log, uint64_t common)
 {
     uint16_t former = log->config.actor++;
@@ -531,6 +584,7 @@ static Suite *suite(void)
     suite_add(suite, a_hole_is_unexplained_until_its_removal_arrives_also_when_it_is_relayed);
     suite_add(suite, a_removal_that_arrived_as_a_hole_explains_no_other_hole);
     suite_add(suite, unconfirmed_events_explain_a_hole_only_once_they_are_confirmed);
+    suite_add_loop(suite, a_reader_accounts_for_the_removals_before_a_postponed_one, 0, 2);
     suite_add(suite, a_rescued_branch_explains_no_hole);
     suite_add(suite, a_rescue_that_finds_no_branch_lets_the_events_explain_a_hole);
     suite_add(suite, the_ordinal_of_a_lost_range_at_the_head_survives_a_restart);
