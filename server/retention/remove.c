@@ -47,9 +47,11 @@ struct removing {
     bool is_partial;               // some of those have not arrived in time
     struct counted_events counted;
     struct row_lookup name_lookup;
-    uint64_t serial;    // of the store, once the removal is durable
-    uint64_t ticket;    // of store_request_erasure
-    struct timer timer; // is set while the count or the answer waits for the members
+    struct spreading_event spread; // the removal, or a later one that may have replaced it
+    struct version_vector reached; // the actors that held it before that
+    uint64_t serial;               // of the store, once the removal is durable
+    uint64_t ticket;               // of store_request_erasure
+    struct timer timer;            // is set while the count or the answer waits for the members
 };
 
 static void removing_free(struct removing *removing)
@@ -64,6 +66,7 @@ static void removing_free(struct removing *removing)
     removal_deinit(&removing->behind_seals);
     version_vector_deinit(&removing->judged);
     version_vector_deinit(&removing->awaited);
+    version_vector_deinit(&removing->reached);
     counted_events_deinit(&removing->counted);
     free(removing);
 }
@@ -96,17 +99,11 @@ static void fail_late(struct removing *removing, const char *what, const char *w
     refuse_request(removing, WIRE_INTERNAL, text.text);
 }
 
-static struct spreading_event written_removal(const struct removing *removing)
-{
-    return (struct spreading_event){.id = removing->writer.last, .is_removal = true};
-}
-
 static int list_unreached(struct removing *removing)
 {
     uint32_t next = 0;
     uint16_t actor;
-    while (
-        (actor = retention_next_unreached(removing->retention, written_removal(removing), &next))) {
+    while ((actor = retention_next_unreached(removing->retention, removing->spread, &next))) {
         uint8_t bytes[2];
         store_be16(bytes, actor);
         if (buffer_append(&removing->call->rows, bytes_of(bytes, sizeof bytes))) {
@@ -152,8 +149,7 @@ static void check_spreading(struct removing *removing)
         }
         return;
     }
-    if (timer_is_set(&removing->timer) &&
-        !retention_is_spread(retention, written_removal(removing))) {
+    if (timer_is_set(&removing->timer) && !retention_is_spread(retention, removing->spread)) {
         return;
     }
     if (!removing->call->request.remove.is_now) {
@@ -181,6 +177,24 @@ static void waited_enough(struct timer *timer)
     service_wake(container_of(timer, struct removing, timer)->retention->service);
 }
 
+// The sweep drops a removal that a later one covers, so a member that lags may get only its hole.
+static void replace_earlier(const struct removing *later)
+{
+    LIST_FOR_EACH(&later->retention->removes, link)
+    {
+        struct removing *earlier = container_of(link, struct removing, link);
+        if (earlier->spread.is_removal &&
+            bytes_equal(earlier->removal.names.text, later->removal.names.text) &&
+            (removal_covers(&later->removal, &earlier->removal) ||
+             (position_spans_count(&earlier->behind_seals.position) > 0 &&
+              removal_covers(&later->behind_seals, &earlier->behind_seals)))) {
+            // Without memory, the answer may name too many members.
+            (void)!retention_add_holders(later->retention, earlier->spread.id, &earlier->reached);
+            earlier->spread.id = later->writer.last;
+        }
+    }
+}
+
 static void removal_written(struct event_writer *writer, int err)
 {
     struct removing *removing = container_of(writer, struct removing, writer);
@@ -195,6 +209,8 @@ static void removal_written(struct event_writer *writer, int err)
     }
     removing->call->reply.removed.id = writer->first;
     removing->call->reply.removed.id.counter += removing->seals_count;
+    replace_earlier(removing);
+    removing->spread = (struct spreading_event){writer->last, true, &removing->reached};
     removing->stage = REMOVE_SPREADING;
     removing->serial = store_port_gone_serial(service->port);
     if (retention->is_over) {

@@ -51,8 +51,23 @@ void retention_refuse(struct retention *retention, struct call *call, enum wire_
 
 static bool is_reached(const struct replica_member *member, struct spreading_event event)
 {
-    return member->holds && version_vector_covers(member->holds, event.id) &&
+    bool was_reached = event.reached && version_vector_get(event.reached, member->actor) != 0;
+    return member->holds && (was_reached || version_vector_covers(member->holds, event.id)) &&
            !(event.is_removal && member->spares_events);
+}
+
+int retention_add_holders(const struct retention *retention, struct event_id id,
+                          struct version_vector *actors)
+{
+    for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
+        struct replica_member member;
+        replica_member_at(retention->replica, i, &member);
+        if (member.holds && version_vector_covers(member.holds, id) &&
+            version_vector_set(actors, member.actor, 1)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
 }
 
 bool retention_is_spread(const struct retention *retention, struct spreading_event event)

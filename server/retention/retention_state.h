@@ -188,7 +188,13 @@ void retention_refuse(struct retention *retention, struct call *call, enum wire_
 struct spreading_event {
     struct event_id id;
     bool is_removal;
+    // The actors that need not hold `id`, because they held an event that it replaces. May be NULL.
+    const struct version_vector *reached;
 };
+
+// Adds the actors of the members that hold the event. ERR_MEMORY.
+int retention_add_holders(const struct retention *retention, struct event_id id,
+                          struct version_vector *actors) MUST_CHECK;
 
 // Whether every linked member is reached.
 bool retention_is_spread(const struct retention *retention, struct spreading_event event);

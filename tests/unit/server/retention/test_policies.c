@@ -276,6 +276,96 @@ START_TEST(a_removal_names_a_member_that_still_spares_its_events)
 }
 END_TEST
 
+static struct session *begin_removal(const char *name)
+{
+    struct cluster_node *node = &cluster.nodes[0];
+    const struct request request = {
+        .kind = REQUEST_REMOVE, .id = 1, .remove.name = bytes_of_text(name)};
+    struct session *session;
+    ck_assert_int_eq(session_open(node->service, node, &session), 0);
+    session_set_administrator(session);
+    ck_assert_int_eq(session_submit(session, &request, cluster.now), 0);
+    node->is_woken = true;
+    cluster_pass_ms(&cluster, 300);
+    return session;
+}
+
+// Returns how many members the answer names.
+static size_t end_removal(struct session *session)
+{
+    struct session_item item;
+    ck_assert(session_take(session, &item) && item.head.kind == REPLY_REMOVED);
+    size_t count = item.head.removed.unreached.length / sizeof(uint16_t);
+    block_unref(item.block);
+    session_close(session);
+    return count;
+}
+
+static void wake_nobody(void *context)
+{
+}
+
+// Lets the full node 1 store the strand of node 0 up to this event.
+static void copy_up_to(struct event_id last)
+{
+    struct cluster_node *to = &cluster.nodes[1];
+    struct store_port *ports[2];
+    struct read read;
+    for (unsigned i = 0; i < 2; i++) {
+        ck_assert_int_eq(store_port_open(cluster.nodes[i].store, wake_nobody, NULL, &ports[i]), 0);
+    }
+    read_init(&read, READ_STRAND);
+    read.position.actor = last.actor;
+    read.position.counter = cluster_held(&cluster, 1, last.actor);
+    ck_assert_int_eq(version_vector_set(&read.upper, last.actor, last.counter), 0);
+    store_read(ports[0], &read);
+    cluster_pass_ms(&cluster, 10);
+    store_port_refresh(ports[0]);
+    ck_assert(store_port_take_read(ports[0]) == &read && read.block);
+    struct append append = {
+        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.removals};
+    store_append(ports[1], &append);
+    store_port_flush(ports[1]);
+    disk_medium_set_free(to->log_medium, 1 << 30);
+    ck_assert(store_step_commit(to->store, cluster.wall_ms));
+    disk_medium_set_free(to->log_medium, 1 << 19);
+    store_port_refresh(ports[1]);
+    ck_assert(store_port_take_append(ports[1]) == &append && append.result == 0);
+    read_deinit(&read);
+    store_port_close(ports[0]);
+    store_port_close(ports[1]);
+}
+
+// Node 1 gets the first removal after the second has replaced it, or before if the index is 1.
+// Node 2 gets neither, so both requests wait.
+START_TEST(a_removal_names_a_member_that_has_only_its_hole)
+{
+    bool is_early = _i == 1;
+    keeper_cluster_open(3);
+    produce_to(0, "/a", 1, 10);
+    uint16_t actor = remains_of(0, "/a").newest.actor;
+    disk_medium_set_free(cluster.nodes[1].log_medium, 1 << 19);
+    disk_medium_set_free(cluster.nodes[2].log_medium, 1 << 19);
+    cluster_pass_ms(&cluster, 2000);
+    struct session *first = begin_removal("/a");
+    const struct event_id id = {.counter = cluster_held(&cluster, 0, actor), .actor = actor};
+    if (is_early) {
+        copy_up_to(id);
+        cluster_pass_ms(&cluster, 300);
+    }
+    struct session *second = begin_removal("/a");
+    if (!is_early) {
+        copy_up_to(id);
+    }
+    cluster_pass_ms(&cluster, 3000);
+    ck_assert_uint_eq(cluster_held(&cluster, 1, actor), id.counter);
+    ck_assert_uint_eq(count_of(1, "/a"), is_early ? 0 : 10);
+    ck_assert_uint_eq(end_removal(first), is_early ? 1 : 2);
+    ck_assert_uint_eq(end_removal(second), 2);
+    keeper_cluster_close();
+}
+END_TEST
+
 // Subscriptions and elections wait until the driver has seen all system events.
 START_TEST(removals_do_not_make_the_driver_wait_for_the_readers)
 {
@@ -305,6 +395,7 @@ int main(void)
     suite_add(suite, changes_after_a_seal_are_taken_back);
     suite_add(suite, a_full_node_frees_itself_at_once);
     suite_add(suite, a_removal_names_a_member_that_still_spares_its_events);
+    suite_add_loop(suite, a_removal_names_a_member_that_has_only_its_hole, 0, 2);
     suite_add(suite, removals_do_not_make_the_driver_wait_for_the_readers);
     return check_main(suite);
 }
