@@ -325,10 +325,8 @@ static void take_back_in_order(struct redelivery *failed)
 static void note_failed_check(struct hosting *hosting, struct done_range range)
 {
     hosting->failed_checks++;
-    if (position_spans_count(&hosting->failed_ranges) == 0) {
-        hosting->failed_retry_at =
-            instant_add(hosting->groups->service->now, duration_ms(HOST_RETRY_MS));
-    }
+    hosting->failed_retry_at =
+        instant_add(hosting->groups->service->now, duration_ms(HOST_RETRY_MS));
     (void)!position_add(&hosting->failed_ranges, range.actor, range.first, range.last);
 }
 

@@ -507,7 +507,7 @@ void host_arm(struct hosting *hosting, struct instant jobs_due)
     if (hosting->recheck.is_put_off) {
         due = instant_earlier(due, hosting->recheck.next);
     }
-    if (position_spans_count(&hosting->failed_ranges) > 0) {
+    if (position_spans_count(&hosting->failed_ranges) > 0 && hosting->checks_count == 0) {
         due = instant_earlier(due, hosting->failed_retry_at);
     }
     if (hosting->idle_since.ns != INSTANT_NEVER.ns) {

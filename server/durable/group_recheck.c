@@ -100,10 +100,12 @@ bool recheck_leases_in(struct hosting *hosting, struct done_range range)
     return false;
 }
 
+// A named TAKE starts again after each failed check, so the repeats must leave it a pause.
 static void repeat_failed_checks(struct hosting *hosting, struct instant now)
 {
     struct position failed = hosting->failed_ranges;
-    if (position_spans_count(&failed) == 0 || !instant_reached(hosting->failed_retry_at, now)) {
+    if (position_spans_count(&failed) == 0 || hosting->checks_count > 0 ||
+        !instant_reached(hosting->failed_retry_at, now)) {
         return;
     }
     hosting->failed_ranges = (struct position){0};

@@ -493,6 +493,48 @@ START_TEST(a_failed_check_of_a_lease_is_repeated)
 }
 END_TEST
 
+// The coordinator must be so slow that it makes at most one read in 50 ms.
+static void fail_reads_for(unsigned total_ms)
+{
+    for (unsigned passed_ms = 0; passed_ms < total_ms; passed_ms += 50) {
+        disk_medium_fail(fixture.nodes[coordinator].log_medium, DISK_FAULT_READ, 1, false);
+        cluster_pass_ms(&fixture, 50);
+    }
+}
+
+// A take starts again after each failed check, so it needs a pause between them.
+START_TEST(slow_checks_that_keep_failing_leave_pauses)
+{
+    begin_named(false, 8);
+    for (char name[] = "a"; name[0] < 'a' + 8; name[0]++) {
+        take_named(name, 1);
+    }
+    struct cluster_node *node = &fixture.nodes[coordinator];
+    struct hosting *hosting =
+        durable_find(attachments_at(coordinator)->groups, bytes_of_text(GROUP_NAME))->hosting;
+    node->read_ms = _i == 0 ? HOST_RETRY_MS / 4 : 2 * HOST_RETRY_MS;
+    disk_medium_fail(node->log_medium, DISK_FAULT_READ, 1, false);
+    const struct version_vector *read = group_read(hosting->group);
+    for (uint32_t i = 0; i < read->count; i++) {
+        recheck_leases_in(hosting,
+                          (struct done_range){read->entries[i].actor, 1, read->entries[i].counter});
+    }
+    ck_assert_uint_eq(hosting->checks_count, 8);
+    for (unsigned waited_ms = 0, idle_ms = 0; idle_ms < HOST_RETRY_MS / 2; waited_ms += 50) {
+        ck_assert_uint_lt(waited_ms, 60000);
+        fail_reads_for(50);
+        idle_ms = hosting->checks_count == 0 ? idle_ms + 50 : 0;
+    }
+    uint32_t failed = hosting->failed_checks;
+    ck_assert_uint_ge(failed, 8);
+    fail_reads_for(8 * HOST_RETRY_MS);
+    ck_assert_uint_gt(hosting->failed_checks, failed);
+    node->read_ms = 0;
+    disk_medium_fail(node->log_medium, DISK_FAULT_READ, 0, false);
+    cluster_pass_ms(&fixture, 4 * HOST_RETRY_MS);
+}
+END_TEST
+
 START_TEST(no_event_overtakes_one_whose_read_has_failed)
 {
     definition.concurrency = 2;
@@ -569,6 +611,7 @@ int main(void)
         deleted_events_leave_the_list_and_are_not_delivered,
         answers_are_bounded_and_lose_nothing,
         no_event_overtakes_one_whose_read_has_failed,
+        slow_checks_that_keep_failing_leave_pauses,
         bad_requests_are_refused,
     };
     const TTest *once[] = {
