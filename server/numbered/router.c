@@ -481,6 +481,9 @@ static void finish_held(struct router *router)
         if (held.counter < request->head.counter) {
             return;
         }
+        if (request->is_barrier && router_await_trims(router, request, held)) {
+            continue;
+        }
         router->judged_bytes -= request->events.length;
         router->answered_at = router->service->now;
         router_finish_request(router, request);

@@ -99,6 +99,36 @@ void router_put_back(struct router *router, struct numbered_request *request)
     request_list_insert(&router->put_back, request);
 }
 
+// A trim below the head may have arrived as a hole, so its events are visible until the trim that
+// replaced it is here. That one may be replaced too. A node that does not gain on the trims may
+// never get ahead of them, so each further wait must be less than half as long as the last.
+bool router_await_trims(struct router *router, struct numbered_request *barrier,
+                        struct event_id held)
+{
+    struct version_entry head = {.actor = held.actor, .counter = held.counter};
+    const struct version_vector series = {.entries = &head, .count = 1};
+    if (!store_port_may_lack_successors(router->service->port, &series)) {
+        return false;
+    }
+    struct version_vector missing = {0};
+    int err = store_missing_removals(router->service->node->store, &missing);
+    uint64_t trim = version_vector_get(&missing, held.actor);
+    version_vector_deinit(&missing);
+    if (err) {
+        router_fail_because(router, barrier, WIRE_BUSY, "out of memory");
+        return true;
+    }
+    uint64_t lag = trim > held.counter ? trim - held.counter : 0;
+    if (lag == 0 || (barrier->trims_lag != 0 && lag >= barrier->trims_lag / 2)) {
+        return false;
+    }
+    barrier->trims_lag = lag;
+    barrier->head.counter = trim;
+    list_remove(&barrier->queued.link);
+    list_append(&router->judged, &barrier->queued.link);
+    return true;
+}
+
 // Native clients up to 0.3.0 give up after WIRE_DISK_FULL, but try another node after
 // WIRE_NO_LEADER. Only later ones announce FEATURE_ACCOUNTED.
 static enum wire_error full_error(const struct numbered_request *request)

@@ -55,6 +55,11 @@ void router_return_finished(struct router *router);
 // Takes a handed request that was not stored, so that it waits for a leader again.
 void router_put_back(struct router *router, struct numbered_request *request);
 
+// Takes a judged barrier whose head this node holds. Returns true if it must wait for later trims.
+// It is then the last of `judged` and has a higher head, or it has failed for lack of memory.
+bool router_await_trims(struct router *router, struct numbered_request *barrier,
+                        struct event_id held);
+
 // Asks whether this node can store events. Returns as store_refusal.
 int router_find_refusal(const struct router *router, struct reason *cause_out);
 

@@ -4,6 +4,8 @@
 #include "server/numbered/jobs.h"
 #include "server/numbered/router.h"
 #include "server/turn.h"
+#include "storage/removal/gone.h"
+#include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/router_fixture.h"
 
@@ -47,6 +49,55 @@ START_TEST(answer_waits_until_this_node_holds_the_head)
     store_plain_event();
     assert_answer(id, REPLY_NUMBERED);
     ck_assert_uint_eq(routed.answers[id].own_head, head);
+}
+END_TEST
+
+// Notes that holes have arrived up to `head` from a member that has removals up to `removal`.
+static void note_holes(uint64_t head, uint64_t removal)
+{
+    struct gone_state *state = &hand.fixture.nodes[0].store->gone->state;
+    ck_assert_int_eq(version_vector_set(&state->unexplained, 1, head), 0);
+    ck_assert_int_eq(version_vector_set(&state->needed, 1, removal), 0);
+}
+
+START_TEST(barrier_waits_for_a_trim_that_may_have_replaced_an_earlier_one)
+{
+    uint64_t head = store_plain_event() + 1;
+    routed_follow(1);
+    uint64_t barrier = routed_barrier(0);
+    uint64_t produce = routed_produce(1);
+    routed_judge(0, 0, head);
+    routed_judge(1, 0, head);
+    note_holes(head, head + 1);
+    store_plain_event();
+    assert_answer(produce, REPLY_NUMBERED);
+    assert_unanswered(barrier);
+    if (_i == 0) {
+        store_plain_event();
+        assert_answer(barrier, REPLY_BARRIER);
+    } else {
+        routed_pass_ms(ROUTER_TIMEOUT_MS + A_LITTLE_MORE_MS);
+        assert_error(barrier, WIRE_NO_LEADER);
+    }
+}
+END_TEST
+
+START_TEST(barriers_wait_for_further_trims_only_while_this_node_gains_on_them)
+{
+    uint64_t head = store_plain_event();
+    routed_follow(1);
+    uint64_t ids[] = {routed_barrier(0), routed_barrier(1)};
+    note_holes(head, head + 4);
+    routed_judge(0, 0, head);
+    routed_judge(1, 0, head);
+    for (uint64_t i = 1; i <= 5; i++) {
+        assert_unanswered(ids[0]);
+        assert_unanswered(ids[1]);
+        note_holes(head + i, head + (i <= 4 ? 5 : 6));
+        store_plain_event();
+    }
+    assert_answer(ids[0], REPLY_BARRIER);
+    assert_answer(ids[1], REPLY_BARRIER);
 }
 END_TEST
 
@@ -601,6 +652,9 @@ int main(void)
     tcase_set_timeout(test_case, 120);
     tcase_add_test(test_case, requests_of_all_loops_reach_the_local_leader_in_order);
     tcase_add_test(test_case, answer_waits_until_this_node_holds_the_head);
+    tcase_add_loop_test(test_case, barrier_waits_for_a_trim_that_may_have_replaced_an_earlier_one,
+                        0, 2);
+    tcase_add_test(test_case, barriers_wait_for_further_trims_only_while_this_node_gains_on_them);
     tcase_add_test(test_case, head_that_never_comes_is_unknown);
     tcase_add_test(test_case, request_waits_for_a_series_and_its_leader);
     tcase_add_test(test_case, wait_for_a_leader_counts_towards_the_timeout);
