@@ -70,6 +70,7 @@ struct unconfirmed {
     struct event_id above; // the strand's end at that start; actor 0: no unconfirmed events
     bool is_confirmed;     // a member holds some of them
     bool is_spared;        // the log has the record
+    bool is_sent_freely;   // it was confirmed while the offered record on the disk had no limit
     bool is_refused;       // a link that lacked them was refused, as after a broken promise
 };
 
@@ -85,6 +86,7 @@ struct forking_state {
     struct rescue rescue;
     struct unconfirmed unconfirmed;
     struct offered offered;
+    uint32_t unsaved_count; // changes of the spare and offered records that are not durable yet
     struct instant due;
 };
 
@@ -117,6 +119,9 @@ bool unconfirmed_awaits(const struct replica *replica, const struct link *link);
 void unconfirmed_confirm(struct replica *replica, struct link *link, uint64_t counter);
 void unconfirmed_offered_record(struct replica *replica, struct bytes value);
 void unconfirmed_step(struct replica *replica);
+void unconfirmed_saved(struct replica *replica, struct bytes key);
+// Up to which counter the records on the disk allow the strand to be sent; UINT64_MAX: no limit.
+uint64_t unconfirmed_send_limit(const struct replica *replica, uint16_t actor);
 void unconfirmed_link_refused(struct replica *replica, const struct link *link);
 // Call it when a note or a fork may have changed the doubt.
 void unconfirmed_review(struct replica *replica);

@@ -379,6 +379,13 @@ static void on_promised(struct replica *replica, const struct promise *own)
     retiring_promised(replica);
 }
 
+static void on_saved(struct replica *replica, struct bytes key)
+{
+    retiring_saved(replica, key);
+    promises_saved(replica, key);
+    unconfirmed_saved(replica, key);
+}
+
 static void on_became(struct replica *replica)
 {
     uint16_t former_actor = replica->actor;
@@ -428,8 +435,7 @@ static int take_event(struct replica *replica, const struct replica_event *event
         on_promised(replica, &event->promised);
         return 0;
     case REPLICA_SAVED:
-        retiring_saved(replica, event->saved.key);
-        promises_saved(replica, event->saved.key);
+        on_saved(replica, event->saved.key);
         return 0;
     case REPLICA_BECAME:
         on_became(replica);

@@ -578,7 +578,9 @@ enum replica_verdict replica_may_apply(struct replica *replica, link_id id, uint
 
 uint64_t replica_send_limit(const struct replica *replica, uint16_t actor)
 {
-    return strand_limit(replica, actor, LIMIT_FENCED | LIMIT_FORKED | LIMIT_GIVEN_UP);
+    uint64_t limit = strand_limit(replica, actor, LIMIT_FENCED | LIMIT_FORKED | LIMIT_GIVEN_UP);
+    uint64_t recorded = unconfirmed_send_limit(replica, actor);
+    return recorded < limit ? recorded : limit;
 }
 
 struct hash128 replica_seal_hash(const struct replica *replica, uint16_t actor, uint64_t counter)

@@ -18,6 +18,7 @@ static void set_spared(struct replica *replica, bool is_spared)
     if (state->is_spared != is_spared &&
         push_record(replica, SPARE_RECORD_KEY, 0, value, is_spared ? sizeof value : 0)) {
         state->is_spared = is_spared;
+        replica->forking.unsaved_count++;
     }
 }
 
@@ -115,9 +116,41 @@ void unconfirmed_step(struct replica *replica)
     if (is_recorded ||
         (has_room(replica) && push_record(replica, OFFERED_KEY, 0, value, sizeof value))) {
         replica->forking.offered = now;
+        replica->forking.unsaved_count += !is_recorded;
     } else {
         replica->is_unfinished = true;
     }
+}
+
+void unconfirmed_saved(struct replica *replica, struct bytes key)
+{
+    bool is_counted = bytes_equal(key, bytes_of_text(OFFERED_KEY)) ||
+                      bytes_equal(key, bytes_of_text(SPARE_RECORD_KEY));
+    if (is_counted && replica->forking.unsaved_count > 0) {
+        replica->forking.unsaved_count--;
+    }
+}
+
+static bool is_offer_durable(const struct replica *replica)
+{
+    return replica->forking.offered.links_count > 0 && replica->forking.unsaved_count == 0;
+}
+
+// Chunks do not wait for the replica's records. If they arrived before the disk says that they were
+// offered or confirmed, the member's copy would look like another history after a crash.
+uint64_t unconfirmed_send_limit(const struct replica *replica, uint16_t actor)
+{
+    const struct unconfirmed *state = &replica->forking.unconfirmed;
+    if (actor != replica->actor || !is_open(replica) || state->is_sent_freely ||
+        is_offer_durable(replica)) {
+        return UINT64_MAX;
+    }
+    bool awaits_record = replica->forking.unsaved_count > 0;
+    for (uint32_t i = 0; !state->is_confirmed && i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        awaits_record |= !link->is_ended && (may_pull(replica, link) || link->own_looked_up != 0);
+    }
+    return awaits_record ? state->above.counter : UINT64_MAX;
 }
 
 void unconfirmed_link_refused(struct replica *replica, const struct link *link)
@@ -169,6 +202,7 @@ void unconfirmed_confirm(struct replica *replica, struct link *link, uint64_t co
     link->holds_our_branch = true;
     if (unconfirmed_includes(replica, counter)) {
         replica->forking.unconfirmed.is_confirmed = true;
+        replica->forking.unconfirmed.is_sent_freely = is_offer_durable(replica);
         replica->limits_changed = true; // it may fetch its own strand back now
     }
     unconfirmed_review(replica);

@@ -286,6 +286,7 @@ static void records_done(struct cluster *cluster)
         cluster_tell_surely(cluster, &event);
         deferred_free(cluster, record);
     }
+    cluster->are_ends_stale = true; // wakes the pulls whose send limit has waited for a record
 }
 
 static void become_done(struct cluster *cluster, struct deferred *deferred, bool is_kept)

@@ -587,6 +587,54 @@ START_TEST(a_restored_voter_renews_its_stamp_only_after_its_new_incarnation_is_d
 }
 END_TEST
 
+// The second node gets the events of the first, but the link ends before it can confirm them.
+static void send_without_credit(struct cluster_fixture *fixture)
+{
+    fixture->nodes[0].is_store_frozen = true;
+    cluster_part(fixture, 0, 1, false);
+    cluster_pass_ms(fixture, 1500);
+    fixture->nodes[1].is_store_frozen = true;
+    fixture->nodes[0].is_store_frozen = false;
+    cluster_settle(fixture);
+    cluster_part(fixture, 0, 1, true);
+    cluster_cut(fixture, 0, 1);
+    fixture->nodes[1].is_store_frozen = false;
+    cluster_pass_ms(fixture, 3000);
+}
+
+START_TEST(unconfirmed_events_are_sent_only_after_the_record_that_says_so)
+{
+    for (int holds_some = 0; holds_some < 2; holds_some++) {
+        static struct cluster_fixture fixture;
+        struct cluster_node *node = &fixture.nodes[0];
+        open_all(&fixture, 2);
+        await_members(&fixture);
+        cluster_pass_ms(&fixture, 3000);
+        uint16_t actor = node->identity.actor;
+        cluster_part(&fixture, 0, 1, true);
+        cluster_node_close(&fixture, 0);
+        cluster_node_open(&fixture, 0, 0, SECRET);
+        await_members(&fixture);
+        if (holds_some) {
+            cluster_produce(&fixture, 0, 10, 10);
+            send_without_credit(&fixture);
+        }
+        uint64_t shared = cluster_held(&fixture, 0, actor);
+        cluster_produce(&fixture, 0, 10, 10);
+        cluster_pass_ms(&fixture, 5000);
+        node->is_store_frozen = true;
+        cluster_part(&fixture, 0, 1, false);
+        cluster_pass_ms(&fixture, 1500);
+        ck_assert_uint_eq(cluster_pipes(&fixture), 1);
+        ck_assert_uint_eq(cluster_held(&fixture, 1, actor), shared);
+        node->is_store_frozen = false;
+        cluster_settle(&fixture); // no time passes, so the member does not pull again
+        ck_assert_uint_gt(cluster_held(&fixture, 1, actor), shared);
+        cluster_fixture_deinit(&fixture);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("cluster");
@@ -608,5 +656,6 @@ int main(void)
     suite_add(suite, a_damaged_chunk_is_repaired_from_another_node);
     suite_add(suite, a_newcomer_passes_over_what_was_given_up);
     suite_add(suite, a_restored_voter_renews_its_stamp_only_after_its_new_incarnation_is_durable);
+    suite_add(suite, unconfirmed_events_are_sent_only_after_the_record_that_says_so);
     return check_main(suite);
 }
