@@ -4,7 +4,8 @@
 // is) hold up everything behind them until the store has them; what is held up waits in a list,
 // with a copy of all it points to. Heartbeats alone go past: they say nothing but that this node
 // lives. Voting keeps its own order, and does not wait either. Nor do the flags of notes, or the
-// record of cluster_spare.c.
+// record of cluster_spare.c. A raise of the clock goes past too, because produces do: they must get
+// ids above a promise that this node has forgotten and has just heard again.
 
 #include <assert.h>
 #include <stdlib.h>
@@ -415,7 +416,7 @@ void cluster_drain(struct cluster *cluster)
 
 static bool may_pass(const struct cluster *cluster, const struct replica_action *action)
 {
-    if (action->kind == REPLICA_VOTE ||
+    if (action->kind == REPLICA_VOTE || action->kind == REPLICA_RAISE_CLOCK ||
         (action->kind == REPLICA_SEND && action->send.message.kind == PEER_VOTING)) {
         return cluster->is_running;
     }

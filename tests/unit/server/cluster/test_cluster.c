@@ -587,6 +587,39 @@ START_TEST(a_restored_voter_renews_its_stamp_only_after_its_new_incarnation_is_d
 }
 END_TEST
 
+// Hands an action to the driver of the first node, as if its replica had decided it.
+static void do_on_first(struct cluster_fixture *fixture, struct replica_action action)
+{
+    static struct replica_actions actions;
+    actions.items[0] = action;
+    actions.count = 1;
+    cluster_do(fixture->nodes[0].service->cluster, &actions);
+    fixture->nodes[0].is_woken = true;
+    cluster_settle(fixture);
+}
+
+START_TEST(a_produce_does_not_overtake_a_raise_of_the_clock)
+{
+    static struct cluster_fixture fixture;
+    struct cluster_node *node = &fixture.nodes[0];
+    open_all(&fixture, 1);
+    await_members(&fixture);
+    uint64_t promised = store_clock(node->store) + 1000;
+    node->is_store_frozen = true;
+    do_on_first(&fixture,
+                (struct replica_action){.kind = REPLICA_RECORD,
+                                        .record = {bytes_of_text("key"), bytes_of_text("value")}});
+    do_on_first(&fixture,
+                (struct replica_action){.kind = REPLICA_RAISE_CLOCK, .counter = promised});
+    cluster_produce(&fixture, 0, 1, 10);
+    cluster_settle(&fixture);
+    node->is_store_frozen = false;
+    cluster_settle(&fixture);
+    ck_assert_uint_gt(cluster_held(&fixture, 0, node->identity.actor), promised);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 // The second node gets the events of the first, but the link ends before it can confirm them.
 static void send_without_credit(struct cluster_fixture *fixture)
 {
@@ -657,5 +690,6 @@ int main(void)
     suite_add(suite, a_newcomer_passes_over_what_was_given_up);
     suite_add(suite, a_restored_voter_renews_its_stamp_only_after_its_new_incarnation_is_durable);
     suite_add(suite, unconfirmed_events_are_sent_only_after_the_record_that_says_so);
+    suite_add(suite, a_produce_does_not_overtake_a_raise_of_the_clock);
     return check_main(suite);
 }
