@@ -12,6 +12,7 @@
 
 #include "proto/base/planted.h"
 #include "proto/model/event.h"
+#include "server/cluster/clock_raise.h"
 #include "server/cluster/cluster_state.h"
 
 // --- Actions that wait -------------------------------------------------------------------------
@@ -137,9 +138,7 @@ static bool do_at_once(struct cluster *cluster, const struct replica_action *act
         do_report(cluster, action);
         return true;
     case REPLICA_RAISE_CLOCK:
-        store_clock_raise(cluster->node->store, action->counter);
-        cluster->raised = action->counter > cluster->raised ? action->counter : cluster->raised;
-        return true;
+        return clock_raise_try(cluster, action->counter);
     case REPLICA_PROMISE:
         promise_submit(cluster);
         return true;
@@ -263,7 +262,7 @@ static void durable_submit(struct cluster *cluster, const struct deferred *defer
             .runs_count = 1,
             .events = 1,
         };
-    } else if (deferred->action.kind == REPLICA_JUMP) {
+    } else if (clock_raise_is_asked(&deferred->action)) {
         cluster->durable = (struct append){
             .kind = APPEND_ACTOR,
             .actor = node_actor(cluster->node),
@@ -330,7 +329,7 @@ void cluster_decision_appended(struct cluster *cluster, const struct append *app
         records_done(cluster);
     } else if (first->action.kind == REPLICA_SYSTEM_EVENT) {
         deferred_free(cluster, first);
-    } else if (first->action.kind == REPLICA_JUMP) {
+    } else if (clock_raise_is_asked(&first->action)) {
         cluster->raised = first->action.counter;
         service_log(cluster->service, LOG_INFO, "event ids continue above %llu",
                     (unsigned long long)cluster->raised);

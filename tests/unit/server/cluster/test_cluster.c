@@ -620,6 +620,28 @@ START_TEST(a_produce_does_not_overtake_a_raise_of_the_clock)
 }
 END_TEST
 
+START_TEST(raises_that_together_exceed_the_limit_take_effect)
+{
+    static struct cluster_fixture fixture;
+    struct cluster_node *node = &fixture.nodes[0];
+    open_all(&fixture, 1);
+    await_members(&fixture);
+    struct replica_action raise = {.kind = REPLICA_RAISE_CLOCK,
+                                   .counter = store_clock(node->store)};
+    node->is_store_frozen = true;
+    for (int i = 0; i < 2; i++) {
+        raise.counter += COUNTER_JUMP_MAX / 4 * 3;
+        do_on_first(&fixture, raise);
+    }
+    node->is_store_frozen = false;
+    cluster_settle(&fixture);
+    cluster_produce(&fixture, 0, 1, 10);
+    cluster_settle(&fixture);
+    ck_assert_uint_gt(cluster_held(&fixture, 0, node->identity.actor), raise.counter);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 // The second node gets the events of the first, but the link ends before it can confirm them.
 static void send_without_credit(struct cluster_fixture *fixture)
 {
@@ -691,5 +713,6 @@ int main(void)
     suite_add(suite, a_restored_voter_renews_its_stamp_only_after_its_new_incarnation_is_durable);
     suite_add(suite, unconfirmed_events_are_sent_only_after_the_record_that_says_so);
     suite_add(suite, a_produce_does_not_overtake_a_raise_of_the_clock);
+    suite_add(suite, raises_that_together_exceed_the_limit_take_effect);
     return check_main(suite);
 }
