@@ -164,17 +164,12 @@ static const struct link *longest_copy(struct replica *replica, uint16_t actor)
     return longest;
 }
 
-// The node with the other history may have been retired. Its removals and its readers' cursors
-// still name the ids of that history, so the owner needs a rescue all the same. It continues the
-// search with the member that holds the most of its strand.
+// The removals of a retired peer and its readers' cursors still name the ids of its history, so the
+// owner needs a rescue all the same. It continues the search with the member that holds the most of
+// its strand.
 static void replace_retired_peer(struct replica *replica, struct fork_search *search)
 {
     uint16_t actor = search->actor;
-    const struct member *peer = membership_of_node(&replica->members, &search->node);
-    if (!peer || !peer->is_retired || link_find(replica, search->link) ||
-        (actor != replica->actor && !forking_gave_up(replica, actor))) {
-        return;
-    }
     const struct link *link = longest_copy(replica, actor);
     if (!link) {
         return;
@@ -189,6 +184,31 @@ static void replace_retired_peer(struct replica *replica, struct fork_search *se
     }
 }
 
+// Whether this node's copy of a sealed strand goes beyond the seal, or has another chunk there.
+static bool contradicts_seal(const struct replica *replica, const struct member *member)
+{
+    struct hash128 hash = head_hash(replica, member->actor);
+    uint64_t held = version_vector_get(&replica->held, member->actor);
+    return held > member->seal ||
+           (held == member->seal && held > 0 && !hash128_equal(&hash, &member->seal_hash));
+}
+
+// The node with the other history has left for good. A node other than the owner then drops the
+// suspicion, as a restart would: a member that has that history too shows it again. The fork of a
+// series stays until the operator seals it.
+static void lose_peer(struct replica *replica, struct fork_search *search)
+{
+    uint16_t actor = search->actor;
+    const struct member *owner = membership_of_actor(&replica->members, actor);
+    if (actor == replica->actor || forking_gave_up(replica, actor)) {
+        replace_retired_peer(replica, search);
+    } else if (owner && !owner->is_series &&
+               !(owner->is_sealed && contradicts_seal(replica, owner))) {
+        fork_forget(replica, actor);
+        alarm_clear(&replica->alarms, ALARM_DIVERGED, actor);
+    }
+}
+
 static void search_on(struct replica *replica, struct fork_search *search)
 {
     bool is_waiting = search->token != 0 || search->look_up != 0;
@@ -197,7 +217,10 @@ static void search_on(struct replica *replica, struct fork_search *search)
     if (is_waiting && !is_late) {
         return;
     }
-    replace_retired_peer(replica, search);
+    const struct member *peer = membership_of_node(&replica->members, &search->node);
+    if (peer && peer->is_retired && !link_find(replica, search->link)) {
+        lose_peer(replica, search);
+    }
     struct link *link = link_find(replica, search->link);
     if (!link || link->is_ended) {
         return; // somebody else shows the other branch, or the same one comes back
@@ -566,15 +589,10 @@ void forking_member_event(struct replica *replica, const struct member_event *ev
             alarm_clear(&replica->alarms, kinds[i], event->actor); // nothing more comes of it
         }
         const struct member *member = membership_of_actor(&replica->members, event->actor);
-        struct hash128 hash = head_hash(replica, event->actor);
-        uint64_t held = version_vector_get(&replica->held, event->actor);
-        bool has_branch = member && held > member->seal;
-        bool is_other =
-            member && held == member->seal && held > 0 && !hash128_equal(&hash, &member->seal_hash);
         // A rescue needs the fork until it has stored the branch again, and forgets it itself.
         const struct rescue *rescue = &replica->forking.rescue;
         bool is_rescuing = rescue->actor == event->actor && rescue->phase != RESCUE_NOT;
-        if (!has_branch && !is_other && !is_rescuing) {
+        if (!(member && contradicts_seal(replica, member)) && !is_rescuing) {
             fork_forget(replica, event->actor);
         } else if (!member->is_series) { // no rescue follows, so the alarm of a series stays
             alarm_clear(&replica->alarms, ALARM_FORKED_STRAND, event->actor);

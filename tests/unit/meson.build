@@ -382,6 +382,7 @@ unit_tests += {
     'dependencies': [replication, model, base],
     'names': [
       'forking',
+      'forking_retired',
       'joining',
       'joining_again',
       'joining_anew',
