@@ -142,35 +142,13 @@ static void found_common(struct replica *replica, struct fork_search *search)
     }
 }
 
-// Returns the member that holds the most of the strand, or NULL until all have been compared.
-static const struct link *longest_copy(struct replica *replica, uint16_t actor)
-{
-    const struct link *longest = NULL;
-    for (uint32_t i = 0; i < replica->members.count; i++) {
-        const struct member *member = &replica->members.members[i];
-        if (!member_is_active_node(member) || uuid_equal(&member->node, &replica->config.node)) {
-            continue;
-        }
-        const struct link *link = link_of_node(replica, &member->node);
-        if (!link || !link->is_noted || link->own_looked_up != 0 ||
-            ask_find(replica, link->own_asked)) {
-            return NULL;
-        }
-        if (!longest ||
-            version_vector_get(&link->held, actor) > version_vector_get(&longest->held, actor)) {
-            longest = link;
-        }
-    }
-    return longest;
-}
-
 // The removals of a retired peer and its readers' cursors still name the ids of its history, so the
 // owner needs a rescue all the same. It continues the search with the member that holds the most of
 // its strand.
 static void replace_retired_peer(struct replica *replica, struct fork_search *search)
 {
     uint16_t actor = search->actor;
-    const struct link *link = longest_copy(replica, actor);
+    const struct link *link = forking_longest_copy(replica, search);
     if (!link) {
         return;
     }
@@ -619,12 +597,17 @@ void forking_tick(struct replica *replica)
 {
     struct forking_state *state = &replica->forking;
     bool is_busy = state->rescue.phase != RESCUE_NOT;
+    bool needs_round = false;
     for (uint32_t i = 0; i < SEARCHES_MAX; i++) {
         struct fork_search *search = &state->searches[i];
         if (search->actor != 0 && has_room(replica)) {
             search_on(replica, search);
             is_busy = true;
         }
+        needs_round |= search->has_round;
+    }
+    if (!needs_round) {
+        round_close(&state->round);
     }
     if (has_room(replica)) {
         rescuing_tick(replica);

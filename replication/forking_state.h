@@ -3,7 +3,7 @@
 #pragma once
 
 #include "proto/model/rescue_record.h"
-#include "replication/replica.h"
+#include "replication/round.h"
 
 struct link;
 
@@ -30,6 +30,7 @@ struct fork_search {
     struct hash128 hash; //
     uint64_t swept;      // the highest counter that was passed in a range of unknown start
     bool is_second_pass; // below that counter
+    bool has_round;      // the round of forking_state was opened for this search
     uint32_t steps;
     struct instant asked;
 };
@@ -83,6 +84,7 @@ struct forking_state {
     struct fork_search searches[SEARCHES_MAX];
     struct look_up look_ups[FOUND_MAX];
     uint64_t look_up_next;
+    struct round round; // hears all members when the owner's search has lost its peer
     struct rescue rescue;
     struct unconfirmed unconfirmed;
     struct offered offered;
@@ -95,6 +97,11 @@ struct fork_search *fork_search_of(const struct replica *replica, uint16_t actor
 void fork_forget(struct replica *replica, uint16_t actor);
 // Sets link->given_up, and searches for the fork if the copies differ. False: call it again later.
 bool forking_compare_given_up(struct replica *replica, struct link *link);
+
+// --- forking_round.c ---------------------------------------------------------------------------
+
+// Returns the member that holds the most of the strand, or NULL until all have been compared.
+const struct link *forking_longest_copy(struct replica *replica, struct fork_search *search);
 
 // --- rescuing.c --------------------------------------------------------------------------------
 

@@ -336,6 +336,9 @@ void links_dial(struct replica *replica)
         struct target *target = voter_target(replica, i);
         dials_max = dial_due(replica, target, target ? 1 : 0, dials_max);
     }
+    if (replica->forking.round.is_open) {
+        links_dial_awaited(replica, &replica->forking.round);
+    }
     if (instant_reached(state->random_next, replica->now)) {
         dial_random(replica);
     }

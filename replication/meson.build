@@ -4,6 +4,7 @@ replication_sources = files(
   'counters.c',
   'fitness.c',
   'forking.c',
+  'forking_round.c',
   'joining.c',
   'joining_anew.c',
   'joining_catch_up.c',

@@ -77,6 +77,7 @@ void replica_free(struct replica *replica)
     round_close(&replica->starting.round);
     round_close(&replica->retiring.retirement.round);
     version_vector_deinit(&replica->retiring.legacy);
+    round_close(&replica->forking.round);
     round_close(&replica->leftovers.round);
     round_close(&replica->verifying.round);
     series_deinit(replica);

@@ -95,6 +95,12 @@ START_TEST(owner_hears_all_members_before_it_continues)
 }
 END_TEST
 
+START_TEST(owner_dials_the_members_of_a_large_cluster)
+{
+    search_with_late_member(30);
+}
+END_TEST
+
 START_TEST(events_that_were_accepted_alone_stay_in_the_branch)
 {
     for (int has_second_pass = 0; has_second_pass < 2; has_second_pass++) {
@@ -157,6 +163,7 @@ int main(void)
 {
     Suite *suite = suite_create("forking_retired");
     suite_add(suite, owner_hears_all_members_before_it_continues);
+    suite_add(suite, owner_dials_the_members_of_a_large_cluster);
     suite_add(suite, events_that_were_accepted_alone_stay_in_the_branch);
     suite_add(suite, another_member_ends_its_search_and_takes_the_strand_again);
     suite_add(suite, another_member_finds_the_fork_again_if_the_owner_has_the_other_history);
