@@ -170,6 +170,35 @@ START_TEST(newcomer_asks_for_another_actor_each_time_it_loses_one)
 }
 END_TEST
 
+START_TEST(node_cannot_leave_by_the_seal_of_another_node)
+{
+    for (int is_anothers = 0; is_anothers < 2; is_anothers++) {
+        struct network *network = network_new(3, test_seed(), true);
+        struct network_node *node = &network->nodes[2];
+        struct member_event *admissions = network->strands[1].events;
+        struct replica_event leave = {.kind = REPLICA_COMMAND,
+                                      .command = {.kind = COMMAND_LEAVE, .token = 1}};
+        network_start_all(network);
+        network_run(network, 5000);
+        network_step(network, 2, &leave);
+        network_run(network, 10000);
+        network_stop(network, 2);
+        admissions[0].kind = 0; // the admission of actor 2 cannot be read
+        if (is_anothers) {
+            memset(&admissions[1].node, 0xee, sizeof admissions[1].node);
+        } else {
+            admissions[1].kind = 0; // nor can the node's own
+        }
+        network_start(network, 2);
+        ck_assert(!joining_knows_members(node->replica));
+        node->has_answer = false;
+        network_step(network, 2, &leave);
+        ck_assert_int_eq(node->has_answer && node->answer == ERR_BUSY, is_anothers);
+        network_free(network);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replication/joining_again");
@@ -178,5 +207,6 @@ int main(void)
     suite_add(suite, two_copies_are_rescued_together);
     suite_add(suite, copy_is_rescued_while_a_newcomer_waits_for_its_consent);
     suite_add(suite, newcomer_asks_for_another_actor_each_time_it_loses_one);
+    suite_add(suite, node_cannot_leave_by_the_seal_of_another_node);
     return check_main(suite);
 }

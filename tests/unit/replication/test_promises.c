@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "replication/replica_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
 
@@ -90,6 +91,41 @@ START_TEST(a_node_accepts_no_event_until_its_clock_is_past_a_forgotten_promise)
     network_start(network, 1);
     network_run(network, 10000);
     ck_assert(!may_produce(network, 1));
+    network_step(network, 1, &raised);
+    ck_assert(may_produce(network, 1));
+    network_free(network);
+}
+END_TEST
+
+static bool second_has_heard_its_promise(struct network *network)
+{
+    return promises_heard(network->nodes[1].replica, 2) > network->nodes[1].clock;
+}
+
+START_TEST(a_forgotten_promise_counts_even_if_its_sender_never_answers)
+{
+    struct network *network = running(2, 2000);
+    struct network_node *node = &network->nodes[1];
+    struct replica_event raised = {.kind = REPLICA_RAISED, .raised = node->clock + 50};
+    node->clock = raised.raised;
+    network_step(network, 1, &raised);
+    network_run(network, 2000);
+    network_stop(network, 1);
+    node->clock -= 50;
+    for (uint32_t i = 0; i < node->records_count; i++) {
+        struct network_record *record = &node->records[i];
+        if (bytes_equal(bytes_of(record->key, record->key_length), bytes_of_text("promises"))) {
+            record->value_length = 0;
+        }
+    }
+    node->defers_raises = true;
+    network->latency_ms = 50;
+    network_start(network, 1);
+    ck_assert(!second_has_heard_its_promise(network));
+    ck_assert(network_run_until(network, second_has_heard_its_promise, 3000));
+    network_stop(network, 0);
+    network_run(network, 10000);
+    ck_assert(!node->replica->starting.has_answer && !may_produce(network, 1));
     network_step(network, 1, &raised);
     ck_assert(may_produce(network, 1));
     network_free(network);
@@ -317,6 +353,7 @@ int main(void)
     suite_add(suite, the_frontier_reaches_the_last_event_of_an_idle_cluster);
     suite_add(suite, a_reader_in_stable_order_makes_it_fast);
     suite_add(suite, a_node_accepts_no_event_until_its_clock_is_past_a_forgotten_promise);
+    suite_add(suite, a_forgotten_promise_counts_even_if_its_sender_never_answers);
     suite_add(suite, an_idle_cluster_promises_nothing_new);
     suite_add(suite, nothing_comes_at_or_below_the_frontier);
     suite_add(suite, it_waits_for_a_member_that_is_away_and_says_so);
