@@ -481,7 +481,11 @@ static void finish_held(struct router *router)
         if (held.counter < request->head.counter) {
             return;
         }
-        if (request->is_barrier && router_await_trims(router, request, held)) {
+        enum trims_wait wait = router_await_trims(router, request, held);
+        if (wait == TRIMS_WAIT_FIRST) {
+            return;
+        }
+        if (wait == TRIMS_WAIT_LAST) {
             continue;
         }
         router->judged_bytes -= request->events.length;

@@ -99,34 +99,71 @@ void router_put_back(struct router *router, struct numbered_request *request)
     request_list_insert(&router->put_back, request);
 }
 
+// Whether the answer promises that this node no longer shows the events of the trims up to the
+// head.
+static bool needs_trims(const struct numbered_request *request)
+{
+    struct bytes rest = request->steps;
+    struct step step;
+    while (rest.length > 0 && step_next(&rest, &step) == 0) {
+        if (step.kind == STEP_TRIM_LENGTH || step.kind == STEP_TRIM_BEFORE ||
+            step.kind == STEP_DELETE || part_kind_is_trim(step.kind)) {
+            return true;
+        }
+    }
+    return request->is_barrier;
+}
+
+// A node that does not gain on the trims may never get ahead of them, so each further wait must be
+// less than half as long as the last. Returns whether the request waits.
+static bool raise_head(struct numbered_request *request, struct event_id held, uint64_t trim)
+{
+    uint64_t lag = trim > held.counter ? trim - held.counter : 0;
+    if (lag == 0 || (request->trims_lag != 0 && lag >= request->trims_lag / 2) ||
+        !needs_trims(request)) {
+        return false;
+    }
+    request->trims_lag = lag;
+    request->head.counter = trim;
+    return true;
+}
+
 // A trim below the head may have arrived as a hole, so its events are visible until the trim that
-// replaced it is here. That one may be replaced too. A node that does not gain on the trims may
-// never get ahead of them, so each further wait must be less than half as long as the last.
-bool router_await_trims(struct router *router, struct numbered_request *barrier,
-                        struct event_id held)
+// replaced it is here. That one may be replaced too.
+enum trims_wait router_await_trims(struct router *router, struct numbered_request *request,
+                                   struct event_id held)
 {
     struct version_entry head = {.actor = held.actor, .counter = held.counter};
     const struct version_vector series = {.entries = &head, .count = 1};
-    if (!store_port_may_lack_successors(router->service->port, &series)) {
-        return false;
+    if ((!request->is_barrier && request->steps_count == 0) ||
+        !store_port_may_lack_successors(router->service->port, &series)) {
+        return TRIMS_NO_WAIT;
     }
     struct version_vector missing = {0};
     int err = store_missing_removals(router->service->node->store, &missing);
     uint64_t trim = version_vector_get(&missing, held.actor);
     version_vector_deinit(&missing);
     if (err) {
-        router_fail_because(router, barrier, WIRE_BUSY, "out of memory");
-        return true;
+        return TRIMS_WAIT_FIRST; // the next turn tries again
     }
-    uint64_t lag = trim > held.counter ? trim - held.counter : 0;
-    if (lag == 0 || (barrier->trims_lag != 0 && lag >= barrier->trims_lag / 2)) {
-        return false;
+    if (!raise_head(request, held, trim)) {
+        return TRIMS_NO_WAIT;
     }
-    barrier->trims_lag = lag;
-    barrier->head.counter = trim;
-    list_remove(&barrier->queued.link);
-    list_append(&router->judged, &barrier->queued.link);
-    return true;
+    if (request->is_barrier) {
+        list_remove(&request->queued.link);
+        list_append(&router->judged, &request->queued.link);
+        return TRIMS_WAIT_LAST;
+    }
+    // The answers to produces keep their order. The later requests begin their waits now too, or
+    // each of them would add the whole lag.
+    LIST_FOR_EACH(&router->judged, link)
+    {
+        struct numbered_request *later = numbered_request_of(link);
+        if (later->head.actor == held.actor && later->head.counter <= held.counter) {
+            (void)raise_head(later, held, trim);
+        }
+    }
+    return TRIMS_WAIT_FIRST;
 }
 
 // Native clients up to 0.3.0 give up after WIRE_DISK_FULL, but try another node after

@@ -55,10 +55,16 @@ void router_return_finished(struct router *router);
 // Takes a handed request that was not stored, so that it waits for a leader again.
 void router_put_back(struct router *router, struct numbered_request *request);
 
-// Takes a judged barrier whose head this node holds. Returns true if it must wait for later trims.
-// It is then the last of `judged` and has a higher head, or it has failed for lack of memory.
-bool router_await_trims(struct router *router, struct numbered_request *barrier,
-                        struct event_id held);
+enum trims_wait {
+    TRIMS_NO_WAIT,
+    TRIMS_WAIT_FIRST, // the request stays the first of `judged`, and the others wait for it
+    TRIMS_WAIT_LAST,  // it is a barrier, and has become the last of `judged`
+};
+
+// Takes the first judged request, whose head this node holds. Raises the head if it is a barrier or
+// a trim that must wait for later trims.
+enum trims_wait router_await_trims(struct router *router, struct numbered_request *request,
+                                   struct event_id held);
 
 // Asks whether this node can store events. Returns as store_refusal.
 int router_find_refusal(const struct router *router, struct reason *cause_out);

@@ -52,7 +52,7 @@ struct numbered_request {
     struct ballot ballot;
     uint64_t clock;
     struct event_id head;
-    uint64_t trims_lag; // by how much a barrier's head was last raised; 0 if it never was
+    uint64_t trims_lag; // by how much the head was last raised; 0 if it never was
 
     uint8_t data[];
 };

@@ -101,6 +101,71 @@ START_TEST(barriers_wait_for_further_trims_only_while_this_node_gains_on_them)
 }
 END_TEST
 
+// Submits a request with one step that has no events, and lets the hand judge it.
+static uint64_t judge_step(enum step_kind kind, uint64_t head)
+{
+    struct buffer steps = {0};
+    struct step step = {.kind = kind, .name = bytes_of_text("/a"), .number = 1};
+    step.expect = kind == PART_CHECK ? EXPECT_VERSION : EXPECT_NO_NUMBER;
+    ck_assert_int_eq(step_append(&steps, &step), 0);
+    struct request request = {.kind = REQUEST_NUMBERED};
+    request.numbered.conditions.expect = EXPECT_ANY;
+    request.numbered.steps = buffer_bytes(&steps);
+    uint64_t id = routed_submit(1, request);
+    buffer_deinit(&steps);
+    assert_unanswered(id);
+    const uint8_t result[STEP_RESULT_LENGTH] = {0};
+    const struct peer_message message = {
+        .kind = PEER_JUDGED,
+        .judged = {.token = routed.forwarded[routed.forwarded_count - 1].token,
+                   .head = {.counter = head, .actor = 1},
+                   .results = bytes_of(result, sizeof result)},
+    };
+    ck_assert_int_eq(hand_say(&message), 0);
+    routed_pass_ms(0);
+    return id;
+}
+
+static const enum step_kind TRIMS[] = {STEP_TRIM_LENGTH, STEP_TRIM_BEFORE, STEP_DELETE,
+                                       PART_TRIM_KEEP, PART_TRIM_BEFORE};
+
+START_TEST(trim_that_may_be_a_hole_waits_for_the_trim_that_replaced_it)
+{
+    uint64_t head = store_plain_event();
+    peer_of_hand()->hello->message.hello.abilities |= PEER_JUDGES_TRANSACTIONS;
+    routed_follow(1);
+    uint64_t without_holes = judge_step(TRIMS[_i], head);
+    assert_answer(without_holes, REPLY_NUMBERED);
+    note_holes(head, head + 1);
+    uint64_t check = judge_step(PART_CHECK, head);
+    assert_answer(check, REPLY_NUMBERED);
+    uint64_t trim = judge_step(TRIMS[_i], head);
+    uint64_t produce = routed_produce(1);
+    routed_judge(3, 0, head);
+    assert_unanswered(trim);
+    assert_unanswered(produce); // it must not overtake the trim
+    store_plain_event();
+    assert_answer(trim, REPLY_NUMBERED);
+    assert_answer(produce, REPLY_NUMBERED);
+}
+END_TEST
+
+START_TEST(trims_wait_together_at_a_node_that_keeps_lagging)
+{
+    uint64_t head = store_plain_event() + 1;
+    routed_follow(1);
+    uint64_t ids[] = {judge_step(STEP_DELETE, head), judge_step(STEP_DELETE, head)};
+    for (uint64_t i = 0; i <= 2; i++) {
+        assert_unanswered(ids[0]);
+        assert_unanswered(ids[1]);
+        note_holes(head + i, head + i + 2);
+        store_plain_event();
+    }
+    assert_answer(ids[0], REPLY_NUMBERED);
+    assert_answer(ids[1], REPLY_NUMBERED);
+}
+END_TEST
+
 START_TEST(head_that_never_comes_is_unknown)
 {
     routed_follow(1);
@@ -655,6 +720,9 @@ int main(void)
     tcase_add_loop_test(test_case, barrier_waits_for_a_trim_that_may_have_replaced_an_earlier_one,
                         0, 2);
     tcase_add_test(test_case, barriers_wait_for_further_trims_only_while_this_node_gains_on_them);
+    tcase_add_loop_test(test_case, trim_that_may_be_a_hole_waits_for_the_trim_that_replaced_it, 0,
+                        sizeof TRIMS / sizeof TRIMS[0]);
+    tcase_add_test(test_case, trims_wait_together_at_a_node_that_keeps_lagging);
     tcase_add_test(test_case, head_that_never_comes_is_unknown);
     tcase_add_test(test_case, request_waits_for_a_series_and_its_leader);
     tcase_add_test(test_case, wait_for_a_leader_counts_towards_the_timeout);
