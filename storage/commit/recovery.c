@@ -18,6 +18,8 @@
 #include "storage/removal/gone_records.h"
 #include "storage/removal/sweep_state.h"
 
+#define META_UNCOUNTED "uncounted" // the totals may include chunks that a start has lost or cut off
+
 static int meta_get(struct store *store, const char *name, size_t length, uint8_t *out)
 {
     struct buffer value = {0};
@@ -412,6 +414,7 @@ static int strand_end(struct store *store, struct disk_iterator *strands, struct
     uint8_t value[HEAD_VALUE_LENGTH];
     head_key_encode(head->actor, key);
     head_encode(head, value);
+    batch_put_u64(store->commit->batch, META_UNCOUNTED, 1);
     disk_batch_put(store->commit->batch, LOG_META, bytes_of(key, sizeof key),
                    bytes_of(value, sizeof value));
     return 0;
@@ -585,9 +588,13 @@ static int recover_totals(struct store *store)
     struct disk_iterator *chunks;
     struct chunk_header header;
     struct totals totals = {0};
-    int result = disk_iterator_open(store->log, LOG_CHUNKS, DISK_READ_SCAN, &chunks);
+    uint64_t uncounted;
+    int result = meta_get_u64(store, META_UNCOUNTED, &uncounted);
+    if (result == 0) {
+        result = disk_iterator_open(store->log, LOG_CHUNKS, DISK_READ_SCAN, &chunks);
+    }
     if (result != 0) {
-        return result;
+        return result == DISK_NOT_FOUND ? 0 : result;
     }
     for (disk_iterator_seek(chunks, bytes_of(NULL, 0)); disk_iterator_is_valid(chunks);
          disk_iterator_next(chunks)) {
@@ -599,12 +606,13 @@ static int recover_totals(struct store *store)
     }
     result = disk_iterator_status(chunks);
     disk_iterator_close(chunks);
-    store->commit->totals = totals;
-    store->published.totals = totals;
     if (result != 0) {
         return result;
     }
+    store->commit->totals = totals;
+    store->published.totals = totals;
     batch_put_totals(store);
+    disk_batch_delete(store->commit->batch, LOG_META, bytes_of_text(META_UNCOUNTED));
     disk_batch_delete(store->commit->batch, LOG_META, bytes_of_text(META_SWEPT));
     result = disk_write(store->log, store->commit->batch);
     disk_batch_clear(store->commit->batch);
@@ -703,6 +711,7 @@ static int recover_strands(struct store *store, struct store_recovery *recovery,
     }
     if (result == 0 && store->config.has_lost_log) {
         *lost_out = true;
+        batch_put_u64(store->commit->batch, META_UNCOUNTED, 1);
         result = recover_families(store);
     }
     if (*lost_out) {
@@ -747,8 +756,9 @@ int store_recover(struct store *store, struct store_recovery *recovery, bool *lo
         result = store_sweep_dropped(store);
         result = result == ERR_CORRUPT ? 0 : result; // once that file is mended, too
     }
-    if (result == 0 && *lost_out) {
+    if (result == 0) {
         result = recover_totals(store);
+        result = result == ERR_CORRUPT && !*lost_out ? 0 : result; // a later start counts them
     }
     if (result == 0 && *lost_out) {
         result = recover_ordinal(store); // the newest arrivals may be gone

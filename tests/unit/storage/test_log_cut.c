@@ -111,6 +111,58 @@ START_TEST(a_cut_after_a_hole_removes_the_record_of_the_voter)
 }
 END_TEST
 
+static uint64_t events_in_status(struct log_fixture *fixture)
+{
+    struct store_status status;
+    store_status(fixture->store, &status);
+    return status.events;
+}
+
+// Returns whether the start was complete before its n-th write. The cut has a record, or a hole.
+static bool cut_and_fail_at(uint64_t nth, bool has_hole)
+{
+    struct log_fixture fixture;
+    struct reason reason;
+    fixture_init(&fixture, 13);
+    fixture_open(&fixture);
+    for (unsigned i = 0; i < 3; i++) {
+        fixture_produce(&fixture, 1);
+    }
+    if (!has_hole) {
+        fixture_replicate(&fixture, 0, 3);
+        cut(&fixture, 0);
+    }
+    fixture_abandon(&fixture);
+    if (has_hole) {
+        uint8_t key[EVENT_ID_KEY_LENGTH];
+        event_id_encode_key(fixture.events[1].id, key);
+        struct bytes chunk = bytes_of(key, sizeof key);
+        ck_assert_int_eq(disk_medium_remove(fixture.log_medium, LOG_CHUNKS, chunk), 0);
+    }
+    fixture.config.accept_loss = true;
+    disk_medium_fail(fixture.log_medium, DISK_FAULT_WRITE, nth, false);
+    bool is_complete = fixture_try_open(&fixture, &reason) == 0;
+    disk_medium_fail(fixture.log_medium, DISK_FAULT_WRITE, 0, false);
+    if (is_complete) {
+        fixture_abandon(&fixture);
+    }
+    fixture_open(&fixture);
+    ck_assert_uint_eq(events_in_status(&fixture), has_hole ? 1 : 3);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+    return is_complete;
+}
+
+START_TEST(totals_are_right_after_a_crash_of_the_start_that_cuts)
+{
+    uint64_t nth = 1;
+    while (!cut_and_fail_at(nth, _i == 1)) {
+        nth++;
+    }
+    ck_assert_uint_gt(nth, 2);
+}
+END_TEST
+
 static uint64_t removal_named_to_peers(struct log_fixture *fixture)
 {
     struct read read;
@@ -153,6 +205,7 @@ int main(void)
     Suite *suite = suite_create("log_cut");
     suite_add(suite, a_branch_that_was_given_up_makes_room_for_the_other);
     suite_add_loop(suite, a_cut_after_a_hole_removes_the_record_of_the_voter, 0, 2);
+    suite_add_loop(suite, totals_are_right_after_a_crash_of_the_start_that_cuts, 0, 2);
     suite_add(suite, holes_do_not_wait_for_a_removal_that_was_cut_off_at_a_seal);
     return check_main(suite);
 }
