@@ -22,6 +22,7 @@ static void tell_found(struct cluster *cluster, const struct replica_found *foun
         .found = *found,
     };
     cluster_tell_surely(cluster, &event);
+    cluster->are_ends_stale = true; // wakes the pulls whose send limit has waited for the look-up
 }
 
 // Reads no chunk: only the hash in front of the first.

@@ -1,6 +1,7 @@
 // The record that spares unconfirmed events from removals, on a slow disk. The replica is scripted.
 
 #include "proto/model/spare_record.h"
+#include "server/cluster/cluster_state.h"
 #include "storage/commit/commit.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
@@ -88,10 +89,36 @@ START_TEST(a_change_that_has_waited_does_not_undo_a_later_one)
 }
 END_TEST
 
+// The replica holds unconfirmed events back while it looks up where a member's copy ends.
+START_TEST(a_pull_continues_when_a_look_up_lifts_its_limit)
+{
+    scripted = (struct scripted){0};
+    cluster_fixture_init(&fixture, 2, 1);
+    cluster_node_open(&fixture, 0, 1, "a secret");
+    cluster_node_open(&fixture, 1, 2, "a secret");
+    cluster_pass_ms(&fixture, 10);
+    cluster_produce(&fixture, 0, 10, 10);
+    cluster_settle(&fixture);
+    const struct event_id limit = {.counter = cluster_held(&fixture, 0, 1), .actor = 1};
+    scripted.send_limit = limit.counter;
+    cluster_produce(&fixture, 0, 10, 10);
+    cluster_settle(&fixture);
+    ck_assert(!cluster_is_equal(&fixture));
+    scripted.send_limit = 0;
+    cluster_look_up(fixture.nodes[0].service->cluster, 1, limit);
+    fixture.nodes[0].is_woken = true;
+    cluster_pass_ms(&fixture, 3000);
+    ck_assert_uint_eq(scripted.found.token, 1);
+    ck_assert(cluster_is_equal(&fixture));
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("spare");
     suite_add(suite, a_removal_does_not_overtake_a_change_of_the_record);
     suite_add(suite, a_change_that_has_waited_does_not_undo_a_later_one);
+    suite_add(suite, a_pull_continues_when_a_look_up_lifts_its_limit);
     return check_main(suite);
 }
