@@ -473,7 +473,7 @@ bool voting_keep_slot(struct replica *replica)
 {
     struct series_state *series = &replica->series;
     const struct vote_record *saved = &series->voting.saved;
-    if (series->leading.phase != LEADING_NOT || series->term.voters.count != 2 ||
+    if (series->leading.phase >= LEADING_OPENING || series->term.voters.count != 2 ||
         !series_is_voter(replica, &series->term.voters) || saved->series != series->open ||
         !is_user_slot(&saved->slot) || saved->slot.prev != series_head(replica)) {
         return false;
@@ -483,7 +483,9 @@ bool voting_keep_slot(struct replica *replica)
         return !replica->starting.is_copy &&
                (phase == STARTING_COMPARING || phase == STARTING_JUMPING);
     }
-    if (series->has_all_news && !series->voting.writing.is_open) {
+    // A candidacy ends first: either the other voter is lost, or the winner proposes the slot.
+    if (series->leading.phase == LEADING_NOT && series->has_all_news &&
+        !series->voting.writing.is_open) {
         struct vote_request request = {
             .is_open = true,
             .message = {.step = VOTING_ACCEPT,

@@ -101,6 +101,24 @@ START_TEST(the_survivor_of_two_voters_appends_its_slot_before_it_accepts_a_fence
 }
 END_TEST
 
+START_TEST(it_also_appends_its_slot_if_the_fence_arrives_while_it_stands)
+{
+    const struct peer_message fence = {PEER_ASK, .ask = {.kind = ASK_FENCE, .actor = SERIES}};
+    struct proposal slot = open_with_accepted_slot();
+    fixture.replica->series.term.voters.count = 2;
+    fixture_stand();
+    fixture_send(3, fence);
+    fixture_send_status(2, INCARNATION_2 + 1, (struct ballot){0});
+    fixture_send(3, fence);
+    ck_assert(fixture.is_writing);
+    fixture_finish_write(0);
+    fixture_send(3, fence);
+    ck_assert_uint_eq(strand_limit(fixture.replica, SERIES, LIMIT_FENCED), slot.last);
+    proposal_clear(&slot);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(it_also_appends_its_slot_before_an_operator_seals_the_series)
 {
     struct proposal slot = open_with_accepted_slot();
@@ -399,6 +417,7 @@ int main(void)
     suite_add(suite, the_chosen_slot_and_the_next_record_are_one_write);
     suite_add(suite, only_the_survivor_of_two_voters_appends_its_slot_before_the_seal);
     suite_add(suite, the_survivor_of_two_voters_appends_its_slot_before_it_accepts_a_fence);
+    suite_add(suite, it_also_appends_its_slot_if_the_fence_arrives_while_it_stands);
     suite_add(suite, it_also_appends_its_slot_before_an_operator_seals_the_series);
     suite_add(suite, a_slow_voter_appends_the_slots_that_were_chosen_during_its_write);
     suite_add(suite, a_skipped_slot_that_was_not_chosen_is_not_appended);
