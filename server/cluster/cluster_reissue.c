@@ -30,6 +30,7 @@ static void finish(struct cluster *cluster)
     free(reissue->before);
     reissue->before = NULL;
     reissue->before_capacity = 0;
+    position_deinit(&reissue->copied);
     service_log(cluster->service, LOG_INFO,
                 "stored %llu events of actor %u again that only this node had",
                 (unsigned long long)reissue->events_count, reissue->actor);
@@ -117,6 +118,7 @@ static bool reread_if_stale(struct cluster *cluster, size_t offset)
     }
     reissue->is_piece_due = false;
     reissue->read.position.counter = header.prev;
+    (void)position_cut(&reissue->copied, reissue->read.position);
     read_park(&reissue->read);
     block_drop(reissue);
     read_step(cluster);
@@ -242,10 +244,6 @@ void cluster_reissue_deinit(struct cluster *cluster)
         read_deinit(&reissue->read);
     }
     block_drop(reissue);
-    buffer_deinit(&reissue->events);
-    buffer_deinit(&reissue->attributes);
-    buffer_deinit(&reissue->chunk_hashes);
-    buffer_deinit(&reissue->receipt);
+    reissue_pieces_deinit(reissue);
     free(reissue->before);
-    free(reissue->runs);
 }

@@ -73,6 +73,7 @@ struct reissue {
     struct reissued_event *before; // sorted once all are there
     size_t before_count;
     size_t before_capacity;
+    struct position copied; // the old ids of the events that were stored again, now or before
     struct read read;
     struct append append;
     struct block *block; // what the last read brought; NULL: nothing
@@ -361,6 +362,7 @@ enum { REISSUED_WAS_BYTES_MAX = 5 + sizeof ATTRIBUTE_WAS + 5 + EVENT_ID_KEY_LENG
 
 // Builds the next append: as many produces of the block as may be one, and at least one.
 int reissue_build_piece(struct reissue *reissue) MUST_CHECK;
+void reissue_pieces_deinit(struct reissue *reissue); // frees the memory that building has used
 
 // --- reissued_before.c -------------------------------------------------------------------------
 

@@ -5,6 +5,7 @@
 #include "proto/model/access_event.h"
 #include "proto/model/chunk.h"
 #include "proto/model/event.h"
+#include "proto/model/parked_event.h"
 #include "proto/model/removal.h"
 #include "proto/model/subscription_event.h"
 #include "server/cluster/cluster_state.h"
@@ -144,6 +145,16 @@ static bool is_copy_of_job(const struct event *event)
     return namespace_is_retry(event->name) || namespace_is_parked(event->name);
 }
 
+// A job that has a new id is pending again, so a parked or retry copy would be a second job.
+static bool is_job_pending_again(const struct reissue *reissue, const struct event *copy)
+{
+    struct original_event original;
+    struct event wrapped;
+    int err = namespace_is_parked(copy->name) ? parked_event_decode(copy, &original)
+                                              : retry_copy_decode(copy, &wrapped, &original.id);
+    return err == 0 && position_is_done(&reissue->copied, original.id);
+}
+
 static bool is_kept_system_event(const struct event *event)
 {
     return is_removal(event) || is_copy_of_job(event) ||
@@ -182,7 +193,10 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
         }
         if (is_system && !is_copy_of_job(&event)) {
             err = add_system_event(reissue, &event, id);
-        } else if (!has_receipt) {
+            continue;
+        }
+        err = position_add(&reissue->copied, id.actor, id.counter, id.counter);
+        if (err == 0 && !has_receipt && !(is_system && is_job_pending_again(reissue, &event))) {
             needs_receipt = true;
             err = add_event(reissue, &event, id, header->timestamp_ms);
         }
@@ -277,4 +291,14 @@ int reissue_build_piece(struct reissue *reissue)
     }
     buffer_deinit(&scratch);
     return err ? err : reissued_receipt_finish(reissue);
+}
+
+void reissue_pieces_deinit(struct reissue *reissue)
+{
+    buffer_deinit(&reissue->events);
+    buffer_deinit(&reissue->attributes);
+    buffer_deinit(&reissue->chunk_hashes);
+    buffer_deinit(&reissue->receipt);
+    position_deinit(&reissue->copied);
+    free(reissue->runs);
 }

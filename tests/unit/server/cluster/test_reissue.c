@@ -6,6 +6,7 @@
 #include "proto/model/chunk.h"
 #include "proto/model/event.h"
 #include "proto/model/numbered.h"
+#include "proto/model/parked_event.h"
 #include "proto/model/series_event.h"
 #include "proto/model/subscription_event.h"
 #include "server/cluster/cluster_state.h"
@@ -243,6 +244,78 @@ START_TEST(a_parked_job_is_stored_again_only_once)
 }
 END_TEST
 
+static void ignore_wake(void *context)
+{
+    (void)context;
+}
+
+// Stores a parked copy or a retry copy of the first node's event with this counter.
+static void append_copy_of_job(struct cluster_fixture *fixture, uint64_t counter, bool is_retry)
+{
+    const struct original_event job = {.id = {counter, 1}, .name = bytes_of_text("/some/name")};
+    struct buffer data = {0};
+    struct buffer attributes = {0};
+    struct buffer event = {0};
+    struct store_port *port;
+    ck_assert_int_eq(retry_copy_encode(&job, 0, &data, &attributes), 0);
+    if (!is_retry) {
+        uint8_t key[EVENT_ID_KEY_LENGTH];
+        event_id_encode_key(job.id, key);
+        const struct attribute added[] = {
+            {.key = bytes_of_text(PARKED_WAS), .value = bytes_of(key, sizeof key)},
+            {.key = bytes_of_text(PARKED_FROM), .value = job.name},
+            {.key = bytes_of_text("attempts"), .value = bytes_of_text("1")},
+            {.key = bytes_of_text("reason"), .value = bytes_of_text("refused")},
+        };
+        buffer_clear(&attributes);
+        ck_assert_int_eq(attributes_append(&attributes, added, 4, (struct event_id){0}), 0);
+    }
+    const char *name = is_retry ? RETRY_NAMESPACE "jobs" : PARKED_NAMESPACE "jobs";
+    ck_assert_int_eq(
+        event_append(&event, bytes_of_text(name), buffer_bytes(&data), buffer_bytes(&attributes)),
+        0);
+    struct append append = {
+        .kind = APPEND_SYSTEM,
+        .bytes = buffer_bytes(&event),
+        .runs = &(struct append_run){.length = (uint32_t)event.length, .count = 1},
+        .runs_count = 1,
+        .events = 1,
+    };
+    ck_assert_int_eq(store_port_open(fixture->nodes[0].store, ignore_wake, NULL, &port), 0);
+    store_append(port, &append);
+    store_port_flush(port);
+    cluster_settle(fixture);
+    store_port_refresh(port);
+    ck_assert_ptr_eq(store_port_take_append(port), &append);
+    ck_assert_int_eq(append.result, 0);
+    store_port_close(port);
+    buffer_deinit(&data);
+    buffer_deinit(&attributes);
+    buffer_deinit(&event);
+}
+
+START_TEST(a_job_that_is_stored_again_does_not_stay_parked_or_retried)
+{
+    static struct cluster_fixture fixture;
+    for (int variant = 0; variant < 8; variant++) {
+        bool is_shared = variant & 1;
+        bool is_removed = variant & 2;
+        begin(&fixture);
+        cluster_produce(&fixture, 0, 2, 10);
+        cluster_settle(&fixture);
+        uint64_t job = cluster_held(&fixture, 0, 1);
+        append_copy_of_job(&fixture, job, variant & 4);
+        if (is_removed) {
+            cluster_remove(&fixture, 1, 1, job, job);
+        }
+        // The first event, and either the job or its copy.
+        ck_assert_uint_eq(reissue_at_second(&fixture, is_shared), 2);
+        ck_assert_uint_eq(reissue_at_second(&fixture, is_shared), 0);
+        cluster_fixture_deinit(&fixture);
+    }
+}
+END_TEST
+
 START_TEST(a_removal_of_a_newer_version_after_a_seal_is_stored_again)
 {
     static struct cluster_fixture fixture;
@@ -352,11 +425,7 @@ START_TEST(copies_of_a_series_are_plain_and_have_no_terms)
     ck_assert_uint_eq(rest.length, 0);
     ck_assert_msg(event_validate(&copy, 1, false, &reason) == 0, "%s", reason.text);
     block_unref(reissue.block);
-    buffer_deinit(&reissue.events);
-    buffer_deinit(&reissue.attributes);
-    buffer_deinit(&reissue.chunk_hashes);
-    buffer_deinit(&reissue.receipt);
-    free(reissue.runs);
+    reissue_pieces_deinit(&reissue);
 }
 END_TEST
 
@@ -370,6 +439,7 @@ int main(void)
     suite_add(suite, what_was_stored_again_before_is_left_out);
     suite_add(suite, a_repeated_rescue_does_not_bring_back_removed_copies);
     suite_add(suite, a_parked_job_is_stored_again_only_once);
+    suite_add(suite, a_job_that_is_stored_again_does_not_stay_parked_or_retried);
     suite_add(suite, a_removal_of_a_newer_version_after_a_seal_is_stored_again);
     suite_add(suite, a_second_holder_does_not_bring_back_removed_copies);
     suite_add(suite, a_removal_of_a_branch_is_stored_again_without_the_ids_of_the_branch);
