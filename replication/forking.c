@@ -226,15 +226,6 @@ static void search_on(struct replica *replica, struct fork_search *search)
     search->asked = replica->now;
 }
 
-uint64_t forking_look_up(struct replica *replica, uint16_t actor, uint64_t counter)
-{
-    struct replica_action *action = push(replica, REPLICA_LOOK_UP);
-    action->look_up.token = ++replica->forking.look_up_next;
-    action->look_up.actor = actor;
-    action->look_up.counter = counter;
-    return action->look_up.token;
-}
-
 // A question about a chunk below the head.
 void forking_ask(struct replica *replica, struct link *link, const struct peer_ask *question)
 {
@@ -283,8 +274,11 @@ static void own_answered(struct replica *replica, struct link *link,
                    !(lacks_hash && unconfirmed_includes(replica, noted->counter));
     link->own_asked = 0;
     if (answer->result == ANSWER_OK && forking_gave_up(replica, noted->actor)) {
-        link->given_up =
+        enum likeness likeness =
             may_be_lost ? LIKENESS_UNKNOWN : likeness_of(noted, answer->counter, &answer->hash);
+        rescuing_compared(replica, link, likeness, answer->swept_first);
+    } else if (forking_gave_up(replica, noted->actor) && noted->counter < link->given_up_end) {
+        link->given_up = LIKENESS_UNKNOWN; // the rescue does not depend on that earlier chunk
     }
     if (answer->result != ANSWER_OK || noted->actor != replica->actor) {
         return; // its next note is looked at
@@ -296,21 +290,21 @@ static void own_answered(struct replica *replica, struct link *link,
     }
 }
 
-// It is fetched back, unless it is another branch.
-static void ask_own(struct replica *replica, struct link *link, uint16_t actor, uint64_t held)
+// Asks whether the member has this chunk of the node's own strand.
+static void ask_own(struct replica *replica, struct link *link, uint16_t actor, uint64_t counter,
+                    struct hash128 hash)
 {
     struct peer_ask question = {
         .kind = ASK_HEAD,
         .actor = actor,
-        .counter = held,
+        .counter = counter,
         .node = replica->config.node,
     };
     bool is_busy = link->own_looked_up != 0 || ask_find(replica, link->own_asked);
     uint64_t token = !is_busy && has_room(replica) ? ask_send(replica, link, &question) : 0;
     if (token != 0) {
         link->own_asked = token;
-        link->own_noted =
-            (struct note_entry){.actor = actor, .counter = held, .hash = head_hash(replica, actor)};
+        link->own_noted = (struct note_entry){.actor = actor, .counter = counter, .hash = hash};
     }
 }
 
@@ -360,7 +354,7 @@ void forking_noted_own(struct replica *replica, struct link *link, const struct 
     }
     if (entry->counter > held) {
         if (held > 0 && starting_pulls_own(replica) && !link->is_newcomer) {
-            ask_own(replica, link, replica->actor, held);
+            ask_own(replica, link, replica->actor, held, head); // it may be another branch
         }
     } else if (entry->counter == held) {
         if (hash128_equal(&entry->hash, &head)) {
@@ -392,7 +386,7 @@ bool forking_compare_given_up(struct replica *replica, struct link *link)
         link->own_asked = 0;
         link->given_up_end = end;
         if (theirs.counter > held) {
-            ask_own(replica, link, actor, held);
+            ask_own(replica, link, actor, held, head_hash(replica, actor));
         } else if (theirs.counter < held) {
             link->own_looked_up = forking_look_up(replica, actor, end);
             link->own_noted = theirs;
@@ -411,6 +405,22 @@ bool forking_compare_given_up(struct replica *replica, struct link *link)
     return link->given_up != LIKENESS_UNCOMPARED;
 }
 
+static void found_given_up(struct replica *replica, struct link *link,
+                           const struct replica_found *found)
+{
+    const struct note_entry *noted = &link->own_noted;
+    bool is_before_range = noted->counter < link->given_up_end;
+    if (found->is_unknown) {
+        link->given_up = LIKENESS_UNKNOWN;
+    } else if (is_before_range && !link->is_ended && found->counter > 0 &&
+               !is_swept(found->counter, &found->hash)) {
+        ask_own(replica, link, noted->actor, found->counter, found->hash);
+    } else {
+        rescuing_compared(replica, link, likeness_of(noted, found->counter, &found->hash),
+                          found->swept_first);
+    }
+}
+
 static void found_own(struct replica *replica, struct link *link, const struct replica_found *found)
 {
     const struct note_entry *noted = &link->own_noted;
@@ -419,8 +429,7 @@ static void found_own(struct replica *replica, struct link *link, const struct r
                      replica_is_unsent(replica, noted->actor, noted->counter));
     link->own_looked_up = 0;
     if (forking_gave_up(replica, noted->actor)) {
-        link->given_up =
-            found->is_unknown ? LIKENESS_UNKNOWN : likeness_of(noted, found->counter, &found->hash);
+        found_given_up(replica, link, found);
     }
     if (link->is_ended || found->is_unknown || noted->actor != replica->actor) {
         return; // its next note is looked at

@@ -111,6 +111,13 @@ void rescuing_record(struct replica *replica, struct bytes value);
 void rescuing_member_event(struct replica *replica, const struct member_event *event);
 void rescuing_tick(struct replica *replica);
 
+// --- rescuing_ranges.c -------------------------------------------------------------------------
+
+// Takes the result of the comparison at link->own_noted, and sets link->given_up. `swept_first` is
+// the start of the empty range around that counter, or 0.
+void rescuing_compared(struct replica *replica, struct link *link, enum likeness likeness,
+                       uint64_t swept_first);
+
 // --- unconfirmed.c -----------------------------------------------------------------------------
 
 void unconfirmed_record(struct replica *replica, struct bytes value);

@@ -28,6 +28,7 @@ replication_sources = files(
   'replica_state.c',
   'replica_tools.c',
   'rescuing.c',
+  'rescuing_ranges.c',
   'retiring.c',
   'retiring_tail.c',
   'round.c',

@@ -320,6 +320,8 @@ void push_drop(struct replica *replica, link_id link, enum peer_refusal refusal,
 // record goes. False: no memory.
 bool push_record(struct replica *replica, const char *name, uint16_t actor, const void *value,
                  size_t length);
+// Asks the driver for the chunk that ends at or below the counter. The token of its answer.
+uint64_t forking_look_up(struct replica *replica, uint16_t actor, uint64_t counter);
 // Whose record of that name this is the key of; 0: it is another key.
 uint16_t record_actor(struct bytes key, const char *name);
 void push_report(struct replica *replica, enum replica_severity severity, const char *format, ...)
@@ -547,8 +549,6 @@ void forking_found(struct replica *replica, const struct replica_found *found);
 bool forking_fits_end(const struct note_entry *end, uint64_t counter, const struct hash128 *hash);
 // Whether the answer may come from inside a lost range, where version 0.3.0 answers with counter 0.
 bool forking_may_be_lost(const struct link *link, const struct peer_answer *answer);
-// Asks the driver for the chunk that ends at or below the counter. The token of its answer.
-uint64_t forking_look_up(struct replica *replica, uint16_t actor, uint64_t counter);
 void forking_member_event(struct replica *replica, const struct member_event *event);
 void forking_became(struct replica *replica);
 void forking_reissued(struct replica *replica);

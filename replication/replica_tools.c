@@ -340,3 +340,12 @@ void answer_text(struct replica *replica, struct link *link, uint64_t token,
     }
     answer_send(replica, link, &answer);
 }
+
+uint64_t forking_look_up(struct replica *replica, uint16_t actor, uint64_t counter)
+{
+    struct replica_action *action = push(replica, REPLICA_LOOK_UP);
+    action->look_up.token = ++replica->forking.look_up_next;
+    action->look_up.actor = actor;
+    action->look_up.counter = counter;
+    return action->look_up.token;
+}

@@ -646,6 +646,27 @@ START_TEST(rescue_issues_unconfirmed_events_again_unless_a_member_has_them)
 }
 END_TEST
 
+START_TEST(rescue_compares_before_an_empty_range_in_which_a_copy_ends)
+{
+    for (int variant = 0; variant < 3; variant++) {
+        bool is_ours = variant < 2;     // otherwise the member has the range, and the longer copy
+        bool has_earlier = variant > 0; // an unconfirmed event precedes the range
+        struct network *network = rescuing_unconfirmed_events(is_ours);
+        struct network_node *node = &network->nodes[2];
+        uint32_t confirmed = network->nodes[1].held[3];
+        crash_without_spare_record(network);
+        network_stop(network, 2);
+        node->held[3] -= !is_ours;
+        network->nodes[is_ours ? 2 : 0].swept_chunks = (has_earlier ? 6U : 7U) << confirmed;
+        network_start(network, 2);
+        ck_assert(network_run_until(network, third_reissues, 60000));
+        ck_assert_uint_eq(node->reissued_above,
+                          network->strands[3].counters[confirmed - 1 + has_earlier]);
+        network_free(network);
+    }
+}
+END_TEST
+
 START_TEST(restarted_rescue_does_not_take_another_history_for_its_own)
 {
     for (int variant = 0; variant < 3; variant++) { // the member has as much, less, or more
@@ -715,6 +736,7 @@ int main(void)
     suite_add(suite, head_inside_swept_unconfirmed_events_is_a_fork_unless_they_were_sent);
     suite_add(suite, link_to_a_lagging_member_hides_no_fork_in_swept_events);
     suite_add(suite, rescue_issues_unconfirmed_events_again_unless_a_member_has_them);
+    suite_add(suite, rescue_compares_before_an_empty_range_in_which_a_copy_ends);
     suite_add(suite, restarted_rescue_does_not_take_another_history_for_its_own);
     suite_add(suite, sound_strand_is_not_rescued);
     suite_add(suite, lost_range_is_hollow_on_every_node);
