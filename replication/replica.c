@@ -549,7 +549,8 @@ static void finish_step(struct replica *replica)
         push(replica, is_far ? REPLICA_JUMP : REPLICA_RAISE_CLOCK)->counter = replica->raise_to;
         replica->raise_to = 0;
     }
-    for (uint32_t i = 0; i < replica->alarms.count; i++) {
+    // Before the start, a later record or event may still change an alarm, or clear it.
+    for (uint32_t i = 0; replica->has_started && i < replica->alarms.count; i++) {
         struct alarm *alarm = &replica->alarms.alarms[i];
         if (alarm->is_logged) {
             continue;

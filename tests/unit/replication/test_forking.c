@@ -359,6 +359,37 @@ START_TEST(rescue_that_restarts_alone_waits_for_the_removals_of_a_member)
 }
 END_TEST
 
+START_TEST(restarted_rescue_does_not_log_the_advice_to_rescue)
+{
+    struct network *network = crashed_in_reissue();
+    const struct network_node *node = &network->nodes[2];
+    struct replica_address peers[PEER_ADDRESSES_MAX];
+    const struct replica_config config = network_config(network, 2, peers);
+    struct replica *replica;
+    bool is_logged = false;
+    ck_assert_int_eq(replica_new(&config, &replica), 0);
+    for (uint32_t i = 0; i <= node->records_count; i++) {
+        struct replica_event event = {.kind = REPLICA_START};
+        if (i < node->records_count) {
+            const struct network_record *record = &node->records[i];
+            event.kind = REPLICA_RECORD_FOUND;
+            event.record.key = bytes_of(record->key, record->key_length);
+            event.record.value = bytes_of(record->value, record->value_length);
+        }
+        ck_assert_int_eq(replica_step(replica, &event, &network->actions), 0);
+        for (uint32_t k = 0; k < network->actions.count; k++) {
+            const struct replica_action *action = &network->actions.items[k];
+            const char *text = action->kind == REPLICA_REPORT ? action->report.text.text : "";
+            ck_assert_ptr_null(strstr(text, "weir cluster rescue"));
+            is_logged |= strstr(text, "rescue continues") != NULL;
+        }
+    }
+    ck_assert(is_logged);
+    replica_free(replica);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(rescue_keeps_the_fork_of_an_actor_that_is_retired_meanwhile)
 {
     struct network *network = crashed_in_reissue();
@@ -729,6 +760,7 @@ int main(void)
     suite_add(suite, repeated_seal_leaves_the_advice_to_restart_after_a_rescue);
     suite_add(suite, rescue_goes_on_after_a_crash);
     suite_add(suite, rescue_that_restarts_alone_waits_for_the_removals_of_a_member);
+    suite_add(suite, restarted_rescue_does_not_log_the_advice_to_rescue);
     suite_add(suite, rescue_keeps_the_fork_of_an_actor_that_is_retired_meanwhile);
     suite_add(suite, restored_directory_is_rescued);
     suite_add(suite, original_restarts_while_its_copy_is_linked);
