@@ -128,6 +128,20 @@ static bool raise_head(struct numbered_request *request, struct event_id held, u
     return true;
 }
 
+// A barrier stores nothing, so it can fail instead of showing trimmed events.
+static void wait_or_fail(struct router *router, struct numbered_request *barrier,
+                         struct event_id held, uint64_t trim)
+{
+    if (raise_head(barrier, held, trim)) {
+        list_remove(&barrier->queued.link);
+        list_append(&router->judged, &barrier->queued.link);
+    } else {
+        router_fail_because(
+            router, barrier, WIRE_NO_LEADER,
+            "this node lags, and does not catch up with the trims; use another one");
+    }
+}
+
 // A trim below the head may have arrived as a hole, so its events are visible until the trim that
 // replaced it is here. That one may be replaced too.
 enum trims_wait router_await_trims(struct router *router, struct numbered_request *request,
@@ -146,13 +160,12 @@ enum trims_wait router_await_trims(struct router *router, struct numbered_reques
     if (err) {
         return TRIMS_WAIT_FIRST; // the next turn tries again
     }
+    if (request->is_barrier && trim > held.counter) {
+        wait_or_fail(router, request, held, trim);
+        return TRIMS_WAIT_LAST;
+    }
     if (!raise_head(request, held, trim)) {
         return TRIMS_NO_WAIT;
-    }
-    if (request->is_barrier) {
-        list_remove(&request->queued.link);
-        list_append(&router->judged, &request->queued.link);
-        return TRIMS_WAIT_LAST;
     }
     // The answers to produces keep their order. The later requests begin their waits now too, or
     // each of them would add the whole lag.

@@ -58,7 +58,7 @@ void router_put_back(struct router *router, struct numbered_request *request);
 enum trims_wait {
     TRIMS_NO_WAIT,
     TRIMS_WAIT_FIRST, // the request stays the first of `judged`, and the others wait for it
-    TRIMS_WAIT_LAST,  // it is a barrier, and has become the last of `judged`
+    TRIMS_WAIT_LAST,  // it is a barrier, and has failed or become the last of `judged`
 };
 
 // Takes the first judged request, whose head this node holds. Raises the head if it is a barrier or

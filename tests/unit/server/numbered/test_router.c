@@ -82,7 +82,7 @@ START_TEST(barrier_waits_for_a_trim_that_may_have_replaced_an_earlier_one)
 }
 END_TEST
 
-START_TEST(barriers_wait_for_further_trims_only_while_this_node_gains_on_them)
+START_TEST(barriers_fail_if_this_node_does_not_gain_on_the_trims)
 {
     uint64_t head = store_plain_event();
     routed_follow(1);
@@ -96,8 +96,8 @@ START_TEST(barriers_wait_for_further_trims_only_while_this_node_gains_on_them)
         note_holes(head + i, head + (i <= 4 ? 5 : 6));
         store_plain_event();
     }
-    assert_answer(ids[0], REPLY_BARRIER);
-    assert_answer(ids[1], REPLY_BARRIER);
+    assert_error(ids[0], WIRE_NO_LEADER);
+    assert_error(ids[1], WIRE_NO_LEADER);
 }
 END_TEST
 
@@ -719,7 +719,7 @@ int main(void)
     tcase_add_test(test_case, answer_waits_until_this_node_holds_the_head);
     tcase_add_loop_test(test_case, barrier_waits_for_a_trim_that_may_have_replaced_an_earlier_one,
                         0, 2);
-    tcase_add_test(test_case, barriers_wait_for_further_trims_only_while_this_node_gains_on_them);
+    tcase_add_test(test_case, barriers_fail_if_this_node_does_not_gain_on_the_trims);
     tcase_add_loop_test(test_case, trim_that_may_be_a_hole_waits_for_the_trim_that_replaced_it, 0,
                         sizeof TRIMS / sizeof TRIMS[0]);
     tcase_add_test(test_case, trims_wait_together_at_a_node_that_keeps_lagging);
