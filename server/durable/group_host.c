@@ -117,6 +117,7 @@ int host_open(struct durable *durable)
     list_init(&hosting->redeliveries);
     list_init(&hosting->parkings);
     list_init(&hosting->jobs);
+    list_init(&hosting->told_queue);
     int err = make_group(hosting);
     if (err) {
         filter_unref(hosting->filter);

@@ -250,11 +250,9 @@ struct hosting {
     uint32_t named_count;           // of the passive holders
     struct list_node jobs;          // in the order of their arrival
     struct kept_notice take_notice; // of removed events, for the next answer to a TAKE
-    struct {
-        struct kept_notice kept;
-        uint64_t holder;
-        struct instant until;
-    } told;                     // the last such notice, for a repetition of its TAKE
+    struct tree told;               // such notices that were sent, by holder (holder_notices.c)
+    struct list_node told_queue;    // the same, in the order in which they may be forgotten
+    uint32_t told_count;
     uint64_t leases_serial;     // leased events are checked against removals up to it
     uint64_t leases_checked;    // the highest leases_serial whose reads are back
     uint32_t checks_count;      // reads of deliver_check that are not back

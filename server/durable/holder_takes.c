@@ -126,33 +126,11 @@ static uint32_t lease_ms(const struct holder *holder)
     return instant_reached(due, now) ? 0 : (uint32_t)((due.ns - now.ns) / 1000000);
 }
 
-// A TAKE is repeated because its answer was lost, so it gets its notice again, memory permitting.
-static void add_notice(struct lease_job *job)
-{
-    struct hosting *hosting = job->hosting;
-    struct kept_notice *gone = &job->call->letter.gone;
-    const struct gone_notice *told = &hosting->told.kept.notice;
-    struct instant now = hosting->groups->service->now;
-    uint64_t holder = job->holder->by_number.low;
-    kept_notice_deinit(gone);
-    *gone = hosting->take_notice;
-    hosting->take_notice = (struct kept_notice){0};
-    bool is_new = gone->notice.names.length > 0;
-    if (told->names.length > 0 && hosting->told.holder == holder &&
-        !instant_reached(hosting->told.until, now)) {
-        (void)!(is_new ? kept_notice_merge(gone, told) : kept_notice_set(gone, told));
-    }
-    if (is_new && !is_named_take(job) && kept_notice_set(&hosting->told.kept, &gone->notice) == 0) {
-        hosting->told.holder = holder;
-        hosting->told.until = instant_add(now, duration_ms(hosting->definition.ack_wait_ms));
-    }
-}
-
 static void finish_take(struct lease_job *job)
 {
     struct hosting *hosting = job->hosting;
     struct call *call = job->call;
-    add_notice(job);
+    holder_add_notice(job->holder, &call->letter.gone);
     call->reply.taken = (struct reply_taken){
         .generation = hosting->generation,
         .holder = job->holder->by_number.low,

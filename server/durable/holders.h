@@ -150,6 +150,13 @@ void holders_watch_gone(struct hosting *hosting);
 // Whether that search may still find events that were removed before the batch was complete.
 bool holder_awaits_checks(const struct holder *holder);
 
+// --- holder_notices.c --------------------------------------------------------------------------
+
+// Replaces `gone` with the notice for the answer to this holder's TAKE: the group's new notice, and
+// the one that this holder got within the last ack wait.
+void holder_add_notice(const struct holder *holder, struct kept_notice *gone);
+void holders_forget_notices(struct hosting *hosting);
+
 // --- lease_job.c -------------------------------------------------------------------------------
 
 // Finishes all jobs before the group ends or is reset. The holders end as recipients.

@@ -26,6 +26,5 @@ void lease_jobs_close(struct hosting *hosting)
         lease_job_finish(container_of(link, struct lease_job, link), hosting->groups,
                          WIRE_SHUTTING_DOWN, text);
     }
-    kept_notice_deinit(&hosting->take_notice);
-    kept_notice_deinit(&hosting->told.kept);
+    holders_forget_notices(hosting);
 }

@@ -289,6 +289,51 @@ START_TEST(a_removal_ends_leases)
 }
 END_TEST
 
+// The holder's answer has the notice that this event was removed.
+static void take_after_removal(const char *holder, uint64_t event)
+{
+    cluster_remove(&fixture, 0, node_actor(fixture.nodes[0].node), base + event, base + event);
+    cluster_pass_ms(&fixture, 100);
+    take(&second, holder, 1);
+    ck_assert(second.has_notice);
+}
+
+START_TEST(a_repeated_take_gets_its_notice_although_others_got_newer_ones)
+{
+    begin_with_events(_i, 5);
+    EXPECT(take(&first, "a", 4), "1 2 3 4 ");
+    take_after_removal("working", 1);
+    take_after_removal("empty", 2);
+    take_after_removal("last", 3);
+    EXPECT(take(&first, "working", 1), "5 ");
+    ck_assert(first.has_notice);
+    EXPECT(take(&first, "empty", 1), "");
+    ck_assert(first.has_notice);
+    EXPECT(take(&first, "other", 1), "");
+    ck_assert(!first.has_notice);
+}
+END_TEST
+
+START_TEST(told_notices_are_bounded_but_stay_while_their_holder_has_events)
+{
+    begin_with_events(false, 3);
+    EXPECT(take(&first, "a", 2), "1 2 ");
+    take_after_removal("working", 1);
+    struct durable *durable =
+        durable_find(attachments_at(coordinator)->groups, bytes_of_text(GROUP_NAME));
+    for (unsigned i = 0; i < 300; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "%u", i);
+        ck_assert_int_eq(kept_notice_set(&durable->hosting->take_notice, &durable->gone.notice), 0);
+        EXPECT(take(&first, name, 1), "");
+    }
+    EXPECT(take(&first, "working", 1), "3 ");
+    ck_assert(first.has_notice);
+    EXPECT(take(&first, "0", 1), "");
+    ck_assert(!first.has_notice);
+}
+END_TEST
+
 static void remove_name(const char *name)
 {
     struct worker administrator;
@@ -511,6 +556,7 @@ int main(void)
         holders_share_events_and_places_with_native_consumers,
         a_reset_ends_leases_and_a_deletion_ends_takes,
         a_removal_ends_leases,
+        a_repeated_take_gets_its_notice_although_others_got_newer_ones,
         an_ack_or_extension_waits_for_an_event_that_is_not_in_the_log_yet,
         every_request_needs_the_right_to_read,
         requests_and_answers_are_bounded,
@@ -520,6 +566,7 @@ int main(void)
         a_take_at_a_stalled_coordinator_times_out_and_the_next_one_serves,
         a_take_does_not_wait_for_events_after_a_seal,
         an_answer_that_crosses_the_cancellation_goes_back,
+        told_notices_are_bounded_but_stay_while_their_holder_has_events,
         only_removals_of_its_namespace_give_a_group_a_turn,
         only_policies_that_may_match_its_namespace_give_a_group_a_turn,
         an_old_removal_of_another_name_causes_no_read_of_leased_events,
