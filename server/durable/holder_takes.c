@@ -289,19 +289,25 @@ static struct instant holder_turn(struct holder *holder)
 
 // --- Places ------------------------------------------------------------------------------------
 
-static void seat_job(struct lease_job *job, struct holder *holder)
+static void end_earlier_job(struct holder *holder)
 {
     if (holder->job) {
         finish_job(holder->job, WIRE_BUSY,
                    "a later request with the same name gets the events of this one");
     }
+}
+
+static void seat_job(struct lease_job *job, struct holder *holder)
+{
+    end_earlier_job(holder);
     holder->job = job;
     holder->failed_checks = job->hosting->failed_checks;
     job->holder = holder;
     host_mark(job->hosting);
 }
 
-// Gives the job its holder. ERR_BUSY and ERR_MEMORY come with a reason.
+// Gives the job its holder, unless that must first finish the reads for another limit. ERR_BUSY and
+// ERR_MEMORY come with a reason.
 static int find_place(struct lease_job *job, struct reason *reason)
 {
     struct holder *holder = holder_find(job->hosting, holder_number(job));
@@ -313,6 +319,14 @@ static int find_place(struct lease_job *job, struct reason *reason)
         holder = NULL;
     }
     uint32_t events_max = job->call->request.take.events_max;
+    if (holder && holder->state != HOLDER_WORKING && holder->events_max != events_max) {
+        end_earlier_job(holder);
+        if (holder->recipient.was_repeated) {
+            return 0;
+        }
+        holder_give_back(holder);
+        holder = NULL;
+    }
     if (holder && holder->state == HOLDER_WORKING && holder_resend(holder, events_max)) {
         return reason_set(reason, ERR_MEMORY, TEXT_NO_MEMORY);
     }
@@ -324,6 +338,7 @@ static int find_place(struct lease_job *job, struct reason *reason)
         holder->is_collector = is_named_take(job);
         groups_credit(&holder->recipient, is_named_take(job) ? TAKEN_BYTES_MAX : TAKE_BYTES);
     }
+    holder->events_max = events_max;
     seat_job(job, holder);
     return 0;
 }

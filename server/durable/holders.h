@@ -49,6 +49,7 @@ struct holder {
     } state;
     struct lease_job *job;       // the request that gets `deliveries`, or NULL
     struct list_node deliveries; // ASSIGNED letters
+    uint32_t events_max;         // of the TAKE for which it waits or collects
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
     struct instant seen_at; // NAMED: of its last request
     bool is_collector;      // its events move to a named holder with the answer

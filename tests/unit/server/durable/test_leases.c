@@ -63,6 +63,47 @@ START_TEST(a_repeated_take_keeps_its_limit)
 }
 END_TEST
 
+START_TEST(a_take_that_replaces_a_waiting_one_has_its_own_limit)
+{
+    begin(_i);
+    ask(&first, "a", 3, 5000);
+    EXPECT(answer(&first), "open");
+    ask(&second, "a", 1, 5000);
+    EXPECT(answer(&first), "busy");
+    produce(&fixture, 3);
+    answer(&second);
+    ck_assert_uint_eq(second.count, 1);
+    ck_assert_uint_eq(coordinated().counts.in_flight, 1);
+}
+END_TEST
+
+// Makes the coordinator's reads wait, until the next 100 ms have passed.
+static void delay_reads(void)
+{
+    fixture.nodes[coordinator].next_read = instant_add(fixture.now, duration_ms(50));
+}
+
+START_TEST(a_take_that_replaces_a_reading_one_has_its_own_limit)
+{
+    begin_with_events(_i, 3);
+    EXPECT(take(&first, "a", 3), "1 2 3 ");
+    delay_reads();
+    EXPECT(take(&first, "a", 3), "open");
+    EXPECT(take(&second, "a", 2), "open");
+    EXPECT(answer(&first), "busy");
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(answer(&second), "1 2 ");
+    EXPECT(settle_all(&first, SETTLE_NACK), "000");
+    delay_reads();
+    EXPECT(take(&first, "b", 3), "open");
+    EXPECT(take(&second, "b", 1), "open");
+    EXPECT(answer(&first), "busy");
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(answer(&second), "1#2 ");
+    EXPECT(take(&first, "c", 3), "2#2 3#2 ");
+}
+END_TEST
+
 START_TEST(a_repeated_take_keeps_its_leases_if_a_read_fails)
 {
     begin_with_events(_i, 5);
@@ -548,6 +589,8 @@ int main(void)
         a_lost_event_fails_alone,
         a_repeated_take_has_the_same_events_and_renews_nothing,
         a_repeated_take_keeps_its_limit,
+        a_take_that_replaces_a_waiting_one_has_its_own_limit,
+        a_take_that_replaces_a_reading_one_has_its_own_limit,
         a_repeated_take_keeps_its_leases_if_a_read_fails,
         a_waiting_take_gets_a_new_event_at_once,
         a_cancelled_take_counts_no_attempt,
