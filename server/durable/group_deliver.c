@@ -8,7 +8,7 @@
 #include "proto/model/event.h"
 #include "proto/model/rights.h"
 #include "proto/model/slice.h"
-#include "server/durable/groups_state.h"
+#include "server/durable/holders.h"
 
 // A run that comes again, being read, or waiting for that; or that follows one to the same
 // consumer.
@@ -36,6 +36,14 @@ static struct done_range range_of(const struct group_run *run)
         .first = run->first,
         .last = run->first + run->count - 1,
     };
+}
+
+// Returns NULL unless the recipient collects events for the TAKE of a named holder.
+static struct holder *collector_of(struct recipient *recipient)
+{
+    struct holder *holder =
+        recipient->is_holder ? container_of(recipient, struct holder, recipient) : NULL;
+    return holder && holder->is_collector ? holder : NULL;
 }
 
 // --- Pieces ------------------------------------------------------------------------------------
@@ -359,6 +367,27 @@ static bool has_read_whole_run(const struct redelivery *redelivery)
             (read->block && read->block->events == redelivery->run.count));
 }
 
+// Returns false if the run is taken back, because a removal has come since it was read. Later
+// entries of a Redis group would overtake it then. So a collector keeps the run, and ends its batch
+// with it: the batch is checked against removals as a whole (holder_takes.c).
+static bool keep_run(struct redelivery *redelivery, struct recipient *recipient)
+{
+    struct hosting *hosting = redelivery->hosting;
+    uint64_t serial =
+        redelivery->piece.block ? redelivery->piece_serial : redelivery->read.hides_by;
+    if (!host_may_be_gone(hosting, range_of(&redelivery->run), serial)) {
+        return true;
+    }
+    struct holder *collector = collector_of(recipient);
+    if (!collector || redelivery->is_retry) { // the check of a batch misses removed retry copies
+        take_back_in_order(redelivery);
+        return false;
+    }
+    collector->is_overtaken = true;
+    group_stop_delivering(hosting->group, recipient->id);
+    return true;
+}
+
 static void redelivered(struct redelivery *redelivery)
 {
     struct hosting *hosting = redelivery->hosting;
@@ -377,13 +406,7 @@ static void redelivered(struct redelivery *redelivery)
         return; // it comes again elsewhere: the group knows that it is gone
     }
     recipient->redeliveries--;
-    if (redelivery->is_behind || recipient->is_short) {
-        return;
-    }
-    uint64_t serial =
-        redelivery->piece.block ? redelivery->piece_serial : redelivery->read.hides_by;
-    if (host_may_be_gone(hosting, range_of(&redelivery->run), serial)) {
-        take_back_in_order(redelivery);
+    if (redelivery->is_behind || recipient->is_short || !keep_run(redelivery, recipient)) {
         return;
     }
     if (redelivery->piece.block) {
@@ -562,6 +585,17 @@ static bool queue(struct hosting *hosting, struct recipient *recipient,
 
 // --- Actions -----------------------------------------------------------------------------------
 
+static void note_collected_run(struct hosting *hosting, struct holder *collector)
+{
+    const struct recipient *recipient = &collector->recipient;
+    collector->last_run_serial = store_port_gone_serial(hosting->groups->service->port);
+    if (list_is_empty(&collector->deliveries) && recipient->redeliveries == 0 &&
+        hosting->piece_to != recipient) {
+        collector->first_run_serial = collector->last_run_serial;
+        collector->first_run_at = hosting->groups->service->now;
+    }
+}
+
 void deliver_run(struct hosting *hosting, const struct group_action *action)
 {
     struct recipient *recipient = host_recipient(hosting, action->consumer);
@@ -570,6 +604,10 @@ void deliver_run(struct hosting *hosting, const struct group_action *action)
     if (recipient->is_short) {
         take_back(hosting, left.consumer, &left.run, left.attempt);
         return;
+    }
+    struct holder *collector = collector_of(recipient);
+    if (collector) {
+        note_collected_run(hosting, collector);
     }
     while (left.run.count > 0) {
         const struct event_id next = {.counter = left.run.first, .actor = left.run.actor};

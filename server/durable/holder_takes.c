@@ -18,6 +18,7 @@ enum {
     READER_POLL_MS = 2,
     RESTORED_WAIT_MS = 10000, // for the events of a restored holder
     BATCH_PATIENCE_MS = 1000, // then a named TAKE is answered with the events that it has
+    BATCH_FRESH_MS = 100,     // see is_fresh_snapshot
 };
 
 static void finish_job(struct lease_job *job, enum wire_error error, const char *text)
@@ -188,15 +189,30 @@ static void answer_with_events(struct lease_job *job)
     }
 }
 
-// A removal ends the leases of its events, but a holder that still collects has their copies.
-static bool has_stale_deliveries(struct holder *holder)
+static uint64_t count_deliveries(struct holder *holder)
 {
     uint64_t count = 0;
     LIST_FOR_EACH(&holder->deliveries, link)
     {
         count += container_of(link, struct letter, link)->count;
     }
-    return count > holder_in_flight(holder) ||
+    return count;
+}
+
+// Under constant trims, a removal overtakes each attempt of a group that lags. So the batch goes
+// out as it was read, if all its events were in the log together a moment ago, during the TAKE.
+static bool is_fresh_snapshot(struct holder *holder)
+{
+    return holder->is_overtaken && holder->first_run_serial == holder->last_run_serial &&
+           count_deliveries(holder) <= holder->events_max &&
+           !instant_reached(instant_add(holder->first_run_at, duration_ms(BATCH_FRESH_MS)),
+                            holder->groups->service->now);
+}
+
+// A removal ends the leases of its events, but a holder that still collects has their copies.
+static bool has_stale_deliveries(struct holder *holder)
+{
+    return (count_deliveries(holder) > holder_in_flight(holder) && !is_fresh_snapshot(holder)) ||
            holder->failed_checks != holder->hosting->failed_checks;
 }
 
@@ -238,7 +254,8 @@ static bool is_batch_complete(const struct holder *holder)
         return true;
     }
     return holder->recipient.redeliveries == 0 &&
-           (holder_in_flight(holder) >= job->call->request.take.events_max ||
+           (holder->is_overtaken ||
+            holder_in_flight(holder) >= job->call->request.take.events_max ||
             instant_reached(instant_add(job->since, duration_ms(BATCH_PATIENCE_MS)),
                             holder->groups->service->now) ||
             has_seen_everything(job));
@@ -263,13 +280,15 @@ static struct instant holder_turn(struct holder *holder)
     if (holder->recipient.is_short) {
         return INSTANT_NEVER; // the next turn detaches it
     }
-    if (holder->state == HOLDER_WAITING && has_events(holder) && is_batch_complete(holder)) {
+    if (holder->state == HOLDER_WAITING && (has_events(holder) || holder->is_overtaken) &&
+        is_batch_complete(holder)) {
         group_stop_delivering(holder->hosting->group, holder->recipient.id);
         holder->state = HOLDER_COLLECTING;
         holder->gone_serial = store_port_gone_serial(holder->groups->service->port);
     }
     if (holder->state == HOLDER_COLLECTING && holder->recipient.redeliveries == 0) {
-        if (holder->job && is_named_take(holder->job) && holder_awaits_checks(holder)) {
+        if (holder->job && is_named_take(holder->job) && !is_fresh_snapshot(holder) &&
+            holder_awaits_checks(holder)) {
             return next_poll(holder->job);
         }
         end_collecting(holder);

@@ -51,11 +51,15 @@ struct holder {
     struct list_node deliveries; // ASSIGNED letters
     uint32_t events_max;         // of the TAKE for which it waits or collects
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
-    struct instant seen_at; // NAMED: of its last request
-    bool is_collector;      // its events move to a named holder with the answer
-    uint64_t gone_serial;   // of the store, when its batch was complete
-    uint32_t failed_checks; // of the group, when the holder got its job
-    uint64_t tail_serial;   // NAMED: the last tail that names it, and its index there
+    struct instant seen_at;      // NAMED: of its last request
+    bool is_collector;           // its events move to a named holder with the answer
+    bool is_overtaken;           // a collector: a removal has come between a read and its delivery
+    struct instant first_run_at; // a collector: when the group handed it the first run of its batch
+    uint64_t first_run_serial;   // the store's gone serial then
+    uint64_t last_run_serial;    // and at the last run
+    uint64_t gone_serial;        // of the store, when its batch was complete
+    uint32_t failed_checks;      // of the group, when the holder got its job
+    uint64_t tail_serial;        // NAMED: the last tail that names it, and its index there
     uint32_t tail_index;
     uint8_t name_length;
     uint8_t name[LEASE_HOLDER_NAME_BYTES_MAX];

@@ -556,6 +556,60 @@ START_TEST(no_event_overtakes_one_whose_read_has_failed)
 }
 END_TEST
 
+static void delay_reads(int64_t delay_ms)
+{
+    fixture.nodes[coordinator].next_read = instant_add(fixture.now, duration_ms(delay_ms));
+}
+
+// Asks for the events 3 to 5, and returns their finished read before the group has seen it.
+static struct read *intercept_read_of_take(void)
+{
+    begin_named(false, 9);
+    EXPECT(take_named("a", 1), "1 ");
+    delete_event(2); // so that the waiting events are read from the log again
+    cluster_pass_ms(&fixture, 200);
+    struct cluster_node *node = &fixture.nodes[coordinator];
+    delay_reads(5);
+    EXPECT(take_named("a", 3), "open");
+    ck_assert(store_step_read(node->store));
+    store_port_refresh(node->service->port);
+    struct read *read = store_port_take_read(node->service->port);
+    ck_assert(read && read->owner == READ_OF_REDELIVERY && read->block->events == 3);
+    return read;
+}
+
+static void finish_intercepted_read(struct read *read)
+{
+    fixture.nodes[coordinator].service->in_flight--;
+    groups_redelivery_read(read);
+}
+
+// The take must not wait for another read, because a trim could overtake that one too.
+START_TEST(a_removal_just_after_a_read_neither_reorders_nor_delays_its_take)
+{
+    struct read *read = intercept_read_of_take();
+    delete_event(4);
+    finish_intercepted_read(read);
+    delay_reads(50);
+    EXPECT(named_answer(&first), "3 4 5 ");
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(LIST(), "1a#1 3a#1 5a#1 ");
+    EXPECT(take_named("a", 2), "6 7 ");
+}
+END_TEST
+
+START_TEST(a_slow_read_that_a_removal_has_overtaken_is_repeated_in_order)
+{
+    struct read *read = intercept_read_of_take();
+    delete_event(4);
+    cluster_pass_ms(&fixture, 200);
+    finish_intercepted_read(read);
+    cluster_pass_ms(&fixture, 100);
+    EXPECT(named_answer(&first), "3 5 6 ");
+    EXPECT(LIST(), "1a#1 3a#1 5a#1 6a#1 ");
+}
+END_TEST
+
 START_TEST(bad_requests_are_refused)
 {
     char name[LEASE_HOLDER_NAME_BYTES_MAX + 2] = {0};
@@ -623,6 +677,8 @@ int main(void)
         it_is_also_left_out_if_the_check_of_its_lease_fails,
         it_is_also_left_out_if_that_check_is_slow,
         a_failed_check_of_a_lease_is_repeated,
+        a_removal_just_after_a_read_neither_reorders_nor_delays_its_take,
+        a_slow_read_that_a_removal_has_overtaken_is_repeated_in_order,
         a_numbered_subscription_needs_one_name_no_key_and_the_new_format,
     };
     return run_worker_tests("pending", prepare_numbered, at_both_nodes,
