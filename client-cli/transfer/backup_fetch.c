@@ -69,6 +69,12 @@ static int take_refusal(struct backup_fetch *fetch, const struct strand *strand,
     return 0;
 }
 
+// The format never falls, because this node may lag behind the node of an earlier run.
+static void raise_format(struct backup_list *list, uint32_t format)
+{
+    list->format = format > list->format ? format : list->format;
+}
+
 // Takes chunks into the list, as far as they count; *taken_out: so many bytes.
 static int take_chunks(struct backup_fetch *fetch, const struct strand *strand, struct bytes chunks,
                        size_t *taken_out)
@@ -87,8 +93,10 @@ static int take_chunks(struct backup_fetch *fetch, const struct strand *strand, 
             return err == ERR_CORRUPT ? refuse_strand(fetch, strand) : cli_status(err);
         }
         fetch->events += chunk_events(&header);
-        fetch->has_holes |= header.gone != 0;
-        fetch->has_any_holes |= header.gone != 0;
+        if (header.gone != 0) {
+            fetch->has_holes = fetch->has_any_holes = true;
+            raise_format(fetch->list, FORMAT_NUMBERED); // the cluster may just have been upgraded
+        }
     }
     *taken_out = chunks.length - rest.length;
     return 0;
@@ -244,11 +252,7 @@ static int update_missing(struct backup_fetch *fetch, const struct backup_source
 static int fetch_round(struct backup_fetch *fetch, const struct backup_source *source,
                        bool *is_partial_out)
 {
-    // The format covers the events up to the cursor of the same status. It never falls, because
-    // this node may lag behind the node of an earlier run.
-    if (source->format > fetch->list->format) {
-        fetch->list->format = source->format;
-    }
+    raise_format(fetch->list, source->format); // it covers the events up to the source's cursor
     fetch->list->node = source->node;
     fetch->has_holes = false;
     int status = fetch_vector(fetch, &source->cursor, is_partial_out);
@@ -273,6 +277,7 @@ static int note_rest_as_missing(struct backup_fetch *fetch)
     if (status != 0 && status < STATUS_SIGNAL) {
         fetch->obstacle = BACKUP_NODE_LOST;
     }
+    raise_format(fetch->list, source.format); // holes can be newer than the round's status
     for (uint32_t i = 0; status == 0 && i < source.cursor.count; i++) {
         const struct version_entry *end = &source.cursor.entries[i];
         if (held_up_to(fetch, end->actor) < end->counter &&
@@ -310,9 +315,6 @@ int backup_fetch_all(struct backup_fetch *fetch, const struct backup_source *sou
     *is_partial_out = false;
     progress_init(&fetch->progress, false, clock_now());
     int status = fetch_round(fetch, source, is_partial_out);
-    if (fetch->has_holes && fetch->list->format < FORMAT_NUMBERED) {
-        fetch->list->format = FORMAT_NUMBERED; // the cluster was upgraded meanwhile
-    }
     for (int round = 1; status == 0 && fetch->has_holes && !*is_partial_out; round++) {
         if (round == ROUNDS_MAX) {
             cli_say("events are removed faster than the backup follows, so a node that is restored "

@@ -604,6 +604,19 @@ unit_tests += {
       'transfer/backup_chain',
     ],
   },
+  'client-cli/transfer': {
+    'dependencies': [
+      cli,
+      model,
+      declare_dependency(
+        link_args: [
+          '-Wl,--wrap=weir_status,--wrap=weir_strand,--wrap=weir_push',
+          '-Wl,--wrap=weir_wait_result,--wrap=weir_result_cursor',
+        ],
+      ),
+    ],
+    'names': ['backup_fetch'],
+  },
 }
 
 if json_dependency.found()
