@@ -306,29 +306,48 @@ static int search_generation(struct bucket *bucket, uint64_t generation, uint64_
 
 // The times of generations overlap if a clock was set back, or if two machines made them. The exact
 // time of an object must still select it: an old generation may have events that the next one
-// lacks.
+// lacks. Otherwise an unreadable old generation must not prevent the restore of a newer one.
 static int prefer_exact_time(struct bucket *bucket, const struct backup_generations *generations,
-                             uint64_t until_ms, struct backup_head *point_io, struct reason *reason)
+                             uint64_t until_ms, bool is_exact, struct backup_head *point_io,
+                             struct reason *reason)
 {
+    struct backup_head intact = {0};
+    int failure = 0;
     for (size_t i = 0; i < generations->count && generations->numbers[i] < point_io->generation;
          i++) {
         struct backup_head head;
-        int err = search_generation(bucket, generations->numbers[i], until_ms, &head, reason);
+        struct reason why = {0};
+        int err = search_generation(bucket, generations->numbers[i], until_ms, &head, &why);
+        if (head.point != 0 && head.time_ms == until_ms && err != ERR_CLOSED) {
+            *point_io = head;
+            return 0;
+        }
+        if (!err) {
+            continue;
+        }
+        *reason = why;
         if (err == ERR_CLOSED || err == ERR_MEMORY) {
             return err;
         }
-        if (head.point != 0 && head.time_ms == until_ms) {
-            *point_io = head;
-        } else if (err) { // an old generation must not prevent the restore of a newer one
-            cli_say("warning: generation %" PRIu32 " cannot be searched for this time: %s",
-                    generations->numbers[i], reason->text);
-        }
+        cli_say("warning: generation %" PRIu32 " cannot be searched for this time: %s",
+                generations->numbers[i], why.text);
+        failure = err;
+        intact = head;
     }
-    return 0;
+    if (!failure || !is_exact || point_io->time_ms == until_ms || point_io->point_ms == until_ms) {
+        return 0;
+    }
+    if (point_io->point != 0) {
+        cli_say("this may be the time of a point in that generation. `weir restore --until %s' "
+                "restores generation %" PRIu64 ", which may lack its events",
+                backup_time(point_io->point_ms).text, point_io->generation);
+    }
+    *point_io = intact;
+    return failure;
 }
 
-int backup_point_find(struct bucket *bucket, uint64_t until_ms, struct backup_head *point_out,
-                      struct reason *reason)
+int backup_point_find(struct bucket *bucket, uint64_t until_ms, bool is_exact,
+                      struct backup_head *point_out, struct reason *reason)
 {
     struct backup_generations generations = {0};
     struct reason damage = {0};
@@ -342,7 +361,7 @@ int backup_point_find(struct bucket *bucket, uint64_t until_ms, struct backup_he
         }
     }
     if (!err && until_ms != UINT64_MAX) {
-        err = prefer_exact_time(bucket, &generations, until_ms, point_out, reason);
+        err = prefer_exact_time(bucket, &generations, until_ms, is_exact, point_out, reason);
     }
     backup_generations_deinit(&generations);
     if (err) {

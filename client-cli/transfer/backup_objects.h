@@ -70,9 +70,10 @@ int backup_owner_find(struct bucket *bucket, const struct backup_generations *ge
 // Finds the latest point whose time is at most `until_ms`. ERR_NOT_FOUND: there is none. With
 // ERR_CORRUPT, *point_out is the latest point before the damage; its `point` is 0 if there is none.
 // The newest generation is preferred, unless an older one has an object of exactly that time.
+// If `is_exact`, the time may name such an object, so an unreadable older generation is an error.
 // Only `generation`, `point`, `point_ms` and `is_partial` of *point_out describe the point.
-int backup_point_find(struct bucket *bucket, uint64_t until_ms, struct backup_head *point_out,
-                      struct reason *reason) MUST_CHECK;
+int backup_point_find(struct bucket *bucket, uint64_t until_ms, bool is_exact,
+                      struct backup_head *point_out, struct reason *reason) MUST_CHECK;
 
 // Reads the objects 1 to `last`, checks every byte, and passes their chunks to the sink, whose
 // errors it returns. *intact_out is the head of the last good object, or zero.

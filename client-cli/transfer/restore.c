@@ -26,6 +26,7 @@ struct options {
     char *data_dir;
     bool joins;
     bool has_until;
+    bool is_until_exact; // it has milliseconds, like the times of points that weir prints
     uint64_t until_ms;
     struct bucket_options bucket;
 };
@@ -56,6 +57,7 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
     case OPTION_UNTIL:
         options->until_ms = moment_of_option(argument, "--until", state);
         options->has_until = true;
+        options->is_until_exact = strchr(argument, ':') && strchr(argument, '.');
         return 0;
     case OPTION_SHORT_USAGE:
         argp_state_help(state, state->out_stream, ARGP_HELP_USAGE | ARGP_HELP_EXIT_OK);
@@ -308,7 +310,7 @@ static struct backup_head previous_point(struct bucket *bucket, const struct bac
         head.point != 0) {
         return head;
     }
-    int outcome = backup_point_find(bucket, point->point_ms - 1, &head, &ignored);
+    int outcome = backup_point_find(bucket, point->point_ms - 1, false, &head, &ignored);
     return outcome == 0 || outcome == ERR_CORRUPT ? head : (struct backup_head){0};
 }
 
@@ -319,7 +321,9 @@ static int restore_objects(const struct cli *cli, const struct options *options)
     struct reason reason = {0};
     uint64_t until_ms = options->has_until ? options->until_ms : UINT64_MAX;
     int err = bucket_open(cli, options->common.argument, &options->bucket, &source.bucket, &reason);
-    err = err ? err : backup_point_find(source.bucket, until_ms, &found, &reason);
+    err =
+        err ? err
+            : backup_point_find(source.bucket, until_ms, options->is_until_exact, &found, &reason);
     if (!err) {
         err = backup_object_read(source.bucket, found.generation, found.point, &source.point,
                                  &source.list, &reason);

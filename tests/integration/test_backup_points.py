@@ -317,8 +317,13 @@ def damage_in_a_generation_with_later_times_is_reported(folder):
     result = run_restore(path, os.path.join(folder, "a"), "--until", second, status=FAILED)
     expect_said(result, f"--until {first}")
     os.truncate(name, 10)
-    result = run_restore(path, os.path.join(folder, "b"), "--until", second)
-    expect_said(result, "generation 1 cannot be searched", "from generation 2")
+    newer = generations(path)[1]["last_point"]
+    result = run_restore(path, os.path.join(folder, "b"), "--until", second, status=FAILED)
+    expect_said(result, "0000000002 is damaged", f"--until {first}", f"--until {newer}")
+    os.truncate(os.path.join(old, "0000000001"), 10)
+    for name, until in (("c", "now"), ("d", newer)):
+        result = run_restore(path, os.path.join(folder, name), "--until", until)
+        expect_said(result, "generation 1 cannot be searched", "from generation 2")
 
 
 @slow_test
