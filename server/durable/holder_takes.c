@@ -241,9 +241,11 @@ static void end_collecting(struct holder *holder)
     holder->state = HOLDER_WORKING;
 }
 
-static bool has_events(const struct holder *holder)
+// An overtaken holder gets no further events, so it says nothing about the rest of the queue.
+static bool has_batch(const struct holder *holder)
 {
-    return holder_in_flight(holder) > 0 || !list_is_empty(&holder->deliveries);
+    return holder_in_flight(holder) > 0 || !list_is_empty(&holder->deliveries) ||
+           holder->is_overtaken;
 }
 
 // The reads must be back, because other events replace those that they find removed.
@@ -280,8 +282,7 @@ static struct instant holder_turn(struct holder *holder)
     if (holder->recipient.is_short) {
         return INSTANT_NEVER; // the next turn detaches it
     }
-    if (holder->state == HOLDER_WAITING && (has_events(holder) || holder->is_overtaken) &&
-        is_batch_complete(holder)) {
+    if (holder->state == HOLDER_WAITING && has_batch(holder) && is_batch_complete(holder)) {
         group_stop_delivering(holder->hosting->group, holder->recipient.id);
         holder->state = HOLDER_COLLECTING;
         holder->gone_serial = store_port_gone_serial(holder->groups->service->port);
@@ -405,7 +406,7 @@ static struct instant wait_for_events(struct lease_job *job)
     if (holder->state != HOLDER_WAITING || holder->recipient.is_short) {
         return INSTANT_NEVER;
     }
-    if (is_named_take(job) && has_events(holder)) {
+    if (is_named_take(job) && has_batch(holder)) {
         return next_poll(job);
     }
     if (is_named_take(job) && group_counts(job->hosting->group).in_flight >= GROUP_OPEN_MAX) {

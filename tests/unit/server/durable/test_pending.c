@@ -67,15 +67,20 @@ static void add_events(uint32_t count)
     add_sized(count, 1);
 }
 
-static void delete_event(uint64_t number)
+static void remove_events(enum step_kind kind, uint64_t number)
 {
     struct buffer steps = {0};
-    const struct step step = {STEP_DELETE, bytes_of_text(EVENTS_SPACE), .number = number,
+    const struct step step = {kind, bytes_of_text(EVENTS_SPACE), .number = number,
                               .time_ms = times[number]};
     ck_assert_int_eq(step_append(&steps, &step), 0);
     judge(
         (struct request_numbered){.steps = buffer_bytes(&steps), .conditions.expect = EXPECT_ANY});
     buffer_deinit(&steps);
+}
+
+static void delete_event(uint64_t number)
+{
+    remove_events(STEP_DELETE, number);
 }
 
 static void begin_named(bool is_forwarded, uint32_t count)
@@ -561,6 +566,22 @@ static void delay_reads(int64_t delay_ms)
     fixture.nodes[coordinator].next_read = instant_add(fixture.now, duration_ms(delay_ms));
 }
 
+enum { INTERCEPTED_MAX = 64 };
+
+// Runs the delayed reads, and returns their number. The group does not see them yet.
+static size_t intercept_reads(struct read *reads[INTERCEPTED_MAX])
+{
+    struct cluster_node *node = &fixture.nodes[coordinator];
+    size_t count = 0;
+    while (store_step_read(node->store)) {
+        store_port_refresh(node->service->port);
+        ck_assert_uint_lt(count, INTERCEPTED_MAX);
+        reads[count] = store_port_take_read(node->service->port);
+        count += reads[count] != NULL;
+    }
+    return count;
+}
+
 // Asks for the events 3 to 5, and returns their finished read before the group has seen it.
 static struct read *intercept_read_of_take(void)
 {
@@ -568,20 +589,24 @@ static struct read *intercept_read_of_take(void)
     EXPECT(take_named("a", 1), "1 ");
     delete_event(2); // so that the waiting events are read from the log again
     cluster_pass_ms(&fixture, 200);
-    struct cluster_node *node = &fixture.nodes[coordinator];
     delay_reads(5);
     EXPECT(take_named("a", 3), "open");
-    ck_assert(store_step_read(node->store));
-    store_port_refresh(node->service->port);
-    struct read *read = store_port_take_read(node->service->port);
-    ck_assert(read && read->owner == READ_OF_REDELIVERY && read->block->events == 3);
-    return read;
+    struct read *reads[INTERCEPTED_MAX];
+    ck_assert_uint_eq(intercept_reads(reads), 1);
+    ck_assert(reads[0]->owner == READ_OF_REDELIVERY && reads[0]->block->events == 3);
+    return reads[0];
 }
 
 static void finish_intercepted_read(struct read *read)
 {
     fixture.nodes[coordinator].service->in_flight--;
-    groups_redelivery_read(read);
+    fixture.nodes[coordinator].is_woken = true;
+    if (read->owner == READ_OF_GONE_CHECK) {
+        groups_gone_check_read(read);
+    } else {
+        ck_assert_int_eq(read->owner, READ_OF_REDELIVERY);
+        groups_redelivery_read(read);
+    }
 }
 
 // The take must not wait for another read, because a trim could overtake that one too.
@@ -607,6 +632,31 @@ START_TEST(a_slow_read_that_a_removal_has_overtaken_is_repeated_in_order)
     cluster_pass_ms(&fixture, 100);
     EXPECT(named_answer(&first), "3 5 6 ");
     EXPECT(LIST(), "1a#1 3a#1 5a#1 6a#1 ");
+}
+END_TEST
+
+START_TEST(a_take_whose_whole_batch_is_trimmed_gets_later_events)
+{
+    struct read *reads[INTERCEPTED_MAX];
+    begin_named(false, 9);
+    EXPECT(take_named("a", 1), "1 ");
+    ack_digits("1");
+    delete_event(2);
+    delete_event(4); // so that 3 and 5 need two reads
+    cluster_pass_ms(&fixture, 200);
+    delay_reads(500);
+    remove_events(STEP_TRIM_BEFORE, 6);
+    cluster_pass_ms(&fixture, 50);
+    EXPECT(take_named("a", 2), "open"); // its reads follow the checks of the same events
+    size_t count = intercept_reads(reads);
+    remove_events(STEP_TRIM_BEFORE, 7);
+    for (size_t i = 0; i + 1 < count; i++) {
+        finish_intercepted_read(reads[i]);
+    }
+    EXPECT(named_answer(&first), "open");
+    finish_intercepted_read(reads[count - 1]);
+    cluster_pass_ms(&fixture, 600);
+    EXPECT(named_answer(&first), "7 8 ");
 }
 END_TEST
 
@@ -679,6 +729,7 @@ int main(void)
         a_failed_check_of_a_lease_is_repeated,
         a_removal_just_after_a_read_neither_reorders_nor_delays_its_take,
         a_slow_read_that_a_removal_has_overtaken_is_repeated_in_order,
+        a_take_whose_whole_batch_is_trimmed_gets_later_events,
         a_numbered_subscription_needs_one_name_no_key_and_the_new_format,
     };
     return run_worker_tests("pending", prepare_numbered, at_both_nodes,
