@@ -141,6 +141,7 @@ node_sources = files(
   'durable/group_writer.c',
   'durable/groups.c',
   'durable/guests.c',
+  'durable/holder_batches.c',
   'durable/holder_notices.c',
   'durable/holder_pending.c',
   'durable/holder_settles.c',

@@ -189,14 +189,10 @@ static void answer_with_events(struct lease_job *job)
     }
 }
 
-static uint64_t count_deliveries(struct holder *holder)
+static bool is_batch_late(const struct lease_job *job)
 {
-    uint64_t count = 0;
-    LIST_FOR_EACH(&holder->deliveries, link)
-    {
-        count += container_of(link, struct letter, link)->count;
-    }
-    return count;
+    return instant_reached(instant_add(job->since, duration_ms(BATCH_PATIENCE_MS)),
+                           job->hosting->groups->service->now);
 }
 
 // Under constant trims, a removal overtakes each attempt of a group that lags. So the batch goes
@@ -204,7 +200,7 @@ static uint64_t count_deliveries(struct holder *holder)
 static bool is_fresh_snapshot(struct holder *holder)
 {
     return holder->is_overtaken && holder->first_run_serial == holder->last_run_serial &&
-           count_deliveries(holder) <= holder->events_max &&
+           holder_count_deliveries(holder) <= holder->events_max &&
            !instant_reached(instant_add(holder->first_run_at, duration_ms(BATCH_FRESH_MS)),
                             holder->groups->service->now);
 }
@@ -212,7 +208,8 @@ static bool is_fresh_snapshot(struct holder *holder)
 // A removal ends the leases of its events, but a holder that still collects has their copies.
 static bool has_stale_deliveries(struct holder *holder)
 {
-    return (count_deliveries(holder) > holder_in_flight(holder) && !is_fresh_snapshot(holder)) ||
+    return (holder_count_deliveries(holder) > holder_in_flight(holder) &&
+            !is_fresh_snapshot(holder)) ||
            holder->failed_checks != holder->hosting->failed_checks;
 }
 
@@ -220,6 +217,9 @@ static bool has_stale_deliveries(struct holder *holder)
 static void end_collecting(struct holder *holder)
 {
     struct lease_job *job = holder->job;
+    if (job && is_named_take(job) && is_batch_late(job) && !is_fresh_snapshot(holder)) {
+        holder_drop_finished(holder); // a trim may hit every further attempt too
+    }
     if (job && is_named_take(job) && has_stale_deliveries(holder)) {
         groups_give_back_last(&holder->recipient, UINT32_MAX);
         holder_drop_deliveries(holder);
@@ -257,9 +257,7 @@ static bool is_batch_complete(const struct holder *holder)
     }
     return holder->recipient.redeliveries == 0 &&
            (holder->is_overtaken ||
-            holder_in_flight(holder) >= job->call->request.take.events_max ||
-            instant_reached(instant_add(job->since, duration_ms(BATCH_PATIENCE_MS)),
-                            holder->groups->service->now) ||
+            holder_in_flight(holder) >= job->call->request.take.events_max || is_batch_late(job) ||
             has_seen_everything(job));
 }
 

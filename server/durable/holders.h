@@ -155,6 +155,15 @@ void holders_watch_gone(struct hosting *hosting);
 // Whether that search may still find events that were removed before the batch was complete.
 bool holder_awaits_checks(const struct holder *holder);
 
+// --- holder_batches.c --------------------------------------------------------------------------
+
+// Returns the number of events in the holder's deliveries.
+uint64_t holder_count_deliveries(struct holder *holder);
+
+// Takes the events that the holder no longer has in flight out of its deliveries. Without memory,
+// some stay.
+void holder_drop_finished(struct holder *holder);
+
 // --- holder_notices.c --------------------------------------------------------------------------
 
 // Replaces `gone` with the notice for the answer to this holder's TAKE: the group's new notice, and

@@ -660,6 +660,50 @@ START_TEST(a_take_whose_whole_batch_is_trimmed_gets_later_events)
 }
 END_TEST
 
+START_TEST(a_take_with_slow_reads_ends_although_a_trim_hits_each_attempt)
+{
+    struct read *reads[INTERCEPTED_MAX];
+    begin_named(false, 60);
+    EXPECT(take_named("a", 1), "1 ");
+    delete_event(2);
+    cluster_pass_ms(&fixture, 200);
+    delay_reads(10000);
+    const char *text = take_named("a", 9);
+    uint64_t lowest = 3;
+    while (strcmp(text, "open") == 0) {
+        ck_assert_uint_lt(lowest, 20);
+        size_t count = intercept_reads(reads);
+        remove_events(STEP_TRIM_BEFORE, ++lowest);
+        cluster_pass_ms(&fixture, 200);
+        for (size_t i = 0; i < count; i++) {
+            finish_intercepted_read(reads[i]);
+        }
+        text = named_answer(&first);
+    }
+    char expected[16]; // only the last trim is newer than the check of the batch
+    snprintf(expected, sizeof expected, "%u %u ", (unsigned)lowest - 1, (unsigned)lowest);
+    ck_assert_msg(strstr(text, expected) == text, "%s", text);
+    uint32_t count = got_events;
+    delay_reads(0);
+    cluster_pass_ms(&fixture, 2000);
+    SUMMARY();
+    ck_assert_uint_eq(got.count, count - 1);
+    snprintf(expected, sizeof expected, "%u ", (unsigned)lowest - 1 + count);
+    EXPECT(take_named("a", 1), expected);
+}
+END_TEST
+
+START_TEST(a_late_take_gets_the_rest_of_its_batch)
+{
+    struct read *read = intercept_read_of_take();
+    delete_event(4);
+    cluster_pass_ms(&fixture, 1000);
+    finish_intercepted_read(read);
+    EXPECT(named_answer(&first), "3 5 ");
+    EXPECT(LIST(), "1a#1 3a#1 5a#1 ");
+}
+END_TEST
+
 START_TEST(bad_requests_are_refused)
 {
     char name[LEASE_HOLDER_NAME_BYTES_MAX + 2] = {0};
@@ -730,6 +774,8 @@ int main(void)
         a_removal_just_after_a_read_neither_reorders_nor_delays_its_take,
         a_slow_read_that_a_removal_has_overtaken_is_repeated_in_order,
         a_take_whose_whole_batch_is_trimmed_gets_later_events,
+        a_take_with_slow_reads_ends_although_a_trim_hits_each_attempt,
+        a_late_take_gets_the_rest_of_its_batch,
         a_numbered_subscription_needs_one_name_no_key_and_the_new_format,
     };
     return run_worker_tests("pending", prepare_numbered, at_both_nodes,
