@@ -8,6 +8,8 @@
 #include "server/session/numbered.h"
 #include "server/session/session.h"
 
+enum { TRIMS_PATIENCE_MS = 1000 }; // for which a barrier waits even if its node does not gain
+
 void router_finish_request(struct router *router, struct numbered_request *request)
 {
     if (request->pipeline && request->is_handed) {
@@ -128,10 +130,15 @@ static bool raise_head(struct numbered_request *request, struct event_id held, u
     return true;
 }
 
-// A barrier stores nothing, so it can fail instead of showing trimmed events.
+// A barrier stores nothing, so it can fail instead of showing trimmed events. Under constant trims
+// a healthy node is often a few of them behind, and cannot halve that lag, so it gets some time.
 static void wait_or_fail(struct router *router, struct numbered_request *barrier,
                          struct event_id held, uint64_t trim)
 {
+    if (!instant_reached(instant_add(barrier->waiting_since, duration_ms(TRIMS_PATIENCE_MS)),
+                         router->service->now)) {
+        barrier->trims_lag = 0;
+    }
     if (raise_head(barrier, held, trim)) {
         list_remove(&barrier->queued.link);
         list_append(&router->judged, &barrier->queued.link);

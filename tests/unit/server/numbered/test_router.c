@@ -90,6 +90,7 @@ START_TEST(barriers_fail_if_this_node_does_not_gain_on_the_trims)
     note_holes(head, head + 4);
     routed_judge(0, 0, head);
     routed_judge(1, 0, head);
+    routed_pass_ms(1000);
     for (uint64_t i = 1; i <= 5; i++) {
         assert_unanswered(ids[0]);
         assert_unanswered(ids[1]);
@@ -98,6 +99,24 @@ START_TEST(barriers_fail_if_this_node_does_not_gain_on_the_trims)
     }
     assert_error(ids[0], WIRE_NO_LEADER);
     assert_error(ids[1], WIRE_NO_LEADER);
+}
+END_TEST
+
+// Under constant trims, each pull may name a removal that was stored while the pull was read.
+START_TEST(barrier_does_not_fail_at_a_node_that_is_only_one_trim_behind)
+{
+    uint64_t head = store_plain_event();
+    routed_follow(1);
+    uint64_t barrier = routed_barrier(0);
+    note_holes(head, head + 1);
+    routed_judge(0, 0, head);
+    for (uint64_t i = 1; i <= 3; i++) {
+        note_holes(head + i, head + i + 1);
+        store_plain_event();
+        assert_unanswered(barrier);
+    }
+    store_plain_event();
+    assert_answer(barrier, REPLY_BARRIER);
 }
 END_TEST
 
@@ -720,6 +739,7 @@ int main(void)
     tcase_add_loop_test(test_case, barrier_waits_for_a_trim_that_may_have_replaced_an_earlier_one,
                         0, 2);
     tcase_add_test(test_case, barriers_fail_if_this_node_does_not_gain_on_the_trims);
+    tcase_add_test(test_case, barrier_does_not_fail_at_a_node_that_is_only_one_trim_behind);
     tcase_add_loop_test(test_case, trim_that_may_be_a_hole_waits_for_the_trim_that_replaced_it, 0,
                         sizeof TRIMS / sizeof TRIMS[0]);
     tcase_add_test(test_case, trims_wait_together_at_a_node_that_keeps_lagging);
