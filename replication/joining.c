@@ -483,6 +483,23 @@ static bool knows_actor(struct replica *replica, uint16_t actor)
     return false;
 }
 
+// Whether the link has events that this node can fetch before it is a member. The other history of
+// a strand that it has given up comes only after the rescue.
+static bool has_news(const struct replica *replica, const struct link *link)
+{
+    for (uint32_t i = 0; i < link->held.count; i++) {
+        const struct version_entry *entry = &link->held.entries[i];
+        uint64_t held = version_vector_get(&replica->held, entry->actor);
+        bool is_blocked =
+            forking_gave_up(replica, entry->actor) &&
+            held >= strand_limit(replica, entry->actor, LIMIT_FORKED | LIMIT_GIVEN_UP);
+        if (held < entry->counter && !is_blocked) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Whether a member has told this node what it holds, the one that admitted it first, and no link
 // names an actor whose admission this node lacks and may get. That event is in the strand of the
 // member that admitted the actor, not in the actor's own.
@@ -500,7 +517,7 @@ static bool knows_everybody(struct replica *replica)
         }
         has_heard |= link->is_noted;
         has_settled_member |= version_vector_get(&link->held, link->actor) > 0;
-        bool is_news = !version_vector_includes(&replica->held, &link->held);
+        bool is_news = has_news(replica, link);
         for (uint32_t k = 0; is_news && k < link->held.count; k++) {
             if (!knows_actor(replica, link->held.entries[k].actor)) {
                 return false;

@@ -1,4 +1,5 @@
-// The search for a fork, when the only member with the other history is retired before its end.
+// Forks beside changes of the members: the only member with the other history is retired during the
+// search, or that history has admitted a member.
 
 #include "replication/replica_state.h"
 #include "tests/unit/check_main.h"
@@ -159,6 +160,54 @@ START_TEST(another_member_finds_the_fork_again_if_the_owner_has_the_other_histor
 }
 END_TEST
 
+// The stopped members other than the owner get one more event of the actor.
+static void add_to_other_history(struct network *network, uint16_t actor, struct member_event event)
+{
+    struct network_strand *strand = &network->strands[actor];
+    uint64_t counter = ++network->nodes[OWNER].clock;
+    event.id = (struct event_id){.counter = counter, .actor = actor};
+    strand->counters[strand->length] = counter;
+    strand->events[strand->length++] = event;
+    network->nodes[WITNESS].held[actor] = network->nodes[OTHER].held[actor] = strand->length;
+}
+
+static bool owner_knows_the_fork(struct network *network)
+{
+    return strand_limit_of(network->nodes[OWNER].replica, ACTOR, LIMIT_FORKED) &&
+           !owner_searches(network);
+}
+
+static bool owner_has_answer(struct network *network)
+{
+    return network->nodes[OWNER].has_answer;
+}
+
+START_TEST(rescue_does_not_wait_for_an_admission_in_the_other_history)
+{
+    enum { VISITOR = 9 };
+    struct network *network = with_two_histories(3);
+    network->nodes[WITNESS].branch[ACTOR] = 1;
+    network->nodes[WITNESS].common[ACTOR] = end_of_chunks(network, COMMON);
+    const struct member_event admitted = {
+        .kind = MEMBER_ADMITTED, .actor = VISITOR, .node = {{9}}, .by = network->nodes[OWNER].node};
+    add_to_other_history(network, ACTOR, admitted);
+    add_to_other_history(network, VISITOR, (struct member_event){0});
+    const struct member_event retired = {
+        .kind = MEMBER_RETIRED, .actor = VISITOR, .seal = network->strands[VISITOR].counters[0]};
+    add_to_other_history(network, ACTOR, retired);
+    network_start_all(network);
+    ck_assert(network_run_until(network, owner_knows_the_fork, 20000));
+    struct replica_event rescue = {.kind = REPLICA_COMMAND,
+                                   .command = {.kind = COMMAND_RESCUE, .token = 1}};
+    network_step(network, OWNER, &rescue);
+    ck_assert(network_run_until(network, owner_has_answer, 60000));
+    ck_assert_msg(network->nodes[OWNER].answer == 0, "%s", network->nodes[OWNER].answer_text.text);
+    ck_assert_uint_eq(network->nodes[OWNER].reissued_above, end_of_chunks(network, COMMON));
+    ck_assert(network_run_until(network, all_produce, 20000));
+    network_free(network);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("forking_retired");
@@ -167,5 +216,6 @@ int main(void)
     suite_add(suite, events_that_were_accepted_alone_stay_in_the_branch);
     suite_add(suite, another_member_ends_its_search_and_takes_the_strand_again);
     suite_add(suite, another_member_finds_the_fork_again_if_the_owner_has_the_other_history);
+    suite_add(suite, rescue_does_not_wait_for_an_admission_in_the_other_history);
     return check_main(suite);
 }
