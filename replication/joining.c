@@ -18,7 +18,8 @@ enum {
     RECORD_VERSION = 1,
     RECORD_BYTES_MIN = 20, // older versions wrote no clock
     RECORD_BYTES = 28,
-    ASK_NEXT_MS = 20, // after an answer that does not help
+    ASK_NEXT_MS = 20,       // after an answer that does not help
+    RESCUE_WAIT_MS = 10000, // for a link to each member
 };
 
 // --- Records -----------------------------------------------------------------------------------
@@ -437,6 +438,31 @@ static bool has_admitted_us(const struct replica *replica, const struct link *li
     return false;
 }
 
+// Whether the link continues a given-up strand in a way that this node can fetch only after its
+// rescue. Those events may admit or retire members.
+static bool has_other_history(const struct replica *replica, const struct link *link,
+                              uint16_t actor)
+{
+    uint64_t common = strand_limit(replica, actor, LIMIT_FORKED | LIMIT_GIVEN_UP);
+    return forking_gave_up(replica, actor) && version_vector_get(&link->held, actor) > common &&
+           version_vector_get(&replica->held, actor) >= common;
+}
+
+// Every member has consented to the new actor. So a member that stays away from then on was
+// probably retired in the other history, and would block the rescue for good.
+static bool may_lack_retirement(const struct replica *replica)
+{
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        if (link_speaks_for(link, link->actor) &&
+            has_other_history(replica, link, replica->forking.rescue.actor) &&
+            instant_reached(instant_add(link->since, duration_ms(RESCUE_WAIT_MS)), replica->now)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Whether all members that must know of this node hold its admission, and this node holds all that
 // each had issued until then: that may include a retirement about which nobody asked this node. In
 // a large cluster, members without a link need not: this node's ids are above its admission, so
@@ -445,7 +471,8 @@ static bool is_known_to_all(struct replica *replica)
 {
     const struct event_id admitted =
         membership_of_actor(&replica->members, replica->actor)->admitted;
-    bool is_mesh = membership_active_count(&replica->members) <= LINKS_FULL_MESH;
+    bool needs_all = membership_active_count(&replica->members) <= LINKS_FULL_MESH &&
+                     !may_lack_retirement(replica);
     for (uint32_t i = 0; i < replica->members.count; i++) {
         const struct member *member = &replica->members.members[i];
         if (!member_is_active_node(member) || uuid_equal(&member->node, &replica->config.node)) {
@@ -460,7 +487,7 @@ static bool is_known_to_all(struct replica *replica)
         bool is_done = link
                            ? event_id_compare(link->knows_us, admitted) == 0 &&
                                  version_vector_get(&replica->held, link->actor) >= link->knew_us_at
-                           : !is_mesh;
+                           : !needs_all;
         if (!is_done) {
             (void)snprintf(replica->joining.phase_text, sizeof replica->joining.phase_text,
                            "admitted as actor %u, waiting for actor %u %.100s to learn of it",
@@ -483,17 +510,13 @@ static bool knows_actor(struct replica *replica, uint16_t actor)
     return false;
 }
 
-// Whether the link has events that this node can fetch before it is a member. The other history of
-// a strand that it has given up comes only after the rescue.
+// Whether the link has events that this node can fetch before it is a member.
 static bool has_news(const struct replica *replica, const struct link *link)
 {
     for (uint32_t i = 0; i < link->held.count; i++) {
         const struct version_entry *entry = &link->held.entries[i];
-        uint64_t held = version_vector_get(&replica->held, entry->actor);
-        bool is_blocked =
-            forking_gave_up(replica, entry->actor) &&
-            held >= strand_limit(replica, entry->actor, LIMIT_FORKED | LIMIT_GIVEN_UP);
-        if (held < entry->counter && !is_blocked) {
+        if (version_vector_get(&replica->held, entry->actor) < entry->counter &&
+            !has_other_history(replica, link, entry->actor)) {
             return true;
         }
     }

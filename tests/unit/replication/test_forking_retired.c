@@ -1,5 +1,5 @@
 // Forks beside changes of the members: the only member with the other history is retired during the
-// search, or that history has admitted a member.
+// search, or that history has admitted or retired a member.
 
 #include "replication/replica_state.h"
 #include "tests/unit/check_main.h"
@@ -182,20 +182,19 @@ static bool owner_has_answer(struct network *network)
     return network->nodes[OWNER].has_answer;
 }
 
-START_TEST(rescue_does_not_wait_for_an_admission_in_the_other_history)
+static struct network *with_forked_owner(int count)
 {
-    enum { VISITOR = 9 };
-    struct network *network = with_two_histories(3);
+    struct network *network = with_two_histories(count);
     network->nodes[WITNESS].branch[ACTOR] = 1;
     network->nodes[WITNESS].common[ACTOR] = end_of_chunks(network, COMMON);
-    const struct member_event admitted = {
-        .kind = MEMBER_ADMITTED, .actor = VISITOR, .node = {{9}}, .by = network->nodes[OWNER].node};
-    add_to_other_history(network, ACTOR, admitted);
-    add_to_other_history(network, VISITOR, (struct member_event){0});
-    const struct member_event retired = {
-        .kind = MEMBER_RETIRED, .actor = VISITOR, .seal = network->strands[VISITOR].counters[0]};
-    add_to_other_history(network, ACTOR, retired);
-    network_start_all(network);
+    return network;
+}
+
+static void start_and_rescue(struct network *network)
+{
+    for (int i = 0; i <= OWNER; i++) {
+        network_start(network, i);
+    }
     ck_assert(network_run_until(network, owner_knows_the_fork, 20000));
     struct replica_event rescue = {.kind = REPLICA_COMMAND,
                                    .command = {.kind = COMMAND_RESCUE, .token = 1}};
@@ -204,6 +203,31 @@ START_TEST(rescue_does_not_wait_for_an_admission_in_the_other_history)
     ck_assert_msg(network->nodes[OWNER].answer == 0, "%s", network->nodes[OWNER].answer_text.text);
     ck_assert_uint_eq(network->nodes[OWNER].reissued_above, end_of_chunks(network, COMMON));
     ck_assert(network_run_until(network, all_produce, 20000));
+}
+
+START_TEST(rescue_does_not_wait_for_an_admission_in_the_other_history)
+{
+    enum { VISITOR = 9 };
+    struct network *network = with_forked_owner(3);
+    const struct member_event admitted = {
+        .kind = MEMBER_ADMITTED, .actor = VISITOR, .node = {{9}}, .by = network->nodes[OWNER].node};
+    add_to_other_history(network, ACTOR, admitted);
+    add_to_other_history(network, VISITOR, (struct member_event){0});
+    const struct member_event retired = {
+        .kind = MEMBER_RETIRED, .actor = VISITOR, .seal = network->strands[VISITOR].counters[0]};
+    add_to_other_history(network, ACTOR, retired);
+    start_and_rescue(network);
+    network_free(network);
+}
+END_TEST
+
+START_TEST(rescue_does_not_wait_for_a_member_that_the_other_history_has_retired)
+{
+    enum { GONE = 4 };
+    struct network *network = with_forked_owner(GONE);
+    add_to_other_history(network, ACTOR,
+                         (struct member_event){.kind = MEMBER_RETIRED, .actor = GONE});
+    start_and_rescue(network);
     network_free(network);
 }
 END_TEST
@@ -217,5 +241,6 @@ int main(void)
     suite_add(suite, another_member_ends_its_search_and_takes_the_strand_again);
     suite_add(suite, another_member_finds_the_fork_again_if_the_owner_has_the_other_history);
     suite_add(suite, rescue_does_not_wait_for_an_admission_in_the_other_history);
+    suite_add(suite, rescue_does_not_wait_for_a_member_that_the_other_history_has_retired);
     return check_main(suite);
 }
