@@ -462,8 +462,7 @@ static void fork_begin(struct scenario *scenario)
     if (instant_reached(scenario->latest, world->schedule.now)) {
         return; // too late for all that follows
     }
-    // An admission that only the others' branch holds is one that the owner never comes to know.
-    if (!choose_two(scenario) || has_newcomer(world) || is_only_voter(scenario->victim)) {
+    if (!choose_two(scenario) || is_only_voter(scenario->victim)) {
         next_step(scenario, fork_begin, 300);
         return;
     }
