@@ -371,6 +371,17 @@ static void know_founder(struct replica *replica)
     }
 }
 
+// A founder is named only by its admissions of others. If they are all in the other history, no
+// event here says whose actor it has given up. Without memory, the operator must retire that actor.
+static void know_former_founder(struct replica *replica)
+{
+    uint16_t actor = replica->forking.rescue.actor;
+    if (actor != 0 && version_vector_get(&replica->held, actor) > 0) { // a named node stays
+        (void)!membership_add_founder(&replica->members, actor, &replica->config.node,
+                                      replica->config.advertise.text);
+    }
+}
+
 static void forget_joining(struct replica *replica)
 {
     struct joining_state *state = &replica->joining;
@@ -598,6 +609,7 @@ static void find_phase(struct replica *replica)
     if (state->is_refounder) {
         know_founder(replica); // it was counted
     }
+    know_former_founder(replica);
     known_start(replica);
     anew_start(replica);
     if (replica->actor == 0) {

@@ -31,3 +31,33 @@ bool forking_gave_up(const struct replica *replica, uint16_t actor)
 {
     return actor != replica->actor && strand_limit_of(replica, actor, LIMIT_GIVEN_UP);
 }
+
+bool rescuing_sees_unknown_member(const struct replica *replica)
+{
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        if (link_speaks_for(link, link->actor) && link->actor != 0 &&
+            !membership_of_actor(&replica->members, link->actor)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint16_t rescuing_next_to_retire(const struct replica *replica)
+{
+    const struct member *self = membership_of_actor(&replica->members, replica->actor);
+    uint16_t given_up = 0;
+    for (uint32_t i = 0; i < replica->members.count; i++) {
+        const struct member *member = &replica->members.members[i];
+        if (!member_is_active_node(member) || !forking_was_ours(replica, member->actor)) {
+            continue;
+        }
+        if (member->actor == replica->forking.rescue.actor) {
+            given_up = member->actor;
+        } else if (self && event_id_compare(member->admitted, self->admitted) < 0) {
+            return member->actor;
+        }
+    }
+    return given_up;
+}

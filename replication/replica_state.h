@@ -561,6 +561,12 @@ bool forking_may_produce(const struct replica *replica, struct reason *why);
 void rescuing_command(struct replica *replica, const struct replica_command *command);
 // Whether this node has a branch or leftovers of that actor, which go: see LIMIT_GIVEN_UP.
 bool forking_gave_up(const struct replica *replica, uint16_t actor);
+// Whether a linked member is missing from the table. A forgotten part of this node's strand may
+// have admitted it.
+bool rescuing_sees_unknown_member(const struct replica *replica);
+// Returns an earlier actor of this node that is still active, or 0. The given-up one comes last,
+// because its retirement ends the rescue. Others stem from rescues that this disk has forgotten.
+uint16_t rescuing_next_to_retire(const struct replica *replica);
 
 void leftovers_tick(struct replica *replica);
 struct instant leftovers_deadline(const struct replica *replica);

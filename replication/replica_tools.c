@@ -300,7 +300,9 @@ uint64_t ask_for_retirement(struct replica *replica, uint16_t actor)
     for (uint32_t i = 0; i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
         const struct member *member = membership_of_node(&replica->members, &link->node);
-        if (!link->is_ended && !link->is_copy && member && !member->is_retired) {
+        // In a rescue, this node may lack the admissions of all members that are left.
+        bool is_active = member ? !member->is_retired : !link->is_newcomer && link->actor != 0;
+        if (!link->is_ended && !link->is_copy && is_active) {
             return ask_send(replica, link, &question);
         }
     }

@@ -108,9 +108,14 @@ void rescuing_command(struct replica *replica, const struct replica_command *com
                     (unsigned)replica->actor);
         return;
     }
-    if (membership_active_count(&replica->members) <= 1 && !is_lost) {
-        push_answer(replica, command->token, ERR_INVALID,
-                    "this node is the only member: no other member's events conflict with its own");
+    if (membership_active_count(&replica->members) <= 1 && !is_lost &&
+        !rescuing_sees_unknown_member(replica)) {
+        push_answer(replica, command->token, ERR_INVALID, "%s",
+                    fork ? "this node knows no other active member: start one that has the other "
+                           "history. If this node has retired them all, see forked_strand in "
+                           "docs/alarms.md"
+                         : "this node is the only member: no other member's events conflict with "
+                           "its own");
         return;
     }
     if (fork_search_of(replica, replica->actor)) {
@@ -211,14 +216,13 @@ void rescuing_member_event(struct replica *replica, const struct member_event *e
 static void ask_to_retire(struct replica *replica)
 {
     struct rescue *rescue = &replica->forking.rescue;
-    const struct member *old = membership_of_actor(&replica->members, rescue->actor);
-    bool is_ours = old && uuid_equal(&old->node, &replica->config.node);
-    if (!is_ours || old->is_retired) {
+    uint16_t actor = rescuing_next_to_retire(replica);
+    if (actor == 0) {
         rescue_finish(replica); // it was another's all along, or is retired
     } else if (instant_reached(rescue->next, replica->now) &&
                !ask_find(replica, rescue->asked_token)) {
         rescue->next = instant_add(replica->now, duration_ms(ASK_MS));
-        rescue->asked_token = ask_for_retirement(replica, rescue->actor);
+        rescue->asked_token = ask_for_retirement(replica, actor);
     }
 }
 
