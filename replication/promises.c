@@ -222,6 +222,23 @@ static uint64_t counted_of(const struct replica *replica, const struct member *m
     return counted < member->admitted.counter ? member->admitted.counter : counted;
 }
 
+// The other history of a given-up strand may have admitted members, which this node knows only by
+// their promises. Lowers the frontier to those, and returns whether it did.
+static bool await_unknown_members(const struct replica *replica, struct promises_state *state)
+{
+    bool is_lowered = false;
+    for (uint32_t i = 0; replica->forking.rescue.actor != 0 && i < state->count; i++) {
+        const struct actor_promise *entry = &state->entries[i];
+        if (entry->counted.counter < state->frontier &&
+            !membership_of_actor(&replica->members, entry->actor)) {
+            state->frontier = entry->counted.counter;
+            state->waits_for = entry->actor;
+            is_lowered = true;
+        }
+    }
+    return is_lowered;
+}
+
 uint64_t promises_frontier(const struct replica *replica, uint16_t *waits_for_out)
 {
     struct promises_state *state = (struct promises_state *)&replica->promises; // worked out late
@@ -240,7 +257,7 @@ uint64_t promises_frontier(const struct replica *replica, uint16_t *waits_for_ou
                 was_ours = forking_was_ours(replica, member->actor);
             }
         }
-        if (was_ours && state->frontier < before) {
+        if ((await_unknown_members(replica, state) || was_ours) && state->frontier < before) {
             state->frontier = before; // that was passed before the rescue
         }
         state->is_frontier_current = true;

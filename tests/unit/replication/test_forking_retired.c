@@ -384,6 +384,26 @@ START_TEST(founder_whose_branch_has_retired_all_members_is_told_what_to_do)
 }
 END_TEST
 
+START_TEST(frontier_waits_for_a_member_that_the_other_history_has_admitted)
+{
+    struct network *network = with_stranger();
+    begin_rescue(network);
+    await_rescue(network);
+    network_run(network, 5000);
+    network_stop(network, STRANGER);
+    network_produce(network, WITNESS, NULL);
+    network_run(network, 5000);
+    uint16_t waits_for = 0;
+    ck_assert_uint_eq(promises_frontier(network->nodes[OWNER].replica, &waits_for),
+                      network->nodes[STRANGER].promise.counter);
+    network_start(network, STRANGER);
+    network_run(network, 10000);
+    ck_assert_uint_ge(promises_frontier(network->nodes[OWNER].replica, &waits_for),
+                      network_held(network, WITNESS, WITNESS + 1));
+    network_free(network);
+}
+END_TEST
+
 START_TEST(rescue_retires_the_actor_of_a_forgotten_rescue)
 {
     struct network *network = with_forked_owner(3);
@@ -423,6 +443,7 @@ int main(void)
     suite_add(suite, rescue_does_not_wait_for_a_member_that_the_other_history_has_retired);
     suite_add(suite, founder_that_has_forgotten_all_members_is_rescued);
     suite_add(suite, founder_retires_its_old_actor_after_a_crash_in_the_rescue);
+    suite_add(suite, frontier_waits_for_a_member_that_the_other_history_has_admitted);
     suite_add(suite, unknown_member_retires_the_old_actor_if_no_other_is_left);
     suite_add(suite, founder_whose_branch_has_retired_all_members_is_told_what_to_do);
     suite_add(suite, rescue_retires_the_actor_of_a_forgotten_rescue);
