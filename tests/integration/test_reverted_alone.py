@@ -2,6 +2,7 @@
 """A member that is reverted to a snapshot and produces alone is found out, and can be rescued."""
 
 import os
+import shutil
 
 from cluster import Cluster
 from data_files import copy_data, revert
@@ -106,6 +107,45 @@ def a_checkpoint_of_a_rescued_node_does_not_cover_the_other_history(folder):
         cluster.wait_ready()
         cluster.wait_equal()
         expect_equal(other.weir(*take, seconds=60).lines, ["forgotten"], "the rest")
+
+
+@test
+def a_rescue_does_not_wait_for_the_series_that_the_other_history_began(folder):
+    with Cluster(folder, 2, "--start-wait", "500ms") as cluster:
+        node = cluster[1]
+        snapshot = take_snapshot(folder, cluster)
+        node.weir("produce", "-n", "/numbered", "-d", "x", "--expect", "any", seconds=60)
+        node.produce("/b", *map(str, range(60)))
+        node.produce("/a", "forgotten")
+        cluster.wait_equal()
+        start_reverted(cluster, snapshot, "log")
+        node.produce("/a", "alone")
+        cluster.proxy.heal()
+        wait_until(lambda: node.has_alarm("forked_strand"), "the alarm", 30)
+        rescue(cluster, ["common", "forgotten", "alone"])
+
+
+@test
+def a_node_whose_branch_has_retired_all_others_joins_again_as_the_manual_says(folder):
+    with Cluster(folder, 2, "--start-wait", "500ms") as cluster:
+        node, other = cluster[1], cluster[2]
+        snapshot = take_snapshot(folder, cluster)
+        node.produce("/a", "forgotten")
+        cluster.wait_equal()
+        start_reverted(cluster, snapshot, "log")
+        node.weir("cluster", "retire", "2", "--force", "--yes", seconds=60)
+        node.produce("/a", "alone")
+        cluster.proxy.heal()
+        expect_equal(texts(node), ["common", "alone"], "the events to save")
+        node.stop()
+        other.weir("cluster", "retire", "1", "--yes", seconds=60)
+        shutil.rmtree(node.data)
+        cluster.names_actors = False
+        node.start()
+        cluster.wait_ready()
+        node.produce("/a", "alone")
+        cluster.wait_equal()
+        expect_equal(texts(other), ["common", "forgotten", "alone"], "events")
 
 
 def rescue_with_shared_ids(folder, cluster):
