@@ -157,14 +157,15 @@ static bool is_founder_alone(const struct world *world)
 
 // The only member that is left, because the disks of the others are gone, waits at each start for
 // those that it cannot know to be gone; before that it neither retires them nor tells newcomers
-// that it is alone. A copy cannot answer for its original.
+// that it is alone. A copy cannot answer for its original, even before it knows that it is a copy.
 static bool is_only_member(const struct world *world)
 {
     unsigned members = 0;
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
         const struct replica *replica = machine->is_up ? machine->service->cluster->replica : NULL;
-        members += replica && joining_is_member(replica) && !replica->starting.is_copy;
+        members += replica && joining_is_member(replica) && !replica->starting.is_copy &&
+                   !machine->is_restored;
     }
     return members <= 1;
 }
