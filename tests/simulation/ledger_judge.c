@@ -387,6 +387,15 @@ static bool is_of_earlier(const struct ledger *ledger, const struct ledger_deliv
                           generation->held_ns[delivery->coordinator] > delivery->attached_ns);
 }
 
+// Whether another consumer got the event while this delivery was on its way, at a time when the
+// checker could not tell the coordinator's group. The coordinator may have taken the event back.
+static bool was_given_meanwhile(const struct ledger *ledger, const struct ledger_delivery *delivery,
+                                const struct ledger_item *item)
+{
+    return item->epoch == 0 && item->attachment != delivery->attachment &&
+           item->given_ns > now_of(ledger) - delivery->delay_ns;
+}
+
 bool ledger_give(struct ledger *ledger, const struct ledger_delivery *delivery,
                  struct ledger_place *place_out)
 {
@@ -415,7 +424,7 @@ bool ledger_give(struct ledger *ledger, const struct ledger_delivery *delivery,
         ledger_judge_attempt(ledger, delivery, item, epoch);
         judge_overtaken(ledger, delivery, item, epoch);
         if (ledger->definition.key != GROUP_KEY_NONE && delivery->attempt == 1 && epoch != 0 &&
-            !item->was_given_back) {
+            !item->was_given_back && !was_given_meanwhile(ledger, delivery, item)) {
             judge_owner(ledger, delivery, item, epoch);
             judge_order(ledger, delivery, item, epoch);
         }
