@@ -276,6 +276,19 @@ static void reading_deinit(struct reading *reading)
     free(reading->events);
 }
 
+// Returns the seal that the series had before the loss, or 0 if it had none. A cluster that goes on
+// from a backup may use the same actor again, and seal it above the lost events.
+static uint64_t seal_before_loss(const struct history_strand *strand,
+                                 const struct series_loss *loss)
+{
+    uint64_t seal = 0;
+    for (uint32_t i = 0; i < strand->seals_count; i++) {
+        uint64_t known = strand->seals[i].seal;
+        seal = known > seal && known <= loss->last ? known : seal;
+    }
+    return seal;
+}
+
 // Rebuilds the log as it was before the loss. Earlier series may have been lost along with it.
 static struct reading read_lost_log(const struct reading *final, const struct series_loss *loss)
 {
@@ -291,9 +304,7 @@ static struct reading read_lost_log(const struct reading *final, const struct se
         const struct series_loss *part = &world->series.losses[i];
         const struct history_strand *strand = history_strand(&world->history, part->first.actor);
         bool is_before = part->until.ns == loss->until.ns && part->from.ns < loss->from.ns;
-        uint64_t last = part == loss                      ? loss->last
-                        : is_before && strand->is_retired ? strand->seal
-                                                          : 0;
+        uint64_t last = part == loss ? loss->last : is_before ? seal_before_loss(strand, part) : 0;
         uint32_t end = history_event_above(strand, last);
         for (uint32_t k = history_event_above(strand, part->first.counter - 1); k < end; k++) {
             struct history_event event = strand->events[k];
