@@ -27,6 +27,7 @@ enum {
     LEDGER_WORKERS_MAX = 3,
     LEDGER_WORKER = LEDGER_CONSUMERS_MAX, // the consumer number of all workers with leases
     LEDGER_ACTORS_MAX = 64,               // beyond that less is looked at
+    LEDGER_SEEN_MAX = 8,                  // further machines share the entries of these
     COORDINATOR_UNKNOWN = UINT32_MAX,
 };
 
@@ -46,6 +47,13 @@ struct ledger_attempts {
     uint64_t paused_epoch;   // from whom
 };
 
+// The latest attempt of an event that a consumer has got from one coordinator.
+struct ledger_seen {
+    uint64_t epoch; // 0: there was none
+    int64_t at_ns;
+    uint32_t attempt;
+};
+
 // One event of the log, as far as this subscription's consumers have seen it.
 struct ledger_item {
     int64_t counts_until_ns;  // an acknowledgement of it may have counted up to then; 0: none
@@ -57,10 +65,10 @@ struct ledger_item {
     uint64_t acked_for;       // the attachment
     uint64_t epoch;           // of who handed it out last; 0: nobody, or nobody knows
     uint64_t known_epoch;     // the last `epoch` that was not 0
-    uint32_t known_attempt;   // of that delivery
     int64_t overtaken_ns;     // when another of its key was given to somebody else before it
     uint64_t overtaken_epoch; // by whom; 0: nobody
     uint64_t attachment;      // of who got it last
+    struct ledger_seen seen[LEDGER_SEEN_MAX]; // by coordinator
     struct ledger_attempts attempts;
     uint32_t attempt;
     uint32_t recorded_attempts; // the most that a tail has, together with a failure

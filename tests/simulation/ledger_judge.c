@@ -387,13 +387,29 @@ static bool is_of_earlier(const struct ledger *ledger, const struct ledger_deliv
                           generation->held_ns[delivery->coordinator] > delivery->attached_ns);
 }
 
-// Whether another consumer got the event while this delivery was on its way, at a time when the
-// checker could not tell the coordinator's group. The coordinator may have taken the event back.
-static bool was_given_meanwhile(const struct ledger *ledger, const struct ledger_delivery *delivery,
-                                const struct ledger_item *item)
+// Whether the same group has handed the event out again since this delivery, which was slower.
+static bool is_outdated(const struct ledger_delivery *delivery, const struct ledger_item *item,
+                        uint64_t epoch)
 {
-    return item->epoch == 0 && item->attachment != delivery->attachment &&
-           item->given_ns > now_of(ledger) - delivery->delay_ns;
+    const struct ledger_seen *seen = &item->seen[delivery->coordinator % LEDGER_SEEN_MAX];
+    return epoch != 0 && seen->epoch == epoch && delivery->attempt <= seen->attempt &&
+           !item->was_unread && (item->known_epoch == epoch || delivery->asked_ns <= seen->at_ns);
+}
+
+// `epoch` is 0 for a while after a change or a pause, when the coordinator's group is only likely.
+static void note_seen(const struct ledger *ledger, const struct ledger_delivery *delivery,
+                      struct ledger_item *item, uint64_t epoch)
+{
+    if (delivery->coordinator == COORDINATOR_UNKNOWN || is_of_earlier(ledger, delivery)) {
+        return;
+    }
+    struct ledger_seen *seen = &item->seen[delivery->coordinator % LEDGER_SEEN_MAX];
+    uint64_t likely = ledger->views[delivery->coordinator].epoch;
+    if (epoch != 0 || seen->epoch != likely || delivery->attempt >= seen->attempt) {
+        *seen = (struct ledger_seen){
+            .epoch = likely, .at_ns = now_of(ledger), .attempt = delivery->attempt};
+    }
+    item->known_epoch = epoch != 0 ? epoch : item->known_epoch;
 }
 
 bool ledger_give(struct ledger *ledger, const struct ledger_delivery *delivery,
@@ -416,24 +432,19 @@ bool ledger_give(struct ledger *ledger, const struct ledger_delivery *delivery,
     } else if (item->attachment == delivery->attachment && delivery->attempt <= item->attempt) {
         ledger_complain(ledger, delivery, "groups", "with an attempt that it has had already");
     }
-    bool is_outdated = epoch != 0 && item->known_epoch == epoch &&
-                       delivery->attempt <= item->known_attempt && !item->was_unread;
-    if (!is_outdated) {
+    if (!is_outdated(delivery, item, epoch)) {
         judge_again(ledger, delivery, item, epoch);
         epoch = is_of_earlier(ledger, delivery) ? 0 : epoch;
         ledger_judge_attempt(ledger, delivery, item, epoch);
         judge_overtaken(ledger, delivery, item, epoch);
         if (ledger->definition.key != GROUP_KEY_NONE && delivery->attempt == 1 && epoch != 0 &&
-            !item->was_given_back && !was_given_meanwhile(ledger, delivery, item)) {
+            !item->was_given_back) {
             judge_owner(ledger, delivery, item, epoch);
             judge_order(ledger, delivery, item, epoch);
         }
         item->was_unread = false;
         item->epoch = epoch;
-        if (epoch != 0) {
-            item->known_epoch = epoch;
-            item->known_attempt = delivery->attempt;
-        }
+        note_seen(ledger, delivery, item, epoch);
         item->given_ns = now_of(ledger);
         item->holder = delivery->consumer;
         item->attempt = delivery->attempt;
