@@ -102,8 +102,10 @@ static void take_member_event(struct series_book *book, struct member_event *mem
         // After a restore the actor of a lost series is used again, above that series' chunks.
         uint64_t end = strand->chunks_count > 0 ? strand->chunks[strand->chunks_count - 1].last : 0;
         member->term.id = (struct event_id){.counter = end, .actor = member->actor};
-        if (strand->chunks_count == 0 || strand->chunks[strand->chunks_count - 1].is_lost) {
-            strand->is_sealed = false; // the seal of the lost series does not cut off the new one
+        bool is_empty = end == 0 || strand->chunks[strand->chunks_count - 1].is_lost;
+        if (is_empty && world->history.lost_counter > 0) {
+            strand->is_retired = strand->is_forced = strand->is_sealed = false;
+            strand->seal = 0; // it was that of the lost series
         }
         add_term(book, &member->term);
         world_trace(world, "series", member->actor, member->term.voters.count, 0);
