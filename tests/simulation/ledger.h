@@ -27,7 +27,6 @@ enum {
     LEDGER_WORKERS_MAX = 3,
     LEDGER_WORKER = LEDGER_CONSUMERS_MAX, // the consumer number of all workers with leases
     LEDGER_ACTORS_MAX = 64,               // beyond that less is looked at
-    LEDGER_SEEN_MAX = 8,                  // further machines share the entries of these
     COORDINATOR_UNKNOWN = UINT32_MAX,
 };
 
@@ -68,7 +67,7 @@ struct ledger_item {
     int64_t overtaken_ns;     // when another of its key was given to somebody else before it
     uint64_t overtaken_epoch; // by whom; 0: nobody
     uint64_t attachment;      // of who got it last
-    struct ledger_seen seen[LEDGER_SEEN_MAX]; // by coordinator
+    struct ledger_seen seen[HOSTS_WITH_PATHS_MAX]; // by coordinator
     struct ledger_attempts attempts;
     uint32_t attempt;
     uint32_t recorded_attempts; // the most that a tail has, together with a failure

@@ -388,12 +388,19 @@ static bool is_of_earlier(const struct ledger *ledger, const struct ledger_deliv
 }
 
 // Whether the same group has handed the event out again since this delivery, which was slower.
-static bool is_outdated(const struct ledger_delivery *delivery, const struct ledger_item *item,
-                        uint64_t epoch)
+static bool is_outdated(const struct ledger *ledger, const struct ledger_delivery *delivery,
+                        const struct ledger_item *item, uint64_t epoch)
 {
-    const struct ledger_seen *seen = &item->seen[delivery->coordinator % LEDGER_SEEN_MAX];
-    return epoch != 0 && seen->epoch == epoch && delivery->attempt <= seen->attempt &&
-           !item->was_unread && (item->known_epoch == epoch || delivery->asked_ns <= seen->at_ns);
+    if (epoch == 0) {
+        return false;
+    }
+    const struct ledger_seen *seen = &item->seen[delivery->coordinator];
+    if (seen->epoch != epoch || delivery->attempt > seen->attempt || item->was_unread) {
+        return false;
+    }
+    return item->known_epoch == epoch ||
+           (delivery->asked_ns <= seen->at_ns &&
+            is_late(ledger, delivery, seen->at_ns + delivery->delay_ns));
 }
 
 // `epoch` is 0 for a while after a change or a pause, when the coordinator's group is only likely.
@@ -403,7 +410,7 @@ static void note_seen(const struct ledger *ledger, const struct ledger_delivery 
     if (delivery->coordinator == COORDINATOR_UNKNOWN || is_of_earlier(ledger, delivery)) {
         return;
     }
-    struct ledger_seen *seen = &item->seen[delivery->coordinator % LEDGER_SEEN_MAX];
+    struct ledger_seen *seen = &item->seen[delivery->coordinator];
     uint64_t likely = ledger->views[delivery->coordinator].epoch;
     if (epoch != 0 || seen->epoch != likely || delivery->attempt >= seen->attempt) {
         *seen = (struct ledger_seen){
@@ -432,7 +439,7 @@ bool ledger_give(struct ledger *ledger, const struct ledger_delivery *delivery,
     } else if (item->attachment == delivery->attachment && delivery->attempt <= item->attempt) {
         ledger_complain(ledger, delivery, "groups", "with an attempt that it has had already");
     }
-    if (!is_outdated(delivery, item, epoch)) {
+    if (!is_outdated(ledger, delivery, item, epoch)) {
         judge_again(ledger, delivery, item, epoch);
         epoch = is_of_earlier(ledger, delivery) ? 0 : epoch;
         ledger_judge_attempt(ledger, delivery, item, epoch);
