@@ -232,6 +232,13 @@ static void take_retired(struct history *history, struct event_id id, const stru
     }
 }
 
+bool history_is_lost(const struct history *history, struct event_id id)
+{
+    const struct history_event *event = history_find(history, id);
+    const struct history_strand *strand = event ? history->strands[id.actor] : NULL;
+    return event && history_chunk_of(strand, (uint32_t)(event - strand->events))->is_lost;
+}
+
 uint64_t history_seal_in(const struct history *history, uint16_t actor,
                          const struct version_vector *held)
 {
@@ -240,7 +247,8 @@ uint64_t history_seal_in(const struct history *history, uint16_t actor,
     uint64_t seal = COUNTER_MAX;
     for (uint32_t i = 0; strand && i < strand->seals_count; i++) {
         const struct history_seal *known = &strand->seals[i];
-        if (version_vector_covers(held, known->id) && (seal == COUNTER_MAX || known->seal > seal)) {
+        if (version_vector_covers(held, known->id) && !history_is_lost(history, known->id) &&
+            (seal == COUNTER_MAX || known->seal > seal)) {
             seal = known->seal;
         }
     }

@@ -181,6 +181,9 @@ void history_lose_chunk(struct history_strand *strand, uint32_t chunk);
 // Of this strand only so many chunks are left anywhere; ids go on above what was lost.
 void history_lose_rest(struct history *history, uint16_t actor, uint32_t chunks);
 
+// Whether this event was issued, and no disk has it any more.
+bool history_is_lost(const struct history *history, struct event_id id);
+
 // Returns the actor's seal according to the events in `held`, or COUNTER_MAX if they name none.
 uint64_t history_seal_in(const struct history *history, uint16_t actor,
                          const struct version_vector *held);

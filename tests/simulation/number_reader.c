@@ -51,7 +51,8 @@ static bool continues_lost_history(const struct number_reader *reader)
     }
     const struct history_strand *strand = history_strand(&world->history, at.actor);
     // The only node needs no seal if it goes back to a backup from before its series.
-    bool is_cut_off = strand->is_retired ? at.counter > strand->seal : world->machines_count == 1;
+    bool is_cut_off =
+        strand->seals_count > 0 ? at.counter > strand->seal : world->machines_count == 1;
     return is_cut_off &&
            series_book_admits_loss(&world->series, world->machines[reader->client.machine], at);
 }

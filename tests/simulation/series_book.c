@@ -102,8 +102,8 @@ static void take_member_event(struct series_book *book, struct member_event *mem
         // After a restore the actor of a lost series is used again, above that series' chunks.
         uint64_t end = strand->chunks_count > 0 ? strand->chunks[strand->chunks_count - 1].last : 0;
         member->term.id = (struct event_id){.counter = end, .actor = member->actor};
-        bool is_empty = end == 0 || strand->chunks[strand->chunks_count - 1].is_lost;
-        if (is_empty && world->history.lost_counter > 0) {
+        if (strand->is_retired &&
+            history_is_lost(&world->history, strand->seals[strand->seals_count - 1].id)) {
             strand->is_retired = strand->is_forced = strand->is_sealed = false;
             strand->seal = 0; // it was that of the lost series
         }
