@@ -16,7 +16,7 @@ from cluster import Cluster, Member, wait_for_one_cluster
 from released import Programs, each_format_2_version
 from resp_client import Resp
 from weir_test import (
-    SERVER, Server, expect, expect_equal, main, run_weir, test, test_seed, wait_until,
+    REDUCED, SERVER, Server, expect, expect_equal, main, run_weir, test, test_seed, wait_until,
 )  # fmt: skip
 
 APPEND, CHECK, PLAIN, TRIM_KEEP, TRIM_BEFORE = range(4, 9)
@@ -386,8 +386,13 @@ def store_once(node, parts, key):
 
 
 def large_part(rng):
-    """Events that do not compress, and nearly fill a transaction."""
-    return part(PLAIN, events=[wire.event("/large", rng.randbytes(14000)) for _ in range(1040)])
+    """Events that do not compress, and nearly fill a transaction.
+
+    Under a sanitizer they fill only a few frames of a link. A busy node would need seconds to copy
+    and check 14 MB there, and the other voters would take it for dead at every attempt.
+    """
+    count = 130 if REDUCED else 1040
+    return part(PLAIN, events=[wire.event("/large", rng.randbytes(14000)) for _ in range(count)])
 
 
 @test
