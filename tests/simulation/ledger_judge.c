@@ -398,9 +398,10 @@ static bool is_outdated(const struct ledger *ledger, const struct ledger_deliver
     if (seen->epoch != epoch || delivery->attempt > seen->attempt || item->was_unread) {
         return false;
     }
-    return item->known_epoch == epoch ||
-           (delivery->asked_ns <= seen->at_ns &&
-            is_late(ledger, delivery, seen->at_ns + delivery->delay_ns));
+    return (item->known_epoch == epoch || delivery->asked_ns <= seen->at_ns) &&
+           (is_late(ledger, delivery, seen->at_ns + delivery->delay_ns) ||
+            network_is_backed_up(&ledger->world->network, delivery->coordinator, delivery->machine,
+                                 seen->at_ns));
 }
 
 // `epoch` is 0 for a while after a change or a pause, when the coordinator's group is only likely.
