@@ -45,6 +45,20 @@ static uint32_t count_due(const struct history *history, const struct history_pr
     return count;
 }
 
+// A vector also covers events that were lost or given up. check_rescue.c judges branches.
+static bool is_held(const struct machine *machine, struct event_id id)
+{
+    return branch_lacks(machine, id) ||
+           (version_vector_covers(&machine->store->published.vector, id) &&
+            !history_is_lost(&machine->world->history, id));
+}
+
+// That scenario loses no disk, and checks that the nodes give up only the damaged range.
+static bool is_given_up_as_damaged(const struct world *world, struct event_id id)
+{
+    return world->options.scenario == SCENARIO_LOST && history_is_lost(&world->history, id);
+}
+
 void check_durability(struct world *world)
 {
     const struct history *history = &world->history;
@@ -57,12 +71,14 @@ void check_durability(struct world *world)
         // check_numbered.c judges the produces that went through a leader.
         bool is_due = produce->state == PRODUCE_ACKED && !produce->is_judged && count > 0;
         for (unsigned m = 0; m < world->machines_count && is_due; m++) {
-            const struct machine *machine = world->machines[m];
-            bool is_held = produce->is_on_branch || branch_lacks(machine, last) || // check_rescue.c
-                           version_vector_covers(&machine->store->published.vector, last);
-            if (!is_held && is_excused(world, produce)) {
+            if (produce->is_on_branch || is_held(world->machines[m], last)) {
+                continue;
+            }
+            if (is_given_up_as_damaged(world, last)) {
+                exception_note(world, EXCEPTION_ALL_COPIES_DAMAGED);
+            } else if (is_excused(world, produce)) {
                 exception_note(world, EXCEPTION_ALL_COPIES_LOST);
-            } else if (!is_held) {
+            } else {
                 world_violation(
                     world, "durability",
                     "produce %u, acknowledged as %" PRIu64 ".%u on %u nodes, is not on m%u", i,

@@ -21,6 +21,7 @@ static const char *const NAMES[EXCEPTIONS_COUNT] = {
     [EXCEPTION_REMOVAL_POSTPONED] = "REMOVAL_POSTPONED",
     [EXCEPTION_SEAL_UNKNOWN] = "SEAL_UNKNOWN",
     [EXCEPTION_CLOCK_AHEAD] = "CLOCK_AHEAD",
+    [EXCEPTION_ALL_COPIES_DAMAGED] = "ALL_COPIES_DAMAGED",
 };
 
 void exception_note(struct world *world, enum exception exception)
