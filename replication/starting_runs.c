@@ -265,8 +265,8 @@ static void take_as_copy(struct replica *replica, struct link *link)
     uuid_format(&link->node, node);
     alarm_raise(&replica->alarms, ALARM_COPY, link->actor,
                 "a copy of actor %u (node %s) has started from a cloned or restored data "
-                "directory. It issues no events. Stop it and start it with an empty directory; if "
-                "the original is gone, run weir cluster rescue there",
+                "directory. It issues no events. If the original is gone, run weir cluster rescue "
+                "there; otherwise start it with an empty directory",
                 (unsigned)link->actor, node);
 }
 
