@@ -503,10 +503,11 @@ static void link_tick(struct replica *replica, struct link *link)
         push_send(replica, link, &message);
         const struct member *member = membership_of_actor(&replica->members, link->actor);
         if (member && member->is_retired && may_go(replica, link)) {
-            push_drop(replica, link->id, REFUSAL_RETIRED,
-                      "actor %u is retired: its data directory can be removed; to join again, it "
-                      "needs an empty one",
-                      link->actor);
+            bool has_more = version_vector_get(&link->held, link->actor) > member->seal;
+            push_drop(replica, link->id, REFUSAL_RETIRED, "actor %u is retired: %s", link->actor,
+                      has_more ? "keep its data directory, which may have the only copy of events"
+                               : "its data directory can be removed; to join again, it needs an "
+                                 "empty one");
         }
     }
 }

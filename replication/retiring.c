@@ -480,6 +480,23 @@ void retiring_saved(struct replica *replica, struct bytes key)
 
 // --- Retired -----------------------------------------------------------------------------------
 
+static void raise_retired_alarm(struct replica *replica, const struct member *self)
+{
+    unsigned actor = self->actor;
+    if (version_vector_get(&replica->held, self->actor) > self->seal) {
+        alarm_raise(&replica->alarms, ALARM_RETIRED, actor,
+                    "this node, actor %u, is retired, and may have the only copy of its events "
+                    "after %llu. Keep its data directory until they are saved: run weir backup "
+                    "here, then weir restore --join for a new member",
+                    actor, (unsigned long long)self->seal);
+    } else {
+        alarm_raise(&replica->alarms, ALARM_RETIRED, actor,
+                    "this node, actor %u, is retired: the other members keep its events. Stop it; "
+                    "to use this machine again, start with an empty data directory",
+                    actor);
+    }
+}
+
 static void say_retired(struct replica *replica, const struct member *member)
 {
     unsigned actor = member->actor;
@@ -488,10 +505,7 @@ static void say_retired(struct replica *replica, const struct member *member)
     alarm_clear(&replica->alarms, ALARM_COUNTER_FROM_NOWHERE, actor);
     alarm_clear(&replica->alarms, ALARM_COUNTER_JUMP, actor);
     if (actor == replica->actor) {
-        alarm_raise(&replica->alarms, ALARM_RETIRED, actor,
-                    "this node, actor %u, is retired: the other members keep its events. Stop it; "
-                    "to use this machine again, start with an empty data directory",
-                    actor);
+        raise_retired_alarm(replica, member);
     }
     bool is_held = version_vector_get(&replica->held, member->actor) >= member->seal;
     if (member->is_forced && !is_held) {
@@ -542,12 +556,15 @@ void retiring_committed(struct replica *replica)
 {
     for (uint32_t i = 0; i < replica->alarms.count; i++) {
         struct alarm *alarm = &replica->alarms.alarms[i];
-        if (alarm->kind != ALARM_SEALED_TAIL && alarm->kind != ALARM_FORCED_RETIREMENT) {
+        if (alarm->kind != ALARM_SEALED_TAIL && alarm->kind != ALARM_FORCED_RETIREMENT &&
+            alarm->kind != ALARM_RETIRED) {
             continue;
         }
         const struct member *member =
             membership_of_actor(&replica->members, (uint16_t)alarm->subject);
-        if (member && version_vector_get(&replica->held, member->actor) >= member->seal) {
+        if (member && alarm->kind == ALARM_RETIRED) {
+            raise_retired_alarm(replica, member); // a produce may have been under way
+        } else if (member && version_vector_get(&replica->held, member->actor) >= member->seal) {
             alarm_clear(&replica->alarms, alarm->kind, member->actor);
             return; // the table has moved; the rest at the next commit
         }

@@ -10,7 +10,7 @@ from cluster import Member, secret_env, wait_for_one_cluster
 from http_requests import ask
 from metrics import scrape_text
 from resp_client import Error, Resp
-from weir_test import ROOT, SLOWNESS, expect, expect_equal, main, run_weir, test, wait_until
+from weir_test import ROOT, SERVER, SLOWNESS, expect, expect_equal, main, run_weir, test, wait_until
 
 sys.path.insert(0, os.path.join(ROOT, "clients", "python"))
 from weir import Weir  # noqa: E402
@@ -35,6 +35,11 @@ def leave(node, _):
 
 def wait_until_retired(node):
     wait_until(lambda: node.has_alarm("retired"), "the node knows that it is retired", 30)
+
+
+def retired_alarm(node):
+    wait_until_retired(node)
+    return next(alarm["text"] for alarm in node.alarms() if alarm["code"] == "retired")
 
 
 def check_followers_move(folder, remove):
@@ -116,9 +121,38 @@ def a_retired_node_serves_only_what_it_has(folder):
 def verify_at_a_retired_node_counts_all_members(folder):
     first, _, retired = start_members(folder, 3)
     retire(retired, first)
-    wait_until_retired(retired)
+    expect("members keep its events" in retired_alarm(retired), "the alarm", retired.alarms())
     result = retired.weir("cluster", "verify", status=None)
     expect(" of 2 other members answered" in result.stdout, "the count is wrong", result)
+
+
+@test
+def a_retired_node_says_if_it_has_the_only_copy_of_events(folder):
+    staying, away = start_members(folder, 2)
+    actor = str(away.status()["node"]["actor"])
+    staying.stop()
+    away.produce("/a", "alone")
+    away.kill()
+    staying.start_with(options=["--start-wait=500ms"])
+    wait_until(staying.may_produce, "the other member accepts events", 30)
+    staying.weir("cluster", "retire", actor, "--yes", seconds=60)
+    away.start()
+    expect("Keep its data directory" in retired_alarm(away), "the alarm", away.alarms())
+    refusal = away.process.stderr.wait_line(f"refused the link: actor {actor} is retired.*", 30)
+    expect("keep its data directory" in refusal[0], "the other member's advice", refusal[0])
+
+    backup = os.path.join(folder, "backup")
+    saved = away.weir("backup", backup, status=None, seconds=60)
+    expect(saved.status in (0, 9), "the backup has failed", saved)
+    away.stop()
+    os.rename(away.data, os.path.join(folder, "retired"))
+    programs = {"PATH": os.path.dirname(SERVER)}
+    run_weir("restore", backup, "--join", "--data-dir", away.data, env=programs)
+    away.start()
+    wait_until(lambda: away.has_alarm("stored_again"), "the event is stored again", 30)
+    away.restart()
+    wait_for_one_cluster(staying, away)
+    expect_equal(staying.weir("consume", "-n", "/a", "--output", "raw").lines, ["alone"], "events")
 
 
 @test
