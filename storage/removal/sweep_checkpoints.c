@@ -21,8 +21,10 @@ enum {
     IDS_MAX = 4 * SUBSCRIPTIONS_MAX, // the events of further hashes all stay
     SLOTS_FIRST = 64,
     CHUNKS_PER_PASS = 64, // new system chunks that a pass waits for, at least
-    MOVED_PER_CHUNK = 16, // a moved chunk leaves a tombstone, which later passes must skip
-    MOVED_CHUNKS_MAX = 16384,
+    // A moved chunk or a dropped removal leaves a tombstone in the list, which later passes must
+    // skip. So many of them make a pass wait for one more chunk.
+    TOMBSTONES_PER_CHUNK = 16,
+    TOMBSTONES_MAX = 16384, // compactions drop the older ones
     KEY_LENGTH = SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH,
 };
 
@@ -323,9 +325,9 @@ int sweep_step_checkpoints(struct store *store)
     }
     pass->before = before;
     if (event_id_is_none(before)) {
-        uint64_t moved =
-            pass->chunks_moved < MOVED_CHUNKS_MAX ? pass->chunks_moved : MOVED_CHUNKS_MAX;
-        pass->next_at += CHUNKS_PER_PASS + pass->chunks_kept + moved / MOVED_PER_CHUNK;
+        uint64_t tombstones = pass->chunks_moved + pass->removals_dropped;
+        tombstones = tombstones < TOMBSTONES_MAX ? tombstones : TOMBSTONES_MAX;
+        pass->next_at += CHUNKS_PER_PASS + pass->chunks_kept + tombstones / TOMBSTONES_PER_CHUNK;
         newest_ids_deinit(&pass->seen);
         if (pass->barriers.count == IDS_MAX) {
             newest_ids_deinit(&pass->barriers); // makes room for the newest ones

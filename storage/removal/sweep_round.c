@@ -628,6 +628,7 @@ static int settle_members(struct store *store, size_t *end_out, uint64_t *gaps_f
     *gaps_from_out = settling.gaps_from;
     record_reader_deinit(&settling.reader);
     *end_out = at;
+    store->sweep->checkpoints.removals_dropped += settling.targets.count;
     return result < 0 ? result : sweep_edit_chunks(store, &settling.targets);
 }
 

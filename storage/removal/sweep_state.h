@@ -199,6 +199,7 @@ struct sweep_checkpoints {
     uint64_t next_at;           // the next pass begins when sweep.system_chunks reaches it
     bool moves_removals;        // this pass or the last one; see removal_chunks.c
     uint64_t chunks_moved;      // since the start
+    uint64_t removals_dropped;  // as superseded, since the start
 };
 
 // No event of a namespace below this number needs a stub for its number, or ends such a stub.

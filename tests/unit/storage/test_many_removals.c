@@ -180,6 +180,38 @@ START_TEST(the_count_of_events_stays_right_when_moved_removals_are_dropped)
 }
 END_TEST
 
+static unsigned passes_count;
+
+static void count_pass(struct disk_iterator *iterator, struct bytes key)
+{
+    passes_count += key.length == SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH &&
+                    memcmp(key.data, META_SYSTEM, SYSTEM_PREFIX_LENGTH) == 0 &&
+                    load_be64(key.data + SYSTEM_PREFIX_LENGTH) == COUNTER_MAX;
+    memory_ops->iterator_seek_for_prev(iterator, key);
+}
+
+static unsigned passes_for_superseding_removals(void)
+{
+    passes_count = 0;
+    for (unsigned i = 0; i < MANY; i++) {
+        erase_range("/queue", 1, append_event("/queue", bytes_of_text("x")));
+    }
+    return passes_count;
+}
+
+// In RocksDB, each pass skips a tombstone for each dropped removal.
+START_TEST(passes_over_the_system_chunks_get_rarer_as_removals_are_dropped)
+{
+    test_begin(FORMAT_COMPACT);
+    counting_ops.iterator_seek_for_prev = count_pass;
+    unsigned early = passes_for_superseding_removals();
+    unsigned late = passes_for_superseding_removals();
+    ck_assert_uint_gt(late, 0);
+    ck_assert_uint_le(late, early * 2 / 3);
+    test_end();
+}
+END_TEST
+
 START_TEST(a_notice_reads_only_the_removals_near_the_cursor)
 {
     const char *pattern = _i == 0 ? "/users/*" : "/users/all";
@@ -400,6 +432,7 @@ int main(void)
     Suite *suite = suite_create("many_removals");
     suite_add(suite, a_start_does_not_read_the_chunks_of_removals);
     suite_add(suite, the_count_of_events_stays_right_when_moved_removals_are_dropped);
+    suite_add(suite, passes_over_the_system_chunks_get_rarer_as_removals_are_dropped);
     suite_add_loop(suite, a_notice_reads_only_the_removals_near_the_cursor, 0, 2);
     suite_add(suite, a_notice_passes_over_the_erasures_of_parked_copies);
     suite_add(suite, an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name);
