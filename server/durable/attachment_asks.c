@@ -77,7 +77,7 @@ static int append_row(const struct attachments *attachments, const struct group_
                       struct buffer *rows)
 {
     struct buffer cursor = {0};
-    int err = version_vector_encode(&row->position.vector, &cursor);
+    int err = version_vector_encode(&row->cursor, &cursor);
     struct subscription_row out = {
         .name = row->name,
         .generation = row->generation,
@@ -138,7 +138,7 @@ static void look_up(struct attachments *attachments, struct call *call)
         } else if (!is_hidden) {
             err = err ? err : append_row(attachments, &row, &call->rows);
         }
-        position_deinit(&row.position);
+        version_vector_deinit(&row.cursor);
         name = row.name;
         shown += !is_hidden;
         is_full = !is_list || shown == ROWS_PAGE_MAX || call->rows.length >= ROWS_PAGE_BYTES;

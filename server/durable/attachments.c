@@ -338,9 +338,9 @@ static struct buffer position_cursor(const struct attachment *attachment)
     struct buffer cursor = {0};
     if (!attachment->has_begun && groups_look(attachment->attachments->groups,
                                               attachment_name(attachment), false, &row) == 0) {
-        (void)!version_vector_encode(&row.position.vector, &cursor);
+        (void)!version_vector_encode(&row.cursor, &cursor);
     }
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     return cursor;
 }
 

@@ -46,7 +46,7 @@ static int read_backlog(struct durable *durable, struct backlog *backlog_out)
     const struct durable_metrics *kept = &durable->metrics;
     struct group_row row = {0};
     int err = groups_look(durable->groups, durable_name(durable), false, &row);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     if (err) {
         return err;
     }

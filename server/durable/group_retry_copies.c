@@ -87,16 +87,17 @@ int retries_copy_cursor(const struct hosting *hosting, struct version_vector *ou
                                        : 0;
 }
 
-void retries_hold_back(const struct hosting *hosting, struct position *position)
+void retries_hold_back(const struct hosting *hosting, struct version_vector *cursor)
 {
     if (!is_consumed(hosting) || !has_unread(hosting)) {
         return;
     }
-    for (uint32_t i = position->vector.count; i-- > 0;) {
-        uint16_t actor = position->vector.entries[i].actor;
+    for (uint32_t i = cursor->count; i-- > 0;) {
+        const struct version_entry entry = cursor->entries[i];
         uint64_t last =
-            hosting->retries ? version_vector_get(&hosting->retries->read_up_to, actor) : 0;
-        (void)position_cut(position, (struct event_id){.counter = last, .actor = actor});
+            hosting->retries ? version_vector_get(&hosting->retries->read_up_to, entry.actor) : 0;
+        int err = last < entry.counter ? version_vector_set(cursor, entry.actor, last) : 0;
+        assert(err == 0); // the entry exists
     }
 }
 

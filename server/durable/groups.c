@@ -637,6 +637,17 @@ static uint64_t lag_ms_of(const struct hosting *hosting)
     return oldest_ms > 0 && oldest_ms < now_ms ? now_ms - oldest_ms : 0;
 }
 
+static int stored_cursor(const struct durable *durable, struct version_vector *cursor)
+{
+    struct position position = {0};
+    int err = subscription_fold_position(durable->fold, &position);
+    if (err == 0) {
+        err = version_vector_copy(cursor, &position.vector);
+    }
+    position_deinit(&position);
+    return err;
+}
+
 int groups_look(struct groups *groups, struct bytes name, bool after, struct group_row *row_out)
 {
     uint32_t place = groups_place_of(groups, name);
@@ -664,7 +675,7 @@ int groups_look(struct groups *groups, struct bytes name, bool after, struct gro
     row_out->voids = subscription_fold_void(durable->fold, &row_out->void_last);
     struct hosting *hosting = durable->hosting;
     if (!hosting) {
-        return subscription_fold_position(durable->fold, &row_out->position);
+        return stored_cursor(durable, &row_out->cursor);
     }
     reader_note(hosting); // what did not match since the last event is no lag
     row_out->is_coordinated = true;
@@ -674,8 +685,8 @@ int groups_look(struct groups *groups, struct bytes name, bool after, struct gro
     row_out->open = counts->waiting + counts->in_flight + counts->again;
     row_out->lag_ms = lag_ms_of(hosting);
     row_out->is_at_open_limit = row_out->open >= GROUP_OPEN_MAX;
-    int err = group_position(hosting->group, &row_out->position);
-    retries_hold_back(hosting, &row_out->position);
+    int err = group_cursor(hosting->group, &row_out->cursor);
+    retries_hold_back(hosting, &row_out->cursor);
     return err;
 }
 

@@ -164,8 +164,8 @@ struct group_row {
     struct bytes name;
     struct event_id generation;
     struct subscription_definition definition;
-    struct position position; // to be freed by the caller
-    uint32_t voids;           // creations that do not hold
+    struct version_vector cursor; // all events up to it are done; the caller frees it
+    uint32_t voids;               // creations that do not hold
     struct event_id void_last;
     bool is_coordinated; // here, with consumers or just now without
     uint32_t consumers;

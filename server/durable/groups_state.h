@@ -426,8 +426,8 @@ uint64_t durable_retry_arrivals(const struct durable *durable);
 bool retries_are_awaited(const struct hosting *hosting);
 // Whether all finished copies are removed.
 bool retries_are_settled(const struct hosting *hosting);
-// Lowers the position to before the unread copies, for a client that waits until all is done.
-void retries_hold_back(const struct hosting *hosting, struct position *position);
+// Lowers the cursor to before the unread copies, for a client that waits until all is done.
+void retries_hold_back(const struct hosting *hosting, struct version_vector *cursor);
 // Sets `out` to the vector up to which the copies are read. `hosting` may be NULL. ERR_MEMORY.
 int retries_copy_cursor(const struct hosting *hosting, struct version_vector *out) MUST_CHECK;
 // Removes the finished copies, if it can. Call it before the group is freed.

@@ -265,6 +265,10 @@ struct instant group_deadline(const struct group *group);
 // What is done now. `position` must be empty.
 int group_position(const struct group *group, struct position *position) MUST_CHECK;
 
+// Sets the empty `cursor` to the vector of that position. Its cost does not depend on the number of
+// open events. ERR_MEMORY.
+int group_cursor(struct group *group, struct version_vector *cursor) MUST_CHECK;
+
 // A checkpoint of the position as it was when GROUP_CHECKPOINT came out is durable, or failed: then
 // it comes out again after `checkpoint_after`, or group_flush.
 void group_checkpointed(struct group *group, bool is_durable, struct instant now);

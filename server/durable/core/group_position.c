@@ -48,6 +48,39 @@ int group_position(const struct group *group, struct position *position)
     return err;
 }
 
+// Returns the counter up to which all events of the segment's actor are done. It is the actor's
+// first segment.
+static uint64_t done_up_to(const struct segment *segment, uint64_t read)
+{
+    const uint16_t actor = segment_actor(segment);
+    uint64_t done = 0;
+    for (; segment && segment_actor(segment) == actor; segment = segment_next(segment)) {
+        const uint64_t before = segment_first(segment) - 1;
+        if (before > done && before > read) {
+            break;
+        }
+        if (!counts_as_done(segment)) {
+            return before;
+        }
+        done = segment_last(segment);
+    }
+    return done > read ? done : read;
+}
+
+int group_cursor(struct group *group, struct version_vector *cursor)
+{
+    assert(cursor->count == 0);
+    int err = version_vector_copy(cursor, &group->cursor);
+    for (struct tree_node *node = group->segments.first; node && err == 0;) {
+        const struct segment *first = segment_of(node);
+        const uint16_t actor = segment_actor(first);
+        const uint64_t read = version_vector_get(&group->cursor, actor);
+        err = version_vector_set(cursor, actor, done_up_to(first, read));
+        node = tree_at_or_below(&group->segments, actor, UINT64_MAX)->next;
+    }
+    return err;
+}
+
 int group_passed(struct group *group, const struct version_vector *cursor)
 {
     struct version_vector *held = &group->cursor;

@@ -91,7 +91,7 @@ void take_reset(struct cluster_fixture *fixture, uint16_t actor, uint32_t concur
     row.definition.concurrency = concurrency;
     const struct event_id id = {.counter = held(fixture) + 1000, .actor = actor};
     take_event(fixture, SUBSCRIPTION_RESET, &row.definition, id);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
 }
 
 void take_change(struct cluster_fixture *fixture, enum subscription_event_kind kind,

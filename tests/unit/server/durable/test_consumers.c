@@ -486,7 +486,7 @@ START_TEST(a_refused_event_may_wait_for_long)
     ck_assert_uint_eq(replies_count, before);
     struct group_row row = look(&fixture);
     ck_assert_uint_eq(row.counts.again, 1);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     buffer_deinit(&encoded);
     buffer_deinit(&cursor);
 }

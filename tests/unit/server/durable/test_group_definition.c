@@ -13,8 +13,8 @@ static void expect_no_lag(struct taker *taker, uint32_t done)
     ck_assert(row.is_coordinated);
     ck_assert_uint_eq(row.counts.delivered, taker->count);
     ck_assert_uint_eq(count_lag(&fixture), 0);
-    ck_assert_uint_eq(version_vector_get(&row.position.vector, 1), held(&fixture));
-    position_deinit(&row.position);
+    ck_assert_uint_eq(version_vector_get(&row.cursor, 1), held(&fixture));
+    version_vector_deinit(&row.cursor);
 }
 
 // --- Attributes --------------------------------------------------------------------------------
@@ -237,7 +237,7 @@ START_TEST(of_creations_that_come_together_the_first_counts_and_none_is_void)
     }
     struct group_row row = look(&fixture);
     ck_assert_uint_eq(row.voids, 0);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     groups_close(&fixture);
 }
 END_TEST

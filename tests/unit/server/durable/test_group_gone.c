@@ -3,6 +3,7 @@
 #include "proto/model/removal.h"
 #include "proto/model/thin_chunk.h"
 #include "server/durable/groups_state.h"
+#include "server/durable/progress.h"
 #include "storage/store_state.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 
@@ -78,9 +79,9 @@ static void expect_rest_and_end(uint32_t skipped, const char *expected)
         groups_last_notice(groups_of(&fixture), bytes_of_text(GROUP_NAME));
     ck_assert(bytes_equal(notice->names, bytes_of_text(EVENTS_SPACE)));
     struct group_row row = look(&fixture);
-    ck_assert_uint_ge(version_vector_get(&row.position.vector, 1), base + 10);
+    ck_assert_uint_ge(version_vector_get(&row.cursor, 1), base + 10);
     ck_assert_uint_eq(row.counts.parked, 0);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     taker_deinit(&taker);
     groups_close(&fixture);
 }
@@ -289,10 +290,10 @@ START_TEST(a_checkpoint_after_a_seal_reaches_all_members)
     ck_assert_uint_lt(cluster_held(&fixture, 2, last.actor), cluster_held(&fixture, 1, last.actor));
     for (unsigned i = 1; i < 3; i++) {
         struct groups *groups = fixture.nodes[i].service->cluster->groups;
-        struct group_row row;
-        ck_assert_int_eq(groups_look(groups, bytes_of_text(GROUP_NAME), false, &row), 0);
-        ck_assert(position_is_done(&row.position, last));
-        position_deinit(&row.position);
+        struct progress progress;
+        ck_assert_int_eq(groups_live_progress(groups, bytes_of_text(GROUP_NAME), &progress), 0);
+        ck_assert(position_is_done(&progress.done, last));
+        position_deinit(&progress.done);
     }
     groups_close(&fixture);
 }

@@ -124,8 +124,8 @@ START_TEST(a_long_way_without_a_match_is_not_read_again)
     ck_assert_uint_eq(held(&fixture), before + 1);
     struct group_row row = look(&fixture);
     ck_assert(!row.is_coordinated);
-    ck_assert_uint_ge(version_vector_get(&row.position.vector, 1), 17 * 4096);
-    position_deinit(&row.position);
+    ck_assert_uint_ge(version_vector_get(&row.cursor, 1), 17 * 4096);
+    version_vector_deinit(&row.cursor);
     groups_close(&fixture);
 }
 END_TEST
@@ -138,8 +138,8 @@ START_TEST(what_did_not_match_is_shown_as_passed)
     produce(&fixture, 10);
     struct group_row row = look(&fixture);
     ck_assert(row.is_coordinated);
-    ck_assert_uint_eq(version_vector_get(&row.position.vector, 1), held(&fixture));
-    position_deinit(&row.position);
+    ck_assert_uint_eq(version_vector_get(&row.cursor, 1), held(&fixture));
+    version_vector_deinit(&row.cursor);
     taker_deinit(&taker);
     groups_close(&fixture);
 }
@@ -217,7 +217,7 @@ START_TEST(the_creation_that_became_void_is_reported_by_its_name)
     ck_assert_uint_eq(row.generation.counter, 7000);
     ck_assert_uint_eq(row.voids, 1);
     ck_assert_uint_eq(row.void_last.counter, 9000);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     groups_close(&fixture);
 }
 END_TEST
@@ -258,7 +258,7 @@ static void queue_ten(struct subscription_definition *definition)
 static uint64_t waiting(void)
 {
     struct group_row row = look(&fixture);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     return row.counts.waiting;
 }
 
@@ -299,7 +299,7 @@ END_TEST
 static uint64_t lag_ms(void)
 {
     struct group_row row = look(&fixture);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     return row.lag_ms;
 }
 
@@ -431,7 +431,7 @@ START_TEST(delays_and_attempts_outlast_the_group)
     cluster_settle(&fixture);
     struct group_row row = look(&fixture);
     ck_assert_uint_eq(row.counts.parked, 1);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     for (uint32_t count = 1; count <= 2; count++) { // the second event is parked after one more
         cluster_pass_ms(&fixture, 611000);
         taker_attach(&fixture, &taker, 100);
@@ -588,9 +588,9 @@ START_TEST(a_group_goes_on_without_what_is_lost_everywhere)
     ck_assert_uint_eq(taker.count, 10);
     ck_assert_ptr_nonnull(strstr(fixture.nodes[0].log_text, "lost everywhere"));
     struct group_row row = look(&fixture);
-    ck_assert_uint_ge(version_vector_get(&row.position.vector, 1), last);
+    ck_assert_uint_ge(version_vector_get(&row.cursor, 1), last);
     ck_assert_uint_eq(row.counts.in_flight + row.counts.again + row.counts.waiting, 0);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     taker_deinit(&taker);
     groups_close(&fixture);
 }
@@ -640,13 +640,13 @@ START_TEST(what_is_lost_before_it_is_parked_is_done)
     cluster_pass_ms(&fixture, 3000);
     struct group_row row = look(&fixture);
     ck_assert_uint_eq(row.counts.again, 1); // it waits for the disk
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     give_up(taker.events[0].id, taker.events[9].id.counter);
     cluster_pass_ms(&fixture, 2000);
     row = look(&fixture);
     ck_assert_uint_eq(row.counts.again, 0);
     ck_assert_uint_eq(row.counts.parked, 0);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     taker_deinit(&taker);
     groups_close(&fixture);
 }

@@ -185,7 +185,7 @@ static inline struct group_row coordinated(void)
     ck_assert_int_eq(
         groups_look(attachments_at(coordinator)->groups, bytes_of_text(GROUP_NAME), false, &row),
         0);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     return row;
 }
 

@@ -40,7 +40,7 @@ static struct event_id generation_at(unsigned index, const char *name)
     struct group_row row = {0};
     int err = groups_look(groups_at(index), bytes_of_text(name), false, &row);
     ck_assert(err == 0 || err == ERR_NOT_FOUND);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     return row.generation;
 }
 

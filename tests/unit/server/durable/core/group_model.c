@@ -780,7 +780,7 @@ static bool is_done(const struct model *model, struct event_id id)
     return !event->is_offered && id.counter <= model->cursor[id.actor];
 }
 
-void model_check_position(const struct model *model, const struct group *group)
+void model_check_position(const struct model *model, struct group *group)
 {
     struct position position = {0};
     ck_assert_int_eq(group_position(group, &position), 0);
@@ -791,5 +791,9 @@ void model_check_position(const struct model *model, const struct group *group)
         }
         ck_assert_uint_le(version_vector_get(&position.vector, actor), MODEL_COUNTERS);
     }
+    struct version_vector cursor = {0};
+    ck_assert_int_eq(group_cursor(group, &cursor), 0);
+    ck_assert(version_vector_equal(&cursor, &position.vector));
+    version_vector_deinit(&cursor);
     position_deinit(&position);
 }

@@ -119,4 +119,4 @@ void model_look(struct model *model);
 void model_take(struct model *model, const struct group_action *action);
 // Nothing else was due; counts and the deadline are right.
 void model_check(struct model *model, struct group *group);
-void model_check_position(const struct model *model, const struct group *group);
+void model_check_position(const struct model *model, struct group *group);

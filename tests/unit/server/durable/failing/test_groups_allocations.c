@@ -142,8 +142,8 @@ static bool is_all_done(void)
     int err = groups_look(groups_of(&fixture), bytes_of_text(GROUP_NAME), false, &row);
     bool is_done_all = err == 0 &&
                        row.counts.in_flight + row.counts.waiting + row.counts.again == 0 &&
-                       version_vector_get(&row.position.vector, 1) >= first + EVENTS - 1;
-    position_deinit(&row.position);
+                       version_vector_get(&row.cursor, 1) >= first + EVENTS - 1;
+    version_vector_deinit(&row.cursor);
     return is_done_all;
 }
 
@@ -338,7 +338,7 @@ static uint64_t try_named_work(struct session *session)
         is_answered = try_request(session, &request, &item);
     }
     struct group_row row = look(&fixture);
-    position_deinit(&row.position);
+    version_vector_deinit(&row.cursor);
     return row.counts.acked;
 }
 
