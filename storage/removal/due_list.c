@@ -4,8 +4,6 @@
 
 #include "storage/store.h"
 
-#define META_DUE "due/"
-
 enum {
     PREFIX_LENGTH = sizeof META_DUE, // with the list in place of the zero byte
     CHUNK_AT = PREFIX_LENGTH + 8,

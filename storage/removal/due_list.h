@@ -6,6 +6,9 @@
 #include "proto/model/event_id.h"
 #include "storage/disk/disk.h"
 
+#define META_DUE "due/"
+#define META_DUE_END "due0" // after all keys of the lists
+
 enum due_list {
     DUE_REVISIT = 'r', // the sweep may be able to drop stubs of the chunk, or to merge it
     DUE_TTL = 't',     // the time to live of one of its events ends (ttl_list.h)

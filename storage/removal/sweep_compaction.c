@@ -1,6 +1,7 @@
 // Returns the space of swept events, and erases their bytes. Both are the same job: it flushes
 // every family, compacts the ledger's regions one table at a time, and waits until the old files
-// have left. An erasure also compacts `meta`, because a voter's record holds events.
+// have left. An erasure also compacts `meta`, because a voter's record holds events. It leaves out
+// the lists of due chunks, which hold no data of users and can be most of `meta`.
 //
 // Nothing is swept while the job compacts. Each step shrinks the regions on the disk, so a job that
 // a crash has cut short does not repeat its work.
@@ -76,6 +77,9 @@ static int job_begin(struct store *store, enum sweep_purpose purpose)
     struct sweep *sweep = store->sweep;
     sweep->job = (struct sweep_job){.is_running = true, .purpose = purpose};
     sweep->job.serial = purpose == SWEEP_FOR_ERASURE ? sweep->round.swept_serial : 0;
+    sweep->job.is_small_erasure =
+        purpose == SWEEP_FOR_ERASURE &&
+        sweep->ledger.garbage_bytes < disk_table_bytes(store->log) / GARBAGE_PARTS;
     pthread_mutex_lock(&sweep->lock);
     sweep->job.ticket =
         sweep->job.serial >= sweep->wanted_serial ? sweep->last_ticket : sweep->erased_ticket;
@@ -148,14 +152,13 @@ static int compact_region(struct store *store, const struct sweep_region *region
     return err;
 }
 
-// All keys of `meta` begin with a letter.
-static void compact_meta(struct store *store)
+static void compact_meta_between(struct store *store, const char *from, const char *to)
 {
-    const struct bytes last = bytes_of_text("~");
+    const struct bytes last = bytes_of_text(to);
     struct buffer first = {0};
     struct buffer end = {0};
     struct reason reason = {"out of memory"};
-    int err = buffer_append(&first, bytes_of_text("!"));
+    int err = buffer_append(&first, bytes_of_text(from));
     while (err == 0 && bytes_compare(buffer_bytes(&first), last) <= 0) {
         err = disk_compact(store->log, &store->sweep->job.compaction, LOG_META,
                            buffer_bytes(&first), last, &end, &reason);
@@ -172,15 +175,25 @@ static void compact_meta(struct store *store)
     buffer_deinit(&end);
 }
 
+// All keys of `meta` begin with a letter.
+static void compact_meta(struct store *store)
+{
+    const struct sweep *sweep = store->sweep;
+    if (!sweep->job.is_small_erasure && sweep->now_ms - sweep->changed_ms >= REST_MS) {
+        compact_meta_between(store, "!", "~");
+    } else if (sweep->job.purpose == SWEEP_FOR_ERASURE) {
+        compact_meta_between(store, "!", META_DUE);
+        compact_meta_between(store, META_DUE_END, "~");
+    }
+}
+
 // A start deletes the files that were only kept open, so the ledger need not wait for them.
 static int job_end(struct store *store)
 {
     struct sweep *sweep = store->sweep;
     struct sweep_job *job = &sweep->job;
     struct sweep_ledger ledger = sweep->ledger;
-    if (job->purpose == SWEEP_FOR_ERASURE || sweep->now_ms - sweep->changed_ms >= REST_MS) {
-        compact_meta(store);
-    }
+    compact_meta(store);
     job->is_running = false;
     job->ended_ms = sweep->now_ms;
     job->busy_until_ms = sweep->now_ms + BUSY_MS;

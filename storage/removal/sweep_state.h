@@ -171,6 +171,7 @@ enum sweep_purpose {
 struct sweep_job {
     bool is_running;
     enum sweep_purpose purpose;
+    bool is_small_erasure; // the space that it frees would not pay for a job
     bool has_failed;
     struct sweep_region failed; // the job skips the regions up to this one
     uint64_t serial;            // swept_serial at the beginning; 0 if the job erases nothing
