@@ -279,6 +279,9 @@ static int peer_frontend_feed(struct frontend *frontend, struct bytes bytes, str
         if (framed == FRAME_INCOMPLETE) {
             break;
         }
+        if (peer_has_ended(receiver->peer)) {
+            return ERR_CLOSED; // the limit above may be lower than the one that the sender had
+        }
         wanted = 0;
         err = framed < 0 ? peer_malformed(receiver->peer, "an empty or oversized frame")
                          : take_message(receiver, message, now);

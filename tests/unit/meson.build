@@ -340,6 +340,7 @@ unit_tests += {
       'cluster/member_waits',
       'cluster/note_flags',
       'cluster/peer',
+      'cluster/peer_frontend',
       'cluster/peer_tls',
       'cluster/reissue',
       'cluster/spare',

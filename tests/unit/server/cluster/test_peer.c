@@ -65,27 +65,6 @@ START_TEST(nodes_hold_what_each_other_produces)
 }
 END_TEST
 
-START_TEST(the_time_for_a_hello_counts_from_the_connection)
-{
-    static struct cluster_fixture fixture;
-    begin(&fixture, 1, SECRET);
-    cluster_pass_ms(&fixture, 10);
-    struct service *service = fixture.nodes[0].service;
-    fixture.now = instant_add(fixture.now, duration_ms(900)); // since the node's last turn
-    const struct frontend_config config = {.service = service, .peer_name = "other:1"};
-    struct frontend *frontend;
-    ck_assert_int_eq(FRONTEND_PEER.open(&config, &frontend), 0);
-    fixture.now = instant_add(fixture.now, duration_ms(4999));
-    service_tick(service, fixture.now);
-    ck_assert_int_eq(FRONTEND_PEER.tick(frontend, fixture.now), 0);
-    fixture.now = instant_add(fixture.now, duration_ms(1));
-    service_tick(service, fixture.now);
-    ck_assert_int_eq(FRONTEND_PEER.tick(frontend, fixture.now), ERR_CLOSED);
-    FRONTEND_PEER.close(frontend);
-    cluster_fixture_deinit(&fixture);
-}
-END_TEST
-
 START_TEST(small_pieces_of_bytes_are_the_same)
 {
     static struct cluster_fixture fixture;
@@ -792,7 +771,6 @@ int main(void)
     suite_add(suite, no_chunk_is_taken_from_a_node_of_a_higher_format);
     suite_add(suite, chunks_beyond_the_credit_are_refused);
     suite_add(suite, a_hello_ahead_of_the_dialers_is_refused);
-    suite_add(suite, the_time_for_a_hello_counts_from_the_connection);
     suite_add(suite, what_a_stranger_says_is_not_logged);
     suite_add(suite, a_frame_that_holds_too_much_is_refused);
     suite_add(suite, what_was_read_before_the_limit_came_is_not_sent);
