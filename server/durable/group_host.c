@@ -116,6 +116,9 @@ int host_open(struct durable *durable)
     list_init(&hosting->held);
     list_init(&hosting->redeliveries);
     list_init(&hosting->parkings);
+    list_init(&hosting->awake_holders);
+    list_init(&hosting->named);
+    list_init(&hosting->overdue);
     list_init(&hosting->jobs);
     list_init(&hosting->told_queue);
     int err = make_group(hosting);

@@ -38,6 +38,7 @@ static struct instant unused_at(const struct hosting *hosting)
 static bool is_in_use(const struct hosting *hosting)
 {
     return has_attached(hosting) || !list_is_empty(&hosting->jobs) ||
+           hosting->sleeping_jobs.first ||
            (hosting->has_leased && !instant_reached(unused_at(hosting), now_of(hosting)));
 }
 

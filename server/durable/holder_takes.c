@@ -2,10 +2,15 @@
 // consumers, then events. It is answered at the end of the first turn that has given it some, so
 // it gets everything that is ready, and never waits for more. A TAKE for a named holder has a
 // holder of its own for that, and also waits for the events that are in the log already.
+//
+// A turn visits only the holders and jobs that are awake. A holder sleeps while only a change of
+// its events can give it work, and the group reports that change. The job of a sleeping holder
+// sleeps too, at most until the end of its wait.
 
 #include <assert.h>
 
 #include "proto/base/hash.h"
+#include "proto/base/planted.h"
 #include "proto/model/numbered.h"
 #include "proto/model/request_type.h"
 #include "server/durable/holders.h"
@@ -262,21 +267,13 @@ static bool is_batch_complete(const struct holder *holder)
 }
 
 // Returns when the holder must be looked at again.
-static struct instant named_turn(struct holder *holder)
-{
-    struct instant until = instant_add(holder->seen_at, duration_ms(NAMED_HOLDER_IDLE_MS));
-    if (!instant_reached(until, holder->groups->service->now)) {
-        return until;
-    }
-    if (holder_in_flight(holder) == 0) {
-        holder_release(holder);
-    }
-    return INSTANT_NEVER;
-}
-
 static struct instant holder_turn(struct holder *holder)
 {
     const struct hosting *hosting = holder->hosting;
+    if (holder->state == HOLDER_NAMED) {
+        holder_release(holder); // otherwise it would sleep
+        return INSTANT_NEVER;
+    }
     if (holder->recipient.is_short) {
         return INSTANT_NEVER; // the next turn detaches it
     }
@@ -321,6 +318,7 @@ static void seat_job(struct lease_job *job, struct holder *holder)
     holder->job = job;
     holder->failed_checks = job->hosting->failed_checks;
     job->holder = holder;
+    holder_wake(holder);
     host_mark(job->hosting);
 }
 
@@ -494,6 +492,80 @@ static struct instant try_pending(struct lease_job *job)
     return INSTANT_NEVER;
 }
 
+// --- Sleeping ----------------------------------------------------------------------------------
+
+static struct instant overdue_at(const struct holder *named)
+{
+    return instant_add(named->seen_at, duration_ms(NAMED_HOLDER_IDLE_MS));
+}
+
+static bool may_holder_sleep(const struct holder *holder)
+{
+    switch (holder->state) {
+    case HOLDER_WAITING:
+        return holder->recipient.redeliveries == 0 && !has_batch(holder);
+    case HOLDER_WORKING:
+        return holder_in_flight(holder) > 0;
+    case HOLDER_NAMED:
+        return !instant_reached(overdue_at(holder), holder->groups->service->now) ||
+               holder_in_flight(holder) > 0;
+    case HOLDER_COLLECTING:
+        break;
+    }
+    return false;
+}
+
+static bool may_job_sleep(const struct lease_job *job)
+{
+    return job->holder && job->holder->state == HOLDER_WAITING &&
+           list_is_empty(&job->holder->awake_link) &&
+           !instant_reached(job->until, job->hosting->groups->service->now);
+}
+
+// In these states a job may have to poll or to fail, although its holder has not changed.
+static bool keeps_jobs_awake(const struct hosting *hosting)
+{
+    return hosting->handover.state != HANDOVER_COORDINATING ||
+           group_has_inherited(hosting->group) ||
+           group_counts(hosting->group).in_flight >= GROUP_OPEN_MAX;
+}
+
+// Returns when the next named holder becomes overdue.
+static struct instant named_due(const struct hosting *hosting)
+{
+    struct list_node *link = list_first(&hosting->named);
+    return link ? overdue_at(container_of(link, struct holder, named_link)) : INSTANT_NEVER;
+}
+
+static void wake_holders(struct hosting *hosting)
+{
+    consumer_id id;
+    while ((id = group_take_changed(hosting->group)) != 0) {
+        holder_wake(container_of(host_recipient(hosting, id), struct holder, recipient));
+    }
+    while (instant_reached(named_due(hosting), hosting->groups->service->now)) {
+        struct holder *holder = container_of(hosting->named.next, struct holder, named_link);
+        list_remove(&holder->named_link);
+        list_append(&hosting->overdue, &holder->named_link);
+        holder_wake(holder);
+    }
+}
+
+void holders_check(struct hosting *hosting)
+{
+    wake_holders(hosting);
+    for (struct tree_node *node = hosting->holders.first; node; node = node->next) {
+        const struct holder *holder = container_of(node, struct holder, by_number);
+        assert(!list_is_empty(&holder->awake_link) || may_holder_sleep(holder));
+        assert(list_is_empty(&holder->named_link) == (holder->state != HOLDER_NAMED));
+    }
+    for (struct tree_node *node = hosting->sleeping_jobs.first; node; node = node->next) {
+        const struct lease_job *job = container_of(node, struct lease_job, by_until);
+        assert(job->holder->job == job && job->holder->state == HOLDER_WAITING);
+        assert(list_is_empty(&job->holder->awake_link));
+    }
+}
+
 // --- The group's side --------------------------------------------------------------------------
 
 void holders_submit(struct groups *groups, struct lease_job *job)
@@ -552,6 +624,7 @@ void holders_cancel(struct lease_job *job)
     struct holder *holder = job->holder;
     assert(job->hosting);
     host_mark(job->hosting);
+    lease_job_wake(job);
     list_remove(&job->link);
     job->hosting = NULL;
     job->holder = NULL;
@@ -564,17 +637,32 @@ void holders_cancel(struct lease_job *job)
     }
 }
 
-struct instant holders_turn(struct hosting *hosting)
+static struct instant visit_holders(struct hosting *hosting)
 {
     struct instant due = INSTANT_NEVER;
-    holders_watch_gone(hosting);
-    struct tree_node *node = hosting->holders.first;
-    while (node) {
-        struct holder *holder = container_of(node, struct holder, by_number);
-        node = node->next;
-        due = instant_earlier(due, holder->state == HOLDER_NAMED ? named_turn(holder)
-                                                                 : holder_turn(holder));
+    LIST_FOR_EACH(&hosting->awake_holders, link)
+    {
+        struct holder *holder = container_of(link, struct holder, awake_link);
+        if (may_holder_sleep(holder)) {
+            list_remove(link);
+            group_watch(hosting->group, holder->recipient.id);
+        } else {
+            due = instant_earlier(due, holder_turn(holder));
+        }
     }
+    return due;
+}
+
+struct instant holders_turn(struct hosting *hosting)
+{
+    holders_watch_gone(hosting);
+    wake_holders(hosting);
+    if (IS_CHECKED) {
+        holders_check(hosting);
+    }
+    struct instant due = visit_holders(hosting);
+    bool are_all_awake = keeps_jobs_awake(hosting);
+    lease_jobs_wake(hosting, are_all_awake ? INSTANT_NEVER : hosting->groups->service->now);
     // A job can finish another one, so the jobs move back one by one.
     struct list_node jobs;
     struct list_node *link;
@@ -588,7 +676,9 @@ struct instant holders_turn(struct hosting *hosting)
             job->is_early = false;
             job->gone_serial = store_port_gone_serial(hosting->groups->service->port);
         }
-        if (job->is_early) {
+        if (!are_all_awake && may_job_sleep(job)) {
+            lease_job_sleep(job);
+        } else if (job->is_early) {
             due = instant_earlier(due, wait_for_log(job));
         } else if (awaits_handover(job)) {
             due = instant_earlier(due, next_poll(job));
@@ -600,12 +690,13 @@ struct instant holders_turn(struct hosting *hosting)
             due = instant_earlier(due, job->holder ? wait_for_events(job) : wait_for_place(job));
         }
     }
-    return due;
+    return instant_earlier(due, instant_earlier(lease_jobs_due(hosting), named_due(hosting)));
 }
 
 // A PENDING that reads its events has been applied already, so it is answered here.
 void holders_refuse_jobs(struct hosting *hosting)
 {
+    lease_jobs_wake(hosting, INSTANT_NEVER);
     LIST_FOR_EACH(&hosting->jobs, link)
     {
         struct lease_job *job = container_of(link, struct lease_job, link);

@@ -28,6 +28,16 @@ struct holder *holder_find(struct hosting *hosting, uint64_t number)
     return node && node->low == number ? holder_of(node) : NULL;
 }
 
+void holder_wake(struct holder *holder)
+{
+    if (list_is_empty(&holder->awake_link)) {
+        list_append(&holder->hosting->awake_holders, &holder->awake_link);
+    }
+    if (holder->job) {
+        lease_job_wake(holder->job);
+    }
+}
+
 uint32_t holder_in_flight(const struct holder *holder)
 {
     return group_in_flight(holder->hosting->group, holder->recipient.id);
@@ -45,8 +55,11 @@ void holder_drop_deliveries(struct holder *holder)
 static void holder_free(struct holder *holder)
 {
     if (holder->job) {
+        lease_job_wake(holder->job);
         holder->job->holder = NULL;
     }
+    list_remove(&holder->awake_link);
+    list_remove(&holder->named_link);
     holder_drop_deliveries(holder);
     tree_remove(&holder->hosting->holders, &holder->by_number);
     holder->groups->holders_count--;
@@ -120,6 +133,9 @@ static int attach_holder(struct hosting *hosting, const struct lease_job *job, u
     holder->hosting = hosting;
     holder->by_number.low = number;
     list_init(&holder->deliveries);
+    list_init(&holder->awake_link);
+    list_init(&holder->named_link);
+    holder_wake(holder);
     tree_insert(&hosting->holders, &holder->by_number);
     hosting->groups->holders_count++;
     hosting->holders_count++;
@@ -194,6 +210,13 @@ static void set_name(struct holder *holder, struct bytes name)
     holder->recipient.client = bytes_of_text(holder->client);
 }
 
+static void note_request(struct holder *holder)
+{
+    holder->seen_at = holder->groups->service->now;
+    list_remove(&holder->named_link);
+    list_append(&holder->hosting->named, &holder->named_link);
+}
+
 int holder_get_named(const struct lease_job *job, struct bytes name, struct holder **holder_out,
                      struct reason *reason)
 {
@@ -212,7 +235,7 @@ int holder_get_named(const struct lease_job *job, struct bytes name, struct hold
         hosting->named_count++;
         set_name(holder, name);
     }
-    holder->seen_at = hosting->groups->service->now;
+    note_request(holder);
     *holder_out = holder;
     return 0;
 }
@@ -230,25 +253,24 @@ struct holder *holder_restore_named(struct hosting *hosting, struct bytes name)
         return NULL;
     }
     holder->state = HOLDER_NAMED;
-    holder->seen_at = hosting->groups->service->now;
+    note_request(holder);
     hosting->named_count++;
     hosting->has_leased = true;
     set_name(holder, name);
     return holder;
 }
 
-// Returns the named holder without events whose last request is the oldest, or NULL.
-static struct holder *longest_idle(struct hosting *hosting)
+// Returns the first named holder of the list that has no events, or NULL.
+static struct holder *first_idle(struct list_node *named)
 {
-    struct holder *found = NULL;
-    for (struct tree_node *node = hosting->holders.first; node; node = node->next) {
-        struct holder *holder = holder_of(node);
-        if (holder->state == HOLDER_NAMED && (!found || holder->seen_at.ns < found->seen_at.ns) &&
-            holder_in_flight(holder) == 0) {
-            found = holder;
+    LIST_FOR_EACH(named, link)
+    {
+        struct holder *holder = container_of(link, struct holder, named_link);
+        if (holder_in_flight(holder) == 0) {
+            return holder;
         }
     }
-    return found;
+    return NULL;
 }
 
 int holder_admit_named(const struct lease_job *job, struct bytes name, struct holder **holder_out,
@@ -256,7 +278,8 @@ int holder_admit_named(const struct lease_job *job, struct bytes name, struct ho
 {
     struct hosting *hosting = job->hosting;
     while (hosting->named_count >= NAMED_HOLDERS_MAX && !holder_find_named(hosting, name)) {
-        struct holder *idle = longest_idle(hosting);
+        struct holder *idle = first_idle(&hosting->overdue);
+        idle = idle ? idle : first_idle(&hosting->named);
         if (!idle) {
             return reason_set(reason, ERR_BUSY,
                               "the group has %d consumers with pending events: use one of their "

@@ -24,21 +24,24 @@ struct lease_job {
     uint16_t actor;             // of the node that the client is connected to
     struct list_node *finished; // the job is appended to this list when its call is filled
 
-    struct list_node link;   // of hosting.jobs, then of `finished`
-    struct hosting *hosting; // NULL: the job is not waiting
-    struct holder *holder;   // collects the answer's events; NULL while the group has no place
-    struct instant since;    // of holders_submit
-    bool is_early;           // it waits for numbered events that the client's node has
-    uint64_t gone_serial;    // PENDING: leases must be checked against the removals up to it
-    struct buffer runs;      // PENDING: each a struct group_run, to be read for the answer
-    struct instant read_at;  // after a failed read, the events are read again then
+    struct list_node link;     // of hosting.jobs, then of `finished`
+    struct tree_node by_until; // of hosting.sleeping_jobs instead; `low` is 0 while it is awake
+    struct hosting *hosting;   // NULL: the job is not waiting
+    struct holder *holder;     // collects the answer's events; NULL while the group has no place
+    struct instant since;      // of holders_submit
+    bool is_early;             // it waits for numbered events that the client's node has
+    uint64_t gone_serial;      // PENDING: leases must be checked against the removals up to it
+    struct buffer runs;        // PENDING: each a struct group_run, to be read for the answer
+    struct instant read_at;    // after a failed read, the events are read again then
 };
 
 // A consumer without a connection. It exists while it has events or collects them for a job.
 // A named holder only gets events from other holders, and stays for a while without any.
 struct holder {
     struct recipient recipient;
-    struct tree_node by_number; // of hosting.holders; `low` is the number in its leases
+    struct tree_node by_number;  // of hosting.holders; `low` is the number in its leases
+    struct list_node awake_link; // of hosting.awake_holders; in no list while the holder sleeps
+    struct list_node named_link; // NAMED: of hosting.named or hosting.overdue
     struct groups *groups;
     struct hosting *hosting;
     enum holder_state {
@@ -77,6 +80,9 @@ void holders_cancel(struct lease_job *job);
 // Answers jobs, and releases holders without events. Call it after the group's deliveries. Returns
 // when it must be called again.
 struct instant holders_turn(struct hosting *hosting);
+
+// Aborts if a sleeping holder or job has something to do. Call it after the group's deliveries.
+void holders_check(struct hosting *hosting);
 
 // Finishes the jobs of a group that is handed over, so that they are made again.
 void holders_refuse_jobs(struct hosting *hosting);
@@ -140,6 +146,9 @@ void holder_release(struct holder *holder);
 // The same for events that no worker has seen: the attempt is not counted either.
 void holder_give_back(struct holder *holder);
 
+// Makes the group's next turn visit the holder and its job. It does not ask for that turn.
+void holder_wake(struct holder *holder);
+
 uint32_t holder_in_flight(const struct holder *holder);
 void holder_drop_deliveries(struct holder *holder);
 
@@ -172,6 +181,16 @@ void holder_add_notice(const struct holder *holder, struct kept_notice *gone);
 void holders_forget_notices(struct hosting *hosting);
 
 // --- lease_job.c -------------------------------------------------------------------------------
+
+// The group's turns skip a sleeping job. It must have a holder, and be woken before it loses it.
+void lease_job_sleep(struct lease_job *job);
+void lease_job_wake(struct lease_job *job); // does nothing if the job is awake
+
+// Wakes the jobs whose wait ends at or before `until`.
+void lease_jobs_wake(struct hosting *hosting, struct instant until);
+
+// Returns when the first wait of a sleeping job ends, or INSTANT_NEVER.
+struct instant lease_jobs_due(const struct hosting *hosting);
 
 // Finishes all jobs before the group ends or is reset. The holders end as recipients.
 void lease_jobs_close(struct hosting *hosting);

@@ -50,6 +50,7 @@ int group_new(const struct group_config *config, struct group **group_out)
     lane_init(&group->plain);
     lane_init(&group->plain_suspect);
     list_init(&group->clients_by_turn);
+    list_init(&group->changed);
     list_init(&group->lanes);
     list_init(&group->suspects);
     group->alone_late = INSTANT_NEVER;
@@ -346,6 +347,7 @@ int group_join(struct group *group, const struct group_consumer *joining, struct
     consumer->turn = ++group->turn;
     list_init(&consumer->in_flight);
     list_init(&consumer->lanes);
+    list_init(&consumer->changed);
     if (client_add(group, joining->client, consumer)) {
         free(consumer);
         return ERR_MEMORY;
@@ -419,6 +421,7 @@ void group_leave(struct group *group, consumer_id id, enum group_farewell how, s
     assert(consumer->in_flight_count == 0 && list_is_empty(&consumer->lanes));
     consumer->credit = 0;
     consumer_changed(group, consumer);
+    list_remove(&consumer->changed);
     tree_remove(&group->consumers, &consumer->by_id);
     client_remove(group, consumer);
     group->consumers_count--;

@@ -178,6 +178,10 @@ void group_stop_delivering(struct group *group, consumer_id id);
 // Returns how many events are in flight at the consumer.
 uint32_t group_in_flight(struct group *group, consumer_id id);
 
+// Makes group_take_changed return the attached consumer once, after it has got or lost an event.
+void group_watch(struct group *group, consumer_id id);
+consumer_id group_take_changed(struct group *group); // 0 if no watched consumer has changed
+
 // Returns when the first ack wait of an attached consumer ends, or INSTANT_NEVER.
 struct instant group_first_due(struct group *group, consumer_id id);
 

@@ -18,6 +18,25 @@ uint32_t group_in_flight(struct group *group, consumer_id id)
     return consumer ? consumer->in_flight_count : 0;
 }
 
+void group_watch(struct group *group, consumer_id id)
+{
+    struct consumer *consumer = consumer_find(group, id);
+    assert(consumer);
+    consumer->is_watched = true;
+}
+
+consumer_id group_take_changed(struct group *group)
+{
+    struct list_node *link = list_first(&group->changed);
+    if (!link) {
+        return 0;
+    }
+    struct consumer *consumer = container_of(link, struct consumer, changed);
+    list_remove(link);
+    consumer->is_watched = false;
+    return consumer->id;
+}
+
 struct instant group_first_due(struct group *group, consumer_id id)
 {
     struct consumer *consumer = consumer_find(group, id);

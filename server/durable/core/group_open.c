@@ -213,11 +213,19 @@ struct segment *segment_offer_retry(struct group *group, struct lane *lane,
     return segment;
 }
 
+static void report_change(struct group *group, struct consumer *consumer)
+{
+    if (consumer->is_watched && list_is_empty(&consumer->changed)) {
+        list_append(&group->changed, &consumer->changed);
+    }
+}
+
 static void land(struct group *group, struct segment *segment)
 {
     struct consumer *consumer = segment->consumer;
     list_remove(&segment->list);
     list_remove(&segment->by_time);
+    report_change(group, consumer);
     consumer->in_flight_count -= (uint32_t)segment->count;
     consumer->worked_count -= segment->is_worked ? (uint32_t)segment->count : 0;
     consumer->client->in_flight -= segment->count;
@@ -277,6 +285,7 @@ void segment_hand_out(struct group *group, struct segment *segment, struct consu
     }
     list_append(&consumer->in_flight, &segment->list);
     list_append(&group->in_flight, &segment->by_time);
+    report_change(group, consumer);
     consumer->in_flight_count += (uint32_t)segment->count;
     consumer->client->in_flight += segment->count;
     group->counts.in_flight += segment->count;

@@ -155,6 +155,7 @@ struct consumer {
     struct tree_node silent;    // of group.silent: may take one event besides those, at trial_at
     struct list_node in_flight; // segments, in the order in which they were handed out
     struct list_node lanes;     // its own, that have something
+    struct list_node changed;   // of group.changed
     consumer_id id;
     uint64_t turn; // when it got something last: the lower, the longer it has waited
     int64_t credit;
@@ -167,6 +168,7 @@ struct consumer {
     bool is_ready;     // is in group.ready
     bool is_holder;
     bool is_passive;
+    bool is_watched; // see group_watch
     bool is_bound;
     bool is_tried;           // is in group.silent
     bool is_silent;          // let an event go silent, and has said nothing since
@@ -208,7 +210,8 @@ struct group {
     struct list_node clients_by_turn;
     struct tree consumers;
     uint32_t consumers_count;
-    uint32_t passive_count; // of the consumers
+    uint32_t passive_count;   // of the consumers
+    struct list_node changed; // consumers for group_take_changed
     struct tree ready;
     uint64_t ready_count;
     uint64_t ready_in_flight; // events that those have

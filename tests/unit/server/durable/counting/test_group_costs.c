@@ -1,0 +1,146 @@
+// The work of a group for one request does not grow with its other workers or pending events.
+
+#include "tests/unit/server/durable/named_fixture.h"
+
+enum { WORKERS = 200, MANY = 1000 };
+
+// Calls of the functions that are linked with --wrap.
+static struct calls {
+    unsigned group_in_flight;
+    unsigned group_counts;
+    unsigned group_position;
+    unsigned group_merge;
+    unsigned group_next_pending;
+    unsigned group_find_open;
+    unsigned host_turn;
+    unsigned kept_notice_set;
+    unsigned store_port_list_removed;
+    unsigned subscription_fold_definition;
+    unsigned subscription_fold_position;
+} calls;
+
+#define COUNT(type, name, parameters, ...)                                                         \
+    type __real_##name parameters;                                                                 \
+    type __wrap_##name parameters;                                                                 \
+    type __wrap_##name parameters                                                                  \
+    {                                                                                              \
+        calls.name++;                                                                              \
+        __VA_ARGS__;                                                                               \
+    }
+
+COUNT(uint32_t, group_in_flight, (struct group * group, consumer_id id),
+      return __real_group_in_flight(group, id))
+COUNT(struct group_counts, group_counts, (const struct group *group),
+      return __real_group_counts(group))
+COUNT(int, group_position, (const struct group *group, struct position *out),
+      return __real_group_position(group, out))
+COUNT(int, group_merge, (struct group * group, const struct position *done, struct instant now),
+      return __real_group_merge(group, done, now))
+COUNT(bool, group_next_pending,
+      (struct group * group, struct event_number from, struct group_numbered *out),
+      return __real_group_next_pending(group, from, out))
+COUNT(bool, group_find_open,
+      (struct group * group, struct done_range range, struct group_action *out),
+      return __real_group_find_open(group, range, out))
+COUNT(bool, host_turn, (struct hosting * hosting), return __real_host_turn(hosting))
+COUNT(int, kept_notice_set, (struct kept_notice * kept, const struct gone_notice *notice),
+      return __real_kept_notice_set(kept, notice))
+COUNT(bool, store_port_list_removed,
+      (struct store_port * port, const struct filter *filter, const struct version_vector *upper,
+       uint64_t serial, struct position *out),
+      return __real_store_port_list_removed(port, filter, upper, serial, out))
+COUNT(void, subscription_fold_definition,
+      (const struct subscription_fold *fold, struct subscription_definition *out),
+      __real_subscription_fold_definition(fold, out))
+COUNT(int, subscription_fold_position, (const struct subscription_fold *fold, struct position *out),
+      return __real_subscription_fold_position(fold, out))
+
+static void begin_counting(void)
+{
+    cluster_settle(&fixture);
+    calls = (struct calls){0};
+}
+
+static struct hosting *hosted(void)
+{
+    return durable_find(attachments_at(coordinator)->groups, bytes_of_text(GROUP_NAME))->hosting;
+}
+
+static const char *name_of(unsigned number)
+{
+    static char name[16];
+    snprintf(name, sizeof name, "%u", number);
+    return name;
+}
+
+START_TEST(blocked_workers_cost_nothing_until_they_get_events_or_time_out)
+{
+    static struct worker workers[WORKERS];
+    definition.concurrency = WORKERS;
+    begin_named(false, 0);
+    for (unsigned i = 0; i < WORKERS; i++) {
+        worker_open(&workers[i], coordinator);
+        session_set_features(workers[i].session, FEATURE_NUMBERS);
+        ask_named(&workers[i], name_of(i), 1, i + 1 < WORKERS ? 20000 : 10000);
+    }
+    cluster_pass_ms(&fixture, 100);
+    begin_counting();
+    add_events(1);
+    EXPECT(named_answer(&workers[0]), "1 ");
+    ck_assert_uint_eq(ack_digits("1"), 1);
+    ck_assert_uint_lt(calls.group_in_flight + calls.group_counts, WORKERS / 2);
+    holders_check(hosted());
+    cluster_pass_ms(&fixture, 10000);
+    EXPECT(named_answer(&workers[WORKERS - 1]), "");
+    EXPECT(named_answer(&workers[1]), "open");
+    holders_check(hosted());
+    cluster_pass_ms(&fixture, 10000);
+    for (unsigned i = 0; i < WORKERS; i++) {
+        EXPECT(named_answer(&workers[i]), i == 0 || i + 1 == WORKERS ? "open" : "");
+        worker_close(&workers[i]);
+    }
+}
+END_TEST
+
+START_TEST(leases_cost_nothing_until_they_end)
+{
+    static struct lease leases[WORKERS];
+    definition.concurrency = WORKERS;
+    begin_named(false, WORKERS);
+    for (unsigned i = 0; i < WORKERS; i++) {
+        take(&first, name_of(i), 1);
+        leases[i] = first.leases[0];
+    }
+    begin_counting();
+    EXPECT(settle(&first, SETTLE_ACK, &leases[7], 1), "0");
+    ck_assert_uint_lt(calls.group_in_flight, WORKERS / 2);
+    ck_assert_uint_eq(hosted()->holders_count, WORKERS - 1);
+    holders_check(hosted());
+}
+END_TEST
+
+START_TEST(an_overdue_named_holder_leaves_with_its_last_event)
+{
+    begin_named(false, 3);
+    EXPECT(take_named("a", 2), "1 2 ");
+    EXPECT(take_named("b", 1), "3 ");
+    cluster_pass_ms(&fixture, NAMED_HOLDER_IDLE_MS + 1000);
+    EXPECT(take_named("b", 1), "");
+    ck_assert_uint_eq(ack_digits("13"), 2);
+    ck_assert_uint_eq(hosted()->named_count, 2);
+    ck_assert_uint_eq(ack_digits("2"), 1);
+    EXPECT(SUMMARY(), "0b#0 ");
+    holders_check(hosted());
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *once[] = {
+        blocked_workers_cost_nothing_until_they_get_events_or_time_out,
+        leases_cost_nothing_until_they_end,
+        an_overdue_named_holder_leaves_with_its_last_event,
+    };
+    return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
+                            sizeof once / sizeof(const TTest *));
+}
