@@ -31,3 +31,15 @@ struct durable *durable_find(struct groups *groups, struct bytes name)
         place < groups->durables_count && bytes_equal(durable_name(groups->durables[place]), name);
     return is_there ? groups->durables[place] : NULL;
 }
+
+const struct subscription_definition *durable_definition(const struct durable *durable,
+                                                         struct subscription_definition *room)
+{
+    const struct hosting *hosting = durable->hosting;
+    if (hosting &&
+        event_id_compare(hosting->generation, subscription_fold_generation(durable->fold)) == 0) {
+        return &hosting->definition;
+    }
+    subscription_fold_definition(durable->fold, room);
+    return room;
+}

@@ -344,6 +344,11 @@ static inline struct bytes durable_name(const struct durable *durable)
     return bytes_of(durable->name, durable->name_length);
 }
 
+// Returns the definition of a subscription that exists. It is decoded into `room` unless the group
+// is open on this node. Valid until the subscription changes.
+const struct subscription_definition *durable_definition(const struct durable *durable,
+                                                         struct subscription_definition *room);
+
 // --- group_host.c ------------------------------------------------------------------------------
 
 // Opens the group of a subscription that there is. ERR_MEMORY.

@@ -183,12 +183,8 @@ static const struct durable *subscription_of(const struct lease_call *call)
 static bool lacks_numbers(const struct lease_call *call)
 {
     const struct durable *durable = is_for_named(call) ? subscription_of(call) : NULL;
-    struct subscription_definition definition;
-    if (!durable) {
-        return false;
-    }
-    subscription_fold_definition(durable->fold, &definition);
-    return !definition.is_numbered;
+    struct subscription_definition room;
+    return durable && !durable_definition(durable, &room)->is_numbered;
 }
 
 static void call_place(struct lease_call *call)

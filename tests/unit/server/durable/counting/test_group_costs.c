@@ -134,12 +134,24 @@ START_TEST(an_overdue_named_holder_leaves_with_its_last_event)
 }
 END_TEST
 
+START_TEST(requests_do_not_decode_the_definition_of_an_open_group)
+{
+    begin_named(false, 2);
+    EXPECT(take_named("a", 1), "1 ");
+    begin_counting();
+    EXPECT(take_named("a", 1), "2 ");
+    ck_assert_uint_eq(ack_digits("12"), 2);
+    ck_assert_uint_eq(calls.subscription_fold_definition, 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *once[] = {
         blocked_workers_cost_nothing_until_they_get_events_or_time_out,
         leases_cost_nothing_until_they_end,
         an_overdue_named_holder_leaves_with_its_last_event,
+        requests_do_not_decode_the_definition_of_an_open_group,
     };
     return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
                             sizeof once / sizeof(const TTest *));
