@@ -4,7 +4,6 @@
 #include "server/durable/holders.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
@@ -92,6 +91,21 @@ static void end_holder(struct recipient *recipient, uint32_t reason, enum wire_e
 
 static const struct recipient_ops HOLDER_OPS = {.say = keep_delivery, .ended = end_holder};
 
+// Each TAKE of a named holder comes here, and snprintf would be a large part of its attachment.
+static void set_client(struct holder *holder, struct bytes client)
+{
+    static const char PREFIX[] = "lease of ";
+    if (client.length == 0) {
+        memcpy(holder->client, "lease", sizeof "lease");
+        return;
+    }
+    size_t room = sizeof holder->client - sizeof PREFIX;
+    size_t length = client.length < room ? client.length : room;
+    memcpy(holder->client, PREFIX, sizeof PREFIX - 1);
+    memcpy(holder->client + sizeof PREFIX - 1, client.data, length);
+    holder->client[sizeof PREFIX - 1 + length] = '\0';
+}
+
 // The holder is passive if `events_max` is 0. Without a job it is restored from a tail.
 static int attach_holder(struct hosting *hosting, const struct lease_job *job, uint64_t number,
                          uint32_t events_max, struct holder **holder_out, struct reason *reason)
@@ -108,11 +122,7 @@ static int attach_holder(struct hosting *hosting, const struct lease_job *job, u
         return reason_set(reason, ERR_MEMORY, TEXT_NO_MEMORY);
     }
     bool is_take = job && job->call->request.kind == REQUEST_TAKE;
-    struct bytes client = is_take ? job->call->request.take.client : bytes_of(NULL, 0);
-    int length =
-        client.length < CONSUMER_CLIENT_BYTES_MAX ? (int)client.length : CONSUMER_CLIENT_BYTES_MAX;
-    (void)snprintf(holder->client, sizeof holder->client, "lease%s%.*s", length > 0 ? " of " : "",
-                   length, length > 0 ? (const char *)client.data : "");
+    set_client(holder, is_take ? job->call->request.take.client : bytes_of(NULL, 0));
     holder->recipient = (struct recipient){
         .ops = &HOLDER_OPS,
         .client = bytes_of_text(holder->client),
