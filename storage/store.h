@@ -331,7 +331,7 @@ enum read_kind {
     READ_CHUNK,      // the one chunk of position.actor that begins at position.counter, or the
                      // empty range around that counter; removed events are left out
     READ_ERASED_COPIES, // CANONICAL over parked events; `names` gets the ids (done_range_next) of
-                        // those whose original was erased
+                        // those whose original was erased, and `originals` gets more names
     READ_TALLY,         // `names` gets a struct tally for each chunk with matching events above
                         // `lower` and inside `upper`; `vector` is the `lower` of the next step
     READ_COUNTS, // `vector` gets 1 + the number of users' events of each strand in `upper` that has
@@ -346,6 +346,16 @@ enum read_kind {
                         // `gone_serial` that was given up and not repeated; `names` may stay
                         // empty. Submit it until it is done
 };
+
+// The namespaces of the originals of parked and retry copies, as a Bloom filter. Zeros are empty.
+struct original_names {
+    uint8_t bits[32 * KIB];
+};
+
+// Returns false if no erasure with a serial above `serial` takes an event of these namespaces. Does
+// not read the disk, so it may return true needlessly.
+bool store_port_may_have_erased(struct store_port *port, const struct original_names *names,
+                                uint64_t serial);
 
 // The matching events of one chunk. Tallies come in the order of their chunks' first ids, and are
 // not aligned. With `tells_events` each event has its own tally, and its name follows it.
@@ -453,6 +463,7 @@ struct read {
     // With tells_gone: so often the read still fills `awaited` in place of a report that it cannot
     // add to `accounted` yet.
     uint8_t notice_waits;
+    struct original_names *originals; // ERASED_COPIES: the submitter's
 
     // results
     int result;           // 0, STORE_NOT_FOUND (EVENT, NEIGHBOR); ERR_*; ERR_CORRUPT names the

@@ -1,6 +1,7 @@
 // Erases the parked and retry copies of erased events. Every node searches its own log: all parked
-// events after an erasure and after a start, and otherwise only the new ones. So a copy is found
-// even if a member parked it before the erasure reached that member.
+// events after a start and after an erasure in the namespace of one of their originals, and
+// otherwise only the new ones. So a copy is found even if a member parked it before the erasure
+// reached that member.
 
 #include "proto/base/planted.h"
 #include "proto/model/subscription_event.h"
@@ -98,18 +99,24 @@ static void begin_search(struct retention *retention)
     struct read *read = &parked->reading.read;
     const struct filter_entry entries[] = {{.text = bytes_of_text(PARKED_PATTERN)},
                                            {.text = bytes_of_text(RETRY_PATTERN)}};
-    if (parked->has_new_erasure) {
+    struct store_port *port = retention->service->port;
+    if (store_port_may_have_erased(port, &parked->originals, parked->checked_serial)) {
         version_vector_clear(&parked->checked);
-        parked->searching_serial = store_port_gone_serial(retention->service->port);
+        memset(&parked->originals, 0, sizeof parked->originals);
+    }
+    parked->checked_serial = store_port_gone_serial(port);
+    if (parked->has_new_erasure) {
+        parked->searching_serial = parked->checked_serial;
     }
     parked->has_new_erasure = false;
     parked->due = INSTANT_NEVER;
     parked->is_running = true;
     read_init(read, READ_ERASED_COPIES);
     read->slices_only = true;
+    read->originals = &parked->originals;
     if (filter_new(entries, sizeof entries / sizeof *entries, &read->filter, &read->reason) ||
         version_vector_copy(&read->lower, &parked->checked) ||
-        version_vector_copy(&read->upper, store_port_vector(retention->service->port))) {
+        version_vector_copy(&read->upper, store_port_vector(port))) {
         end_search(retention, ERR_MEMORY);
     } else {
         retention_read_step(retention, &parked->reading);

@@ -25,12 +25,14 @@ enum {
 struct parked_copies {
     struct retention_read reading;
     struct event_writer writer;
-    struct version_vector checked; // parked events up to here are no copies of erased events
-    struct instant due;            // of the next search; INSTANT_NEVER if none is needed
+    struct version_vector checked;   // parked events up to here are no copies of erased events
+    uint64_t checked_serial;         // that holds for the erasures up to this serial
+    struct original_names originals; // of the copies in `checked`
+    struct instant due;              // of the next search; INSTANT_NEVER if none is needed
     struct timer timer;
-    bool has_new_erasure; // the next search begins at the start of the log
+    bool has_new_erasure; // the next search raises `searching_serial`
     bool is_running;
-    uint64_t searching_serial; // of the store, when the last search from the start began
+    uint64_t searching_serial; // of the store, when the last search after an erasure began
     uint64_t searched_serial;  // the erasures up to it have no parked copies left
     int error;                 // of the last search
 };

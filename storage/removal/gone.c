@@ -320,12 +320,23 @@ static void note_name(struct gone *gone, const struct pending_removal *pending)
     }
 }
 
+static void note_erasure(struct gone *gone, const struct pending_removal *pending)
+{
+    if (pending->removal.is_erasure) {
+        gone->erasures[gone->erasures_count++ % GONE_ERASURES_MAX] = (struct erased_name){
+            .serial = pending->serial,
+            .hash = pending->glob ? 0 : gone_hash_name(gone, pending->removal.names.text),
+        };
+    }
+}
+
 void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *state)
 {
     pthread_rwlock_wrlock(&gone->lock);
     LIST_FOR_EACH(removals, link)
     {
         note_name(gone, pending_of(link));
+        note_erasure(gone, pending_of(link));
         if (pending_of(link)->removal.is_behind_seals) {
             gone->behind_seals_serial = pending_of(link)->serial;
         }

@@ -67,6 +67,7 @@ uint32_t lost_range_digest(struct done_range range);
 enum {
     GONE_RECENT_MAX = 4096,
     GONE_NAMES_MAX = 1024,
+    GONE_ERASURES_MAX = 256,
     GONE_LINGERING_MAX = 512,
     GONE_MARKS_MAX = 64,
 };
@@ -77,6 +78,12 @@ struct removed_name {
     uint64_t hash; // of an exact name; 0 for a pattern
     uint8_t prefix_length;
     uint8_t prefix[31]; // of a pattern
+};
+
+// The same for a recent erasure, which other removals do not push out.
+struct erased_name {
+    uint64_t serial;
+    uint64_t hash; // of an exact name; 0 for a pattern
 };
 
 // A part of the state, as it was at an earlier serial (gone_marks.c).
@@ -122,8 +129,10 @@ struct gone {
     // The serial of a loss or of holes has a zero id.
     struct event_id *recent;
     uint64_t recent_after;
-    struct version_vector older_ids;           // includes the removals up to `recent_after`
-    struct removed_name names[GONE_NAMES_MAX]; // each at its serial's remainder
+    struct version_vector older_ids;                // includes the removals up to `recent_after`
+    struct removed_name names[GONE_NAMES_MAX];      // each at its serial's remainder
+    struct erased_name erasures[GONE_ERASURES_MAX]; // a ring
+    uint64_t erasures_count;                        // that this run has put into the ring
     // Small trims that are settled, each at its serial's remainder, or NULL. A reader that is a
     // little behind the sweep finds them here, and need not search the disk.
     struct pending_removal *lingering[GONE_LINGERING_MAX];
