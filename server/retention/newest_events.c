@@ -257,14 +257,26 @@ static void drop_removed(struct newest_events *table, struct newest_entry *entry
     }
 }
 
+static void drop_removed_of(struct newest_events *table, struct bytes name,
+                            const struct removal *removal)
+{
+    struct newest_entry *entry = table->count > 0 ? *find_slot(table, name) : NULL;
+    if (entry) {
+        drop_removed(table, entry, removal);
+    }
+}
+
 void newest_events_note_removal(struct newest_events *table, const struct removal *removal,
                                 const struct glob *glob)
 {
     if (!glob) {
-        struct newest_entry *entry =
-            table->count > 0 ? *find_slot(table, removal->names.text) : NULL;
-        if (entry) {
-            drop_removed(table, entry, removal);
+        drop_removed_of(table, removal->names.text, removal);
+        return;
+    }
+    if (removal_has_list(removal) && details_have_flag(removal->details, DETAILS_COMPLETE)) {
+        struct detail detail;
+        for (struct bytes rest = details_entries(removal->details); details_next(&rest, &detail);) {
+            drop_removed_of(table, detail.name, removal);
         }
         return;
     }
