@@ -26,6 +26,7 @@ struct unparking {
     enum unpark_stage stage;
     struct buffer ids;             // sorted, distinct keys; empty means all events
     bool is_found[PARKED_IDS_MAX]; // for each of `ids`
+    size_t copies_found;           // those of `ids` that name a parked copy and not its original
     struct filter *wanted;         // the subscription's names and attributes; NULL for a discard
     struct position replayed;      // these events are only retried by id
     struct copies_namespace parked_room;
@@ -222,6 +223,7 @@ static int take_event(struct unparking *unparking, struct event_id id, const str
     if (!is_all && !names_copy && !names_original) {
         return 0;
     }
+    unparking->copies_found += names_copy && !has_looked_up;
     if (unparking->wanted && is_all && position_is_done(&unparking->replayed, id)) {
         unparking->replayed_count++;
         return 0;
@@ -265,15 +267,22 @@ static bool may_write(struct unparking *unparking)
     return !error;
 }
 
+// An original may be parked more than once, so only the ids of copies can end the reading early.
+static bool has_read_enough(const struct unparking *unparking)
+{
+    size_t count = unparking->ids.length / EVENT_ID_KEY_LENGTH;
+    return unparking->reading.read.done || (count > 0 && unparking->copies_found == count);
+}
+
 static void end_step(struct unparking *unparking)
 {
     struct retention *retention = unparking->retention;
     struct service *service = retention->service;
-    if (!unparking->reading.read.done && retention->is_over) {
+    if (!has_read_enough(unparking) && retention->is_over) {
         fail_request(unparking, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
         return;
     }
-    if (!unparking->reading.read.done) {
+    if (!has_read_enough(unparking)) {
         retention_read_step(retention, &unparking->reading);
         return;
     }
@@ -381,6 +390,15 @@ static void step_read(struct retention_read *reading)
     }
 }
 
+// A copy has a higher counter than its original, so no event before the lowest id is wanted.
+static int skip_to_ids(struct unparking *unparking)
+{
+    struct read *read = &unparking->reading.read;
+    uint64_t lowest =
+        unparking->ids.length > 0 ? event_id_decode_key(unparking->ids.data).counter : 0;
+    return lowest > 0 ? version_vector_merge_up_to(&read->lower, &read->upper, lowest - 1) : 0;
+}
+
 // Events that are parked later, such as those that fail again, are left for the next request.
 static void begin_reading(struct unparking *unparking)
 {
@@ -389,7 +407,8 @@ static void begin_reading(struct unparking *unparking)
     read->slices_only = true;
     read->bytes_max = STEP_BYTES;
     if (filter_new(&unparking->removal.names, 1, &read->filter, &read->reason) ||
-        version_vector_copy(&read->upper, store_port_served(retention->service->port))) {
+        version_vector_copy(&read->upper, store_port_served(retention->service->port)) ||
+        skip_to_ids(unparking)) {
         fail_request(unparking, WIRE_BUSY, TEXT_NO_MEMORY);
         return;
     }

@@ -200,6 +200,71 @@ START_TEST(an_erasure_among_very_many_takes_its_copy)
 }
 END_TEST
 
+// --- Discards ------------------------------------------------------------------------------------
+
+static void note_done(void *context, int err, const char *text)
+{
+    ck_assert_int_eq(err, 0);
+}
+
+static void create_subscription(void)
+{
+    struct subscription_definition definition;
+    subscription_definition_init(&definition);
+    groups_change(cluster.nodes[0].service->cluster->groups, SUBSCRIPTION_CREATED,
+                  bytes_of_text("jobs"), &definition,
+                  &(struct request_start){.kind = START_BEGINNING}, note_done, NULL);
+    cluster_settle(&cluster);
+}
+
+// Returns the number of discarded events. The two ids may be the same.
+static uint64_t discard_ids(struct event_id first, struct event_id second)
+{
+    uint8_t keys[2 * EVENT_ID_KEY_LENGTH];
+    event_id_encode_key(first, keys);
+    event_id_encode_key(second, keys + EVENT_ID_KEY_LENGTH);
+    const struct request request = {
+        .kind = REQUEST_PARKED,
+        .parked = {.which = PARKED_DISCARD,
+                   .name = bytes_of_text("jobs"),
+                   .ids = bytes_of(keys, sizeof keys)},
+    };
+    struct retention_answer answer = ask(0, request);
+    ck_assert_uint_eq(answer.error, 0);
+    return answer.count.events;
+}
+
+START_TEST(a_discard_of_one_copy_reads_few_others)
+{
+    open_counting();
+    create_subscription();
+    (void)park_jobs(MANY);
+    struct event_id first = remains_of(0, PARKED_JOBS).oldest;
+    ck_assert_uint_eq(discard_ids(first, first), 1);
+    (void)take_reads();
+    ck_assert_uint_eq(discard_ids(id_after(first, MANY / 2), id_after(first, MANY / 2)), 1);
+    ck_assert_uint_lt(take_reads(), MANY / 4);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_discard_finds_all_copies_that_it_names)
+{
+    keeper_cluster_open(1);
+    create_subscription();
+    struct event_id job = park_jobs(3 * FEW);
+    struct remains copies = remains_of(0, PARKED_JOBS);
+    (void)park_copy(0, PARKED_JOBS, "/jobs", id_after(job, 1));
+    ck_assert_uint_eq(discard_ids(id_after(job, 1), copies.oldest), 3);
+    ck_assert_uint_eq(discard_ids(copies.newest, id_after(copies.oldest, 2)), 2);
+    ck_assert_uint_eq(discard_ids((struct event_id){0}, id_after(copies.oldest, 3)), 1);
+    const struct event_id beyond = {.counter = UINT64_MAX, .actor = UINT16_MAX};
+    ck_assert_uint_eq(discard_ids(beyond, beyond), 0);
+    ck_assert_uint_eq(count_of(0, PARKED_JOBS), 3 * (uint64_t)FEW - 5);
+    keeper_cluster_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("parked");
@@ -207,5 +272,7 @@ int main(void)
     suite_add(suite, copies_share_the_reading_of_earlier_erasures);
     suite_add(suite, an_erasure_takes_copies_that_were_checked_before);
     suite_add(suite, an_erasure_among_very_many_takes_its_copy);
+    suite_add(suite, a_discard_of_one_copy_reads_few_others);
+    suite_add(suite, a_discard_finds_all_copies_that_it_names);
     return check_main(suite);
 }
