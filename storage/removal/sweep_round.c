@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
+#include "proto/model/subscription_event.h"
 #include "storage/removal/gone_records.h"
 #include "storage/removal/sweep_state.h"
 #include "storage/removal/ttl_list.h"
@@ -324,12 +325,18 @@ static int want_members(struct store *store, struct pending_removal *const *memb
 }
 
 // An erasure of single ids supersedes nothing but its own repetition, and has few chunks to sweep.
-// A name may have very many of them, so it does not look at the others.
-static bool is_erasure_of_ids(const struct removal *removal)
+// A name may have very many of them, so it does not look at the others. The same holds for parked
+// and retry copies that are discarded or finished out of order.
+static bool is_removal_of_ids(const struct removal *removal)
 {
     const struct position *position = &removal->position;
-    if (!removal->is_erasure || removal->is_behind_seals || position->vector.count > 0) {
+    if (removal->is_behind_seals || position->vector.count > 0) {
         return false;
+    }
+    if (!removal->is_erasure) {
+        struct bytes name = removal->names.text;
+        return removal->names.is_exact && removal->due_ms == 0 && position->ranges_count > 0 &&
+               (namespace_is_parked(name) || namespace_is_retry(name));
     }
     return !removal->names.is_exact ||
            (position->ranges_count == 1 && position->ranges[0].first == position->ranges[0].last);
@@ -367,10 +374,10 @@ static int prepare_members(struct store *store)
     for (unsigned i = 0; err == 0 && i < MEMBERS_PER_STEP && round->prepared < round->count; i++) {
         struct pending_removal *const *members = round->members + round->prepared;
         struct preparation preparation = {store->gone, members, 1};
-        bool has_only_ids = is_erasure_of_ids(&members[0]->removal);
+        bool has_only_ids = is_removal_of_ids(&members[0]->removal);
         while (round->prepared + preparation.count < round->count &&
                names_compare(members[0], members[preparation.count]) == 0) {
-            has_only_ids &= is_erasure_of_ids(&members[preparation.count++]->removal);
+            has_only_ids &= is_removal_of_ids(&members[preparation.count++]->removal);
         }
         if (!has_only_ids) {
             err = visit_settled(&reader, store->log, &members[0]->removal.names, prepare_name,
@@ -564,7 +571,7 @@ static int drop_all_superseded(struct store *store, struct sweep_settling *settl
 {
     const struct removal *removal = &settling->pending->removal;
     struct record_reader *reader = &settling->reader;
-    if (removal_has_list(removal) || is_erasure_of_ids(removal)) {
+    if (removal_has_list(removal) || is_removal_of_ids(removal)) {
         return 0;
     }
     int result = visit_settled(reader, store->log, &removal->names, drop_superseded, settling);

@@ -265,6 +265,24 @@ START_TEST(a_discard_finds_all_copies_that_it_names)
 }
 END_TEST
 
+START_TEST(the_sweep_of_a_discard_reads_no_earlier_discards)
+{
+    open_counting();
+    create_subscription();
+    (void)park_jobs(6 * FEW);
+    struct event_id first = remains_of(0, PARKED_JOBS).oldest;
+    uint64_t reads[2] = {0};
+    for (uint64_t i = 0; i < 4 * (uint64_t)FEW; i++) {
+        reads_count = 0;
+        ck_assert_uint_eq(discard_ids(id_after(first, i), id_after(first, i)), 1);
+        reads[i >= 2 * (uint64_t)FEW] += take_reads();
+    }
+    ck_assert_uint_lt(reads[1], reads[0] + reads[0] / 4);
+    ck_assert_uint_eq(count_of(0, PARKED_JOBS), 2 * (uint64_t)FEW);
+    keeper_cluster_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("parked");
@@ -274,5 +292,6 @@ int main(void)
     suite_add(suite, an_erasure_among_very_many_takes_its_copy);
     suite_add(suite, a_discard_of_one_copy_reads_few_others);
     suite_add(suite, a_discard_finds_all_copies_that_it_names);
+    suite_add(suite, the_sweep_of_a_discard_reads_no_earlier_discards);
     return check_main(suite);
 }
