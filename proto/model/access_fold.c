@@ -3,6 +3,7 @@
 
 #include "proto/model/access_fold.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
@@ -10,7 +11,7 @@
 
 void access_fold_deinit(struct access_fold *fold)
 {
-    for (uint32_t i = 0; i < fold->count; i++) {
+    for (uint32_t i = 0; i < fold->count + fold->gathered; i++) {
         buffer_deinit(&fold->entries[i].data);
     }
     free(fold->entries);
@@ -40,53 +41,106 @@ static struct access_entry *find(const struct access_fold *fold, const struct uu
     return is_there ? &fold->entries[place] : NULL;
 }
 
-// NULL: no memory.
-static struct access_entry *find_or_add(struct access_fold *fold, const struct uuid *id)
+static int grow_entries(struct access_fold *fold)
 {
-    struct access_entry *entry = find(fold, id);
-    if (entry) {
-        return entry;
+    uint32_t capacity = fold->capacity > 0 ? 2 * fold->capacity : 4;
+    struct access_entry *entries = realloc(fold->entries, capacity * sizeof *entries);
+    if (!entries) {
+        return ERR_MEMORY;
     }
-    if (fold->count == fold->capacity) {
-        uint32_t capacity = fold->capacity > 0 ? 2 * fold->capacity : 4;
-        struct access_entry *entries = realloc(fold->entries, capacity * sizeof *entries);
-        if (!entries) {
-            return NULL;
-        }
-        fold->entries = entries;
-        fold->capacity = capacity;
+    fold->entries = entries;
+    fold->capacity = capacity;
+    return 0;
+}
+
+static int entry_init(struct access_entry *entry, const struct access_event *event)
+{
+    *entry = (struct access_entry){
+        .id = event->about,
+        .latest = event->id,
+        .is_over = event->kind == ACCESS_ENDED,
+        .kind = event->kind,
+        .expires_ms = event->expires_ms,
+        .name_hash = hash64(event->name),
+    };
+    int err = entry->is_over ? 0 : access_event_encode(event, &entry->data);
+    if (err) {
+        buffer_deinit(&entry->data);
     }
-    entry = fold->entries + place_of(fold, id);
-    size_t behind = (size_t)(fold->entries + fold->count - entry);
-    memmove(entry + 1, entry, behind * sizeof *entry);
-    *entry = (struct access_entry){.id = *id};
-    fold->count++;
-    return entry;
+    return err;
+}
+
+// Takes another entry with the same id, and keeps the one that counts.
+static void entry_take(struct access_entry *entry, struct access_entry other)
+{
+    bool is_final = entry->is_over != other.is_over && !IS_PLANTED(PLANTED_REMOVAL_LOSES);
+    if (is_final ? entry->is_over : event_id_compare(other.latest, entry->latest) <= 0) {
+        buffer_deinit(&other.data);
+        return;
+    }
+    buffer_deinit(&entry->data);
+    *entry = other;
 }
 
 int access_fold_add(struct access_fold *fold, const struct access_event *event)
 {
-    bool ends = event->kind == ACCESS_ENDED;
-    struct buffer data = {0};
-    int err = ends ? 0 : access_event_encode(event, &data);
-    struct access_entry *entry = err ? NULL : find_or_add(fold, &event->about);
-    if (!entry) {
-        buffer_deinit(&data);
+    assert(fold->gathered == 0);
+    struct access_entry entry;
+    struct access_entry *known = find(fold, &event->about);
+    if ((!known && fold->count == fold->capacity && grow_entries(fold)) ||
+        entry_init(&entry, event)) {
         return ERR_MEMORY;
     }
-    bool is_final = entry->is_over != ends && !IS_PLANTED(PLANTED_REMOVAL_LOSES);
-    if (is_final ? entry->is_over : event_id_compare(event->id, entry->latest) <= 0) {
-        buffer_deinit(&data);
+    if (known) {
+        entry_take(known, entry);
         return 0;
     }
-    buffer_deinit(&entry->data);
-    entry->data = data;
-    entry->latest = event->id;
-    entry->is_over = ends;
-    entry->kind = event->kind;
-    entry->expires_ms = event->expires_ms;
-    entry->name_hash = hash64(event->name);
+    uint32_t place = place_of(fold, &entry.id);
+    memmove(fold->entries + place + 1, fold->entries + place, (fold->count - place) * sizeof entry);
+    fold->entries[place] = entry;
+    fold->count++;
     return 0;
+}
+
+// It sorts before it grows, so that the memory depends on the tokens and not on their changes.
+int access_fold_gather(struct access_fold *fold, const struct access_event *event)
+{
+    if (fold->count + fold->gathered == fold->capacity) {
+        access_fold_sort(fold);
+        if (fold->count >= fold->capacity / 2 && grow_entries(fold)) {
+            return ERR_MEMORY;
+        }
+    }
+    if (entry_init(&fold->entries[fold->count + fold->gathered], event)) {
+        return ERR_MEMORY;
+    }
+    fold->gathered++;
+    return 0;
+}
+
+static int compare_entries(const void *a, const void *b)
+{
+    return uuid_compare(&((const struct access_entry *)a)->id,
+                        &((const struct access_entry *)b)->id);
+}
+
+void access_fold_sort(struct access_fold *fold)
+{
+    if (fold->gathered == 0) {
+        return;
+    }
+    struct access_entry *entries = fold->entries;
+    uint32_t total = fold->count + fold->gathered;
+    qsort(entries, total, sizeof *entries, compare_entries);
+    fold->count = 1;
+    fold->gathered = 0;
+    for (uint32_t i = 1; i < total; i++) {
+        if (uuid_equal(&entries[i].id, &entries[fold->count - 1].id)) {
+            entry_take(&entries[fold->count - 1], entries[i]);
+        } else {
+            entries[fold->count++] = entries[i];
+        }
+    }
 }
 
 bool access_fold_knows(const struct access_fold *fold, const struct uuid *id)

@@ -8,6 +8,7 @@
 struct access_fold {
     struct access_entry *entries; // sorted by id
     uint32_t count;
+    uint32_t gathered; // entries after these, which do not count before access_fold_sort
     uint32_t capacity;
 };
 
@@ -28,6 +29,11 @@ void access_fold_deinit(struct access_fold *fold);
 // Takes one event that was decoded, copied; one that was taken before changes nothing. ERR_MEMORY
 // leaves it as it was.
 int access_fold_add(struct access_fold *fold, const struct access_event *event) MUST_CHECK;
+
+// The same for many events: access_fold_add moves half of the entries for each new token. An event
+// may have no effect until access_fold_sort is called, and access_fold_add must wait for that call.
+int access_fold_gather(struct access_fold *fold, const struct access_event *event) MUST_CHECK;
+void access_fold_sort(struct access_fold *fold);
 
 // Whether an event about this token or ON has come; true of zeros.
 bool access_fold_knows(const struct access_fold *fold, const struct uuid *id);

@@ -70,7 +70,14 @@ int cluster_access_take_event(void *context, struct bytes space, struct event_id
     event.id = id;
     access->events_taken++;
     access->is_stale = true;
-    return access_fold_add(&access->fold, &event);
+    return access->is_starting ? access_fold_gather(&access->fold, &event)
+                               : access_fold_add(&access->fold, &event);
+}
+
+static void end_start(struct cluster_access *access)
+{
+    access_fold_sort(&access->fold);
+    access->is_starting = false;
 }
 
 static void set_heard(struct cluster_access *access, const struct uuid *on)
@@ -178,6 +185,7 @@ static void look(struct cluster_access *access)
     bool is_missing = false;
     struct access_event event;
     uint32_t next = 0;
+    end_start(access);
     while (access_fold_next(&access->fold, ACCESS_SWITCHED_ON, &next, &event)) {
         on = event.about;
         is_missing |= !is_held(access, event.cursor);
@@ -208,6 +216,7 @@ void cluster_access_joined(struct cluster_access *access)
 
 void cluster_access_turn(struct cluster *cluster)
 {
+    end_start(&cluster->access);
     if (cluster->access.is_stale || cluster->access.is_closed) {
         look(&cluster->access);
     }
@@ -265,6 +274,7 @@ void cluster_access_init(struct cluster_access *access, struct service *service,
         .cluster = cluster,
         .heard = heard,
         .is_heard_saved = true,
+        .is_starting = true,
         .is_stale = !uuid_is_zero(&heard),
         .timer.expired = timer_expired,
     };

@@ -25,6 +25,7 @@ struct cluster_access {
     uint64_t events_taken; // into the fold, since the start
     struct uuid heard;     // an ON that holds, else one that has not come yet; zeros: neither
     bool is_heard_saved;   // as the file `access-on` in the data directory
+    bool is_starting;      // it reads the stored events, and the fold only gathers them
     bool is_on;
     bool is_closed;
     bool is_restored; // it only reads a restored directory, which has no cluster but lacks nothing

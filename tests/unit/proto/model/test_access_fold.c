@@ -128,6 +128,22 @@ static void assert_fold_is_right(const struct world *world, const struct access_
     ck_assert_uint_eq(expected, 0);
 }
 
+// Gathers each event twice, in two orders, on top of an event that was added.
+static void assert_gathering_is_right(const struct world *world)
+{
+    struct access_fold fold = {0};
+    ck_assert_int_eq(access_fold_add(&fold, &world->events[world->count / 2]), 0);
+    for (uint32_t i = 0; i < world->count; i++) {
+        ck_assert_int_eq(access_fold_gather(&fold, &world->events[world->count - 1 - i]), 0);
+        ck_assert_int_eq(access_fold_gather(&fold, &world->events[i]), 0);
+    }
+    access_fold_sort(&fold);
+    assert_fold_is_right(world, &fold);
+    assert_equal(&world->folds[0], &fold);
+    ck_assert_uint_le(fold.capacity, 4 * (uint64_t)fold.count);
+    access_fold_deinit(&fold);
+}
+
 START_TEST(all_nodes_come_to_the_same_table)
 {
     struct random random;
@@ -147,6 +163,7 @@ START_TEST(all_nodes_come_to_the_same_table)
             assert_fold_is_right(&world, &world.folds[node]);
             assert_equal(&world.folds[0], &world.folds[node]);
         }
+        assert_gathering_is_right(&world);
         for (uint32_t node = 0; node < NODES; node++) {
             access_fold_deinit(&world.folds[node]);
         }
