@@ -145,28 +145,37 @@ static struct access_token *share_token(const struct access *before,
     return NULL;
 }
 
+static bool is_valid_token(const struct access_entry *entry, uint64_t now_ms)
+{
+    return entry->kind == ACCESS_GRANTED && (entry->expires_ms == 0 || entry->expires_ms > now_ms);
+}
+
 // Of all tokens that are valid then. Lowers *until_ms to when one expires. NULL: no memory.
 static struct access *access_new(const struct access_fold *fold, const struct access *before,
                                  uint64_t now_ms, uint64_t *until_ms)
 {
+    size_t count = 0;
+    for (uint32_t i = 0; i < fold->count; i++) {
+        count += is_valid_token(&fold->entries[i], now_ms);
+    }
     size_t slots_count = 1;
-    while (slots_count < 2 * (size_t)fold->count) {
+    while (slots_count < 2 * count) {
         slots_count *= 2;
     }
     struct access *access =
-        calloc(1, sizeof *access + (fold->count + 2 * slots_count) * sizeof(struct access_token *));
+        calloc(1, sizeof *access + (count + 2 * slots_count) * sizeof(struct access_token *));
     if (!access) {
         return NULL;
     }
     atomic_init(&access->references, 1);
     access->slots_count = slots_count;
-    access->by_hash = access->tokens + fold->count;
+    access->by_hash = access->tokens + count;
     access->by_key = access->by_hash + slots_count;
     size_t next = 0;
     for (uint32_t i = 0; i < fold->count; i++) {
         const struct access_entry *entry = &fold->entries[i];
         uint64_t expires_ms = entry->expires_ms != 0 ? entry->expires_ms : UINT64_MAX;
-        if (entry->kind != ACCESS_GRANTED || expires_ms <= now_ms) {
+        if (!is_valid_token(entry, now_ms)) {
             continue;
         }
         *until_ms = expires_ms < *until_ms ? expires_ms : *until_ms;
