@@ -8,7 +8,6 @@
 #include "proto/model/spare_record.h"
 #include "proto/model/subscription_event.h"
 #include "proto/model/thin_chunk.h"
-#include "storage/removal/due_list.h"
 #include "storage/row_lookup.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
@@ -610,53 +609,6 @@ START_TEST(a_requested_erasure_reports_failures_and_waits_for_iterators)
 }
 END_TEST
 
-static const struct disk_ops *memory_ops;
-static unsigned due_tables_compacted;
-
-static int count_due_tables(struct disk *disk, struct disk_compaction *compaction, unsigned family,
-                            struct bytes first, struct bytes last, struct buffer *end_out,
-                            struct reason *reason)
-{
-    const size_t length = strlen(META_DUE);
-    due_tables_compacted +=
-        family == LOG_META && first.length > length && memcmp(first.data, META_DUE, length) == 0;
-    return memory_ops->compact(disk, compaction, family, first, last, end_out, reason);
-}
-
-static void list_chunks_for_later(unsigned count)
-{
-    struct disk_batch *batch = disk_batch_new(fixture.log);
-    ck_assert_ptr_nonnull(batch);
-    for (unsigned i = 1; i <= count; i++) {
-        const struct due_entry entry = {UINT64_MAX / 2, {.counter = i, .actor = 1}};
-        due_list_put(batch, DUE_TTL, entry);
-    }
-    ck_assert_int_eq(disk_write_synced(fixture.log, batch), 0);
-    disk_batch_free(batch);
-}
-
-START_TEST(a_small_erasure_does_not_rewrite_the_lists_of_due_chunks)
-{
-    struct reason reason;
-    setup(1);
-    produce_with_secrets(20);
-    list_chunks_for_later(1000);
-    memory_ops = fixture.log->ops;
-    struct disk_ops counting_ops = *memory_ops;
-    counting_ops.compact = count_due_tables;
-    fixture.log->ops = &counting_ops;
-    erase_secrets();
-    sweep_all();
-    sweep_ms += MINUTE_MS;
-    store_request_erasure(fixture.store, 1);
-    sweep_all();
-    ck_assert_int_eq(store_erasure_result(fixture.store, 1, &reason), 0);
-    ck_assert(!medium_has_secret());
-    ck_assert_uint_eq(due_tables_compacted, 0);
-    teardown();
-}
-END_TEST
-
 static void open_rocksdb(const char *path)
 {
     struct reason reason;
@@ -835,7 +787,6 @@ static Suite *suite(void)
     suite_add(suite, later_removals_do_not_restart_an_erasure_that_waits_for_an_iterator);
     suite_add(suite, erases_the_chunks_that_a_start_has_cut_off);
     suite_add(suite, a_requested_erasure_reports_failures_and_waits_for_iterators);
-    suite_add(suite, a_small_erasure_does_not_rewrite_the_lists_of_due_chunks);
     suite_add(suite, no_file_of_rocksdb_has_the_bytes_after_an_erasure);
     suite_add(suite, rocksdb_returns_the_space_only_when_that_pays);
     suite_add(suite, a_compaction_soon_after_another_waits_for_more_garbage);

@@ -3,6 +3,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/model/gone_notice.h"
+#include "storage/removal/due_list.h"
 #include "storage/removal/expired.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
@@ -328,6 +329,43 @@ START_TEST(a_start_after_a_lost_write_ahead_log_lists_the_chunks_again)
 }
 END_TEST
 
+static const struct disk_ops *memory_ops;
+static unsigned list_tables_compacted;
+
+static int count_list_tables(struct disk *disk, struct disk_compaction *compaction, unsigned family,
+                             struct bytes first, struct bytes last, struct buffer *end_out,
+                             struct reason *reason)
+{
+    const size_t length = strlen(META_DUE);
+    list_tables_compacted +=
+        family == LOG_META && first.length > length && memcmp(first.data, META_DUE, length) == 0;
+    return memory_ops->compact(disk, compaction, family, first, last, end_out, reason);
+}
+
+START_TEST(a_small_erasure_does_not_rewrite_the_list)
+{
+    setup(1);
+    for (unsigned i = 0; i < 1000; i++) {
+        struct buffer events = {0};
+        add_event(&events, i == 0 ? "/secret" : "/sessions", 1000);
+        (void)submit(APPEND_PRODUCE, &events, 1);
+    }
+    memory_ops = fixture.log->ops;
+    struct disk_ops counting_ops = *memory_ops;
+    counting_ops.compact = count_list_tables;
+    fixture.log->ops = &counting_ops;
+    fixture_remove_held(&fixture, "/secret");
+    sweep_all();
+    sweep_ms += 60000; // the sweep is at rest
+    uint64_t ticket = store_request_erasure(fixture.store, 1);
+    sweep_all();
+    struct reason reason;
+    ck_assert_int_eq(store_erasure_result(fixture.store, ticket, &reason), 0);
+    ck_assert_uint_eq(list_tables_compacted, 0);
+    teardown();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("ttl_list");
@@ -339,5 +377,6 @@ int main(void)
     suite_add(suite, a_summary_replaces_old_lists_and_spares_a_reader_that_has_seen_them);
     suite_add(suite, a_list_that_is_too_long_gives_way_to_a_position);
     suite_add(suite, a_start_after_a_lost_write_ahead_log_lists_the_chunks_again);
+    suite_add(suite, a_small_erasure_does_not_rewrite_the_list);
     return check_main(suite);
 }
