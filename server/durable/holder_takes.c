@@ -266,6 +266,20 @@ static bool is_batch_complete(const struct holder *holder)
             has_seen_everything(job));
 }
 
+// The departure of an empty holder matters only for suspects and for silent attached consumers.
+// Without those it needs no further turn: this turn still gives its place to a waiting job.
+static void release_empty(struct holder *holder)
+{
+    struct hosting *hosting = holder->hosting;
+    bool needs_turn = !holder->is_collector || !list_is_empty(&hosting->ready_link) ||
+                      hosting->recipients_count > hosting->holders_count ||
+                      group_counts(hosting->group).again > 0;
+    holder_release(holder);
+    if (!needs_turn) {
+        list_remove(&hosting->ready_link);
+    }
+}
+
 // Returns when the holder must be looked at again.
 static struct instant holder_turn(struct holder *holder)
 {
@@ -298,7 +312,7 @@ static struct instant holder_turn(struct holder *holder)
         !instant_reached(until, holder->groups->service->now)) {
         return until;
     }
-    holder_release(holder);
+    release_empty(holder);
     return INSTANT_NEVER;
 }
 

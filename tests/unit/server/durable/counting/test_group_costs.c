@@ -145,6 +145,16 @@ START_TEST(requests_do_not_decode_the_definition_of_an_open_group)
 }
 END_TEST
 
+START_TEST(a_named_take_of_a_waiting_event_needs_one_turn)
+{
+    begin_named(false, 3);
+    EXPECT(take_named("a", 1), "1 ");
+    begin_counting();
+    EXPECT(take_named("a", 1), "2 ");
+    ck_assert_uint_eq(calls.host_turn, 1);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *once[] = {
@@ -152,6 +162,7 @@ int main(void)
         leases_cost_nothing_until_they_end,
         an_overdue_named_holder_leaves_with_its_last_event,
         requests_do_not_decode_the_definition_of_an_open_group,
+        a_named_take_of_a_waiting_event_needs_one_turn,
     };
     return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
                             sizeof once / sizeof(const TTest *));
