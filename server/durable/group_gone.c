@@ -203,6 +203,9 @@ static void check_open_events(struct hosting *hosting)
     struct position done = {0};
     if (!host_visit_removed(hosting, serial, has_open_event)) {
         hosting->gone_serial = store_port_gone_serial(port);
+        if (hosting->leases_serial >= serial) {
+            hosting->leases_serial = hosting->gone_serial; // leased events are open too
+        }
         return;
     }
     if (group_position(hosting->group, &done)) {

@@ -155,6 +155,18 @@ START_TEST(a_named_take_of_a_waiting_event_needs_one_turn)
 }
 END_TEST
 
+START_TEST(the_removal_of_a_finished_event_is_listed_once)
+{
+    begin_named(false, 3);
+    EXPECT(take_named("a", 3), "1 2 3 ");
+    ck_assert_uint_eq(ack_digits("2"), 1);
+    begin_counting();
+    delete_event(2);
+    EXPECT(LIST(), "1a#1 3a#1 ");
+    ck_assert_uint_eq(calls.store_port_list_removed, 1);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *once[] = {
@@ -163,6 +175,7 @@ int main(void)
         an_overdue_named_holder_leaves_with_its_last_event,
         requests_do_not_decode_the_definition_of_an_open_group,
         a_named_take_of_a_waiting_event_needs_one_turn,
+        the_removal_of_a_finished_event_is_listed_once,
     };
     return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
                             sizeof once / sizeof(const TTest *));
