@@ -114,8 +114,8 @@ static int look_at_next(struct groups *groups, const struct request_subscription
     if (!request->is_by_key) {
         return groups_look(groups, name, request->which == SUBSCRIPTIONS_LIST, row_out);
     }
-    return groups_next_by_key(groups, request->first_key, request->last_key, &name)
-               ? groups_look(groups, name, false, row_out)
+    return groups_next_by_key(groups, request->first_key, request->last_key, name, row_out)
+               ? 0
                : ERR_NOT_FOUND;
 }
 

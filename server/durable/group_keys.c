@@ -62,18 +62,19 @@ void groups_add_by_key(struct groups *groups, struct durable *durable)
 }
 
 bool groups_next_by_key(const struct groups *groups, struct bytes first_key, struct bytes last_key,
-                        struct bytes *name)
+                        struct bytes name, struct group_row *row_out)
 {
     struct key_text text;
-    struct bytes key = name->length > 0 ? decode_key(*name, &text) : first_key;
-    for (uint32_t place = place_after(groups, key, *name); place < groups->durables_count;
-         place++) {
+    struct bytes key = name.length > 0 ? decode_key(name, &text) : first_key;
+    for (uint32_t place = place_after(groups, key, name); place < groups->durables_count; place++) {
         const struct durable *durable = groups->by_key[place];
         if (bytes_compare(decode_key(durable_name(durable), &text), last_key) > 0) {
             return false;
         }
-        if (!event_id_is_none(subscription_fold_generation(durable->fold))) {
-            *name = durable_name(durable);
+        const struct event_id generation = subscription_fold_generation(durable->fold);
+        if (!event_id_is_none(generation)) {
+            *row_out = (struct group_row){.name = durable_name(durable), .generation = generation};
+            subscription_fold_definition(durable->fold, &row_out->definition);
             return true;
         }
     }

@@ -186,10 +186,11 @@ int groups_look_at_parked(struct groups *groups, struct bytes name,
                           struct subscription_definition *definition_out,
                           struct position *replayed) MUST_CHECK;
 
-// Moves *name, which is empty at first, to the next subscription GROUP@KEY whose key is in the
-// range. They come in the order of their keys. Returns false at the end. Valid until the next turn.
+// Finds the next subscription GROUP@KEY after `name`, which is empty at first, whose key is in the
+// range. They come in the order of their keys. The row has only the name, the generation and the
+// definition. Returns false at the end. Views are valid until the next turn.
 bool groups_next_by_key(const struct groups *groups, struct bytes first_key, struct bytes last_key,
-                        struct bytes *name);
+                        struct bytes name, struct group_row *row_out);
 
 // Counts the events that the subscription wants, that the node holds and that are not done. Called
 // once, perhaps at once. `err`: ERR_NOT_FOUND, ERR_MEMORY, ERR_CLOSED (the node stops), or what the

@@ -167,6 +167,28 @@ START_TEST(the_removal_of_a_finished_event_is_listed_once)
 }
 END_TEST
 
+START_TEST(a_list_by_key_decodes_no_position)
+{
+    struct session_item item;
+    struct subscription_row row;
+    begin_named(false, 0);
+    create_named(&fixture, "group@key", &definition);
+    cluster_pass_ms(&fixture, 100);
+    begin_counting();
+    submit(&first, &(struct request){REQUEST_SUBSCRIPTIONS,
+                                     .subscriptions = {.which = SUBSCRIPTIONS_LIST,
+                                                       .is_by_key = true,
+                                                       .first_key = bytes_of_text("key"),
+                                                       .last_key = bytes_of_text("key")}});
+    cluster_settle(&fixture);
+    ck_assert(session_take(first.session, &item) && item.head.kind == REPLY_SUBSCRIPTIONS);
+    ck_assert_int_eq(subscription_row_next(&item.head.subscriptions.rows, &row), 0);
+    ck_assert(bytes_equal(row.name, bytes_of_text("group@key")) && row.definition.is_numbered);
+    ck_assert_uint_eq(item.head.subscriptions.rows.length, 0);
+    ck_assert_uint_eq(calls.subscription_fold_position, 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *once[] = {
@@ -176,6 +198,7 @@ int main(void)
         requests_do_not_decode_the_definition_of_an_open_group,
         a_named_take_of_a_waiting_event_needs_one_turn,
         the_removal_of_a_finished_event_is_listed_once,
+        a_list_by_key_decodes_no_position,
     };
     return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
                             sizeof once / sizeof(const TTest *));
