@@ -195,33 +195,56 @@ static bool has_open_event(struct hosting *hosting, struct done_range range)
            group_find_open(hosting->group, range, &found);
 }
 
-// Workers usually delete events that are done, and a position costs as much as the open events.
-static void check_open_events(struct hosting *hosting)
+// Removals may have taken open events with counters from `first` to `last`, all within `removed`.
+// That is NULL if their ranges are not known. A later removal gets a check of its own, so this
+// check may treat the other events as done.
+static void doubt_open_events(struct hosting *hosting, const struct position *removed,
+                              uint64_t first, uint64_t last)
 {
-    struct store_port *port = hosting->groups->service->port;
     uint64_t serial = hosting->gone_serial;
     struct position done = {0};
-    if (!host_visit_removed(hosting, serial, has_open_event)) {
-        hosting->gone_serial = store_port_gone_serial(port);
-        if (hosting->leases_serial >= serial) {
-            hosting->leases_serial = hosting->gone_serial; // leased events are open too
-        }
-        return;
-    }
-    if (group_position(hosting->group, &done)) {
+    if (removed ? group_position_within(hosting->group, removed, &done)
+                : group_position(hosting->group, &done)) {
         position_clear(&done); // without memory, all events count as open
     }
-    if (store_port_may_be_gone(port, hosting->filter, &done.vector, reader_reach(hosting),
-                               &serial)) {
-        reader_distrust_held(hosting);
+    if (store_port_may_be_gone(hosting->groups->service->port, hosting->filter, &done.vector,
+                               reader_reach(hosting), &serial)) {
+        reader_distrust_held(hosting, first, last);
         if (!check_launch(hosting, &done, hosting->gone_serial, false)) {
             tell_maybe_gone(hosting, reader_reach(hosting));
         }
         recheck_note_removals(hosting, hosting->gone_serial);
     }
+    position_deinit(&done);
+}
+
+// Workers usually delete events that are done, and a whole position costs as much as the open
+// events.
+static void check_open_events(struct hosting *hosting)
+{
+    struct store_port *port = hosting->groups->service->port;
+    struct position removed = {0};
+    uint64_t first = UINT64_MAX;
+    uint64_t last = 0;
+    bool is_listed = store_port_list_removed(port, hosting->filter, reader_reach(hosting),
+                                             hosting->gone_serial, &removed);
+    for (uint32_t i = 0; is_listed && i < position_spans_count(&removed); i++) {
+        const struct done_range span = position_span(&removed, i);
+        if (has_open_event(hosting, span)) {
+            first = span.first < first ? span.first : first;
+            last = span.last > last ? span.last : last;
+        }
+    }
+    if (!is_listed) {
+        doubt_open_events(hosting, NULL, 0, UINT64_MAX);
+    } else if (first <= last) {
+        doubt_open_events(hosting, &removed, first, last);
+    } else if (hosting->leases_serial >= hosting->gone_serial) {
+        hosting->leases_serial = store_port_gone_serial(port); // leased events are open too
+    }
     // The store may be ahead of the port, but the reader's next block is checked only up to here.
     hosting->gone_serial = store_port_gone_serial(port);
-    position_deinit(&done);
+    position_deinit(&removed);
 }
 
 void host_watch_gone(struct hosting *hosting)
@@ -229,7 +252,7 @@ void host_watch_gone(struct hosting *hosting)
     // The originals of events that are stored again count as done, like removed events.
     if (hosting->tails_version != hosting->groups->service->tails_version) {
         hosting->tails_version = hosting->groups->service->tails_version;
-        reader_distrust_held(hosting);
+        reader_distrust_held(hosting, 0, UINT64_MAX);
     }
     if (hosting->gone_serial < store_port_gone_serial(hosting->groups->service->port) &&
         !IS_PLANTED(PLANTED_CACHE_KEEPS_GONE)) {

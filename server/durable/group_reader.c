@@ -177,14 +177,16 @@ const struct version_vector *reader_reach(const struct hosting *hosting)
                                   : group_read(hosting->group);
 }
 
-void reader_distrust_held(struct hosting *hosting)
+// The block that is being offered does not know all its counters yet.
+void reader_distrust_held(struct hosting *hosting, uint64_t first, uint64_t last)
 {
     hosting->find_held = NULL;
     LIST_FOR_EACH(&hosting->held, link)
     {
         struct held *held = container_of(link, struct held, link);
-        held->is_stale = true;
-        if (held != hosting->offering.held) {
+        if (held == hosting->offering.held) {
+            held->is_stale = true;
+        } else if (held->first <= last && first <= held->last) {
             drop(hosting, held);
         }
     }

@@ -383,8 +383,9 @@ void reader_note(struct hosting *hosting); // how far it has come, for whoever a
 void reader_note_done(struct hosting *hosting, const struct position *done);
 // Returns a vector that includes every event that the reader has brought.
 const struct version_vector *reader_reach(const struct hosting *hosting);
-// Makes the events that wait go out from the log, and not from the blocks that are held now.
-void reader_distrust_held(struct hosting *hosting);
+// Makes events go out from the log, and not from the blocks that are held now. That applies at
+// least to the events of all actors with counters from `first` to `last`.
+void reader_distrust_held(struct hosting *hosting, uint64_t first, uint64_t last);
 // Lets go of blocks of which nothing waits any more.
 void reader_drop_held(struct hosting *hosting);
 

@@ -269,6 +269,11 @@ struct instant group_deadline(const struct group *group);
 // What is done now. `position` must be empty.
 int group_position(const struct group *group, struct position *position) MUST_CHECK;
 
+// The same, but the events that the reader has passed also count as done if they lie outside the
+// spans of `within`. So the cost does not depend on their number.
+int group_position_within(struct group *group, const struct position *within,
+                          struct position *position) MUST_CHECK;
+
 // Sets the empty `cursor` to the vector of that position. Its cost does not depend on the number of
 // open events. ERR_MEMORY.
 int group_cursor(struct group *group, struct version_vector *cursor) MUST_CHECK;

@@ -48,6 +48,64 @@ int group_position(const struct group *group, struct position *position)
     return err;
 }
 
+static int add_open_segments(struct group *group, struct done_range range, struct position *open)
+{
+    for (struct segment *segment = segment_find(group, range.actor, range.first, range.last);
+         segment; segment = segment_in(segment_next(segment), range.actor, range.last)) {
+        if (!counts_as_done(segment) &&
+            position_add(open, range.actor, segment_first(segment), segment_last(segment))) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+static int add_all_but_open(struct position *position, struct version_entry read,
+                            const struct position *open)
+{
+    for (uint64_t at = 1; at <= read.counter;) {
+        bool is_open;
+        uint64_t count = position_run(open, read.actor, at, read.counter, &is_open);
+        if (!is_open && position_add(position, read.actor, at, at + count - 1)) {
+            return ERR_MEMORY;
+        }
+        at += count;
+    }
+    return 0;
+}
+
+static int add_done_above_cursor(struct group *group, struct position *position)
+{
+    for (struct tree_node *node = group->segments.first; node;) {
+        const uint16_t actor = segment_actor(segment_of(node));
+        const uint64_t first = version_vector_get(&group->cursor, actor) + 1;
+        for (struct segment *segment = segment_find(group, actor, first, UINT64_MAX); segment;
+             segment = segment_in(segment_next(segment), actor, UINT64_MAX)) {
+            if (counts_as_done(segment) &&
+                position_add(position, actor, segment_first(segment), segment_last(segment))) {
+                return ERR_MEMORY;
+            }
+        }
+        node = tree_at_or_below(&group->segments, actor, UINT64_MAX)->next;
+    }
+    return 0;
+}
+
+int group_position_within(struct group *group, const struct position *within,
+                          struct position *position)
+{
+    struct position open = {0};
+    int err = 0;
+    for (uint32_t i = 0; i < position_spans_count(within) && err == 0; i++) {
+        err = add_open_segments(group, position_span(within, i), &open);
+    }
+    for (uint32_t i = 0; i < group->cursor.count && err == 0; i++) {
+        err = add_all_but_open(position, group->cursor.entries[i], &open);
+    }
+    position_deinit(&open);
+    return err ? err : add_done_above_cursor(group, position);
+}
+
 // Returns the counter up to which all events of the segment's actor are done. It is the actor's
 // first segment.
 static uint64_t done_up_to(const struct segment *segment, uint64_t read)

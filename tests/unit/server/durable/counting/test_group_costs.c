@@ -66,6 +66,22 @@ static struct hosting *hosted(void)
     return durable_find(attachments_at(coordinator)->groups, bytes_of_text(GROUP_NAME))->hosting;
 }
 
+// Leaves every second one of so many events pending at "a", and the last one at "b".
+static void leave_pending(uint32_t count)
+{
+    uint8_t id[PENDING_ID_LENGTH];
+    definition.queue = count;
+    begin_named(false, count);
+    take_named("a", count - 1);
+    ck_assert_uint_eq(got_events, count - 1);
+    take_named("b", 1);
+    for (uint32_t number = 2; number < count; number += 2) {
+        pending_id_encode(id_of(number), id);
+        EXPECT(PENDING(PENDING_ACK, "", .ids = bytes_of(id, sizeof id)), "");
+    }
+    cluster_pass_ms(&fixture, 5000);
+}
+
 static const char *name_of(unsigned number)
 {
     static char name[16];
@@ -189,6 +205,36 @@ START_TEST(a_list_by_key_decodes_no_position)
 }
 END_TEST
 
+START_TEST(removing_an_open_event_builds_no_position_and_is_told)
+{
+    leave_pending(MANY);
+    begin_counting();
+    delete_event(3);
+    ck_assert_uint_eq(calls.group_position, 0);
+    EXPECT(PENDING(PENDING_LIST, "", .events_max = 2), "1a#1 5a#1 ");
+    take(&first, "c", 1);
+    ck_assert(first.has_notice);
+    remove_events(STEP_DELETE, 4);
+    take(&first, "d", 1);
+    ck_assert(!first.has_notice);
+}
+END_TEST
+
+START_TEST(removing_a_pending_event_keeps_the_blocks_of_other_events)
+{
+    begin_named(false, 2);
+    EXPECT(take_named("a", 2), "1 2 ");
+    add_events(2);
+    add_events(2);
+    delete_event(1);
+    size_t held_bytes = hosted()->held_bytes;
+    ck_assert_uint_gt(held_bytes, 0);
+    delete_event(5);
+    ck_assert(hosted()->held_bytes > 0 && hosted()->held_bytes < held_bytes);
+    EXPECT(take_named("a", 9), "3 4 6 ");
+}
+END_TEST
+
 int main(void)
 {
     const TTest *once[] = {
@@ -199,6 +245,8 @@ int main(void)
         a_named_take_of_a_waiting_event_needs_one_turn,
         the_removal_of_a_finished_event_is_listed_once,
         a_list_by_key_decodes_no_position,
+        removing_an_open_event_builds_no_position_and_is_told,
+        removing_a_pending_event_keeps_the_blocks_of_other_events,
     };
     return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
                             sizeof once / sizeof(const TTest *));
