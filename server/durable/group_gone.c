@@ -70,9 +70,15 @@ void host_tell_gone(struct hosting *hosting, const struct gone_notice *notice)
                     "subscription \"%.*s\" skips events that are lost everywhere",
                     (int)durable->name_length, durable->name);
     }
+    if (hosting->recipients_count == hosting->holders_count) {
+        return; // workers get the notice with the answer to a TAKE
+    }
     LIST_FOR_EACH(&hosting->recipients, link)
     {
-        recipient_tell_gone(container_of(link, struct recipient, link), notice);
+        struct recipient *recipient = container_of(link, struct recipient, link);
+        if (!recipient->is_holder) {
+            recipient_tell_gone(recipient, notice);
+        }
     }
 }
 

@@ -235,6 +235,20 @@ START_TEST(removing_a_pending_event_keeps_the_blocks_of_other_events)
 }
 END_TEST
 
+START_TEST(holders_get_no_letter_for_a_notice)
+{
+    begin_named(false, WORKERS);
+    for (unsigned i = 0; i < WORKERS; i++) {
+        take_named(name_of(i), 1);
+    }
+    begin_counting();
+    delete_event(1);
+    ck_assert_uint_lt(calls.kept_notice_set, 10);
+    take(&first, "plain", 1);
+    ck_assert(first.has_notice);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *once[] = {
@@ -247,6 +261,7 @@ int main(void)
         a_list_by_key_decodes_no_position,
         removing_an_open_event_builds_no_position_and_is_told,
         removing_a_pending_event_keeps_the_blocks_of_other_events,
+        holders_get_no_letter_for_a_notice,
     };
     return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
                             sizeof once / sizeof(const TTest *));
