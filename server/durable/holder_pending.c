@@ -106,6 +106,16 @@ static int select_events(struct pending_work *work, const struct group_numbered 
                       work->now);
 }
 
+static bool next_pending(const struct pending_work *work, struct event_number from,
+                         struct group_numbered *found_out)
+{
+    struct group *group = work->hosting->group;
+    enum pending_kind which = work->request->which;
+    return which == PENDING_LIST || which == PENDING_CLAIM_RANGE
+               ? group_next_pending(group, from, found_out)
+               : group_next_pending_at(group, work->holder->recipient.id, from, found_out);
+}
+
 static int select_range(struct pending_work *work)
 {
     const struct request_pending *request = work->request;
@@ -113,7 +123,7 @@ static int select_range(struct pending_work *work)
     uint64_t looks = request->which == PENDING_CLAIM_RANGE ? left * LOOKS_PER_CLAIM : UINT64_MAX;
     struct event_number from = request->first;
     struct group_numbered found;
-    while (group_next_pending(work->hosting->group, from, &found) &&
+    while (next_pending(work, from, &found) &&
            event_number_compare(found.run.id, request->last) <= 0) {
         bool is_selected = is_wanted(work, &found);
         from = found.run.id;
@@ -208,8 +218,8 @@ static int delete_holder(struct pending_work *work)
 {
     struct event_number from = {0};
     struct group_numbered found;
-    while (group_next_pending(work->hosting->group, from, &found)) {
-        if (found.holder == work->holder->recipient.id && ack_events(work, &found)) {
+    while (next_pending(work, from, &found)) {
+        if (ack_events(work, &found)) {
             return ERR_MEMORY;
         }
         from = found.run.id;

@@ -229,6 +229,11 @@ bool group_find_numbered(struct group *group, struct event_number id,
 bool group_next_pending(struct group *group, struct event_number from,
                         struct group_numbered *found_out);
 
+// The same among the events of one passive consumer. It takes at most as many steps as that
+// consumer has runs.
+bool group_next_pending_at(struct group *group, consumer_id id, struct event_number from,
+                           struct group_numbered *found_out);
+
 struct event_number group_last_pending(struct group *group);
 struct event_number group_last_moved(const struct group *group); // the highest that was pending
 struct event_number group_next_to_deliver(const struct group *group);

@@ -74,6 +74,40 @@ static struct event_number last_number(const struct segment *segment)
     return id;
 }
 
+// The consumer's own list is not sorted, and the sorted list has the events of all consumers. So
+// this walks both, and the first walk to end has the answer.
+static const struct segment *own_segment_from(struct group *group, const struct consumer *consumer,
+                                              struct event_number from)
+{
+    const struct segment *sorted = segment_from(group, from);
+    const struct segment *lowest = NULL;
+    LIST_FOR_EACH(&consumer->in_flight, link)
+    {
+        if (!sorted || sorted->consumer == consumer) {
+            return sorted;
+        }
+        sorted = numbered_of(sorted->by_number.next);
+        const struct segment *own = container_of(link, struct segment, list);
+        if (own->by_number.low != 0 && event_number_compare(last_number(own), from) >= 0 &&
+            (!lowest || event_number_compare(segment_number(own), segment_number(lowest)) < 0)) {
+            lowest = own;
+        }
+    }
+    return lowest;
+}
+
+bool group_next_pending_at(struct group *group, consumer_id id, struct event_number from,
+                           struct group_numbered *found_out)
+{
+    const struct consumer *consumer = consumer_find(group, id);
+    assert(consumer && consumer->is_passive);
+    const struct segment *segment = own_segment_from(group, consumer, from);
+    if (segment) {
+        *found_out = describe_from(group, segment, from);
+    }
+    return segment != NULL;
+}
+
 struct event_number group_last_pending(struct group *group)
 {
     struct tree_node *node = tree_at_or_below(&group->numbered, UINT64_MAX, UINT64_MAX);

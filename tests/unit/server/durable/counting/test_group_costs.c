@@ -249,6 +249,22 @@ START_TEST(holders_get_no_letter_for_a_notice)
 }
 END_TEST
 
+START_TEST(a_holder_finds_its_events_without_looking_up_the_others)
+{
+    leave_pending(MANY);
+    EXPECT(PENDING(PENDING_CLAIM, "b", .ids = ids_of("93")), "9 3 ");
+    begin_counting();
+    EXPECT(PENDING(PENDING_RESEND, "b", .events_max = 9), "3 9 1000 ");
+    EXPECT(PENDING(PENDING_LIST_HOLDER, "b", .first = id_of(4), .events_max = 1), "9b#3 ");
+    ck_assert_uint_eq(got.next.number, MANY);
+    EXPECT(PENDING(PENDING_LIST_HOLDER, "a", .first = id_of(2), .events_max = 3),
+           "5a#1 7a#1 11a#1 ");
+    EXPECT(PENDING(PENDING_DELETE_HOLDER, "b", .events_max = 1), "");
+    ck_assert_uint_eq(got.count, 3);
+    ck_assert_uint_lt(calls.group_next_pending, 20);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *once[] = {
@@ -262,6 +278,7 @@ int main(void)
         removing_an_open_event_builds_no_position_and_is_told,
         removing_a_pending_event_keeps_the_blocks_of_other_events,
         holders_get_no_letter_for_a_notice,
+        a_holder_finds_its_events_without_looking_up_the_others,
     };
     return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
                             sizeof once / sizeof(const TTest *));
