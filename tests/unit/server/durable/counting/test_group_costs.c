@@ -265,6 +265,21 @@ START_TEST(a_holder_finds_its_events_without_looking_up_the_others)
 }
 END_TEST
 
+START_TEST(a_doubted_lease_is_not_visited_again_and_again)
+{
+    leave_pending(MANY);
+    const struct version_vector *read = group_read(hosted()->group);
+    ck_assert_int_eq(position_cover(&hosted()->recheck.doubted, read), 0);
+    host_mark(hosted());
+    cluster_pass_ms(&fixture, 100);
+    begin_counting();
+    cluster_pass_ms(&fixture, 1000);
+    ck_assert_uint_eq(calls.group_find_open, 0);
+    SUMMARY();
+    ck_assert_uint_eq(got.count, MANY / 2 + 1);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *once[] = {
@@ -279,6 +294,7 @@ int main(void)
         removing_a_pending_event_keeps_the_blocks_of_other_events,
         holders_get_no_letter_for_a_notice,
         a_holder_finds_its_events_without_looking_up_the_others,
+        a_doubted_lease_is_not_visited_again_and_again,
     };
     return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
                             sizeof once / sizeof(const TTest *));
