@@ -64,6 +64,8 @@ void groups_checkpoint_appended(struct append *append)
         if (append->result == 0) {
             hosting->handover.is_announced = checkpoint->is_active;
             hosting->handover.has_asked = false;
+            hosting->last_checkpoint =
+                (struct event_id){.counter = append->first, .actor = append->actor};
         }
         group_checkpointed(hosting->group, append->result == 0, hosting->groups->service->now);
         host_mark(hosting);
@@ -358,6 +360,7 @@ void writer_close(struct hosting *hosting)
         list_remove(link);
         container_of(link, struct parking, link)->is_dropped = true;
     }
+    hosting->last_checkpoint = (struct event_id){0};
     if (hosting->checkpoint) {
         hosting->checkpoint->is_dropped = true;
         hosting->checkpoint = NULL;

@@ -108,8 +108,11 @@ static int take_done(struct hosting *hosting, const struct subscription_event *e
         return 0;
     }
     int err = position_decode(&rest, &done);
-    if (err == 0) {
-        hosting->handover.has_news = true;
+    hosting->handover.has_news |= err == 0;
+    if (err == 0 && event_id_compare(event->id, hosting->last_checkpoint) == 0) {
+        reader_note_done(hosting, &done); // the group itself has all of it
+        host_mark(hosting);
+    } else if (err == 0) {
         host_changed(hosting, &done);
     }
     position_deinit(&done);

@@ -270,7 +270,8 @@ struct hosting {
     struct position failed_ranges;  // whose checks have failed
     struct instant failed_retry_at; // then they are checked again
 
-    struct checkpoint *checkpoint; // that is being written; NULL: none
+    struct checkpoint *checkpoint;   // that is being written; NULL: none
+    struct event_id last_checkpoint; // that this group has written
 };
 
 struct groups {

@@ -280,6 +280,19 @@ START_TEST(a_doubted_lease_is_not_visited_again_and_again)
 }
 END_TEST
 
+START_TEST(a_group_does_not_merge_its_own_checkpoints)
+{
+    begin_named(false, 3);
+    EXPECT(take_named("a", 3), "1 2 3 ");
+    uint64_t tails = hosted()->handover.tails_count;
+    begin_counting();
+    ck_assert_uint_eq(ack_digits("2"), 1);
+    cluster_pass_ms(&fixture, 5000);
+    ck_assert_uint_gt(hosted()->handover.tails_count, tails);
+    ck_assert_uint_eq(calls.group_merge, 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *once[] = {
@@ -295,6 +308,7 @@ int main(void)
         holders_get_no_letter_for_a_notice,
         a_holder_finds_its_events_without_looking_up_the_others,
         a_doubted_lease_is_not_visited_again_and_again,
+        a_group_does_not_merge_its_own_checkpoints,
     };
     return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
                             sizeof once / sizeof(const TTest *));
