@@ -142,7 +142,10 @@ static int prepare(struct lag_count *count, const struct durable *durable)
     }
     host_watch_gone(durable->hosting);
     reader_note(durable->hosting);
-    int err = group_position(hosting->group, &count->done);
+    bool has_read_all = !hosting->offering.held &&
+                        version_vector_includes(group_read(hosting->group),
+                                                store_port_served(durable->groups->service->port));
+    int err = has_read_all ? 0 : group_position(hosting->group, &count->done);
     if (err || hosting->offering.held) {
         count->events = group_open_retries(hosting->group);
         return err ? err : version_vector_copy(&read->lower, &count->done.vector);

@@ -293,6 +293,24 @@ START_TEST(a_group_does_not_merge_its_own_checkpoints)
 }
 END_TEST
 
+static void note_lag(void *lag, int err, uint64_t events)
+{
+    ck_assert_int_eq(err, 0);
+    *(uint64_t *)lag = events;
+}
+
+START_TEST(a_lag_that_needs_no_read_needs_no_position)
+{
+    uint64_t lag = 0;
+    leave_pending(MANY);
+    begin_counting();
+    groups_count_lag(attachments_at(coordinator)->groups, bytes_of_text(GROUP_NAME), note_lag,
+                     &lag);
+    ck_assert_uint_eq(lag, MANY / 2 + 1);
+    ck_assert_uint_eq(calls.group_position, 0);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *once[] = {
@@ -309,6 +327,7 @@ int main(void)
         a_holder_finds_its_events_without_looking_up_the_others,
         a_doubted_lease_is_not_visited_again_and_again,
         a_group_does_not_merge_its_own_checkpoints,
+        a_lag_that_needs_no_read_needs_no_position,
     };
     return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
                             sizeof once / sizeof(const TTest *));
