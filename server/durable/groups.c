@@ -693,18 +693,6 @@ int groups_look(struct groups *groups, struct bytes name, bool after, struct gro
     return err;
 }
 
-// Numbers of consumers, by their ids.
-static const struct group_consumer_counts *counts_of(const struct group_consumer_counts *counts,
-                                                     uint32_t count, consumer_id id)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        if (counts[i].id == id) {
-            return &counts[i];
-        }
-    }
-    return NULL;
-}
-
 static int append_consumer(const struct recipient *recipient,
                            const struct group_consumer_counts *counts, struct buffer *out)
 {
@@ -727,19 +715,17 @@ int groups_append_consumers(struct groups *groups, struct bytes name, struct buf
     if (!durable || !durable->hosting || durable->hosting->recipients_count == 0) {
         return 0;
     }
-    const struct hosting *hosting = durable->hosting;
+    struct hosting *hosting = durable->hosting;
     uint32_t most = hosting->recipients_count;
     struct group_consumer_counts *counts = malloc(most * sizeof *counts);
     if (!counts) {
         return ERR_MEMORY;
     }
     uint32_t count = group_consumers(hosting->group, counts, most);
+    assert(count <= most);
     int err = 0;
-    LIST_FOR_EACH(&hosting->recipients, link)
-    {
-        const struct recipient *recipient = container_of(link, struct recipient, link);
-        const struct group_consumer_counts *found = counts_of(counts, count, recipient->id);
-        err = err || !found ? err : append_consumer(recipient, found, out);
+    for (uint32_t i = 0; i < count && err == 0; i++) { // ids rise in the order of attachment
+        err = append_consumer(host_recipient(hosting, counts[i].id), &counts[i], out);
     }
     free(counts);
     return err;
