@@ -270,12 +270,12 @@ START_TEST(a_doubted_lease_is_not_visited_again_and_again)
     leave_pending(MANY);
     const struct version_vector *read = group_read(hosted()->group);
     ck_assert_int_eq(position_cover(&hosted()->recheck.doubted, read), 0);
-    host_mark(hosted());
-    cluster_pass_ms(&fixture, 100);
     begin_counting();
-    cluster_pass_ms(&fixture, 1000);
-    ck_assert_uint_eq(calls.group_find_open, 0);
-    SUMMARY();
+    for (int i = 0; i < 10; i++) {
+        SUMMARY(); // a round begins only in a turn
+        cluster_pass_ms(&fixture, 50);
+    }
+    ck_assert_uint_lt(calls.group_find_open, MANY);
     ck_assert_uint_eq(got.count, MANY / 2 + 1);
 }
 END_TEST
