@@ -391,6 +391,34 @@ static void finish(void)
     position_deinit(&position);
 }
 
+// It is exact within the ranges and above the cursor, and never says that less is done.
+static void check_position_within(void)
+{
+    struct position within = {0};
+    struct position whole = {0};
+    struct position narrow = {0};
+    for (int i = 0; i < 3; i++) {
+        const struct done_range range = any_range();
+        ck_assert_int_eq(position_add(&within, range.actor, range.first, range.last), 0);
+    }
+    ck_assert_int_eq(group_position(group, &whole), 0);
+    ck_assert_int_eq(group_position_within(group, &within, &narrow), 0);
+    bool holds = true;
+    for (uint16_t actor = 1; actor <= MODEL_ACTORS; actor++) {
+        for (uint64_t counter = 1; counter <= MODEL_COUNTERS; counter++) {
+            const struct event_id id = {.counter = counter, .actor = actor};
+            bool is_exact =
+                position_is_done(&within, id) || !version_vector_covers(group_read(group), id);
+            holds &= position_is_done(&narrow, id) == position_is_done(&whole, id) ||
+                     (!is_exact && position_is_done(&narrow, id));
+        }
+    }
+    ck_assert(holds);
+    position_deinit(&within);
+    position_deinit(&whole);
+    position_deinit(&narrow);
+}
+
 START_TEST(it_does_what_the_naive_model_does)
 {
     random_init(&random_state, test_seed());
@@ -403,6 +431,7 @@ START_TEST(it_does_what_the_naive_model_does)
             }
             if (i % 8 == 0) {
                 model_check_position(&model, group);
+                check_position_within();
             }
         }
         finish();
