@@ -105,6 +105,7 @@ storage_sources = files(
   'read/remaining.c',
   'read/removed_names.c',
   'read/source.c',
+  'read/swept_prefix.c',
   'read/trim_reader.c',
   'removal/due_list.c',
   'removal/expired_summary.c',

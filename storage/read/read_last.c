@@ -13,6 +13,7 @@
 #include "storage/read/passage.h"
 #include "storage/read/source.h"
 #include "storage/read/steps.h"
+#include "storage/read/swept_prefix.h"
 #include "storage/removal/hidden.h"
 
 enum { CHUNKS_PER_STEP_MAX = 2048 };
@@ -53,6 +54,9 @@ struct backward {
     struct version_vector watermark; // of the index
     size_t passed_at;                // the next of `passed` to look at
     unsigned looked_at;              // chunks in this step
+    uint64_t misses_count;           // chunks without a matching event
+    struct version_vector swept;     // no matching event is left in this prefix
+    uint64_t swept_counter;          // nor up to this counter of any actor
 };
 
 static void ids_sift_down(struct backward *backward)
@@ -106,8 +110,25 @@ static bool backward_pauses(struct backward *backward)
 
 static bool backward_is_complete(const struct backward *backward, uint64_t first)
 {
-    return backward->ids_count == backward->ids_max &&
-           backward->ids[0].counter > first + CHUNK_EVENTS_MAX - 1;
+    uint64_t last = first + CHUNK_EVENTS_MAX - 1;
+    return last <= backward->swept_counter ||
+           (backward->ids_count == backward->ids_max && backward->ids[0].counter > last);
+}
+
+static void backward_count_miss(struct backward *backward)
+{
+    const struct read *read = backward->read;
+    if (++backward->misses_count != SWEPT_PREFIX_MISSES ||
+        !swept_prefix_raise(backward->store, read->filter, &backward->swept)) {
+        return;
+    }
+    backward->swept_counter = UINT64_MAX;
+    for (uint32_t i = 0; i < read->upper.count; i++) {
+        uint64_t swept = version_vector_get(&backward->swept, read->upper.entries[i].actor);
+        if (swept < read->upper.entries[i].counter && swept < backward->swept_counter) {
+            backward->swept_counter = swept;
+        }
+    }
 }
 
 static void backward_add(struct backward *backward, uint16_t actor, uint64_t first,
@@ -158,10 +179,15 @@ static int backward_add_chunk(struct backward *backward, const struct chunk_head
     if (result == 0) {
         result = backward_match(backward, header, chunk, &matching);
     }
-    if (result == 0) {
-        backward_add(backward, header->actor, header->first, positions & matching & ~hidden);
+    if (result != 0) {
+        return result;
     }
-    return result;
+    positions &= matching & ~hidden;
+    if (positions == 0) {
+        backward_count_miss(backward);
+    }
+    backward_add(backward, header->actor, header->first, positions);
+    return 0;
 }
 
 // The same for a chunk that the index names.
@@ -174,10 +200,11 @@ static int backward_load_hit(struct backward *backward, const struct index_hit *
     if (result != 0) {
         return result;
     }
-    return chunk_is_empty(&header)
-               ? version_vector_set(&backward->emptied, header.actor, header.first)
-               : backward_add_chunk(backward, &header, buffer_bytes(&backward->chunk),
-                                    hit->positions);
+    if (chunk_is_empty(&header)) {
+        backward_count_miss(backward);
+        return version_vector_set(&backward->emptied, header.actor, header.first);
+    }
+    return backward_add_chunk(backward, &header, buffer_bytes(&backward->chunk), hit->positions);
 }
 
 // The chunk at the iterator.
@@ -272,7 +299,9 @@ static bool is_passed(const struct backward *backward, const struct index_hit *h
 static int backward_add_hit(struct backward *backward, const struct index_hit *hit)
 {
     uint64_t emptied = version_vector_get(&backward->emptied, hit->actor);
+    uint64_t last = hit->first + 63 - (unsigned)__builtin_clzll(hit->positions | 1);
     if (hit->first > version_vector_get(&backward->read->upper, hit->actor) ||
+        last <= version_vector_get(&backward->swept, hit->actor) ||
         (emptied != 0 && hit->first >= emptied)) {
         return 0;
     }
@@ -407,6 +436,7 @@ static void backward_free(struct read_state *state)
     source_close(backward->tail);
     version_vector_deinit(&backward->tail_passed);
     version_vector_deinit(&backward->emptied);
+    version_vector_deinit(&backward->swept);
     index_cursor_close(backward->cursor);
     version_vector_deinit(&backward->watermark);
     free(backward->ids);

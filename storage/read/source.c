@@ -5,6 +5,9 @@
 // Both bounds are vectors, so chunks outside them stand between those wanted. They are skipped; a
 // long run of them is jumped over by asking every actor's strand for its next wanted chunk. The
 // same question finds where to start.
+//
+// A source of one namespace raises its lower bound to the swept prefix of that name: before a long
+// scan, or after some hits of swept events.
 #include "storage/read/source.h"
 
 #include <assert.h>
@@ -15,6 +18,7 @@
 #include "storage/read/passage.h"
 #include "storage/read/readers.h"
 #include "storage/read/steps.h"
+#include "storage/read/swept_prefix.h"
 #include "storage/removal/hidden.h"
 
 enum {
@@ -23,10 +27,14 @@ enum {
     SKIPS_BEFORE_SEEK = 64,
     PASSES_BEFORE_PAUSE = 4096,
     LONG_RANGE_COUNTERS = IS_CHECKED ? 8 : 512,
+    LONG_SCAN_COUNTERS = IS_CHECKED ? 8 : 1024,
+    COUNTERS_PER_HIT = IS_CHECKED ? 2 : 128, // a scan of so many costs as much as one hit
+    FEW_HITS_MAX = 4096,
 };
 
 struct chunk_source {
     struct store *store;
+    const struct filter *filter;
     uint64_t hides_by;
     uint64_t first_min; // see source_reopen
     struct buffer scratch;
@@ -55,6 +63,8 @@ struct chunk_source {
     struct buffer hit_chunk; // loaded for `hit`
     struct chunk_header hit_header;
     uint64_t hit_hidden;
+    uint64_t swept_hits_count;
+    bool has_prefix;   // `hits_lower` includes the swept prefix
     bool at_hit;       // the current chunk is the hit's
     bool cursor_ready; // a hit of the index that is not `hit` yet
     struct index_hit cursor_hit;
@@ -226,6 +236,49 @@ static struct index_scan describe_scan(const struct chunk_source *source)
     };
 }
 
+// Whether the hits above `hits_lower` cost less than a scan. It counts them from the newest down.
+static bool has_few_hits(struct chunk_source *source)
+{
+    uint64_t affordable =
+        version_vector_distance(&source->hits_lower, &source->upper) / COUNTERS_PER_HIT;
+    for (uint64_t count = 0; count < affordable && count < FEW_HITS_MAX; count++) {
+        struct index_hit hit;
+        int result = index_cursor_previous(source->cursor, &hit);
+        if (result != 0) {
+            return result == INDEX_END;
+        }
+        if (hit.first <= version_vector_get(&source->hits_lower, hit.actor)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// The index prefers a scan, but its estimate includes swept events. 0, INDEX_SCAN, ERR_*.
+static int source_reconsider_scan(struct chunk_source *source)
+{
+    if (version_vector_distance(&source->lower, &source->upper) < LONG_SCAN_COUNTERS ||
+        !swept_prefix_raise(source->store, source->filter, &source->hits_lower)) {
+        return INDEX_SCAN;
+    }
+    source->has_prefix = true;
+    int err = version_vector_copy(&source->lower, &source->hits_lower);
+    if (err) {
+        return err;
+    }
+    if (version_vector_distance(&source->lower, &source->upper) < LONG_SCAN_COUNTERS) {
+        return INDEX_SCAN;
+    }
+    const struct index_scan never = {.is_ruled_out = true};
+    int result = index_open_with_passed(source->store, source->filter, never, &source->cursor,
+                                        &source->watermark, &source->passed);
+    if (result == 0 && !has_few_hits(source)) {
+        index_cursor_close(source->cursor);
+        return INDEX_SCAN;
+    }
+    return result;
+}
+
 static int source_open_iterators(struct chunk_source *source, const struct filter *filter)
 {
     struct store *store = source->store;
@@ -239,6 +292,9 @@ static int source_open_iterators(struct chunk_source *source, const struct filte
     if (result == 0 && filter != NULL && !filter_is_every_name(filter) && store->index != NULL) {
         result = index_open_with_passed(store, filter, describe_scan(source), &source->cursor,
                                         &source->watermark, &source->passed);
+        if (result == INDEX_SCAN) {
+            result = source_reconsider_scan(source);
+        }
         if (result == INDEX_SCAN) {
             source->cursor = NULL;
             buffer_clear(&source->passed);
@@ -317,6 +373,7 @@ static int source_open_from(struct store *store, const struct filter *filter,
         return ERR_MEMORY;
     }
     source->store = store;
+    source->filter = filter;
     source->hides_by = hides_by;
     source->first_min = first_min;
     int result = version_vector_copy(&source->lower, lower);
@@ -518,10 +575,35 @@ static bool passed_next(struct chunk_source *source, struct damaged_chunk *chunk
     return false;
 }
 
+// Moves the cursor past the swept prefix. An actor that the prefix lacks may prevent the seek, but
+// the hits inside the prefix are no longer loaded. 0, ERR_*.
+static int cursor_skip_swept(struct chunk_source *source)
+{
+    struct event_id lowest;
+    source->has_prefix = true;
+    if (!swept_prefix_raise(source->store, source->filter, &source->hits_lower)) {
+        return 0;
+    }
+    int result = source_lowest(source, &source->hits_lower, (struct event_id){0}, &lowest);
+    source->hits_ended = result == SOURCE_END;
+    if (result != 0 || lowest.counter <= source->cursor_hit.first) {
+        return result < 0 ? result : 0;
+    }
+    int err = index_cursor_seek(source->cursor, lowest.counter);
+    return err ? source_leave_index(source, err) : 0;
+}
+
 // Moves the index's cursor to its next hit inside the bounds. 0 (there is one, or they have ended),
 // SOURCE_PAUSE, ERR_*.
 static int cursor_settle(struct chunk_source *source)
 {
+    if (source->swept_hits_count >= SWEPT_PREFIX_MISSES && !source->has_prefix &&
+        !source->cursor_ready && !source->hits_ended) {
+        int err = cursor_skip_swept(source);
+        if (err) {
+            return err;
+        }
+    }
     for (unsigned passed = 0; !source->cursor_ready && !source->hits_ended; passed++) {
         int result = index_cursor_next(source->cursor, &source->cursor_hit);
         if (result == INDEX_END) {
@@ -555,6 +637,8 @@ static int hit_load(struct chunk_source *source, struct reason *reason)
     if (result != 0) {
         return result;
     }
+    source->swept_hits_count +=
+        chunk_is_empty(header) || (source->hit.positions & ~header->gone) == 0;
     return chunk_hidden(source->store, source->hides_by, header, buffer_bytes(&source->hit_chunk),
                         &source->scratch, &source->hit_hidden, reason);
 }

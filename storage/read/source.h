@@ -25,10 +25,11 @@ enum {
     SOURCE_PAUSE = 2, // many chunks were passed without one that is wanted: call again
 };
 
-// `lower` is exclusive, `upper` inclusive; both are copied. `filter` may be NULL. The source hides
-// the events of pending removals up to the serial `hides_by`; with 0 it hides only the events that
-// a chunk lacks. It also gives the empty ranges that overlap the bounds, with `inside` 0. With a
-// filter, such a range may come twice, and later than its key says.
+// `lower` is exclusive, `upper` inclusive; both are copied. `filter` may be NULL, and must live
+// while the source is read. The source hides the events of pending removals up to the serial
+// `hides_by`; with 0 it hides only the events that a chunk lacks. It also gives the empty ranges
+// that overlap the bounds, with `inside` 0. With a filter, such a range may be left out, or come
+// twice, or later than its key says.
 // After the sweep has written, an open source may only be reopened or closed.
 int source_open(struct store *store, const struct filter *filter,
                 const struct version_vector *lower, const struct version_vector *upper,

@@ -1,0 +1,62 @@
+// Only settled removals count. Their events have left the chunks, so skipping them changes neither
+// what a read hides nor what it reports, whatever its serial.
+
+#include "storage/read/swept_prefix.h"
+
+#include "storage/removal/gone_records.h"
+#include "storage/store_state.h"
+
+enum { RECORDS_MAX = 256 }; // of the name, and again of all patterns
+
+struct prefix_search {
+    struct bytes name;
+    struct version_vector *prefix;
+    unsigned records_count;
+    bool has_risen;
+};
+
+// A trim leaves the events without numbers, and a due time leaves those that have not expired.
+static bool takes_all(const struct removal *removal)
+{
+    return removal->trimmed.length == 0 && removal->due_ms == 0 && !removal->is_behind_seals;
+}
+
+static int add_removal(void *context, const struct pending_removal *settled)
+{
+    struct prefix_search *search = context;
+    const struct removal *removal = &settled->removal;
+    if (++search->records_count > RECORDS_MAX) {
+        return RECORDS_END;
+    }
+    if (!takes_all(removal) || !removal_matches_name(removal, settled->glob, search->name) ||
+        version_vector_includes(search->prefix, &removal->position.vector)) {
+        return 0;
+    }
+    search->has_risen = true;
+    return version_vector_merge(search->prefix, &removal->position.vector);
+}
+
+static int visit_records(struct prefix_search *search, struct record_reader *reader,
+                         struct disk *log, struct filter_entry names)
+{
+    int err = record_reader_seek_name(reader, log, &names, names.is_exact);
+    reader->skips_system = !namespace_is_system(search->name);
+    search->records_count = 0;
+    return err ? err : record_reader_visit(reader, add_removal, search);
+}
+
+bool swept_prefix_raise(struct store *store, const struct filter *filter,
+                        struct version_vector *prefix)
+{
+    struct prefix_search search = {.prefix = prefix};
+    if (!filter || !filter_only_name(filter, &search.name) || gone_serial(store->gone) == 0) {
+        return false;
+    }
+    struct record_reader reader = {.has_limit = true};
+    const struct filter_entry name = {.text = search.name, .is_exact = true};
+    if (visit_records(&search, &reader, store->log, name) >= 0) {
+        (void)visit_records(&search, &reader, store->log, (struct filter_entry){0});
+    }
+    record_reader_deinit(&reader);
+    return search.has_risen;
+}

@@ -1,0 +1,217 @@
+// A read of some namespaces costs no more after a long history of these or of other namespaces.
+
+#include <stdio.h>
+
+#include "storage/indexer/indexer_state.h"
+#include "storage/store_state.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/storage/log_fixture.h"
+
+enum { HISTORY = 3000, READS_MAX = HISTORY / 10 };
+
+static struct log_fixture fixture;
+static const struct disk_ops *memory_ops;
+static struct disk_ops counting_ops;
+static uint64_t reads_count;
+
+struct delivered {
+    uint64_t count;
+    uint64_t sum; // of the counters
+};
+
+static int count_get(struct disk *disk, unsigned family, struct bytes key, struct buffer *value)
+{
+    reads_count++;
+    return memory_ops->get(disk, family, key, value);
+}
+
+static struct bytes count_key(const struct disk_iterator *iterator)
+{
+    reads_count++;
+    return memory_ops->iterator_key(iterator);
+}
+
+static void test_begin(void)
+{
+    fixture_init(&fixture, 5);
+    ck_assert_int_eq(disk_memory_open(fixture.log_medium, LOG_FAMILIES, &fixture.log), 0);
+    memory_ops = fixture.log->ops;
+    counting_ops = *memory_ops;
+    counting_ops.get = count_get;
+    counting_ops.iterator_key = count_key;
+    fixture.log->ops = &counting_ops;
+    fixture_open(&fixture);
+}
+
+static void test_end(void)
+{
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+
+// Commits one chunk, and returns its first counter. Bypasses the fixture's model.
+static uint64_t append_events(const char *name, struct bytes data, uint16_t count)
+{
+    struct buffer bytes = {0};
+    for (uint16_t i = 0; i < count; i++) {
+        ck_assert_int_eq(event_append_plain(&bytes, bytes_of_text(name), data), 0);
+    }
+    const struct append_run run = {.length = (uint32_t)bytes.length, .count = count};
+    struct append append = {
+        .kind = namespace_is_system(bytes_of_text(name)) ? APPEND_SYSTEM : APPEND_PRODUCE,
+        .bytes = buffer_bytes(&bytes),
+        .runs = &run,
+        .runs_count = 1,
+        .events = count,
+    };
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    buffer_deinit(&bytes);
+    return append.first;
+}
+
+static uint64_t produce(const char *name, uint16_t count)
+{
+    return append_events(name, bytes_of_text("x"), count);
+}
+
+static void show_in_index(void)
+{
+    fixture_index(&fixture);
+    fixture.store->indexer->is_flush_due = true;
+    fixture_index(&fixture);
+}
+
+static void remove_and_sweep(struct removal removal, uint64_t first, uint64_t last)
+{
+    struct buffer data = {0};
+    ck_assert_int_eq(position_add(&removal.position, 1, first, last), 0);
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    (void)append_events(REMOVALS_NAMESPACE, buffer_bytes(&data), 1);
+    removal_deinit(&removal);
+    buffer_deinit(&data);
+    while (store_step_sweep(fixture.store, 1)) {
+    }
+    ck_assert_uint_eq(store_removals_pending(fixture.store), 0);
+}
+
+static struct removal removal_of(const char *names)
+{
+    return (struct removal){.names = {bytes_of_text(names), !strchr(names, '*')}};
+}
+
+static void note_event(void *context, struct event_id id, uint64_t timestamp_ms,
+                       const struct event *event)
+{
+    struct delivered *delivered = context;
+    delivered->count++;
+    delivered->sum += id.counter;
+}
+
+static void begin_read(struct read *read, enum read_kind kind, const char *pattern)
+{
+    read_init(read, kind);
+    read->filter = fixture_filter(pattern);
+    ck_assert_int_eq(version_vector_copy(&read->upper, store_port_vector(fixture.port)), 0);
+    reads_count = 0;
+}
+
+static struct delivered finish_read(struct read *read)
+{
+    struct delivered delivered = {0};
+    while (!read->done) {
+        fixture_read(&fixture, read);
+        ck_assert_int_eq(read->result, 0);
+        if (read->block) {
+            block_visit(read->block, note_event, &delivered);
+            block_unref(read->block);
+            read->block = NULL;
+        }
+    }
+    latest_free(read->latest);
+    read_deinit(read);
+    return delivered;
+}
+
+static struct delivered read_all(const char *pattern)
+{
+    struct read read;
+    begin_read(&read, READ_CANONICAL, pattern);
+    return finish_read(&read);
+}
+
+// Returns the first counter of the last `count` events, or 0 if there are fewer.
+static uint64_t find_last(const char *pattern, uint64_t count)
+{
+    struct read read;
+    begin_read(&read, READ_LAST, pattern);
+    read.events_max = count;
+    (void)fixture_search(&fixture, &read);
+    ck_assert_int_eq(read.result, 0);
+    uint64_t found = read.found.counter;
+    read_deinit(&read);
+    return found;
+}
+
+// Returns the last counter of /hot. With full chunks in /keep the index is chosen, else the scan.
+static uint64_t alternate(unsigned count, bool fills_chunks)
+{
+    uint64_t last = 0;
+    for (unsigned i = 0; i < count; i++) {
+        for (unsigned j = 0; j < (fills_chunks ? 3 : 1); j++) {
+            (void)produce("/keep", fills_chunks ? CHUNK_EVENTS_MAX : 1);
+        }
+        last = produce("/hot", 1);
+    }
+    return last;
+}
+
+START_TEST(a_read_of_one_name_skips_its_swept_events)
+{
+    test_begin();
+    if (_i & 4) {
+        fixture_replicate(&fixture, 0, 1); // the removal's position lacks this actor
+    }
+    uint64_t last = alternate(HISTORY, _i & 1);
+    for (unsigned i = 0; i < HISTORY / 2; i++) {
+        (void)produce("/keep", 1);
+    }
+    show_in_index();
+    remove_and_sweep(removal_of(_i & 2 ? "/h*" : "/hot"), 1, last - 1);
+    struct delivered delivered = read_all("/hot");
+    ck_assert(delivered.count == 1 && delivered.sum == last);
+    ck_assert_uint_lt(reads_count, READS_MAX);
+    ck_assert_uint_eq(find_last("/hot", 2), 0);
+    ck_assert(!(_i & 1) || reads_count < READS_MAX);
+    ck_assert_uint_eq(find_last("/hot", 1), last);
+    test_end();
+}
+END_TEST
+
+START_TEST(a_read_does_not_skip_the_survivors_inside_a_position)
+{
+    test_begin();
+    uint64_t erased = alternate(100, _i);
+    uint64_t survivor = produce("/hot", 1);
+    uint64_t last = alternate(100, _i);
+    show_in_index();
+    struct removal expiry = removal_of("/hot");
+    expiry.due_ms = 1;
+    remove_and_sweep(expiry, 1, last);
+    remove_and_sweep(removal_of("/hotter"), 1, last);
+    remove_and_sweep(removal_of("/hot/*"), 1, last);
+    remove_and_sweep(removal_of("/hot"), 1, erased);
+    remove_and_sweep(removal_of("/hot"), survivor + 1, last);
+    struct delivered delivered = read_all("/hot");
+    ck_assert(delivered.count == 1 && delivered.sum == survivor);
+    ck_assert_uint_eq(find_last("/hot", 1), survivor);
+    test_end();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("log_read_costs");
+    suite_add_loop(suite, a_read_of_one_name_skips_its_swept_events, 0, 8);
+    suite_add_loop(suite, a_read_does_not_skip_the_survivors_inside_a_position, 0, 2);
+    return check_main(suite);
+}
