@@ -5,6 +5,9 @@
 // the lowest id kept is above everything that a further chunk can hold. With the index, what lies
 // above its watermark is gathered first, by scanning that short tail. Where little matches this is
 // a long way: it is gone in steps, and between two the state of the search stays with the read.
+//
+// The index prefers a scan if much of the whole log matches, but the newest part may match little.
+// A scan that finds little therefore tries the index, and returns if the hits yield little too.
 #include <assert.h>
 #include <stdlib.h>
 
@@ -16,9 +19,17 @@
 #include "storage/read/swept_prefix.h"
 #include "storage/removal/hidden.h"
 
-enum { CHUNKS_PER_STEP_MAX = 2048 };
+enum {
+    CHUNKS_PER_STEP_MAX = 2048,
+    CHUNKS_PER_HIT = IS_CHECKED ? 2 : 16,   // a scan of so many costs as much as loading one hit
+    TRIAL_MISSES_MAX = IS_CHECKED ? 4 : 64, // hits, beyond one for each id that was found
+};
 
-enum { BACKWARD_PAUSE = 1 }; // positive outcome: the step is over, the search is not
+// Positive outcomes.
+enum {
+    BACKWARD_PAUSE = 1,     // the step is over, the search is not
+    BACKWARD_RESTARTED = 2, // the search has begun again in another phase
+};
 
 enum backward_phase {
     BACKWARD_SCAN, // without the index: the log, backwards
@@ -57,6 +68,9 @@ struct backward {
     uint64_t misses_count;           // chunks without a matching event
     struct version_vector swept;     // no matching event is left in this prefix
     uint64_t swept_counter;          // nor up to this counter of any actor
+    uint64_t restart_misses_count;   // the value of `misses_count` at the last restart
+    bool may_try_index;
+    bool is_trying_index;
 };
 
 static void ids_sift_down(struct backward *backward)
@@ -231,6 +245,69 @@ static int backward_verify(struct backward *backward, struct event_id id)
                                    &backward->read->reason);
 }
 
+// Returns 0, INDEX_SCAN or ERR_*.
+static int backward_open_index(struct backward *backward, struct index_scan scan)
+{
+    struct store *store = backward->store;
+    const struct read *read = backward->read;
+    int result = index_open_with_passed(store, read->filter, scan, &backward->cursor,
+                                        &backward->watermark, &backward->passed);
+    if (result != 0) {
+        return result;
+    }
+    int err = index_cursor_seek_backward(backward->cursor, backward->bound.counter);
+    if (err == ERR_MEMORY) {
+        return err;
+    }
+    if (err) {
+        store_lose_index(store, err);
+        return INDEX_SCAN;
+    }
+    if (version_vector_copy(&backward->tail_passed, &backward->watermark)) {
+        return ERR_MEMORY;
+    }
+    backward->phase = BACKWARD_TAIL;
+    return source_open(store, NULL, &backward->watermark, &read->upper, read->hides_by,
+                       &backward->tail);
+}
+
+static void backward_close_scan(struct backward *backward)
+{
+    disk_iterator_close(backward->chunks);
+    disk_iterator_close(backward->strands);
+    backward->chunks = NULL;
+    backward->strands = NULL;
+    passage_deinit(&backward->passage);
+}
+
+static void backward_restart(struct backward *backward)
+{
+    backward_close_scan(backward);
+    backward->ids_count = 0;
+    backward->scan_from = backward->bound;
+    backward->restart_misses_count = backward->misses_count;
+}
+
+// Whether the chunks without a matching event have cost more than the other way probably would.
+static bool backward_is_fruitless(const struct backward *backward, uint64_t chunks_per_hit)
+{
+    return backward->misses_count - backward->restart_misses_count >
+           (TRIAL_MISSES_MAX + backward->ids_count) * chunks_per_hit;
+}
+
+// Returns BACKWARD_RESTARTED, 0 if the scan must go on, or ERR_*.
+static int backward_try_index(struct backward *backward)
+{
+    backward->may_try_index = false;
+    int result = backward_open_index(backward, (struct index_scan){.is_ruled_out = true});
+    if (result != 0) {
+        return result == INDEX_SCAN ? 0 : result;
+    }
+    backward->is_trying_index = true;
+    backward_restart(backward);
+    return BACKWARD_RESTARTED;
+}
+
 static int backward_scan(struct backward *backward)
 {
     while (disk_iterator_is_valid(backward->chunks)) {
@@ -248,6 +325,10 @@ static int backward_scan(struct backward *backward)
             return backward_verify(backward, id);
         }
         int result = backward_scan_chunk(backward, id);
+        if (result == 0 && backward->may_try_index &&
+            backward_is_fruitless(backward, CHUNKS_PER_HIT)) {
+            result = backward_try_index(backward);
+        }
         if (result != 0) {
             return result;
         }
@@ -334,15 +415,6 @@ static int backward_open_passage(struct backward *backward)
     return result;
 }
 
-static void backward_close_scan(struct backward *backward)
-{
-    disk_iterator_close(backward->chunks);
-    disk_iterator_close(backward->strands);
-    backward->chunks = NULL;
-    backward->strands = NULL;
-    passage_deinit(&backward->passage);
-}
-
 static int backward_open_scan(struct backward *backward)
 {
     uint8_t key[EVENT_ID_KEY_LENGTH];
@@ -363,15 +435,12 @@ static int backward_open_scan(struct backward *backward)
     return result;
 }
 
-// The index gave an error: the search begins again without it.
-static int backward_leave_index(struct backward *backward, int error)
+// Returns BACKWARD_RESTARTED or ERR_*.
+static int backward_leave_index(struct backward *backward)
 {
-    if (error == ERR_MEMORY) {
-        return error;
-    }
-    store_lose_index(backward->store, error);
-    backward->ids_count = 0;
-    return backward_open_scan(backward);
+    backward_restart(backward);
+    int err = backward_open_scan(backward);
+    return err ? err : BACKWARD_RESTARTED;
 }
 
 static int backward_hits(struct backward *backward)
@@ -381,10 +450,13 @@ static int backward_hits(struct backward *backward)
         if (backward_pauses(backward)) {
             return BACKWARD_PAUSE;
         }
+        if (backward->is_trying_index && backward_is_fruitless(backward, 1)) {
+            return backward_leave_index(backward);
+        }
         int result = index_cursor_previous(backward->cursor, &hit);
-        if (result < 0) {
-            result = backward_leave_index(backward, result);
-            return result == 0 ? backward_scan(backward) : result;
+        if (result < 0 && result != ERR_MEMORY) {
+            store_lose_index(backward->store, result);
+            return backward_leave_index(backward);
         }
         if (result == INDEX_END || (result == 0 && backward_is_complete(backward, hit.first))) {
             return 0;
@@ -450,29 +522,15 @@ static void backward_free(struct read_state *state)
 // By the index, if it is of use.
 static int backward_open_ways(struct backward *backward)
 {
-    struct store *store = backward->store;
-    const struct read *read = backward->read;
-    if (backward->cache == NULL || store->index == NULL) {
+    if (backward->cache == NULL || backward->store->index == NULL) {
         return backward_open_scan(backward);
     }
-    int result = index_open_with_passed(store, read->filter, (struct index_scan){0},
-                                        &backward->cursor, &backward->watermark, &backward->passed);
-    if (result == INDEX_SCAN) {
-        return backward_open_scan(backward);
-    }
-    if (result == 0) {
-        result = version_vector_copy(&backward->tail_passed, &backward->watermark);
-    }
-    if (result == 0) {
-        result = source_open(store, NULL, &backward->watermark, &read->upper, read->hides_by,
-                             &backward->tail);
-    }
-    if (result != 0) {
+    int result = backward_open_index(backward, (struct index_scan){0});
+    if (result != INDEX_SCAN) {
         return result;
     }
-    backward->phase = BACKWARD_TAIL;
-    result = index_cursor_seek_backward(backward->cursor, backward->bound.counter);
-    return result == 0 ? 0 : backward_leave_index(backward, result);
+    backward->may_try_index = backward->cursor == NULL; // otherwise the index has failed
+    return backward_open_scan(backward);
 }
 
 static int backward_open(struct store *store, struct read *read, struct event_id bound,
@@ -551,6 +609,7 @@ static int backward_find(struct store *store, struct read *read, struct event_id
             bool is_scan = backward->phase == BACKWARD_SCAN;
             backward->phase = is_scan ? BACKWARD_DONE : backward->phase + 1;
         }
+        result = result == BACKWARD_RESTARTED ? 0 : result;
     }
     if (result == BACKWARD_PAUSE) {
         return 0;

@@ -181,7 +181,7 @@ START_TEST(a_read_of_one_name_skips_its_swept_events)
     ck_assert(delivered.count == 1 && delivered.sum == last);
     ck_assert_uint_lt(reads_count, READS_MAX);
     ck_assert_uint_eq(find_last("/hot", 2), 0);
-    ck_assert(!(_i & 1) || reads_count < READS_MAX);
+    ck_assert_uint_lt(reads_count, _i & 1 ? READS_MAX : HISTORY / 2);
     ck_assert_uint_eq(find_last("/hot", 1), last);
     test_end();
 }
@@ -208,10 +208,41 @@ START_TEST(a_read_does_not_skip_the_survivors_inside_a_position)
 }
 END_TEST
 
+START_TEST(the_last_event_of_a_large_quiet_namespace_is_found_by_the_index)
+{
+    test_begin();
+    uint64_t last = alternate(HISTORY, false);
+    for (unsigned i = 0; i < HISTORY; i++) {
+        (void)produce("/keep", 1);
+    }
+    show_in_index();
+    ck_assert_uint_eq(find_last(_i ? "/h*" : "/hot", 1), last);
+    ck_assert_uint_lt(reads_count, HISTORY / 2);
+    test_end();
+}
+END_TEST
+
+START_TEST(a_backward_search_returns_to_the_scan_if_the_hits_are_stale)
+{
+    test_begin();
+    uint64_t survivor = produce("/hot", 1);
+    uint64_t last = alternate(HISTORY, false);
+    uint64_t newest = produce("/hot", 1);
+    show_in_index();
+    remove_and_sweep(removal_of("/hot"), survivor + 1, last);
+    ck_assert_uint_eq(find_last("/hot", 1), newest);
+    ck_assert_uint_eq(find_last("/hot", 2), survivor);
+    ck_assert_uint_eq(find_last("/hot", 3), 0);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("log_read_costs");
     suite_add_loop(suite, a_read_of_one_name_skips_its_swept_events, 0, 8);
     suite_add_loop(suite, a_read_does_not_skip_the_survivors_inside_a_position, 0, 2);
+    suite_add_loop(suite, the_last_event_of_a_large_quiet_namespace_is_found_by_the_index, 0, 2);
+    suite_add(suite, a_backward_search_returns_to_the_scan_if_the_hits_are_stale);
     return check_main(suite);
 }
