@@ -25,6 +25,7 @@ struct latest {
     enum latest_phase phase;
     uint64_t index_ordinal;        // NAMES: the index's watermark when the search began
     struct buffer after_name;      // NAMES
+    uint64_t searches_count;       // NAMES: of names whose last id was outside the read's bound
     size_t verified;               // VERIFY: entries of `ids`
     struct version_vector scanned; // the table accounts for every event in it
 };

@@ -1,9 +1,10 @@
 // Reads the event with the highest id of each namespace: first a search for the ids, then the
 // events in canonical order.
 //
-// The index knows each namespace's last id, so only the log above its watermark is scanned. That id
-// is useless if its event is removed, is outside the read's bound, or need not meet the filter's
-// conditions. The search then scans all matching events instead.
+// The index knows each namespace's last id, so only the log above its watermark is scanned. If that
+// id is outside the read's bound, the name's hits give an earlier one. An id is useless if its
+// event is removed, or need not meet the filter's conditions. The search then scans all matching
+// events instead.
 //
 // All progress is kept in `struct latest` and in the read's `lower`. No iterator outlives a step,
 // so a removal, a sweep or a pause between steps needs no care.
@@ -24,7 +25,12 @@ enum {
     CHUNKS_PER_STEP_MAX = 4096,
     CHUNK_BYTES_PER_STEP_MAX = 32 * MIB,
     LOADED_CHUNKS_MAX = 16, // the ids of several actors alternate
+    SEARCHES_PER_STEP_MAX = IS_CHECKED ? 4 : 1024,
+    SEARCHES_FREE = 64,      // so many are allowed however small the log is
+    EVENTS_PER_SEARCH = 128, // a scan of so many costs as much as the search for one name
 };
+
+enum { NAMES_SCAN_ALL = 1, NAMES_PAUSE = 2 }; // positive outcomes
 
 struct kept_chunk {
     struct chunk_header header; // `count` is 0 if no chunk is loaded
@@ -177,21 +183,90 @@ static int begin_search(struct latest_step *step)
     return err;
 }
 
-// Returns a positive number if a namespace has an event outside the read's bound. ERR_*.
+// Finds the highest id inside `upper` among the hits, or the none id. Errors of the index.
+static int find_last_hit(struct index_cursor *cursor, const struct version_vector *upper,
+                         struct event_id *id_out)
+{
+    struct event_id found = {0};
+    struct index_hit hit;
+    int result = index_cursor_seek_backward(cursor, version_vector_highest(upper));
+    while (result == 0 && (result = index_cursor_previous(cursor, &hit)) == 0 &&
+           hit.first + CHUNK_EVENTS_MAX > found.counter) {
+        for (uint64_t left = hit.positions; left != 0; left &= left - 1) {
+            const struct event_id id = {.counter = hit.first + (unsigned)__builtin_ctzll(left),
+                                        .actor = hit.actor};
+            if (version_vector_covers(upper, id) && event_id_compare(id, found) > 0) {
+                found = id;
+            }
+        }
+    }
+    *id_out = found;
+    return result < 0 ? result : 0;
+}
+
+// Finds the name's last id inside the read's bound, or the none id. 0, NAMES_SCAN_ALL, ERR_MEMORY.
+static int search_name(struct latest_step *step, struct bytes name, struct event_id *id_out)
+{
+    const struct filter_entry entry = {.text = name, .is_exact = true};
+    const struct index_scan never = {.is_ruled_out = true};
+    struct filter *filter;
+    struct index_cursor *cursor = NULL;
+    struct version_vector watermark = {0};
+    struct reason ignored;
+    int result = filter_new(&entry, 1, &filter, &ignored);
+    if (result != 0) {
+        return result == ERR_MEMORY ? result : NAMES_SCAN_ALL;
+    }
+    result = index_cursor_open(step->store->index, filter, never, &cursor, &watermark);
+    if (result == 0) {
+        result = version_vector_includes(&watermark, &step->latest->scanned)
+                     ? find_last_hit(cursor, &step->read->upper, id_out)
+                     : INDEX_SCAN;
+    }
+    index_cursor_close(cursor);
+    version_vector_deinit(&watermark);
+    filter_unref(filter);
+    if (result < 0 && result != ERR_MEMORY) {
+        store_lose_index(step->store, result);
+    }
+    return result == 0 || result == ERR_MEMORY ? result : NAMES_SCAN_ALL;
+}
+
+// Counts a search. Returns false once the searches have cost as much as a scan of the log.
+static bool afford_search(struct latest_step *step)
+{
+    pthread_mutex_lock(&step->store->published.lock);
+    uint64_t events = step->store->published.totals.events;
+    pthread_mutex_unlock(&step->store->published.lock);
+    return ++step->latest->searches_count <= SEARCHES_FREE + events / EVENTS_PER_SEARCH;
+}
+
+// Returns 0, NAMES_SCAN_ALL, ERR_*, or NAMES_PAUSE after it has set the name to continue after.
 static int take_rows(struct latest_step *step, struct bytes rows)
 {
-    while (rows.length > 0) {
+    struct latest *latest = step->latest;
+    for (unsigned searches = 0; rows.length > 0;) {
         struct namespace_row row;
         int result = namespace_row_next(&rows, &row);
         if (result < 0) {
             return result;
         }
-        if (row.events == 0 || !version_vector_covers(&step->read->upper, row.last)) {
-            return 1;
+        bool is_outside = !version_vector_covers(&step->read->upper, row.last);
+        if (row.events == 0 || (is_outside && !afford_search(step))) {
+            return NAMES_SCAN_ALL;
         }
-        result = latest_raise(step->latest, row.name, row.last);
+        struct event_id last = row.last;
+        result = is_outside ? search_name(step, row.name, &last) : 0;
+        if (result != 0) {
+            return result;
+        }
+        result = event_id_is_none(last) ? 0 : latest_raise(latest, row.name, last);
         if (result < 0) {
             return result;
+        }
+        if (is_outside && ++searches == SEARCHES_PER_STEP_MAX) {
+            buffer_clear(&latest->after_name);
+            return buffer_append(&latest->after_name, row.name) ? ERR_MEMORY : NAMES_PAUSE;
         }
     }
     return 0;
@@ -222,14 +297,14 @@ static int search_names(struct latest_step *step)
     if (result != 0) {
         store_lose_index(step->store, result);
     }
-    result =
-        result != 0 || !is_same_index(step) ? 1 : take_rows(step, buffer_bytes(&step->scratch));
-    if (result > 0) {
+    result = result != 0 || !is_same_index(step) ? NAMES_SCAN_ALL
+                                                 : take_rows(step, buffer_bytes(&step->scratch));
+    if (result == NAMES_SCAN_ALL) {
         scan_all(latest);
         return 0;
     }
-    if (result < 0 || has_more) {
-        return result;
+    if (result != 0 || has_more) {
+        return result < 0 ? result : 0;
     }
     bool may_be_removed = step->read->hides_by > 0 && !IS_PLANTED(PLANTED_LATEST_TRUSTS_INDEX);
     latest->phase = may_be_removed ? LATEST_VERIFY : LATEST_SCAN;

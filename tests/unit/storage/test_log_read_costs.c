@@ -7,7 +7,7 @@
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
 
-enum { HISTORY = 3000, READS_MAX = HISTORY / 10 };
+enum { HISTORY = 3000, READS_MAX = HISTORY / 10, KEYS = 10 };
 
 static struct log_fixture fixture;
 static const struct disk_ops *memory_ops;
@@ -237,6 +237,39 @@ START_TEST(a_backward_search_returns_to_the_scan_if_the_hits_are_stale)
 }
 END_TEST
 
+// Returns the sum of the counters.
+static uint64_t produce_to_keys(unsigned count)
+{
+    uint64_t sum = 0;
+    for (unsigned i = 0; i < count; i++) {
+        char name[32];
+        snprintf(name, sizeof name, "/keys/%u", i);
+        sum += produce(name, 1);
+    }
+    return sum;
+}
+
+START_TEST(events_beyond_the_bound_do_not_make_a_read_of_the_latest_scan_the_log)
+{
+    struct read read;
+    uint64_t sum = 0;
+    test_begin();
+    for (unsigned i = 0; i < HISTORY / KEYS; i++) {
+        sum = produce_to_keys(KEYS);
+    }
+    show_in_index();
+    begin_read(&read, READ_LATEST, "/keys/*");
+    read.latest = latest_new(fixture.store);
+    (void)produce_to_keys(_i ? KEYS + 1 : 1);
+    show_in_index();
+    reads_count = 0;
+    struct delivered delivered = finish_read(&read);
+    ck_assert(delivered.count == KEYS && delivered.sum == sum);
+    ck_assert_uint_lt(reads_count, READS_MAX);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("log_read_costs");
@@ -244,5 +277,7 @@ int main(void)
     suite_add_loop(suite, a_read_does_not_skip_the_survivors_inside_a_position, 0, 2);
     suite_add_loop(suite, the_last_event_of_a_large_quiet_namespace_is_found_by_the_index, 0, 2);
     suite_add(suite, a_backward_search_returns_to_the_scan_if_the_hits_are_stale);
+    suite_add_loop(suite, events_beyond_the_bound_do_not_make_a_read_of_the_latest_scan_the_log, 0,
+                   2);
     return check_main(suite);
 }
