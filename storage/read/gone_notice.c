@@ -476,27 +476,14 @@ static int search_memory_locked(struct search *search, struct gone *gone)
     if (result == 0) {
         result = search_doubted(search, state);
     }
-    uint64_t count = 0;
-    for (struct list_node *link = gone->pending.previous; link != &gone->pending && result == 0;
-         link = link->previous) {
-        const struct pending_removal *pending = container_of(link, struct pending_removal, link);
-        if (pending->serial <= search->after) {
-            break;
-        }
-        count++;
-        result = search_removal(search, pending);
+    struct bytes name;
+    if (!search->filter || !filter_only_name(search->filter, &name)) {
+        name = bytes_of(NULL, 0);
     }
-    uint64_t behind = search->newest - search->after;
-    for (uint64_t serial = search->newest;
-         result == 0 && count < behind && behind <= GONE_LINGERING_MAX && serial > search->after;
-         serial--) {
-        const struct pending_removal *settled = gone->lingering[serial % GONE_LINGERING_MAX];
-        if (settled && settled->serial == serial) {
-            count++;
-            result = search_removal(search, settled);
-        }
+    if (result == 0) {
+        result =
+            gone_each_new(gone, search->after, name, search_removal, search, &search->is_complete);
     }
-    search->is_complete = count == behind;
     search->counter_from = first_removed_counter(search->lower, &state->bound);
     return result;
 }

@@ -1,5 +1,6 @@
 // Pending removals with an exact name are in a hash table, because a policy with `--last` writes
-// one for each changed namespace. Those with a pattern are few, and are in a list.
+// one for each changed namespace. Those with a pattern are few, and are in a list. Each chain has
+// its newest removal first.
 
 #include "storage/removal/gone.h"
 
@@ -332,14 +333,19 @@ static void note_erasure(struct gone *gone, const struct pending_removal *pendin
 
 void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *state)
 {
+    uint64_t count = 0;
     pthread_rwlock_wrlock(&gone->lock);
     LIST_FOR_EACH(removals, link)
     {
+        count++;
         note_name(gone, pending_of(link));
         note_erasure(gone, pending_of(link));
         if (pending_of(link)->removal.is_behind_seals) {
             gone->behind_seals_serial = pending_of(link)->serial;
         }
+    }
+    if (gone->state.serial + count != state->serial) {
+        gone->all_pending_after = state->serial; // a loss, holes, or settled removals at a start
     }
     recent_add(gone, removals, state);
     gone_set_mark(gone, state);
@@ -384,6 +390,9 @@ void gone_drop(struct gone *gone, struct pending_removal *const *settled, size_t
             settled[i]->next->place = settled[i]->place;
         }
         atomic_fetch_sub(&gone->pending_trims, settled[i]->removal.trimmed.length > 0);
+        if (settled[i]->serial > gone->all_pending_after) {
+            gone->all_pending_after = settled[i]->serial;
+        }
         linger_or_free(gone, settled[i]);
     }
     size_t left = atomic_fetch_sub(&gone->pending_count, count) - count;
@@ -406,6 +415,55 @@ uint64_t gone_serial(struct gone *gone)
 const struct pending_removal *gone_chain(struct gone *gone, struct bytes name)
 {
     return name.length == 0 ? gone->patterns : *bucket_of(gone, name);
+}
+
+// Merges the name's chain and that of the patterns by serial.
+static int each_new_of_name(struct gone *gone, uint64_t after, struct bytes name,
+                            removal_found *found, void *context)
+{
+    const struct pending_removal *exact = *bucket_of(gone, name);
+    const struct pending_removal *pattern = gone->patterns;
+    int result = 0;
+    while (result == 0 && (exact || pattern)) {
+        const struct pending_removal **newest =
+            !pattern || (exact && exact->serial > pattern->serial) ? &exact : &pattern;
+        if ((*newest)->serial <= after) {
+            break;
+        }
+        result = found(context, *newest);
+        *newest = (*newest)->next;
+    }
+    return result;
+}
+
+int gone_each_new(struct gone *gone, uint64_t after, struct bytes name, removal_found *found,
+                  void *context, bool *is_complete_out)
+{
+    assert(after <= gone->state.serial);
+    if (name.length > 0 && after >= gone->all_pending_after) {
+        *is_complete_out = true;
+        return each_new_of_name(gone, after, name, found, context);
+    }
+    uint64_t count = 0;
+    int result = 0;
+    for (struct list_node *link = gone->pending.previous;
+         result == 0 && link != &gone->pending && pending_of(link)->serial > after;
+         link = link->previous) {
+        count++;
+        result = found(context, pending_of(link));
+    }
+    uint64_t behind = gone->state.serial - after;
+    for (uint64_t serial = gone->state.serial;
+         result == 0 && count < behind && behind <= GONE_LINGERING_MAX && serial > after;
+         serial--) {
+        const struct pending_removal *settled = gone->lingering[serial % GONE_LINGERING_MAX];
+        if (settled && settled->serial == serial) {
+            count++;
+            result = found(context, settled);
+        }
+    }
+    *is_complete_out = count == behind;
+    return result;
 }
 
 // The positions of the chunk that lie inside the removal's position and are not swept yet.

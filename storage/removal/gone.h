@@ -117,6 +117,7 @@ struct gone {
     struct list_node pending; // by serial
     atomic_size_t pending_count;
     atomic_size_t pending_trims; // among those
+    uint64_t all_pending_after;  // each serial above it belongs to a pending removal
     // In this run, the sweep has taken no event of a removal after this serial.
     atomic_uint_fast64_t sweeping_serial;
     struct version_vector reach; // includes the events of all pending removals
@@ -207,6 +208,12 @@ static inline MUST_CHECK int gone_each_pending(struct gone *gone, struct bytes n
     pthread_rwlock_unlock(&gone->lock);
     return result;
 }
+
+// Visits the removals above the serial `after` that are in memory, the newest pending one first. If
+// `name` is not empty, it may leave out those of other exact names. Sets whether memory accounts
+// for all of these serials. The caller holds the lock.
+int gone_each_new(struct gone *gone, uint64_t after, struct bytes name, removal_found *found,
+                  void *context, bool *is_complete_out) MUST_CHECK;
 
 // False if no pending removal can take an event of this chunk. Does not look at the body.
 bool gone_may_hide(struct gone *gone, const struct chunk_header *header);

@@ -518,6 +518,54 @@ START_TEST(a_trim_is_not_certain_of_the_end_of_an_earlier_series)
 }
 END_TEST
 
+static int count_visit(void *context, const struct pending_removal *removal)
+{
+    ++*(unsigned *)context;
+    return 0;
+}
+
+// Returns whether memory has sufficed, and checks the listed events of /keys/7.
+static bool list_removed(uint64_t serial, unsigned spans)
+{
+    struct filter *filter = fixture_filter("/keys/7");
+    struct position removed = {0};
+    bool is_listed = store_port_list_removed(fixture.port, filter, store_port_vector(fixture.port),
+                                             serial, &removed);
+    ck_assert(!is_listed || position_spans_count(&removed) == spans);
+    position_deinit(&removed);
+    filter_unref(filter);
+    return is_listed;
+}
+
+START_TEST(a_search_for_one_name_does_not_visit_the_new_removals_of_others)
+{
+    enum { KEYS = 200 };
+    unsigned visits = 0;
+    bool is_complete;
+    begin();
+    remove_range("/keys/7", 10, 10);
+    settle_records();
+    remove_range("/keys/*", 20, 20);
+    for (unsigned i = 0; i < KEYS; i++) {
+        char name[32];
+        snprintf(name, sizeof name, "/keys/%u", i);
+        remove_range(name, 30, 30);
+    }
+    ck_assert_int_eq(gone_each_new(fixture.store->gone, 1, bytes_of_text("/keys/7"), count_visit,
+                                   &visits, &is_complete),
+                     0);
+    ck_assert(is_complete);
+    ck_assert_uint_lt(visits, KEYS / 10);
+    ck_assert(!list_removed(0, 0));
+    ck_assert(list_removed(1, 2));
+    ck_assert(list_removed(2, 1));
+    ck_assert(list_removed(KEYS, 0));
+    settle_records();
+    ck_assert(!list_removed(2, 0));
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("gone_notice");
@@ -542,5 +590,6 @@ int main(void)
     suite_add(suite, a_removal_that_never_comes_does_not_end_the_wait_for_others);
     suite_add(suite, a_trim_is_certain_only_if_it_ends_at_a_known_event);
     suite_add_loop(suite, a_trim_is_not_certain_of_the_end_of_an_earlier_series, 0, 3);
+    suite_add(suite, a_search_for_one_name_does_not_visit_the_new_removals_of_others);
     return check_main(suite);
 }
