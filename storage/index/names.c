@@ -31,18 +31,6 @@ void name_walk_close(struct name_walk *walk)
     walk->iterator = NULL;
 }
 
-void name_walk_seek(struct name_walk *walk, struct bytes name)
-{
-    // A client may send any bytes. A walk that began behind the last key would report damage.
-    bool is_behind_all = bytes_compare(name, INDEX_NAMES_END) >= 0;
-    disk_iterator_seek(walk->iterator, is_behind_all ? INDEX_NAMES_END : name);
-    if (name.length > 0 && !is_behind_all && disk_iterator_is_valid(walk->iterator) &&
-        bytes_equal(disk_iterator_key(walk->iterator), name)) {
-        disk_iterator_next(walk->iterator);
-    }
-    walk->is_begun = true;
-}
-
 static bool has_prefix(struct bytes name, struct bytes prefix)
 {
     return name.length >= prefix.length && bytes_equal(bytes_of(name.data, prefix.length), prefix);
@@ -83,6 +71,21 @@ static enum range_place place_in_ranges(const struct filter *filter, struct byte
         }
     }
     return place;
+}
+
+void name_walk_seek(struct name_walk *walk, struct bytes name)
+{
+    struct bytes begin = {0};
+    bool is_ahead = name.length == 0 && place_in_ranges(walk->filter, name, &begin) == RANGE_AHEAD;
+    struct bytes from = is_ahead ? begin : name;
+    // A client may send any bytes. A walk that began behind the last key would report damage.
+    bool is_behind_all = bytes_compare(from, INDEX_NAMES_END) >= 0;
+    disk_iterator_seek(walk->iterator, is_behind_all ? INDEX_NAMES_END : from);
+    if (name.length > 0 && !is_behind_all && disk_iterator_is_valid(walk->iterator) &&
+        bytes_equal(disk_iterator_key(walk->iterator), name)) {
+        disk_iterator_next(walk->iterator);
+    }
+    walk->is_begun = true;
 }
 
 static int name_check(const struct name_walk *walk, struct bytes name, bool *is_match_out,

@@ -13,6 +13,7 @@ static struct log_fixture fixture;
 static const struct disk_ops *memory_ops;
 static struct disk_ops counting_ops;
 static uint64_t reads_count;
+static uint64_t seeks_count;
 
 struct delivered {
     uint64_t count;
@@ -31,6 +32,12 @@ static struct bytes count_key(const struct disk_iterator *iterator)
     return memory_ops->iterator_key(iterator);
 }
 
+static void count_seek(struct disk_iterator *iterator, struct bytes key)
+{
+    seeks_count++;
+    memory_ops->iterator_seek(iterator, key);
+}
+
 static void test_begin(void)
 {
     fixture_init(&fixture, 5);
@@ -39,6 +46,7 @@ static void test_begin(void)
     counting_ops = *memory_ops;
     counting_ops.get = count_get;
     counting_ops.iterator_key = count_key;
+    counting_ops.iterator_seek = count_seek;
     fixture.log->ops = &counting_ops;
     fixture_open(&fixture);
 }
@@ -270,6 +278,29 @@ START_TEST(events_beyond_the_bound_do_not_make_a_read_of_the_latest_scan_the_log
 }
 END_TEST
 
+START_TEST(selecting_one_name_takes_one_seek)
+{
+    struct buffer rows = {0};
+    struct buffer next_name = {0};
+    bool has_more;
+    test_begin();
+    (void)produce_to_keys(KEYS);
+    show_in_index();
+    struct filter *filter = fixture_filter("/keys/5");
+    fixture.index->ops = &counting_ops;
+    seeks_count = 0;
+    ck_assert_int_eq(index_names_page(fixture.store->index, filter, bytes_of("", 0), 1, &rows,
+                                      &has_more, &next_name),
+                     0);
+    ck_assert_uint_gt(rows.length, 0);
+    ck_assert_uint_eq(seeks_count, 1);
+    filter_unref(filter);
+    buffer_deinit(&rows);
+    buffer_deinit(&next_name);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("log_read_costs");
@@ -279,5 +310,6 @@ int main(void)
     suite_add(suite, a_backward_search_returns_to_the_scan_if_the_hits_are_stale);
     suite_add_loop(suite, events_beyond_the_bound_do_not_make_a_read_of_the_latest_scan_the_log, 0,
                    2);
+    suite_add(suite, selecting_one_name_takes_one_seek);
     return check_main(suite);
 }
