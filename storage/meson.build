@@ -113,6 +113,7 @@ storage_sources = files(
   'removal/gone_accounts.c',
   'removal/gone_marks.c',
   'removal/gone_records.c',
+  'removal/gone_walk.c',
   'removal/sweep.c',
   'removal/sweep_checkpoints.c',
   'removal/sweep_compaction.c',

@@ -417,55 +417,6 @@ const struct pending_removal *gone_chain(struct gone *gone, struct bytes name)
     return name.length == 0 ? gone->patterns : *bucket_of(gone, name);
 }
 
-// Merges the name's chain and that of the patterns by serial.
-static int each_new_of_name(struct gone *gone, uint64_t after, struct bytes name,
-                            removal_found *found, void *context)
-{
-    const struct pending_removal *exact = *bucket_of(gone, name);
-    const struct pending_removal *pattern = gone->patterns;
-    int result = 0;
-    while (result == 0 && (exact || pattern)) {
-        const struct pending_removal **newest =
-            !pattern || (exact && exact->serial > pattern->serial) ? &exact : &pattern;
-        if ((*newest)->serial <= after) {
-            break;
-        }
-        result = found(context, *newest);
-        *newest = (*newest)->next;
-    }
-    return result;
-}
-
-int gone_each_new(struct gone *gone, uint64_t after, struct bytes name, removal_found *found,
-                  void *context, bool *is_complete_out)
-{
-    assert(after <= gone->state.serial);
-    if (name.length > 0 && after >= gone->all_pending_after) {
-        *is_complete_out = true;
-        return each_new_of_name(gone, after, name, found, context);
-    }
-    uint64_t count = 0;
-    int result = 0;
-    for (struct list_node *link = gone->pending.previous;
-         result == 0 && link != &gone->pending && pending_of(link)->serial > after;
-         link = link->previous) {
-        count++;
-        result = found(context, pending_of(link));
-    }
-    uint64_t behind = gone->state.serial - after;
-    for (uint64_t serial = gone->state.serial;
-         result == 0 && count < behind && behind <= GONE_LINGERING_MAX && serial > after;
-         serial--) {
-        const struct pending_removal *settled = gone->lingering[serial % GONE_LINGERING_MAX];
-        if (settled && settled->serial == serial) {
-            count++;
-            result = found(context, settled);
-        }
-    }
-    *is_complete_out = count == behind;
-    return result;
-}
-
 // The positions of the chunk that lie inside the removal's position and are not swept yet.
 static uint64_t positions_reached(const struct pending_removal *pending,
                                   const struct chunk_header *header)
