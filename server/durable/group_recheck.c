@@ -4,8 +4,7 @@
 // A removal only says which events it may take, so these are read from the log. A removal of one
 // name may make every open event doubtful. So the reads come in rounds, with a pause after each
 // round that is much longer than the round took. An event that is in flight stays doubtful, because
-// its consumer may acknowledge it, or refuse it with a long delay. Leases have a check of their own
-// (holders_watch_gone), which ends that doubt.
+// its consumer may acknowledge it, or refuse it with a long delay.
 
 #include "server/durable/groups_state.h"
 
@@ -65,13 +64,6 @@ static void widen_run(struct hosting *hosting, struct group_run *run, uint64_t l
     }
 }
 
-static bool is_checked_lease(struct hosting *hosting, consumer_id consumer)
-{
-    const struct recipient *recipient = host_recipient(hosting, consumer);
-    return recipient && recipient->is_holder && hosting->leases_serial >= hosting->gone_serial &&
-           hosting->leases_checked >= hosting->gone_serial;
-}
-
 // Handles the next open run of the range, and moves the range past it.
 static void check_next_run(struct hosting *hosting, struct done_range *range)
 {
@@ -85,14 +77,12 @@ static void check_next_run(struct hosting *hosting, struct done_range *range)
         return;
     }
     struct group_run *run = &found.run;
-    struct done_range events = {run->actor, run->first, run->first + run->count - 1};
-    if (found.consumer == 0) {
+    if (found.consumer != 0) {
+        add_doubt(hosting,
+                  (struct done_range){run->actor, run->first, run->first + run->count - 1});
+    } else {
         widen_run(hosting, run, range->last);
         deliver_check(hosting, run);
-    } else if (!is_checked_lease(hosting, found.consumer)) {
-        add_doubt(hosting, events);
-    } else if (group_lease(hosting->group, 0, &events) == GROUP_LEASE_INHERITED) {
-        deliver_check(hosting, run); // it may have been inherited after the check of the leases
     }
     range->first = run->first + run->count;
 }

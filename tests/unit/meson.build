@@ -324,7 +324,6 @@ unit_tests += {
       declare_dependency(
         link_args: [
           '-Wl,--wrap=group_counts',
-          '-Wl,--wrap=group_find_open',
           '-Wl,--wrap=group_in_flight',
           '-Wl,--wrap=group_merge',
           '-Wl,--wrap=group_next_pending',

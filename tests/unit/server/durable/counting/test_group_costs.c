@@ -11,7 +11,6 @@ static struct calls {
     unsigned group_position;
     unsigned group_merge;
     unsigned group_next_pending;
-    unsigned group_find_open;
     unsigned host_turn;
     unsigned kept_notice_set;
     unsigned store_port_list_removed;
@@ -39,9 +38,6 @@ COUNT(int, group_merge, (struct group * group, const struct position *done, stru
 COUNT(bool, group_next_pending,
       (struct group * group, struct event_number from, struct group_numbered *out),
       return __real_group_next_pending(group, from, out))
-COUNT(bool, group_find_open,
-      (struct group * group, struct done_range range, struct group_action *out),
-      return __real_group_find_open(group, range, out))
 COUNT(bool, host_turn, (struct hosting * hosting), return __real_host_turn(hosting))
 COUNT(int, kept_notice_set, (struct kept_notice * kept, const struct gone_notice *notice),
       return __real_kept_notice_set(kept, notice))
@@ -265,21 +261,6 @@ START_TEST(a_holder_finds_its_events_without_looking_up_the_others)
 }
 END_TEST
 
-START_TEST(a_doubted_lease_is_not_visited_again_and_again)
-{
-    leave_pending(MANY);
-    const struct version_vector *read = group_read(hosted()->group);
-    ck_assert_int_eq(position_cover(&hosted()->recheck.doubted, read), 0);
-    begin_counting();
-    for (int i = 0; i < 10; i++) {
-        SUMMARY(); // a round begins only in a turn
-        cluster_pass_ms(&fixture, 50);
-    }
-    ck_assert_uint_lt(calls.group_find_open, MANY);
-    ck_assert_uint_eq(got.count, MANY / 2 + 1);
-}
-END_TEST
-
 START_TEST(a_group_does_not_merge_its_own_checkpoints)
 {
     begin_named(false, 3);
@@ -325,7 +306,6 @@ int main(void)
         removing_a_pending_event_keeps_the_blocks_of_other_events,
         holders_get_no_letter_for_a_notice,
         a_holder_finds_its_events_without_looking_up_the_others,
-        a_doubted_lease_is_not_visited_again_and_again,
         a_group_does_not_merge_its_own_checkpoints,
         a_lag_that_needs_no_read_needs_no_position,
     };
