@@ -15,6 +15,7 @@
 
 #include "proto/base/planted.h"
 #include "storage/indexer/indexer.h"
+#include "storage/read/first_hit.h"
 #include "storage/read/passage.h"
 #include "storage/read/readers.h"
 #include "storage/read/steps.h"
@@ -36,7 +37,8 @@ struct chunk_source {
     struct store *store;
     const struct filter *filter;
     uint64_t hides_by;
-    uint64_t first_min; // see source_reopen
+    uint64_t first_min;   // see source_reopen
+    bool is_resumed_scan; // the source that it replaces has passed the swept prefix
     struct buffer scratch;
     struct version_vector lower;      // what the log is scanned above
     struct version_vector hits_lower; // what hits of the index are wanted above
@@ -64,7 +66,7 @@ struct chunk_source {
     struct chunk_header hit_header;
     uint64_t hit_hidden;
     uint64_t swept_hits_count;
-    bool has_prefix;   // `hits_lower` includes the swept prefix
+    bool knows_prefix; // it has looked for the swept prefix
     bool at_hit;       // the current chunk is the hit's
     bool cursor_ready; // a hit of the index that is not `hit` yet
     struct index_hit cursor_hit;
@@ -236,7 +238,7 @@ static struct index_scan describe_scan(const struct chunk_source *source)
     };
 }
 
-// Whether the hits above `hits_lower` cost less than a scan. It counts them from the newest down.
+// Estimates whether the hits above `hits_lower` cost less than a scan, from the newest down.
 static bool has_few_hits(struct chunk_source *source)
 {
     uint64_t affordable =
@@ -257,11 +259,12 @@ static bool has_few_hits(struct chunk_source *source)
 // The index prefers a scan, but its estimate includes swept events. 0, INDEX_SCAN, ERR_*.
 static int source_reconsider_scan(struct chunk_source *source)
 {
-    if (version_vector_distance(&source->lower, &source->upper) < LONG_SCAN_COUNTERS ||
+    if (source->is_resumed_scan ||
+        version_vector_distance(&source->lower, &source->upper) < LONG_SCAN_COUNTERS ||
         !swept_prefix_raise(source->store, source->filter, &source->hits_lower)) {
         return INDEX_SCAN;
     }
-    source->has_prefix = true;
+    source->knows_prefix = true;
     int err = version_vector_copy(&source->lower, &source->hits_lower);
     if (err) {
         return err;
@@ -333,24 +336,23 @@ static int source_leave_index(struct chunk_source *source, int error)
     return result == SOURCE_END ? 0 : result;
 }
 
+// Sets `hits_ended` if no event is left between the bounds.
+static uint64_t find_first_hit(struct chunk_source *source)
+{
+    uint64_t first =
+        first_hit_counter(source->store, source->strands, &source->hits_lower, &source->upper);
+    source->hits_ended = first == UINT64_MAX;
+    return first > source->first_min ? first : source->first_min;
+}
+
 static int source_start(struct chunk_source *source)
 {
-    struct event_id lowest;
-    source->hits_ended = source->cursor == NULL;
+    source->hits_ended = true;
     if (source->cursor != NULL) {
-        int result = source_lowest(source, &source->hits_lower, (struct event_id){0}, &lowest);
-        if (result < 0) {
-            return result;
-        }
-        if (result == SOURCE_END) {
-            source->hits_ended = true;
-        } else {
-            uint64_t first =
-                lowest.counter > source->first_min ? lowest.counter : source->first_min;
-            result = index_cursor_seek(source->cursor, first);
-            if (result != 0) {
-                return source_leave_index(source, result);
-            }
+        uint64_t first = find_first_hit(source);
+        int result = source->hits_ended ? 0 : index_cursor_seek(source->cursor, first);
+        if (result != 0) {
+            return source_leave_index(source, result);
         }
         result = version_vector_merge(&source->lower, &source->watermark);
         if (result != 0) {
@@ -366,7 +368,8 @@ static int source_start(struct chunk_source *source)
 
 static int source_open_from(struct store *store, const struct filter *filter,
                             const struct version_vector *lower, const struct version_vector *upper,
-                            uint64_t hides_by, uint64_t first_min, struct chunk_source **source_out)
+                            uint64_t hides_by, uint64_t first_min, bool is_resumed_scan,
+                            struct chunk_source **source_out)
 {
     struct chunk_source *source = calloc(1, sizeof *source);
     if (source == NULL) {
@@ -376,6 +379,7 @@ static int source_open_from(struct store *store, const struct filter *filter,
     source->filter = filter;
     source->hides_by = hides_by;
     source->first_min = first_min;
+    source->is_resumed_scan = is_resumed_scan;
     int result = version_vector_copy(&source->lower, lower);
     if (result == 0) {
         result = version_vector_copy(&source->hits_lower, lower);
@@ -401,15 +405,15 @@ int source_open(struct store *store, const struct filter *filter,
                 const struct version_vector *lower, const struct version_vector *upper,
                 uint64_t hides_by, struct chunk_source **source_out)
 {
-    return source_open_from(store, filter, lower, upper, hides_by, 0, source_out);
+    return source_open_from(store, filter, lower, upper, hides_by, 0, false, source_out);
 }
 
 int source_reopen(struct chunk_source **source, const struct filter *filter,
                   const struct version_vector *lower, uint64_t hides_by, uint64_t first_min)
 {
     struct chunk_source *old = *source;
-    int result =
-        source_open_from(old->store, filter, lower, &old->upper, hides_by, first_min, source);
+    int result = source_open_from(old->store, filter, lower, &old->upper, hides_by, first_min,
+                                  old->cursor == NULL, source);
     if (result == 0) {
         source_close(old);
     }
@@ -579,17 +583,15 @@ static bool passed_next(struct chunk_source *source, struct damaged_chunk *chunk
 // the hits inside the prefix are no longer loaded. 0, ERR_*.
 static int cursor_skip_swept(struct chunk_source *source)
 {
-    struct event_id lowest;
-    source->has_prefix = true;
+    source->knows_prefix = true;
     if (!swept_prefix_raise(source->store, source->filter, &source->hits_lower)) {
         return 0;
     }
-    int result = source_lowest(source, &source->hits_lower, (struct event_id){0}, &lowest);
-    source->hits_ended = result == SOURCE_END;
-    if (result != 0 || lowest.counter <= source->cursor_hit.first) {
-        return result < 0 ? result : 0;
+    uint64_t first = find_first_hit(source);
+    if (source->hits_ended || first <= source->cursor_hit.first) {
+        return 0;
     }
-    int err = index_cursor_seek(source->cursor, lowest.counter);
+    int err = index_cursor_seek(source->cursor, first);
     return err ? source_leave_index(source, err) : 0;
 }
 
@@ -597,7 +599,7 @@ static int cursor_skip_swept(struct chunk_source *source)
 // SOURCE_PAUSE, ERR_*.
 static int cursor_settle(struct chunk_source *source)
 {
-    if (source->swept_hits_count >= SWEPT_PREFIX_MISSES && !source->has_prefix &&
+    if (source->swept_hits_count >= SWEPT_PREFIX_MISSES && !source->knows_prefix &&
         !source->cursor_ready && !source->hits_ended) {
         int err = cursor_skip_swept(source);
         if (err) {

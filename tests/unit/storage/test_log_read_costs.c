@@ -195,6 +195,33 @@ START_TEST(a_read_of_one_name_skips_its_swept_events)
 }
 END_TEST
 
+// Only the index still leads to the chunk. The read begins at a cursor, or skips swept events.
+START_TEST(a_read_of_one_name_does_not_skip_a_chunk_whose_strand_record_is_missing)
+{
+    test_begin();
+    uint64_t before = alternate(100, true);
+    uint64_t first = produce("/hot", 1);
+    if (_i & 2) {
+        (void)alternate(100, true);
+        fixture_replicate(&fixture, 0, 1);
+    }
+    (void)produce("/keep", 1);
+    show_in_index();
+    if (_i & 1) {
+        remove_and_sweep(removal_of("/hot"), 1, before);
+    }
+    uint8_t key[STRAND_KEY_LENGTH];
+    strand_key_encode(1, first, key);
+    ck_assert_int_eq(disk_medium_remove(fixture.log_medium, LOG_STRANDS, bytes_of(key, sizeof key)),
+                     0);
+    struct read read;
+    begin_read(&read, READ_CANONICAL, "/hot");
+    ck_assert_int_eq(version_vector_set(&read.lower, 1, _i & 1 ? 0 : before), 0);
+    ck_assert_uint_eq(finish_read(&read).count, _i & 2 ? 101 : 1);
+    test_end();
+}
+END_TEST
+
 START_TEST(a_read_does_not_skip_the_survivors_inside_a_position)
 {
     test_begin();
@@ -305,6 +332,8 @@ int main(void)
 {
     Suite *suite = suite_create("log_read_costs");
     suite_add_loop(suite, a_read_of_one_name_skips_its_swept_events, 0, 8);
+    suite_add_loop(suite, a_read_of_one_name_does_not_skip_a_chunk_whose_strand_record_is_missing,
+                   0, 4);
     suite_add_loop(suite, a_read_does_not_skip_the_survivors_inside_a_position, 0, 2);
     suite_add_loop(suite, the_last_event_of_a_large_quiet_namespace_is_found_by_the_index, 0, 2);
     suite_add(suite, a_backward_search_returns_to_the_scan_if_the_hits_are_stale);
