@@ -27,7 +27,7 @@ struct latest {
     struct buffer after_name;      // NAMES
     uint64_t searches_count;       // NAMES: of names whose last id was outside the read's bound
     size_t verified;               // VERIFY: entries of `ids`
-    struct version_vector scanned; // the table accounts for every event in it
+    struct version_vector scanned; // the table accounts for its events inside the read's bound
 };
 
 // Replaces `ids`. ERR_MEMORY, ERR_LIMIT as latest_raise.

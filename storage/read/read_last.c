@@ -295,9 +295,13 @@ static bool backward_is_fruitless(const struct backward *backward, uint64_t chun
            (TRIAL_MISSES_MAX + backward->ids_count) * chunks_per_hit;
 }
 
-// Returns BACKWARD_RESTARTED, 0 if the scan must go on, or ERR_*.
+// Returns BACKWARD_RESTARTED, 0 if the scan must go on, or ERR_*. The trial first reads all that
+// the index lacks, so it waits until the scan has cost as much.
 static int backward_try_index(struct backward *backward)
 {
+    if (atomic_load(&backward->store->index_behind) / CHUNK_EVENTS_MAX > backward->misses_count) {
+        return 0;
+    }
     backward->may_try_index = false;
     int result = backward_open_index(backward, (struct index_scan){.is_ruled_out = true});
     if (result != 0) {
