@@ -1,7 +1,7 @@
 // Returns the space of swept events, and erases their bytes. Both are the same job: it flushes
 // every family, compacts the ledger's regions one table at a time, and waits until the old files
-// have left. An erasure also compacts `meta`, because a voter's record holds events. It leaves out
-// the lists of due chunks, which hold no data of users and can be most of `meta`.
+// have left. An erasure also compacts `meta`, because a voter's record holds events. A small one
+// leaves out the lists of due chunks, which hold no data of users and can be most of `meta`.
 //
 // Nothing is swept while the job compacts. Each step shrinks the regions on the disk, so a job that
 // a crash has cut short does not repeat its work.
@@ -179,11 +179,12 @@ static void compact_meta_between(struct store *store, const char *from, const ch
 static void compact_meta(struct store *store)
 {
     const struct sweep *sweep = store->sweep;
-    if (!sweep->job.is_small_erasure && sweep->now_ms - sweep->changed_ms >= REST_MS) {
-        compact_meta_between(store, "!", "~");
-    } else if (sweep->job.purpose == SWEEP_FOR_ERASURE) {
+    if (sweep->job.is_small_erasure) {
         compact_meta_between(store, "!", META_DUE);
         compact_meta_between(store, META_DUE_END, "~");
+    } else if (sweep->job.purpose == SWEEP_FOR_ERASURE ||
+               sweep->now_ms - sweep->changed_ms >= REST_MS) {
+        compact_meta_between(store, "!", "~");
     }
 }
 
