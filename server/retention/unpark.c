@@ -223,7 +223,9 @@ static int take_event(struct unparking *unparking, struct event_id id, const str
     if (!is_all && !names_copy && !names_original) {
         return 0;
     }
-    unparking->copies_found += names_copy && !has_looked_up;
+    // A subscription that reads parked events may have parked this copy again.
+    bool may_be_original = is_copy && namespace_is_parked(original.name);
+    unparking->copies_found += names_copy && !may_be_original && !has_looked_up;
     if (unparking->wanted && is_all && position_is_done(&unparking->replayed, id)) {
         unparking->replayed_count++;
         return 0;
