@@ -346,6 +346,7 @@ struct request_subscriptions {
     struct request_start start;
     struct subscription_definition definition; // to be checked
     // Not on the wire. LIST has only the names GROUP@KEY with a key in this range, in their order.
+    // Their rows have no cursor and no counts.
     bool is_by_key;
     struct bytes first_key;
     struct bytes last_key;

@@ -201,9 +201,9 @@ static bool has_open_event(struct hosting *hosting, struct done_range range)
            group_find_open(hosting->group, range, &found);
 }
 
-// Removals may have taken open events with counters from `first` to `last`, all within `removed`.
-// That is NULL if their ranges are not known. A later removal gets a check of its own, so this
-// check may treat the other events as done.
+// Removals may have taken open events within `removed`, which is NULL if their ranges are not
+// known. `first` and `last` are the lowest and highest counter of these events, over all actors. A
+// later removal gets a check of its own, so this check may treat the other events as done.
 static void doubt_open_events(struct hosting *hosting, const struct position *removed,
                               uint64_t first, uint64_t last)
 {

@@ -361,7 +361,7 @@ static void leave(struct recipient *recipient, enum group_farewell how)
     if (hosting->recipients_count == 0 && !recipient->is_holder) {
         group_flush(hosting->group);
     }
-    host_mark(hosting);
+    host_mark(hosting); // release_empty takes this mark back if no turn is needed
 }
 
 void groups_detach(struct recipient *recipient, enum group_farewell how)

@@ -252,7 +252,7 @@ struct hosting {
     struct list_node named;         // the named holders, by their last request
     struct list_node overdue; // the same after NAMED_HOLDER_IDLE_MS, while they still have events
     struct list_node jobs; // that are awake: woken jobs, then the others in their order of arrival
-    struct tree sleeping_jobs;      // by the end of their wait; each has a holder
+    struct tree sleeping_jobs;      // by the end of their wait; each has a holder, a recipient
     struct kept_notice take_notice; // of removed events, for the next answer to a TAKE
     struct tree told;               // such notices that were sent, by holder (holder_notices.c)
     struct list_node told_queue;    // the same, in the order in which they may be forgotten

@@ -285,7 +285,7 @@ static struct instant holder_turn(struct holder *holder)
 {
     const struct hosting *hosting = holder->hosting;
     if (holder->state == HOLDER_NAMED) {
-        holder_release(holder); // otherwise it would sleep
+        holder_release(holder); // it is overdue and has no events
         return INSTANT_NEVER;
     }
     if (holder->recipient.is_short) {

@@ -81,7 +81,8 @@ void holders_cancel(struct lease_job *job);
 // when it must be called again.
 struct instant holders_turn(struct hosting *hosting);
 
-// Aborts if a sleeping holder or job has something to do. Call it after the group's deliveries.
+// Wakes the holders that the group reports, and aborts if another sleeping holder or job has
+// something to do. Call it after the group's deliveries.
 void holders_check(struct hosting *hosting);
 
 // Finishes the jobs of a group that is handed over, so that they are made again.

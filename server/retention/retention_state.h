@@ -26,7 +26,7 @@ struct parked_copies {
     struct retention_read reading;
     struct event_writer writer;
     struct version_vector checked;   // parked events up to here are no copies of erased events
-    uint64_t checked_serial;         // that holds for the erasures up to this serial
+    uint64_t checked_serial;         // `checked` is valid for the erasures up to it
     struct original_names originals; // of the copies in `checked`
     struct instant due;              // of the next search; INSTANT_NEVER if none is needed
     struct timer timer;

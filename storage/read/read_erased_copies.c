@@ -172,7 +172,7 @@ static int check_namesakes(struct store *store, struct read *read, struct namesa
     if (err || !namespace_is_parked(exact.text)) {
         return err;
     }
-    note_hash(read->originals, 0);
+    note_hash(read->originals, 0); // the hash of every pattern
     return check_names(store, pattern, namesakes);
 }
 
