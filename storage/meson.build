@@ -78,6 +78,7 @@ storage_sources = files(
   'indexer/index_survey.c',
   'indexer/indexer.c',
   'indexer/indexer_lifetime.c',
+  'read/empty_prefixes.c',
   'read/first_hit.c',
   'read/gone_names.c',
   'read/gone_notice.c',

@@ -41,7 +41,7 @@ static struct store *store_new(const struct store_config *config, struct disk *l
     damage_init(&store->damage);
     store->gone = gone_new(config->seed);
     store->ttl = ttl_list_new();
-    store->readers = readers_new();
+    store->readers = readers_new(config->seed);
     store->indexer = indexer_new();
     store->keys = key_tally_new(config->index_bytes_max / 2, config->seed);
     if (!store->gone || !store->keys || !store->ttl || !store->readers || !store->indexer ||

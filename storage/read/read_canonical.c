@@ -11,8 +11,10 @@
 #include "proto/base/limits.h"
 #include "proto/model/chunk_prefix.h"
 #include "proto/model/slice.h"
+#include "storage/read/readers.h"
 #include "storage/read/source.h"
 #include "storage/read/steps.h"
+#include "storage/read/swept_prefix.h"
 #include "storage/store_state.h"
 
 enum { CHUNKS_PER_STEP_MAX = 2048, OPEN_CHUNKS_MAX = 1024, OPEN_CHUNKS_KEPT = 8 };
@@ -39,6 +41,9 @@ struct canonical {
     uint32_t slices_events;
     unsigned looked_at; // chunks in this step
     bool has_reopened;  // in this step, which therefore must not end before it has made progress
+    // A read of a whole namespace notes where its events begin. This is the first counter of the
+    // first chunk that may have one, UINT64_MAX before that chunk, and 0 if nothing is to be noted.
+    uint64_t events_begin;
 };
 
 static void canonical_free(struct read_state *state)
@@ -65,6 +70,12 @@ static const struct filter *index_filter(const struct read *read)
     return read->skips_index ? NULL : read->filter;
 }
 
+static bool reads_whole_namespace(const struct read *read, struct bytes *name_out)
+{
+    const struct filter *filter = read->filter;
+    return filter && filter_only_name(filter, name_out) && !filter_has_conditions(filter);
+}
+
 static int canonical_open(struct store *store, struct read *read)
 {
     struct canonical *canonical = calloc(1, sizeof *canonical);
@@ -87,6 +98,11 @@ static int canonical_open(struct store *store, struct read *read)
     if (result != 0) {
         canonical_free(&canonical->base);
         return result;
+    }
+    struct bytes name;
+    if (read->lower.count == 0 && reads_whole_namespace(read, &name) &&
+        source_holds_upper(canonical->source)) {
+        canonical->events_begin = UINT64_MAX;
     }
     read->state = &canonical->base;
     return 0;
@@ -233,12 +249,22 @@ static int open_chunk_take_matches(struct open_chunk *open, struct bytes chunk,
     return result;
 }
 
+static void note_event_in(struct canonical *canonical, const struct chunk_header *header)
+{
+    if (header->first < canonical->events_begin) {
+        canonical->events_begin = header->first;
+    }
+}
+
 // Opens a chunk for merging, or passes it when nothing in it matches.
 static int canonical_open_chunk(struct store *store, struct read *read,
                                 const struct source_chunk *chunk)
 {
     struct canonical *canonical = read->state;
     bool is_system = (chunk->header.flags & CHUNK_HAS_SYSTEM) != 0;
+    if (chunk->inside & chunk->hidden & ~chunk->header.gone) {
+        note_event_in(canonical, &chunk->header); // a read of an earlier moment still shows it
+    }
     if (chunk->positions == 0 || (is_system && !canonical->wants_system) ||
         filter_excludes_time(read->filter, chunk->header.timestamp_ms)) {
         return read_pass(read, &chunk->header);
@@ -273,6 +299,7 @@ static int canonical_open_chunk(struct store *store, struct read *read,
         open_chunk_release(canonical, open);
         return result;
     }
+    note_event_in(canonical, &open->header);
     heap_add(canonical, open);
     return 0;
 }
@@ -562,6 +589,20 @@ static int canonical_pass_all_strands(struct read *read)
     return err;
 }
 
+// Saves later reads the way through the swept events that this step has passed.
+static void canonical_note_empty_prefix(struct store *store, const struct read *read)
+{
+    struct canonical *canonical = read->state;
+    uint64_t reached = source_reached(canonical->source);
+    uint64_t begin = reached < canonical->events_begin ? reached : canonical->events_begin;
+    struct bytes name;
+    if (begin > 1 && canonical->looked_at > SWEPT_PREFIX_MISSES + canonical->slices_events &&
+        reads_whole_namespace(read, &name)) {
+        empty_prefixes_add(store->readers->empty_prefixes, name, &read->upper, begin - 1);
+    }
+    canonical->events_begin = canonical->events_begin == UINT64_MAX ? UINT64_MAX : 0;
+}
+
 static int canonical_finish(struct read *read)
 {
     struct canonical *canonical = read->state;
@@ -620,6 +661,9 @@ int read_step_canonical(struct store *store, struct read *read)
     if (result >= 0 || is_cut) {
         struct reason ignored;
         result = source_verify(canonical->source, is_cut ? &ignored : &read->reason);
+    }
+    if (result == 0 && !is_cut) {
+        canonical_note_empty_prefix(store, read);
     }
     if (result == 0 && !is_cut && read->tells_gone && read->hides_by > 0) {
         result = canonical_pass_all_strands(read);

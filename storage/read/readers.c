@@ -2,12 +2,15 @@
 
 #include <stdlib.h>
 
-struct readers *readers_new(void)
+struct readers *readers_new(uint64_t seed)
 {
     struct readers *readers = calloc(1, sizeof *readers);
-    if (readers == NULL) {
+    struct empty_prefixes *empty_prefixes = readers ? empty_prefixes_new(seed) : NULL;
+    if (empty_prefixes == NULL) {
+        free(readers);
         return NULL;
     }
+    readers->empty_prefixes = empty_prefixes;
     pthread_mutex_init(&readers->lock, NULL);
     store_condition_init(&readers->changed);
     read_list_init(&readers->waiting);
@@ -19,6 +22,7 @@ void readers_free(struct readers *readers)
     if (readers == NULL) {
         return;
     }
+    empty_prefixes_free(readers->empty_prefixes);
     pthread_mutex_destroy(&readers->lock);
     pthread_cond_destroy(&readers->changed);
     free(readers);

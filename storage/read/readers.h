@@ -1,6 +1,7 @@
 // The queue of reads that wait for a reader thread. Any thread may use it.
 #pragma once
 
+#include "storage/read/empty_prefixes.h"
 #include "storage/store_state.h"
 
 // The last empty range that a read has sought backwards. It may be outdated, torn, or of another
@@ -18,9 +19,10 @@ struct readers {
     bool interrupted;
     _Atomic uint64_t latest_bytes; // of all `struct latest`
     struct range_hint range_hints[RANGE_HINTS];
+    struct empty_prefixes *empty_prefixes;
 };
 
-struct readers *readers_new(void); // NULL: no memory
+struct readers *readers_new(uint64_t seed); // NULL: no memory
 void readers_free(struct readers *readers);
 
 void readers_add(struct readers *readers, struct read *read);

@@ -425,6 +425,11 @@ uint64_t source_reached(const struct chunk_source *source)
     return source->next.counter > source->first_min ? source->next.counter : source->first_min;
 }
 
+bool source_holds_upper(const struct chunk_source *source)
+{
+    return version_vector_includes(&source->held, &source->upper);
+}
+
 void source_close(struct chunk_source *source)
 {
     if (source == NULL) {

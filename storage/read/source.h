@@ -53,5 +53,8 @@ int source_verify(struct chunk_source *source, struct reason *reason) MUST_CHECK
 // Returns a counter below which the source has no further chunk with events.
 uint64_t source_reached(const struct chunk_source *source);
 
+// Whether the log held every event inside `upper` when the source was opened.
+bool source_holds_upper(const struct chunk_source *source);
+
 // Moves behind it.
 void source_next(struct chunk_source *source);

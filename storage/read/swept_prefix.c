@@ -1,8 +1,10 @@
 // Only settled removals count. Their events have left the chunks, so skipping them changes neither
-// what a read hides nor what it reports, whatever its serial.
+// what a read hides nor what it reports, whatever its serial. Trims and expiry may leave
+// events inside their positions, so for them only earlier reads can tell where the events begin.
 
 #include "storage/read/swept_prefix.h"
 
+#include "storage/read/readers.h"
 #include "storage/removal/gone_records.h"
 #include "storage/store_state.h"
 
@@ -52,6 +54,7 @@ bool swept_prefix_raise(struct store *store, const struct filter *filter,
     if (!filter || !filter_only_name(filter, &search.name) || gone_serial(store->gone) == 0) {
         return false;
     }
+    search.has_risen = empty_prefixes_raise(store->readers->empty_prefixes, search.name, prefix);
     struct record_reader reader = {.has_limit = true};
     const struct filter_entry name = {.text = search.name, .is_exact = true};
     if (visit_records(&search, &reader, store->log, name) >= 0) {

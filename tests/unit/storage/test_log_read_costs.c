@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "storage/indexer/indexer_state.h"
+#include "storage/read/readers.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -243,6 +244,69 @@ START_TEST(a_read_does_not_skip_the_survivors_inside_a_position)
 }
 END_TEST
 
+// A removal of a range gives no prefix, like a trim or an expiry.
+START_TEST(only_the_first_read_passes_the_events_that_no_position_covers)
+{
+    test_begin();
+    uint64_t first = produce("/hot", 1);
+    uint64_t last = alternate(HISTORY, _i);
+    show_in_index();
+    remove_and_sweep(removal_of("/hot"), first + 1, last - 1);
+    ck_assert_uint_eq(read_all("/hot").count, 2);
+    ck_assert_uint_eq(read_all("/hot").count, 2);
+    remove_and_sweep(removal_of("/hot"), first, first);
+    ck_assert_uint_eq(read_all("/hot").sum, last);
+    ck_assert_uint_gt(reads_count, HISTORY);
+    ck_assert_uint_eq(read_all("/hot").sum, last);
+    ck_assert_uint_lt(reads_count, READS_MAX);
+    ck_assert_uint_eq(find_last("/hot", 1), last);
+    test_end();
+}
+END_TEST
+
+START_TEST(a_read_with_a_bound_or_a_condition_hides_nothing_from_later_reads)
+{
+    test_begin();
+    uint64_t swept = alternate(100, _i & 1);
+    uint64_t survivor = produce("/hot", 1);
+    uint64_t last = alternate(100, _i & 1);
+    show_in_index();
+    remove_and_sweep(removal_of("/hot"), 2, swept);
+    remove_and_sweep(removal_of("/hot"), survivor + 1, last - 1);
+    struct read read;
+    begin_read(&read, READ_CANONICAL, "/hot");
+    if (_i & 2) {
+        ck_assert_int_eq(version_vector_set(&read.lower, 1, survivor), 0);
+    } else {
+        const struct filter_conditions numbered = {.number_min = 1};
+        const struct filter_entry name = {bytes_of_text("/hot"), .is_exact = true};
+        filter_unref(read.filter);
+        ck_assert_int_eq(filter_new_with(&name, 1, &numbered, &read.filter, &read.reason), 0);
+    }
+    (void)finish_read(&read);
+    ck_assert_uint_eq(read_all("/hot").sum, survivor + last);
+    ck_assert_uint_eq(read_all("/hot").sum, survivor + last);
+    test_end();
+}
+END_TEST
+
+START_TEST(a_read_beyond_the_log_does_not_hide_the_events_that_arrive_later)
+{
+    test_begin();
+    uint64_t last = alternate(100, true);
+    show_in_index();
+    remove_and_sweep(removal_of("/hot"), 2, last - 1);
+    struct read read;
+    begin_read(&read, READ_CANONICAL, "/hot");
+    ck_assert_int_eq(version_vector_set(&read.upper, 7, last), 0);
+    ck_assert_uint_eq(finish_read(&read).count, 1);
+    struct version_vector prefix = {0};
+    ck_assert(!empty_prefixes_raise(fixture.store->readers->empty_prefixes, bytes_of_text("/hot"),
+                                    &prefix));
+    test_end();
+}
+END_TEST
+
 START_TEST(the_last_event_of_a_large_quiet_namespace_is_found_by_the_index)
 {
     test_begin();
@@ -335,6 +399,9 @@ int main(void)
     suite_add_loop(suite, a_read_of_one_name_does_not_skip_a_chunk_whose_strand_record_is_missing,
                    0, 4);
     suite_add_loop(suite, a_read_does_not_skip_the_survivors_inside_a_position, 0, 2);
+    suite_add_loop(suite, only_the_first_read_passes_the_events_that_no_position_covers, 0, 2);
+    suite_add_loop(suite, a_read_with_a_bound_or_a_condition_hides_nothing_from_later_reads, 0, 4);
+    suite_add(suite, a_read_beyond_the_log_does_not_hide_the_events_that_arrive_later);
     suite_add_loop(suite, the_last_event_of_a_large_quiet_namespace_is_found_by_the_index, 0, 2);
     suite_add(suite, a_backward_search_returns_to_the_scan_if_the_hits_are_stale);
     suite_add_loop(suite, events_beyond_the_bound_do_not_make_a_read_of_the_latest_scan_the_log, 0,
