@@ -52,7 +52,7 @@ void leader_rows_announce(struct leader *leader, struct leader_request *request)
     row_cache_prefetch(&leader->cache, &key);
 }
 
-static int hold_rows(struct leader *leader, struct leader_request *request)
+static int hold_rows(struct leader *leader, struct leader_request *request, uint32_t period)
 {
     const struct produce_conditions *conditions = &request->conditions;
     if (!leader->batch && (leader->batch = malloc(sizeof *leader->batch)) == NULL) {
@@ -75,9 +75,7 @@ static int hold_rows(struct leader *leader, struct leader_request *request)
     if (!request->producer_row) {
         return ERR_MEMORY;
     }
-    const struct leader_env *env = &leader->config.env;
-    row_cache_refresh(&leader->cache, request->producer_row,
-                      row_cache_period(env->slot_time_ms(env->context)));
+    row_cache_refresh(&leader->cache, request->producer_row, period);
     return 0;
 }
 
@@ -89,13 +87,18 @@ static bool has_room(const struct row_cache *cache)
 
 void leader_rows_prepare(struct leader *leader)
 {
+    if (list_is_empty(&leader->submitted)) {
+        return;
+    }
+    const struct leader_env *env = &leader->config.env;
+    const uint32_t period = row_cache_period(env->slot_time_ms(env->context));
     LIST_FOR_EACH(&leader->submitted, link)
     {
         struct leader_request *request = container_of(link, struct leader_request, link);
         if (!has_room(&leader->cache) && !list_is_empty(&leader->prepared)) {
             return;
         }
-        if (!request->is_barrier && hold_rows(leader, request) != 0) {
+        if (!request->is_barrier && hold_rows(leader, request, period) != 0) {
             request_fail_for_memory(leader, request);
             continue;
         }
