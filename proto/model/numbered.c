@@ -244,8 +244,10 @@ static uint8_t *put_origin(uint8_t *at, const struct event_origin *origin)
         assert(origin->kind == PRODUCER_KEY && origin->producer.length == KEY_HASH_LENGTH);
     }
     end = put_bytes(end, origin->producer);
+    const size_t length = (size_t)(end - value);
+    assert(length <= sizeof value);
     at = put_text(at, bytes_of_text(ATTRIBUTE_BY));
-    return put_sized(at, MSGPACK_BIN8, bytes_of(value, (size_t)(end - value)));
+    return put_sized(at, MSGPACK_BIN8, bytes_of(value, length));
 }
 
 // Appends the event with the leader's attributes, if any, and then those of `rest`.

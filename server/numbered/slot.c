@@ -77,7 +77,8 @@ static void close_chunk(struct slot_builder *slot)
         .first = slot->place.first + slot->events - slot->body_count,
         .timestamp_ms = slot->place.timestamp_ms,
     };
-    assert(block->length + CHUNK_HEADER_LENGTH + slot->body.length <= block->capacity);
+    assert(block->length <= block->capacity);
+    assert(CHUNK_HEADER_LENGTH + slot->body.length <= block->capacity - block->length);
     struct buffer out = {.data = block->data, .length = block->length, .capacity = block->capacity};
     int err = chunk_append(&out, &header, buffer_bytes(&slot->body), slot->compress_state);
     assert(err == 0);
