@@ -116,6 +116,7 @@ storage_sources = files(
   'removal/gone_marks.c',
   'removal/gone_records.c',
   'removal/gone_walk.c',
+  'removal/pattern_skip.c',
   'removal/sweep.c',
   'removal/sweep_checkpoints.c',
   'removal/sweep_compaction.c',

@@ -52,3 +52,19 @@ bool names_are_wanted(const struct filter *filter, const struct pending_removal 
     }
     return false;
 }
+
+struct pattern_skip names_shared_prefix(const struct filter *filter)
+{
+    struct pattern_skip shared = {0};
+    for (size_t i = 0; filter && i < filter_globs_count(filter); i++) {
+        bool is_exact;
+        struct bytes prefix = glob_prefix(filter_glob(filter, i), &is_exact);
+        size_t length = i == 0 ? prefix.length : 0;
+        while (length < prefix.length && length < shared.prefix.length &&
+               prefix.data[length] == shared.prefix.data[length]) {
+            length++;
+        }
+        shared = (struct pattern_skip){bytes_of(prefix.data, length), i == 0 && is_exact};
+    }
+    return shared;
+}

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "storage/removal/gone.h"
+#include "storage/removal/pattern_skip.h"
 
 bool names_may_overlap(const struct filter *filter, const struct pending_removal *removal);
 
@@ -11,3 +12,6 @@ bool names_cover(const struct filter *filter, const struct pending_removal *remo
 
 // Whether the filter matches every event that the removal may take.
 bool names_are_wanted(const struct filter *filter, const struct pending_removal *removal);
+
+// Returns the prefix that all names of the filter have. It lives as long as the filter.
+struct pattern_skip names_shared_prefix(const struct filter *filter);

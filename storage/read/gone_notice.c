@@ -524,14 +524,12 @@ static int search_name(struct search *search, struct record_reader *reader, stru
                        const struct filter_entry *names, bool is_whole_name)
 {
     int result = record_reader_seek_name(reader, log, names, is_whole_name);
-    reader->skips_system = !search->filter || !filter_wants_system(search->filter);
     if (result == 0) {
         result = record_reader_visit(reader, search_named, search);
     }
-    if (result != 0 || !names->is_exact) {
-        return result;
+    if (result == 0) {
+        result = search_gaps(search, reader, log, names->text, is_whole_name);
     }
-    result = search_gaps(search, reader, log, names->text, is_whole_name);
     if (result != 0) {
         return result;
     }
@@ -546,10 +544,13 @@ static int search_name(struct search *search, struct record_reader *reader, stru
 
 static int search_by_name(struct search *search, struct record_reader *reader, struct disk *log)
 {
-    struct filter_entry names = {.text = bytes_of_text("")};
-    int result = search_name(search, reader, log, &names, false);
+    struct filter_entry names = {.text = bytes_of_text(""), .is_exact = true};
+    int result = record_reader_seek_patterns(reader, log, names_shared_prefix(search->filter));
+    reader->skips_system = !search->filter || !filter_wants_system(search->filter);
+    if (result == 0) {
+        result = record_reader_visit(reader, search_named, search);
+    }
     size_t count = search->filter ? filter_globs_count(search->filter) : 1;
-    names.is_exact = true;
     for (size_t i = 0; i < count && result == 0; i++) {
         bool is_whole_name = false;
         if (search->filter) {

@@ -39,12 +39,19 @@ static int add_removal(void *context, const struct pending_removal *settled)
 }
 
 static int visit_records(struct prefix_search *search, struct record_reader *reader,
-                         struct disk *log, struct filter_entry names)
+                         struct disk *log)
 {
-    int err = record_reader_seek_name(reader, log, &names, names.is_exact);
-    reader->skips_system = !namespace_is_system(search->name);
+    const struct filter_entry name = {.text = search->name, .is_exact = true};
+    const struct pattern_skip wanted = {.prefix = search->name, .is_whole_name = true};
+    int result = record_reader_seek_name(reader, log, &name, true);
+    if (result == 0) {
+        result = record_reader_visit(reader, add_removal, search);
+    }
+    if (result >= 0) {
+        result = record_reader_seek_patterns(reader, log, wanted);
+    }
     search->records_count = 0;
-    return err ? err : record_reader_visit(reader, add_removal, search);
+    return result != 0 ? result : record_reader_visit(reader, add_removal, search);
 }
 
 bool swept_prefix_raise(struct store *store, const struct filter *filter,
@@ -56,10 +63,7 @@ bool swept_prefix_raise(struct store *store, const struct filter *filter,
     }
     search.has_risen = empty_prefixes_raise(store->readers->empty_prefixes, search.name, prefix);
     struct record_reader reader = {.has_limit = true};
-    const struct filter_entry name = {.text = search.name, .is_exact = true};
-    if (visit_records(&search, &reader, store->log, name) >= 0) {
-        (void)visit_records(&search, &reader, store->log, (struct filter_entry){0});
-    }
+    (void)visit_records(&search, &reader, store->log);
     record_reader_deinit(&reader);
     return search.has_risen;
 }

@@ -53,16 +53,21 @@ static int note_removal(void *context, const struct pending_removal *found)
     return err == ERR_INVALID ? ERR_CORRUPT : err;
 }
 
-static int visit_settled(struct trim_reader *reader, struct filter_entry names)
+static int visit_settled(struct trim_reader *reader)
 {
-    int err = record_reader_seek_name(&reader->records, reader->store->log, &names, names.is_exact);
+    const struct filter_entry name = {.text = reader->name, .is_exact = true};
+    int err = record_reader_seek_name(&reader->records, reader->store->log, &name, true);
     return err ? err : record_reader_visit(&reader->records, note_removal, reader);
 }
 
 static int find_others(struct trim_reader *reader)
 {
     bool has_expired;
-    int err = visit_settled(reader, (struct filter_entry){0});
+    const struct pattern_skip wanted = {.prefix = reader->name, .is_whole_name = true};
+    int err = record_reader_seek_patterns(&reader->records, reader->store->log, wanted);
+    if (err == 0) {
+        err = record_reader_visit(&reader->records, note_removal, reader);
+    }
     if (err) {
         return err;
     }
@@ -91,7 +96,7 @@ int trim_reader_open(struct trim_reader *reader)
         err = gone_each_pending(gone, bytes_of(NULL, 0), note_removal, reader);
     }
     if (err == 0) {
-        err = visit_settled(reader, (struct filter_entry){.text = reader->name, .is_exact = true});
+        err = visit_settled(reader);
     }
     return err || !reader->others ? err : find_others(reader);
 }

@@ -316,6 +316,7 @@ static int reader_seek(struct record_reader *reader, struct disk *log, struct by
     reader->has_passed = false;
     reader->skips_lists = false;
     reader->skips_system = false;
+    reader->wanted = (struct pattern_skip){0};
     reader->is_entry_taken = false;
     buffer_clear(&reader->prefix);
     return buffer_append(&reader->prefix, prefix);
@@ -344,6 +345,14 @@ int record_reader_seek_name(struct record_reader *reader, struct disk *log,
     reader->is_whole_name = is_whole_name;
     int err = reader_seek(reader, log, prefix, prefix);
     reader->skips_lists = true;
+    return err;
+}
+
+int record_reader_seek_patterns(struct record_reader *reader, struct disk *log,
+                                struct pattern_skip wanted)
+{
+    int err = record_reader_seek_name(reader, log, &(struct filter_entry){0}, false);
+    reader->wanted = wanted;
     return err;
 }
 
@@ -416,6 +425,33 @@ int record_reader_seek_serial(struct record_reader *reader, struct disk *log, ui
                             serial_key(&key, META_BY_SERIAL, after + 1));
 }
 
+static void reader_skip_to(struct record_reader *reader, struct bytes key)
+{
+    if (reader->has_limit) {
+        seek_in_prefix(reader->iterator, buffer_bytes(&reader->prefix), key);
+    } else {
+        disk_iterator_seek(reader->iterator, key);
+    }
+}
+
+// Returns whether it has moved the reader on, because this record's pattern is not wanted.
+static bool reader_skip_pattern(struct record_reader *reader, struct bytes found)
+{
+    size_t around = reader->prefix.length + 1 + SERIAL_LENGTH;
+    if (reader->wanted.prefix.length == 0 || found.length <= around ||
+        found.length - around > PATTERN_BYTES_MAX) {
+        return false;
+    }
+    struct key key;
+    uint8_t scratch[PATTERN_SKIP_BYTES_MAX];
+    struct bytes pattern = bytes_of(found.data + reader->prefix.length, found.length - around);
+    const struct filter_entry next = {.text = pattern_skip_next(&reader->wanted, pattern, scratch)};
+    if (next.text.length > 0) {
+        reader_skip_to(reader, settled_prefix(&key, &next, false));
+    }
+    return next.text.length > 0;
+}
+
 // Returns 0 if the reader stands at the record of a selected removal, RECORDS_END, or an error.
 static int reader_find_removal(struct record_reader *reader)
 {
@@ -426,10 +462,13 @@ static int reader_find_removal(struct record_reader *reader)
             disk_iterator_value(reader->iterator).length < EVENT_ID_KEY_LENGTH) {
             return ERR_CORRUPT;
         }
+        if (reader_skip_pattern(reader, found)) {
+            continue;
+        }
         struct bytes system = bytes_of_text(META_SYSTEM_PATTERNS "/");
         if (reader->skips_system && found.length > system.length &&
             memcmp(found.data, system.data, system.length) == 0) {
-            disk_iterator_seek(reader->iterator, bytes_of_text(META_SYSTEM_PATTERNS "0"));
+            reader_skip_to(reader, bytes_of_text(META_SYSTEM_PATTERNS "0"));
             continue;
         }
         size_t mark_at = found.length - SERIAL_LENGTH - 1;
@@ -439,7 +478,7 @@ static int reader_find_removal(struct record_reader *reader)
         struct key after = {0};
         key_add(&after, bytes_of(found.data, mark_at + 1));
         after.bytes[mark_at]++;
-        disk_iterator_seek(reader->iterator, bytes_of(after.bytes, after.length));
+        reader_skip_to(reader, bytes_of(after.bytes, after.length));
     }
     return result;
 }

@@ -16,6 +16,7 @@
 
 #include "storage/disk/disk.h"
 #include "storage/removal/gone.h"
+#include "storage/removal/pattern_skip.h"
 
 struct store;
 
@@ -36,6 +37,7 @@ void gone_delete_settled(struct disk_batch *batch, const struct pending_removal 
 struct record_reader {
     struct disk_iterator *iterator;
     struct buffer prefix;
+    struct pattern_skip wanted; // unused while its prefix is empty
     bool has_limit; // set before the first use: it always seeks, and passes no other deleted keys
     bool is_whole_name;
     bool skips_lists;
@@ -51,6 +53,11 @@ void record_reader_deinit(struct record_reader *reader);
 // and stored gaps, are left out. ERR_*.
 int record_reader_seek_name(struct record_reader *reader, struct disk *log,
                             const struct filter_entry *names, bool is_whole_name) MUST_CHECK;
+
+// Like record_reader_seek_name for all patterns, but leaves out most of those that cannot match a
+// wanted name. The reader borrows `wanted.prefix` until its next seek. ERR_*.
+int record_reader_seek_patterns(struct record_reader *reader, struct disk *log,
+                                struct pattern_skip wanted) MUST_CHECK;
 
 // Selects the removals of this pattern that list namespaces, in order of their serials. ERR_*.
 int record_reader_seek_lists(struct record_reader *reader, struct disk *log,

@@ -46,7 +46,7 @@ TABLE = {
     "storage/indexer": PART_OF_LOG + ["storage/read/readers.h"] + removal("gone"),
     "storage/read": PART_OF_LOG
     + ["storage/indexer/indexer.h"]
-    + removal("expired", "gone", "gone_records", "hidden", "ttl_list"),
+    + removal("expired", "gone", "gone_records", "hidden", "pattern_skip", "ttl_list"),
     "storage/removal": PART_OF_LOG
     + ["storage/indexer/indexer.h", "storage/read/passage.h", "storage/read/steps.h"],
     "storage/disk": BASE,

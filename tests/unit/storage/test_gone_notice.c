@@ -3,6 +3,7 @@
 #include "proto/model/gone_notice.h"
 #include "proto/model/member_event.h"
 #include "proto/model/trimmed.h"
+#include "storage/read/gone_names.h"
 #include "storage/removal/gone_records.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
@@ -566,6 +567,81 @@ START_TEST(a_search_for_one_name_does_not_visit_the_new_removals_of_others)
 }
 END_TEST
 
+static int count_overlap(void *context, const struct pending_removal *found)
+{
+    *(unsigned *)context += names_may_overlap(step.filter, found);
+    return 0;
+}
+
+static void random_text(struct random *random, char *text, size_t size)
+{
+    static const char *const PARTS[] = {"/",  "/",   "/",    "a",    "a",    "B", "0",
+                                        " ",  "é",   "$",    "]",    "*",    "?", "**",
+                                        "\\", "\\[", "[aB]", "[!a]", "/**/*"};
+    text[0] = '\0';
+    for (uint64_t left = 1 + random_below(random, 4); left > 0; left--) {
+        size_t length = strlen(text);
+        snprintf(text + length, size - length, "%s",
+                 PARTS[random_below(random, sizeof PARTS / sizeof *PARTS)]);
+    }
+}
+
+static void settle_random_patterns(struct random *random, uint64_t count)
+{
+    struct disk_batch *batch = disk_batch_new(fixture.log);
+    for (uint64_t serial = 1; serial <= count; serial++) {
+        char text[32];
+        struct reason ignored;
+        random_text(random, text, sizeof text);
+        struct pending_removal settled = {
+            .serial = serial, .id = {serial, 1}, .removal.names.text = bytes_of_text(text)};
+        if (glob_compile(bytes_of_text(text), &settled.glob, &ignored) == 0 &&
+            !namespace_is_system(bytes_of_text(text))) {
+            ck_assert_int_eq(position_add(&settled.removal.position, 1, 1, 1), 0);
+            ck_assert_int_eq(gone_put_settled(batch, &settled), 0);
+        }
+        removal_deinit(&settled.removal);
+        glob_free(settled.glob);
+    }
+    ck_assert_int_eq(disk_write(fixture.log, batch), 0);
+    disk_batch_free(batch);
+}
+
+START_TEST(a_search_skips_no_pattern_that_overlaps_its_filter)
+{
+    struct random random;
+    random_init(&random, test_seed());
+    begin();
+    settle_random_patterns(&random, 1000);
+    for (unsigned i = 0; i < 500; i++) {
+        char texts[2][32];
+        struct filter_entry entries[2];
+        struct reason ignored;
+        for (size_t j = 0; j < 2; j++) {
+            random_text(&random, texts[j], sizeof texts[j]);
+            entries[j] = (struct filter_entry){bytes_of_text(texts[j]), random_below(&random, 2)};
+        }
+        if (filter_new(entries, i % 4 ? 1 : 2, &step.filter, &ignored) != 0) {
+            continue;
+        }
+        unsigned all = 0;
+        unsigned found = 0;
+        struct record_reader reader = {.has_limit = i % 3 != 0};
+        ck_assert_int_eq(
+            gone_each_settled(fixture.log, &(struct filter_entry){0}, false, count_overlap, &all),
+            0);
+        ck_assert_int_eq(
+            record_reader_seek_patterns(&reader, fixture.log, names_shared_prefix(step.filter)), 0);
+        ck_assert_int_eq(record_reader_visit(&reader, count_overlap, &found), 0);
+        ck_assert_uint_eq(found, all);
+        record_reader_deinit(&reader);
+        filter_unref(step.filter);
+        step.filter = NULL;
+    }
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("gone_notice");
@@ -591,5 +667,6 @@ int main(void)
     suite_add(suite, a_trim_is_certain_only_if_it_ends_at_a_known_event);
     suite_add_loop(suite, a_trim_is_not_certain_of_the_end_of_an_earlier_series, 0, 3);
     suite_add(suite, a_search_for_one_name_does_not_visit_the_new_removals_of_others);
+    suite_add(suite, a_search_skips_no_pattern_that_overlaps_its_filter);
     return check_main(suite);
 }

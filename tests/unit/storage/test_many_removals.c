@@ -3,11 +3,14 @@
 #include <stdio.h>
 
 #include "proto/model/format.h"
+#include "proto/model/numbered.h"
 #include "proto/model/subscription_event.h"
 #include "proto/model/trimmed.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/key_tally.h"
 #include "storage/read/source.h"
+#include "storage/read/swept_prefix.h"
+#include "storage/read/trim_reader.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -427,6 +430,41 @@ START_TEST(a_count_lists_again_only_after_a_pattern_that_may_match_a_key)
 }
 END_TEST
 
+// Returns the reads of all searches for the removals of one tenant.
+static uint64_t search_beside_folders(unsigned first, unsigned end)
+{
+    for (unsigned i = first; i < end; i++) {
+        char pattern[40];
+        snprintf(pattern, sizeof pattern, i % 2 ? "/t%u/**" : PARKED_NAMESPACE "t%u/*", i);
+        (void)erase_ids(pattern, 1);
+    }
+    uint64_t before = reads_count;
+    struct trimmed trimmed = {0};
+    struct other_removals others = {0};
+    struct trim_reader reader = {.store = fixture.store,
+                                 .name = bytes_of_text("/t55/x"),
+                                 .trimmed = &trimmed,
+                                 .others = &others};
+    ck_assert_int_eq(trim_reader_open(&reader), 0);
+    ck_assert(others.leave_holes);
+    trim_reader_close(&reader);
+    struct filter *filter = fixture_filter("/t55/x");
+    ck_assert(!swept_prefix_raise(fixture.store, filter, &others.prefix));
+    filter_unref(filter);
+    (void)read_from("/t55/x", 0, 0, true);
+    (void)read_from("/t55/*", 0, 0, true);
+    return reads_count - before;
+}
+
+START_TEST(a_search_passes_over_the_patterns_of_other_folders)
+{
+    test_begin(FORMAT_COMPACT);
+    uint64_t few = search_beside_folders(0, FEW);
+    ck_assert_uint_le(search_beside_folders(FEW, MANY), 2 * few);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("many_removals");
@@ -442,5 +480,6 @@ int main(void)
     suite_add(suite, a_step_that_ends_inside_a_produce_causes_no_seek_back_through_the_range);
     suite_add(suite, only_the_first_read_from_inside_a_swept_range_seeks_back_through_it);
     suite_add_loop(suite, a_count_lists_again_only_after_a_pattern_that_may_match_a_key, 0, 4);
+    suite_add(suite, a_search_passes_over_the_patterns_of_other_folders);
     return check_main(suite);
 }
