@@ -488,15 +488,15 @@ static int search_memory_locked(struct search *search, struct gone *gone)
     return result;
 }
 
-// A name may have very many stored gaps. If the reader has more of them ahead than there are new
-// serials, it is cheaper to search those.
+// A name may have very many stored gaps. If there are more of them to read than serials that the
+// reader has not passed, it is cheaper to search those.
 static int search_gaps(struct search *search, struct record_reader *reader, struct disk *log,
                        struct bytes name, bool is_whole_name)
 {
     struct pending_removal *found;
     int result = is_whole_name ? record_reader_seek_gaps(reader, log, name, search->counter_from)
                                : record_reader_seek_all_gaps(reader, log, name);
-    for (uint64_t left = search->newest - search->after; result == 0 && left > 0; left--) {
+    for (uint64_t spent = 0; result == 0 && search->passed + spent < search->newest; spent++) {
         result = record_reader_next(reader, &found);
         if (result != 0) {
             return result == RECORDS_END ? 0 : result;
@@ -504,10 +504,7 @@ static int search_gaps(struct search *search, struct record_reader *reader, stru
         result = search_removal(search, found);
         pending_removal_free(found);
     }
-    if (result == 0) {
-        result = record_reader_seek_serial(reader, log, search->after);
-    }
-    return result != 0 ? result : record_reader_visit(reader, search_removal, search);
+    return result != 0 ? result : SEARCH_BY_SERIAL;
 }
 
 static bool is_wasteful(struct search *search, uint64_t serial)

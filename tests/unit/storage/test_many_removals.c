@@ -465,6 +465,45 @@ START_TEST(a_search_passes_over_the_patterns_of_other_folders)
 }
 END_TEST
 
+// Deletes a new event of /queue, and settles the removal as a gap that a series has stored.
+static void store_gap(void)
+{
+    uint64_t id = append_event("/queue", bytes_of_text("x"));
+    uint8_t encoded[GAP_LENGTH];
+    gap_encode(&(struct gap){id, id, id, id, 1}, encoded);
+    struct buffer data = {0};
+    struct removal removal = {.names = {bytes_of_text("/queue"), .is_exact = true},
+                              .trimmed = bytes_of(encoded, sizeof encoded)};
+    ck_assert_int_eq(position_add(&removal.position, 1, id, id), 0);
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    newest_removal = append_event(REMOVALS_NAMESPACE, buffer_bytes(&data));
+    removal_deinit(&removal);
+    buffer_deinit(&data);
+    struct gone *gone = fixture.store->gone;
+    struct pending_removal *gap = container_of(gone->pending.next, struct pending_removal, link);
+    gap->id.actor = SERIES_ACTOR_MIN;
+    struct disk_batch *batch = disk_batch_new(fixture.log);
+    ck_assert_int_eq(gone_put_settled(batch, gap), 0);
+    ck_assert_int_eq(disk_write(fixture.log, batch), 0);
+    disk_batch_free(batch);
+    gone_drop(gone, &gap, 1);
+}
+
+START_TEST(a_notice_for_a_pattern_reads_only_the_stored_gaps_near_the_cursor)
+{
+    test_begin(FORMAT_COMPACT);
+    for (unsigned i = 0; i < MANY; i++) {
+        store_gap();
+    }
+    uint64_t cursor = newest_removal;
+    store_gap();
+    ck_assert_uint_lt(read_from("/q*", cursor, 0, true), FEW);
+    ck_assert_uint_lt(read_from("**", cursor, 0, true), FEW);
+    (void)read_from("/other/*", cursor, 0, false);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("many_removals");
@@ -481,5 +520,6 @@ int main(void)
     suite_add(suite, only_the_first_read_from_inside_a_swept_range_seeks_back_through_it);
     suite_add_loop(suite, a_count_lists_again_only_after_a_pattern_that_may_match_a_key, 0, 4);
     suite_add(suite, a_search_passes_over_the_patterns_of_other_folders);
+    suite_add(suite, a_notice_for_a_pattern_reads_only_the_stored_gaps_near_the_cursor);
     return check_main(suite);
 }
