@@ -1,6 +1,7 @@
 // Walks the new removals in memory. One commit may trim many names that each have a reader, so a
-// reader of one name follows only its own chain. That needs every new serial to be pending, because
-// the chains lack settled removals and losses.
+// reader of one name follows only its own chain. That is complete only if every new serial is
+// pending, because the chains lack settled removals and losses. Otherwise the whole list is walked
+// only for a reader that is so near that the lingering trims may make up for those.
 
 #include <assert.h>
 
@@ -29,8 +30,10 @@ int gone_each_new(struct gone *gone, uint64_t after, struct bytes name, removal_
                   void *context, bool *is_complete_out)
 {
     assert(after <= gone->state.serial);
-    if (name.length > 0 && after >= gone->all_pending_after) {
-        *is_complete_out = true;
+    uint64_t behind = gone->state.serial - after;
+    bool are_all_pending = after >= gone->all_pending_after;
+    if (name.length > 0 && (are_all_pending || behind > GONE_LINGERING_MAX)) {
+        *is_complete_out = are_all_pending;
         return each_new_of_name(gone, after, name, found, context);
     }
     uint64_t count = 0;
@@ -44,7 +47,6 @@ int gone_each_new(struct gone *gone, uint64_t after, struct bytes name, removal_
         count++;
         result = found(context, pending);
     }
-    uint64_t behind = gone->state.serial - after;
     for (uint64_t serial = gone->state.serial;
          result == 0 && count < behind && behind <= GONE_LINGERING_MAX && serial > after;
          serial--) {

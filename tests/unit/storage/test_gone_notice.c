@@ -567,6 +567,32 @@ START_TEST(a_search_for_one_name_does_not_visit_the_new_removals_of_others)
 }
 END_TEST
 
+START_TEST(a_search_for_one_name_from_an_old_serial_does_not_visit_the_removals_of_others)
+{
+    unsigned visits = 0;
+    bool is_complete;
+    begin();
+    remove_range("/keys/settled", 10, 10);
+    settle_records();
+    remove_range("/folder/*", 20, 20);
+    for (unsigned i = 0; i < GONE_LINGERING_MAX; i++) {
+        char name[32];
+        snprintf(name, sizeof name, "/keys/%u", i);
+        remove_range(name, 30, 30);
+    }
+    ck_assert_int_eq(gone_each_new(fixture.store->gone, 0, bytes_of_text("/keys/7"), count_visit,
+                                   &visits, &is_complete),
+                     0);
+    ck_assert(!is_complete);
+    ck_assert_uint_lt(visits, GONE_LINGERING_MAX / 10);
+    check_who_is_told("/keys/7", "/keys/7", false);
+    check_who_is_told("/keys/settled", "/keys/settled", false);
+    check_who_is_told("/folder/a", "/folder/*", false);
+    check_who_is_told("/keys/other", "", false);
+    end();
+}
+END_TEST
+
 static int count_overlap(void *context, const struct pending_removal *found)
 {
     *(unsigned *)context += names_may_overlap(step.filter, found);
@@ -667,6 +693,8 @@ int main(void)
     suite_add(suite, a_trim_is_certain_only_if_it_ends_at_a_known_event);
     suite_add_loop(suite, a_trim_is_not_certain_of_the_end_of_an_earlier_series, 0, 3);
     suite_add(suite, a_search_for_one_name_does_not_visit_the_new_removals_of_others);
+    suite_add(suite,
+              a_search_for_one_name_from_an_old_serial_does_not_visit_the_removals_of_others);
     suite_add(suite, a_search_skips_no_pattern_that_overlaps_its_filter);
     return check_main(suite);
 }
