@@ -34,6 +34,24 @@ void number_lookup_add_end(struct number_lookup *lookup, struct read *read, uint
     read->lookups_count = LOOKUP_END + 1;
 }
 
+void number_lookup_add_gap(struct number_lookup *lookup, struct trimmed *trimmed,
+                           struct gaps_window *gaps)
+{
+    lookup->rows[LOOKUP_VERSION].trimmed = trimmed;
+    lookup->rows[LOOKUP_VERSION].window = gaps;
+    lookup->rows[LOOKUP_VERSION].gaps_max = 1;
+}
+
+bool number_lookup_has_gap(const struct number_lookup *lookup)
+{
+    return lookup->rows[LOOKUP_VERSION].window != NULL;
+}
+
+uint64_t number_lookup_trim_serial(const struct number_lookup *lookup)
+{
+    return lookup->rows[LOOKUP_VERSION].trim_serial;
+}
+
 uint64_t number_lookup_version(const struct number_lookup *lookup)
 {
     const struct row_lookup *last = &lookup->rows[LOOKUP_VERSION];

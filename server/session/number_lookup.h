@@ -25,8 +25,17 @@ void number_lookup_prepare(struct number_lookup *lookup, struct read *read,
 // Makes the prepared read find the end of a range of numbers too.
 void number_lookup_add_end(struct number_lookup *lookup, struct read *read, uint64_t last);
 
+// Makes the prepared read find the trimmed numbers too, and one gap from `gaps->first` on. Both
+// must stay until the read is back.
+void number_lookup_add_gap(struct number_lookup *lookup, struct trimmed *trimmed,
+                           struct gaps_window *gaps);
+
 // Call the following functions only after the read has succeeded.
 uint64_t number_lookup_version(const struct number_lookup *lookup);
+
+// Whether the lookup has asked for a gap, and the serial of the trim that has answered, or 0.
+bool number_lookup_has_gap(const struct number_lookup *lookup);
+uint64_t number_lookup_trim_serial(const struct number_lookup *lookup);
 
 // Returns the id of the event with the requested number, or a zero id if the number is above the
 // version. If that event is removed or lost, returns the id of the next numbered event.

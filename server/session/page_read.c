@@ -1,7 +1,8 @@
 // The index's rows give the version, and the ids at both ends of a window of `events_max` numbers.
 // The log is then read between these ids. Rows may outlive their events, so only the log says which
-// numbers exist. If the whole window is gone, the read goes on to the next events of the range. A
-// page is therefore empty only if its range has no events.
+// numbers exist. If the whole window is gone and ends in trimmed numbers, the next window begins
+// after them. Otherwise the read searches the log for the next events of the range. A page is
+// therefore empty only if its range has no events.
 
 #include "server/session/page_read.h"
 
@@ -18,6 +19,8 @@ void page_read_deinit(struct page_read *page)
     buffer_deinit(&page->name);
     version_vector_deinit(&page->before);
     newest_slices_deinit(&page->gathered);
+    trimmed_deinit(&page->trimmed);
+    buffer_deinit(&page->gaps.gaps);
     block_unref(page->block);
     *page = (struct page_read){0};
 }
@@ -62,6 +65,7 @@ int page_read_begin(struct page_read *page, struct read *read, const struct serv
         .is_forward = request->is_forward,
     };
     page->asked_last = page->request.last;
+    page->fixed_serial = request->gone_serial;
     look_up(page, read, service, first_window(&page->request));
     return 0;
 }
@@ -76,6 +80,7 @@ void page_read_restart(struct page_read *page, struct read *read, const struct s
     assert(!page->block);
     page->request.last = page->asked_last;
     page->gone_serial = 0;
+    page->fixed_serial = 0;
     look_up(page, read, service, first_window(&page->request));
 }
 
@@ -83,9 +88,8 @@ void page_read_restart(struct page_read *page, struct read *read, const struct s
 static int finish(struct page_read *page, struct block *block)
 {
     const struct request_page *request = &page->request;
-    uint64_t version = number_lookup_version(&page->rows);
+    uint64_t version = page->page.version;
     page->block = block;
-    page->version_id = number_lookup_last_id(&page->rows);
     if (!block) {
         page->page = number_page_of(request, version, 0, 0, 0);
         return PAGE_READ_DONE;
@@ -146,6 +150,12 @@ static int take_rows(struct page_read *page, struct read *read, const struct ser
     struct number_range *window = &page->window;
     uint64_t version = number_lookup_version(&page->rows);
     request->last = request->last < version ? request->last : version;
+    // A backward page keeps the version that it began with, also after it has passed a gap.
+    if (request->is_forward || window->last >= request->last) {
+        page->page.version = version;
+        page->version_id = number_lookup_last_id(&page->rows);
+    }
+    page->rows_serial = read->rows_serial;
     if (window->last > version && !request->is_forward && request->first <= version) {
         look_up(page, read, service, first_window(request));
         return 0;
@@ -167,6 +177,14 @@ static int take_rows(struct page_read *page, struct read *read, const struct ser
     return 0;
 }
 
+// Prepares the lookup of the gap at the far end of an empty window.
+static void look_up_gap(struct page_read *page, struct read *read, const struct service *service)
+{
+    page->gaps.first = page->request.is_forward ? page->window.last : page->window.first;
+    number_lookup_prepare(&page->rows, read, service, page->request.name, page->gaps.first);
+    number_lookup_add_gap(&page->rows, &page->trimmed, &page->gaps);
+}
+
 // A forward page is the first block of its read.
 static int take_forward(struct page_read *page, struct read *read, const struct service *service)
 {
@@ -176,8 +194,7 @@ static int take_forward(struct page_read *page, struct read *read, const struct 
         return finish(page, block);
     }
     if (read->done) {
-        look_up(page, read, service,
-                (struct number_range){page->window.last + 1, page->request.last});
+        look_up_gap(page, read, service);
     }
     return 0;
 }
@@ -191,6 +208,43 @@ static int search_older(struct page_read *page, struct read *read, const struct 
         return ERR_MEMORY;
     }
     return version_vector_copy(&read->upper, &page->before);
+}
+
+// Returns the trimmed numbers around the far end of the window, or a zeroed range. A trim that is
+// newer than the page does not count, because it may have events that the page must still show.
+static struct number_range trimmed_range(const struct page_read *page)
+{
+    if (page->fixed_serial != 0 && number_lookup_trim_serial(&page->rows) > page->fixed_serial) {
+        return (struct number_range){0};
+    }
+    if (page->gaps.first <= page->trimmed.floor) {
+        return (struct number_range){1, page->trimmed.floor};
+    }
+    const struct gap *gap = gaps_find(&page->gaps.gaps, page->gaps.first);
+    return gap ? (struct number_range){gap->first, gap->last} : (struct number_range){0};
+}
+
+static int take_gap(struct page_read *page, struct read *read, const struct service *service)
+{
+    struct request_page rest = page->request;
+    const struct number_range gap = trimmed_range(page);
+    if (gap.last == 0 && !rest.is_forward) {
+        return search_older(page, read, service);
+    }
+    if (gap.last == 0) {
+        look_up(page, read, service, (struct number_range){page->window.last + 1, rest.last});
+        return 0;
+    }
+    if (rest.is_forward) {
+        rest.first = gap.last + 1;
+    } else {
+        rest.last = gap.first - 1;
+    }
+    if (rest.first > rest.last) {
+        return finish(page, NULL);
+    }
+    look_up(page, read, service, first_window(&rest));
+    return 0;
 }
 
 static int take_search(struct page_read *page, struct read *read, const struct service *service)
@@ -227,17 +281,21 @@ static int take_backward(struct page_read *page, struct read *read, const struct
     // A new removal may have taken the events that the search had found.
     bool is_outdated = page->gone_serial > 0 && page->before.count > 0 &&
                        page->gone_serial != store_port_gone_serial(service->port);
-    if (!block && (page->window.first > page->request.first || is_outdated)) {
-        return search_older(page, read, service);
+    if (!block && page->window.first > page->request.first) {
+        // A later trim may replace the newest event by one above the page's version.
+        page->fixed_serial = page->fixed_serial != 0 ? page->fixed_serial : page->rows_serial;
+        look_up_gap(page, read, service);
+        return 0;
     }
-    return finish(page, block);
+    return !block && is_outdated ? search_older(page, read, service) : finish(page, block);
 }
 
 int page_read_advance(struct page_read *page, struct read *read, const struct service *service)
 {
     assert(read->result == 0);
     if (read->kind == READ_ROWS) {
-        return take_rows(page, read, service);
+        return number_lookup_has_gap(&page->rows) ? take_gap(page, read, service)
+                                                  : take_rows(page, read, service);
     }
     if (read->kind == READ_LAST) {
         return take_search(page, read, service);

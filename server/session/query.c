@@ -259,7 +259,7 @@ static void last_completed(struct query *query)
 
 static void page_completed(struct query *query)
 {
-    if (query->read.kind == READ_ROWS && !query->has_given_serial) {
+    if (query->read.kind == READ_ROWS && query->page.fixed_serial == 0) {
         query->as_of_serial = query->read.rows_serial;
     }
     int outcome = page_read_advance(&query->page, &query->read, query->session->service);
@@ -269,7 +269,6 @@ static void page_completed(struct query *query)
             return;
         }
         page_read_restart(&query->page, &query->read, query->session->service);
-        query->has_given_serial = false;
         outcome = query_prepare(query);
     }
     if (outcome == 0) {

@@ -28,7 +28,6 @@ static int fill_page(struct query *query, const struct request_page *page, struc
         return err;
     }
     query->as_of_serial = page->gone_serial;
-    query->has_given_serial = page->gone_serial != 0;
     return page_read_begin(&query->page, &query->read, query->session->service, page);
 }
 

@@ -21,7 +21,6 @@ struct query {
     uint64_t gone_serial;  // when the bounds were set
     uint32_t restarts;     // LAST, PAGE, NEIGHBOR
     uint64_t as_of_serial; // the same; see struct read
-    bool has_given_serial; // PAGE: that came with the request
     union {
         struct version_lookup version;
         struct page_read page;

@@ -103,6 +103,7 @@ unit_tests += {
       'durable/coordinators',
       'frontend/native',
       'frontend/native_bad_input',
+      'session/page_read',
       'session/service_access',
       'session/service_conditions',
       'session/service_interleaving',
