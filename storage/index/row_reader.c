@@ -264,13 +264,26 @@ int row_reader_runs(struct row_reader *reader, struct bytes name, struct number_
     return result < 0 ? result : 0;
 }
 
-int row_reader_find_run(struct row_reader *reader, struct bytes name, uint64_t floor,
+// Finds the last run that begins at or below `number`.
+static int find_run_at(struct run_search *search, uint64_t number, struct row *run_out)
+{
+    int result = number < UINT64_MAX ? run_search_from(search, number, run_out) : ROW_NONE;
+    if (result == ROW_NONE) {
+        return run_search_until(search, UINT64_MAX, run_out);
+    }
+    if (result == 0 && run_first_number(run_out) > number) {
+        return run_search_until(search, run_first_number(run_out) - 1, run_out);
+    }
+    return result;
+}
+
+int row_reader_find_run(struct row_reader *reader, struct bytes name, uint64_t floor, uint64_t last,
                         row_run_matches *matches, void *context, bool *is_found_out)
 {
     struct run_search search;
     struct row run;
     run_search_init(&search, reader, name);
-    int result = run_search_until(&search, UINT64_MAX, &run);
+    int result = find_run_at(&search, last, &run);
     while (result == 0 && run.number > floor && !matches(context, &run)) {
         result = run_search_until(&search, run_first_number(&run) - 1, &run);
     }

@@ -61,10 +61,10 @@ int row_reader_find(struct row_reader *reader, struct row_lookup *lookup) MUST_C
 // Appends the runs after `runs->last` and raises it, up to `runs->count_max`. The same errors.
 int row_reader_runs(struct row_reader *reader, struct bytes name,
                     struct number_runs *runs) MUST_CHECK;
-// Passes the runs that end above `floor` to `matches`, newest first, until it returns true. A run
-// is given as its last event and its count. The same errors.
+// Passes the runs that end above `floor` and begin at or below `last` to `matches`, newest first,
+// until it returns true. A run is given as its last event and its count. The same errors.
 typedef bool row_run_matches(void *context, const struct row *run);
-int row_reader_find_run(struct row_reader *reader, struct bytes name, uint64_t floor,
+int row_reader_find_run(struct row_reader *reader, struct bytes name, uint64_t floor, uint64_t last,
                         row_run_matches *matches, void *context, bool *is_found_out) MUST_CHECK;
 // The last number of the namespace, or 0. The same errors.
 int row_reader_version(struct row_reader *reader, struct bytes name,

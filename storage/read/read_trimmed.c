@@ -119,31 +119,61 @@ static int find_first_kept(struct row_reader *reader, const struct row_lookup *v
     return err;
 }
 
-static bool has_remaining_event(void *context, const struct row *run)
+static int fail_in_log(struct reason *reason, int err)
 {
-    return remaining_has_any(context, run->id, run->count);
+    return reason_set(reason, err, "cannot read the removals of the namespace: %s", err_text(err));
+}
+
+// A search from the newest run down for an event that no removal has taken.
+struct event_search {
+    struct remaining *remaining;
+    struct trim_reader *trims;
+    bool is_found;
+    uint64_t before_gap; // the search continues at this number; 0 if it has ended
+    int err;             // of the log
+};
+
+// Stops at a run that has an event, or that lies in a gap with earlier numbers.
+static bool stops_search(void *context, const struct row *run)
+{
+    struct event_search *search = context;
+    struct gap gap;
+    search->is_found = remaining_has_any(search->remaining, run->id, run->count);
+    if (search->is_found) {
+        return true;
+    }
+    int result = trim_reader_seek(search->trims, run->number);
+    if (result == 0) {
+        result = trim_reader_next(search->trims, &gap);
+    }
+    if (result == 0 && gap.first <= run->number - run->count) {
+        search->before_gap = gap.first - 1;
+        return true;
+    }
+    search->err = result < 0 ? result : 0;
+    return result < 0;
 }
 
 // Finds the number up to which the other removals have taken all events.
 static int find_last_gone(struct row_reader *reader, struct remaining *remaining,
-                          const struct row_lookup *lookup, const struct other_removals *others,
-                          uint64_t *number_out)
+                          const struct row_lookup *lookup, struct trim_reader *trims,
+                          struct reason *reason, uint64_t *number_out)
 {
+    const struct other_removals *others = trims->others;
+    struct event_search search = {remaining, trims, .is_found = !others->leave_holes,
+                                  .before_gap = UINT64_MAX};
     uint64_t first = lookup->trimmed->floor + 1;
-    bool has_events = true;
     int err =
         others->prefix.count > 0 ? find_first_kept(reader, lookup, &others->prefix, &first) : 0;
-    if (err == 0 && others->leave_holes) {
-        err = row_reader_find_run(reader, lookup->name, first - 1, has_remaining_event, remaining,
-                                  &has_events);
+    while (err == 0 && !search.is_found && search.before_gap >= first) {
+        uint64_t last = search.before_gap;
+        bool has_stopped;
+        search.before_gap = 0;
+        err = row_reader_find_run(reader, lookup->name, first - 1, last, stops_search, &search,
+                                  &has_stopped);
     }
-    *number_out = has_events ? first - 1 : lookup->row.number;
-    return err;
-}
-
-static int fail_in_log(struct reason *reason, int err)
-{
-    return reason_set(reason, err, "cannot read the removals of the namespace: %s", err_text(err));
+    *number_out = search.is_found ? first - 1 : lookup->row.number;
+    return search.err ? fail_in_log(reason, search.err) : err;
 }
 
 static int read_trimmed(struct row_reader *reader, struct remaining *remaining,
@@ -164,7 +194,7 @@ static int read_trimmed(struct row_reader *reader, struct remaining *remaining,
         trimmed->time_ms = lookup->row.time_ms;
     }
     uint64_t last_gone = 0;
-    err = trims->others ? find_last_gone(reader, remaining, lookup, trims->others, &last_gone) : 0;
+    err = trims->others ? find_last_gone(reader, remaining, lookup, trims, reason, &last_gone) : 0;
     if (err || last_gone <= trimmed->floor) {
         return err;
     }

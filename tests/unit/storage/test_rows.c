@@ -420,16 +420,16 @@ START_TEST(the_floor_stays_below_the_first_event_that_a_removal_leaves)
 END_TEST
 
 // The removal is an event of the series, or of the node as if it were a copy.
-static void trim_up_to(struct world *world, uint64_t number, uint64_t counter, bool is_in_series)
+static void commit_trim(struct world *world, const struct trimmed *trimmed, uint64_t first_counter,
+                        uint64_t last_counter, bool is_in_series)
 {
-    const struct trimmed trimmed = {
-        .version = model_version(world, 0), .floor = number, .time_ms = 1};
     struct removal removal = {.names = {bytes_of_text(SPACE_NAMES[0]), .is_exact = true}};
     struct buffer numbers = {0};
     struct buffer data = {0};
-    ck_assert_int_eq(trimmed_encode(&trimmed, &numbers), 0);
+    ck_assert_int_eq(trimmed_encode(trimmed, &numbers), 0);
     removal.trimmed = buffer_bytes(&numbers);
-    ck_assert_int_eq(position_add(&removal.position, world->head.actor, 1, counter), 0);
+    ck_assert_int_eq(
+        position_add(&removal.position, world->head.actor, first_counter, last_counter), 0);
     if (is_in_series) {
         ck_assert_int_eq(removal_encode(&removal, &data), 0);
         ck_assert_int_eq(event_append_plain(&world->events, bytes_of_text(REMOVALS_NAMESPACE),
@@ -445,6 +445,59 @@ static void trim_up_to(struct world *world, uint64_t number, uint64_t counter, b
     buffer_deinit(&data);
     removal_deinit(&removal);
 }
+
+static void trim_up_to(struct world *world, uint64_t number, uint64_t counter, bool is_in_series)
+{
+    const struct trimmed trimmed = {
+        .version = model_version(world, 0), .floor = number, .time_ms = 1};
+    commit_trim(world, &trimmed, 1, counter, is_in_series);
+}
+
+static const struct disk_ops *memory_ops;
+static uint64_t reads_count;
+
+static struct bytes count_key(const struct disk_iterator *iterator)
+{
+    reads_count++;
+    return memory_ops->iterator_key(iterator);
+}
+
+static void remove_one(struct world *world, uint64_t counter)
+{
+    struct removal removal = {.names = {bytes_of_text(SPACE_NAMES[0]), .is_exact = true}};
+    ck_assert_int_eq(position_add(&removal.position, SERIES_ACTOR_MIN, counter, counter), 0);
+    fixture_remove(&world->log, &removal);
+    removal_deinit(&removal);
+}
+
+// The gap begins inside the first run, after the numbers 1 and 2.
+START_TEST(the_search_for_a_remaining_event_skips_a_gap)
+{
+    static struct disk_ops counting_ops;
+    struct world world;
+    world_init(&world, 1, DISK_KIND_MEMORY);
+    add_request(&world, (struct stored_request){.has_numbers = true, .row.count = 4});
+    commit_slot(&world, 4);
+    uint64_t first = world.clock - 3;
+    commit_keyed(&world, 300);
+    const struct gap gap = {3, 304, first + 2, world.clock, SERIES_ACTOR_MIN};
+    struct trimmed trimmed = {.version = 304, .time_ms = 1};
+    ck_assert_int_eq(buffer_append(&trimmed.gaps, bytes_of(&gap, sizeof gap)), 0);
+    commit_trim(&world, &trimmed, gap.first_counter, gap.last_counter, true);
+    trimmed_deinit(&trimmed);
+    remove_one(&world, first + 1);
+    ck_assert_uint_eq(floor_of(&world), 0);
+    memory_ops = world.log.store->log->ops;
+    counting_ops = *memory_ops;
+    counting_ops.iterator_key = count_key;
+    world.log.store->log->ops = &counting_ops;
+    ck_assert_uint_eq(floor_of(&world), 0);
+    ck_assert_uint_lt(reads_count, 50);
+    remove_one(&world, first);
+    ck_assert_uint_eq(floor_of(&world), 304);
+    world_deinit(&world);
+}
+END_TEST
 
 START_TEST(a_trim_after_a_seal_leaves_the_numbers_of_the_next_series)
 {
@@ -600,6 +653,7 @@ int main(void)
     suite_add(suite, a_page_of_namespaces_tells_their_versions);
     suite_add_loop(suite, rows_after_a_seal_are_ignored, 0, 2);
     suite_add(suite, the_floor_stays_below_the_first_event_that_a_removal_leaves);
+    suite_add(suite, the_search_for_a_remaining_event_skips_a_gap);
     suite_add_loop(suite, a_trim_after_a_seal_leaves_the_numbers_of_the_next_series, 0, 2);
     suite_add_loop(suite, a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits, 0, 2);
     suite_add(suite, a_page_keeps_a_key_whose_entry_is_replaced_and_swept_while_it_waits);

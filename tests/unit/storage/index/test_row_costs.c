@@ -102,7 +102,8 @@ static void expect_numbers(struct row_reader *reader, uint64_t events)
     buffer_deinit(&runs.rows);
     ck_assert_uint_eq(count, events / SPACES);
     bool is_found;
-    ck_assert_int_eq(row_reader_find_run(reader, name, 0, is_next_lower, &count, &is_found), 0);
+    ck_assert_int_eq(
+        row_reader_find_run(reader, name, 0, UINT64_MAX, is_next_lower, &count, &is_found), 0);
     ck_assert_uint_eq(count, 0);
 }
 
