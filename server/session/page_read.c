@@ -13,6 +13,8 @@
 
 // A window is read without the index if its ids span at most so many counters for each number.
 enum { DENSE_COUNTERS = 32 };
+// Skipping a gap costs three reads of the store. Across many small gaps, one search is cheaper.
+enum { GAPS_SKIPPED_MAX = 4 };
 
 void page_read_deinit(struct page_read *page)
 {
@@ -81,6 +83,7 @@ void page_read_restart(struct page_read *page, struct read *read, const struct s
     page->request.last = page->asked_last;
     page->gone_serial = 0;
     page->fixed_serial = 0;
+    page->gaps_skipped = 0;
     look_up(page, read, service, first_window(&page->request));
 }
 
@@ -150,7 +153,7 @@ static int take_rows(struct page_read *page, struct read *read, const struct ser
     struct number_range *window = &page->window;
     uint64_t version = number_lookup_version(&page->rows);
     request->last = request->last < version ? request->last : version;
-    // A backward page keeps the version that it began with, also after it has passed a gap.
+    // A backward page keeps the version that it began with, even after it has passed a gap.
     if (request->is_forward || window->last >= request->last) {
         page->page.version = version;
         page->version_id = number_lookup_last_id(&page->rows);
@@ -228,13 +231,15 @@ static int take_gap(struct page_read *page, struct read *read, const struct serv
 {
     struct request_page rest = page->request;
     const struct number_range gap = trimmed_range(page);
-    if (gap.last == 0 && !rest.is_forward) {
+    const bool skips = gap.last != 0 && page->gaps_skipped < GAPS_SKIPPED_MAX;
+    if (!skips && !rest.is_forward) {
         return search_older(page, read, service);
     }
-    if (gap.last == 0) {
+    if (!skips) {
         look_up(page, read, service, (struct number_range){page->window.last + 1, rest.last});
         return 0;
     }
+    page->gaps_skipped++;
     if (rest.is_forward) {
         rest.first = gap.last + 1;
     } else {

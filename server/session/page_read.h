@@ -22,6 +22,7 @@ struct page_read {
     uint64_t fixed_serial;
     struct trimmed trimmed;  // looked up after an empty window
     struct gaps_window gaps; // the first gap that does not end before that window's far end
+    unsigned gaps_skipped;
 
     // results
     struct number_page page;

@@ -107,17 +107,22 @@ static uint64_t counter_of(uint64_t number)
     return 1000 + number;
 }
 
-// Appends the leader's trim of /a with one gap.
-static void delete_numbers(uint64_t first, uint64_t last)
+static struct gap gap_of(uint64_t first, uint64_t last)
 {
-    const struct gap gap = {first, last, counter_of(first), counter_of(last), SERIES_ACTOR_MIN};
+    return (struct gap){first, last, counter_of(first), counter_of(last), SERIES_ACTOR_MIN};
+}
+
+// Appends the leader's trim of /a, which also takes the events between its gaps.
+static void delete_gaps(const struct gap *gaps, size_t count)
+{
+    const struct gap all = gap_of(gaps[0].first, gaps[count - 1].last);
     struct trimmed trimmed = {.version = version, .time_ms = 1};
     struct removal removal = {.names = {bytes_of_text("/a"), true}};
     struct buffer numbers = {0}, data = {0}, body = {0};
-    ck_assert_int_eq(buffer_append(&trimmed.gaps, bytes_of(&gap, sizeof gap)), 0);
+    ck_assert_int_eq(buffer_append(&trimmed.gaps, bytes_of(gaps, count * sizeof *gaps)), 0);
     ck_assert_int_eq(trimmed_encode(&trimmed, &numbers), 0);
     removal.trimmed = buffer_bytes(&numbers);
-    ck_assert_int_eq(trimmed_gap_position(&gap, NULL, &removal.position), 0);
+    ck_assert_int_eq(trimmed_gap_position(&all, NULL, &removal.position), 0);
     ck_assert_int_eq(removal_encode(&removal, &data), 0);
     ck_assert_int_eq(
         event_append_plain(&body, bytes_of_text(REMOVALS_NAMESPACE), buffer_bytes(&data)), 0);
@@ -127,6 +132,12 @@ static void delete_numbers(uint64_t first, uint64_t last)
     buffer_deinit(&numbers);
     buffer_deinit(&data);
     buffer_deinit(&body);
+}
+
+static void delete_numbers(uint64_t first, uint64_t last)
+{
+    const struct gap gap = gap_of(first, last);
+    delete_gaps(&gap, 1);
 }
 
 static const struct disk_ops *memory_ops;
@@ -144,20 +155,25 @@ static struct bytes count_key(const struct disk_iterator *iterator)
     return memory_ops->iterator_key(iterator);
 }
 
-START_TEST(a_page_does_not_read_the_chunks_of_a_gap)
+static void count_reads(void)
 {
     static struct disk_ops counting_ops;
-    begin();
-    for (unsigned i = 0; i < 300; i++) {
-        append_numbers(10);
-    }
-    delete_numbers(2, 2999);
     memory_ops = fixture.log.store->log->ops;
     counting_ops = *memory_ops;
     counting_ops.get = count_get;
     counting_ops.iterator_key = count_key;
     fixture.log.store->log->ops = &counting_ops;
     reads_count = 0;
+}
+
+START_TEST(a_page_does_not_read_the_chunks_of_a_gap)
+{
+    begin();
+    for (unsigned i = 0; i < 300; i++) {
+        append_numbers(10);
+    }
+    delete_numbers(2, 2999);
+    count_reads();
     if (_i == 0) {
         ask_forward(2, 0, 10);
         expect_only(3000);
@@ -171,6 +187,30 @@ START_TEST(a_page_does_not_read_the_chunks_of_a_gap)
         expect_covered(1, 2999);
     }
     ck_assert_uint_lt(reads_count, 100);
+    end();
+}
+END_TEST
+
+START_TEST(a_page_does_not_look_up_each_of_many_small_gaps)
+{
+    struct gap gaps[200];
+    begin();
+    for (unsigned i = 0; i < 41; i++) {
+        append_numbers(10);
+    }
+    for (uint64_t i = 0; i < 200; i++) {
+        gaps[i] = gap_of(2 + 2 * i, 2 + 2 * i);
+    }
+    delete_gaps(gaps, 200);
+    count_reads();
+    if (_i == 0) {
+        ask_forward(3, 401, 2);
+        expect_only(401);
+    } else {
+        ask_backward(399, 2);
+        expect_only(1);
+    }
+    ck_assert_uint_lt(reads_count, 500);
     end();
 }
 END_TEST
@@ -204,6 +244,7 @@ int main(void)
 {
     Suite *suite = suite_create("server/page_read");
     suite_add_loop(suite, a_page_does_not_read_the_chunks_of_a_gap, 0, 3);
+    suite_add_loop(suite, a_page_does_not_look_up_each_of_many_small_gaps, 0, 2);
     suite_add(suite, a_page_does_not_skip_the_gap_of_a_later_trim);
     return check_main(suite);
 }
