@@ -38,7 +38,7 @@ struct chunk_source {
     const struct filter *filter;
     uint64_t hides_by;
     uint64_t first_min;   // see source_reopen
-    bool is_resumed_scan; // the source that it replaces has passed the swept prefix
+    bool is_resumed_scan; // it replaces a scan that found no swept prefix above its bound
     struct buffer scratch;
     struct version_vector lower;      // what the log is scanned above
     struct version_vector hits_lower; // what hits of the index are wanted above
@@ -413,7 +413,7 @@ int source_reopen(struct chunk_source **source, const struct filter *filter,
 {
     struct chunk_source *old = *source;
     int result = source_open_from(old->store, filter, lower, &old->upper, hides_by, first_min,
-                                  old->cursor == NULL, source);
+                                  old->cursor == NULL && !old->knows_prefix, source);
     if (result == 0) {
         source_close(old);
     }

@@ -196,6 +196,34 @@ START_TEST(a_read_of_one_name_skips_its_swept_events)
 }
 END_TEST
 
+// The read meets no chunk of the idle peer, so its own lower bound does not pass them.
+START_TEST(a_reopened_scan_skips_the_swept_events_again)
+{
+    struct read read;
+    test_begin();
+    fixture_replicate(&fixture, 0, HISTORY / 3);
+    uint64_t last = alternate(HISTORY, false);
+    (void)alternate(20, false);
+    show_in_index();
+    struct removal removal = removal_of("/hot");
+    const struct version_vector *held = store_port_vector(fixture.port);
+    const struct version_entry peer = held->entries[held->count - 1];
+    ck_assert_int_eq(position_add(&removal.position, peer.actor, 1, peer.counter), 0);
+    remove_and_sweep(removal, 1, last);
+    begin_read(&read, READ_CANONICAL, "/hot");
+    read.bytes_max = 1;
+    fixture_read(&fixture, &read);
+    ck_assert(read.block && read.block->events == 1);
+    block_unref(read.block);
+    read.block = NULL;
+    remove_and_sweep(removal_of("/keep"), 1, 1);
+    reads_count = 0;
+    ck_assert_uint_eq(finish_read(&read).count, 19);
+    ck_assert_uint_lt(reads_count, READS_MAX);
+    test_end();
+}
+END_TEST
+
 // Only the index still leads to the chunk. The read begins at a cursor, or skips swept events.
 START_TEST(a_read_of_one_name_does_not_skip_a_chunk_whose_strand_record_is_missing)
 {
@@ -396,6 +424,7 @@ int main(void)
 {
     Suite *suite = suite_create("log_read_costs");
     suite_add_loop(suite, a_read_of_one_name_skips_its_swept_events, 0, 8);
+    suite_add(suite, a_reopened_scan_skips_the_swept_events_again);
     suite_add_loop(suite, a_read_of_one_name_does_not_skip_a_chunk_whose_strand_record_is_missing,
                    0, 4);
     suite_add_loop(suite, a_read_does_not_skip_the_survivors_inside_a_position, 0, 2);
