@@ -446,10 +446,12 @@ static bool reader_skip_pattern(struct record_reader *reader, struct bytes found
     uint8_t scratch[PATTERN_SKIP_BYTES_MAX];
     struct bytes pattern = bytes_of(found.data + reader->prefix.length, found.length - around);
     const struct filter_entry next = {.text = pattern_skip_next(&reader->wanted, pattern, scratch)};
-    if (next.text.length > 0) {
-        reader_skip_to(reader, settled_prefix(&key, &next, false));
+    // The result is empty for a wanted pattern. For a damaged one it may not lie ahead.
+    if (bytes_compare(next.text, pattern) <= 0) {
+        return false;
     }
-    return next.text.length > 0;
+    reader_skip_to(reader, settled_prefix(&key, &next, false));
+    return true;
 }
 
 // Returns 0 if the reader stands at the record of a selected removal, RECORDS_END, or an error.
