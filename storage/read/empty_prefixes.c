@@ -1,4 +1,4 @@
-// A table with one place for each hash, so a name replaces the one that had its place.
+// A direct-mapped table: a name replaces the one that had its slot.
 
 #include "storage/read/empty_prefixes.h"
 
@@ -64,7 +64,7 @@ void empty_prefixes_add(struct empty_prefixes *prefixes, struct bytes name,
         entry->name_hash = hash;
         version_vector_clear(&entry->prefix);
     }
-    (void)!version_vector_merge_up_to(&entry->prefix, held, counter); // a part is true as well
+    (void)!version_vector_merge_up_to(&entry->prefix, held, counter); // a partial merge is valid
     pthread_mutex_unlock(&prefixes->lock);
 }
 

@@ -1,5 +1,5 @@
-// Remembers how far recent reads of one namespace have come before they met an event. An event that
-// has left the log never returns while the store is open, so an entry stays true. Thread-safe.
+// Caches, per namespace, the prefix of the log that has none of its events. An event that has left
+// the log never returns while the store is open, so an entry stays true. Thread-safe.
 #pragma once
 
 #include "proto/model/version_vector.h"

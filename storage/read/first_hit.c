@@ -1,6 +1,6 @@
-// The bounds alone give a safe answer. It is far too low if an actor was idle for long after its
-// bound, so only then is that actor's next chunk looked up. The disk may have lost a strand's
-// record, and the read would then skip a hit in silence. So the chunk must confirm the gap.
+// The bounds alone give a safe answer. It is far too low if an actor was idle for a long time after
+// its bound, so only then is that actor's next chunk looked up. The disk may have lost a strand's
+// record, and the read would then silently skip a hit. So the chunk must confirm the gap.
 
 #include "storage/read/first_hit.h"
 

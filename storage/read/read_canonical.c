@@ -263,7 +263,7 @@ static int canonical_open_chunk(struct store *store, struct read *read,
     struct canonical *canonical = read->state;
     bool is_system = (chunk->header.flags & CHUNK_HAS_SYSTEM) != 0;
     if (chunk->inside & chunk->hidden & ~chunk->header.gone) {
-        note_event_in(canonical, &chunk->header); // a read of an earlier moment still shows it
+        note_event_in(canonical, &chunk->header); // a read with an older serial returns it
     }
     if (chunk->positions == 0 || (is_system && !canonical->wants_system) ||
         filter_excludes_time(read->filter, chunk->header.timestamp_ms)) {
@@ -589,7 +589,7 @@ static int canonical_pass_all_strands(struct read *read)
     return err;
 }
 
-// Saves later reads the way through the swept events that this step has passed.
+// Records the empty prefix, so that later reads can skip it.
 static void canonical_note_empty_prefix(struct store *store, const struct read *read)
 {
     struct canonical *canonical = read->state;

@@ -1,7 +1,8 @@
 // Walks the new removals in memory. One commit may trim many names that each have a reader, so a
 // reader of one name follows only its own chain. That is complete only if every new serial is
 // pending, because the chains lack settled removals and losses. Otherwise the whole list is walked
-// only for a reader that is so near that the lingering trims may make up for those.
+// only for a reader at most GONE_LINGERING_MAX serials behind, because the lingering trims may
+// supply its settled serials.
 
 #include <assert.h>
 

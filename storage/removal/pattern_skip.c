@@ -1,6 +1,6 @@
-// A pattern can match a name only if it spells that name up to its first special byte (see
-// proto/model/glob.h). A backslash counts as special, because any character may be escaped. The one
-// exception is EVERYTHING, which also matches names without a leading slash.
+// A pattern can match a name only if its text before the first special byte is a prefix of the name
+// (see proto/model/glob.h). A backslash counts as special, because any character may be escaped.
+// The one exception is EVERYTHING, which also matches names without a leading slash.
 
 #include "storage/removal/pattern_skip.h"
 
@@ -17,8 +17,8 @@ static bool is_special(uint8_t byte)
     return memchr(SPECIAL, byte, sizeof SPECIAL - 1) != NULL;
 }
 
-// Returns the lowest byte above `above` with which a matching pattern may go on after `at` bytes of
-// the prefix, or NO_BYTE.
+// Returns the lowest byte above `above` with which a matching pattern may continue after `at` bytes
+// of the prefix, or NO_BYTE.
 static unsigned next_byte(struct bytes prefix, size_t at, uint8_t above)
 {
     unsigned next = at < prefix.length && prefix.data[at] > above ? prefix.data[at] : NO_BYTE;
