@@ -80,6 +80,13 @@ weir_inside = static_library(
     blocking_library.extract_all_objects(recursive: false),
   ],
 )
+# With link-time optimisation the join generates the code, and would record the build directory.
+prefix_maps = []
+foreach argument : get_option('c_args')
+  if argument.contains('-prefix-map=')
+    prefix_maps += argument
+  endif
+endforeach
 weir_static = custom_target(
   'libweir.a',
   output: 'libweir.a',
@@ -91,6 +98,7 @@ weir_static = custom_target(
     '--',
     compiler.cmd_array(),
     compiler.get_supported_link_arguments('-flinker-output=nolto-rel'),
+    prefix_maps,
   ],
   install: true,
   install_dir: get_option('libdir'),
