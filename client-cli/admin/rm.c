@@ -264,19 +264,20 @@ static int print_human(struct output *output, const struct weir_removal *removal
 
 // Names the members that were not reached on standard error, and in `json` unless it is NULL.
 // Returns whether there are any.
-static bool say_unreached(const struct weir_result *result, bool is_dry_run,
+static bool say_unreached(const struct weir_result *result, const struct weir_removal *removal,
                           struct json_writer *json)
 {
+    const bool must_repeat = !removal->is_dry_run && id_is_none(removal->id);
     bool has_any = false;
     uint16_t actor;
     for (; weir_result_unreached(result, &actor) == 0; has_any = true) {
-        cli_say("the member with actor %u was not reached%s", actor,
-                is_dry_run
+        cli_say("the member with actor %u was not reached%s%s", actor,
+                removal->is_dry_run
                     ? ""
                     : ", its disk is full, or no other member could store its newest events "
                       "(see `weir cluster status'): it serves the events until it has applied "
-                      "the removal. Run this command again then, for events that only it "
-                      "holds");
+                      "the removal",
+                must_repeat ? ". Run this command again then, for events that only it holds" : "");
         if (json) {
             json_write_format(json, "%s%u", has_any ? "," : "", actor);
         }
@@ -311,7 +312,7 @@ static int report_removal(const struct cli *cli, const struct options *options,
         removed_open_json(&json, result->removed, removal->is_dry_run);
         json_write(&json, ",\"unreached\":[");
     }
-    bool has_unreached = say_unreached(result, removal->is_dry_run, is_json ? &json : NULL);
+    bool has_unreached = say_unreached(result, removal, is_json ? &json : NULL);
     if (is_json) {
         json_write(&json, "]");
         end_json(&json, removal, result->removed);

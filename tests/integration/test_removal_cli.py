@@ -85,11 +85,14 @@ def policies_are_set_listed_and_deleted(folder):
 @test
 def rm_names_the_members_that_it_did_not_reach(folder):
     with Cluster(folder, 2) as cluster:
-        cluster[1].produce("/a", "x")
+        first, _ = cluster[1].produce("/a", "x", "y")
         cluster.wait_equal()
         cluster[2].stop()
-        result = cluster[1].weir("rm", "-n", "/a", "--yes", "--json", status=NOT_REACHED)
+        result = cluster[1].weir("rm", first, "--yes", status=NOT_REACHED)
         expect_said(result, "actor 2 was not reached")
+        expect("again" not in result.stderr, "the removed id cannot be removed again", result)
+        result = cluster[1].weir("rm", "-n", "/a", "--yes", "--json", status=NOT_REACHED)
+        expect_said(result, "actor 2 was not reached", "Run this command again")
         expect_equal((result.json_lines()[0]["unreached"], data(cluster[1])), ([2], []))
 
 
