@@ -254,7 +254,7 @@ void consumers_send_away(struct session *session)
 void consumers_attach_anew(struct session *session)
 {
     static const struct denial has_changed = {WIRE_BUSY,
-                                              "what this token may do has changed: try again"};
+                                              "the token's rights have changed: try again"};
     const struct denial *why = session->denied ? session->denied : &has_changed;
     asks_deny(session, why);
     fail_consumers(session, why->code, why->text);

@@ -132,7 +132,7 @@ void produces_deny(struct session *session)
     while ((link = list_first(&session->produces)) != NULL) {
         struct queued_produce *queued = container_of(link, struct queued_produce, link);
         produce_refuse(queued, error,
-                       "nothing was stored: what this token may do has changed; send it again");
+                       "nothing was stored: the token's rights have changed; send it again");
         produces_refuse_next(session);
     }
 }
