@@ -92,7 +92,8 @@ def rm_names_the_members_that_it_did_not_reach(folder):
         expect_said(result, "actor 2 was not reached")
         expect("again" not in result.stderr, "the removed id cannot be removed again", result)
         result = cluster[1].weir("rm", "-n", "/a", "--yes", "--json", status=NOT_REACHED)
-        expect_said(result, "actor 2 was not reached", "Run this command again")
+        expect_said(result, "actor 2 was not reached")
+        expect_said(result, "Run this command again")
         expect_equal((result.json_lines()[0]["unreached"], data(cluster[1])), ([2], []))
 
 
