@@ -75,6 +75,7 @@ static void ask(struct request_page page)
     seen.page = *item.page;
     seen.count = item.block ? item.block->events : 0;
     seen.first = item.block ? slices_first_number(block_bytes(item.block)) : 0;
+    block_unref(item.block);
     ck_assert(!session_take(session, &item));
 }
 
