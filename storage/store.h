@@ -516,7 +516,7 @@ void store_run_read(struct store_port *port, struct read *read);
 struct read *store_port_take_read(struct store_port *port);
 
 // Whether a removal has arrived since the last step of a STRAND or CHUNK read that may take events
-// above this counter of its actor. The block of that step must not be used then.
+// above this counter of its actor. The block of that step may then have removed events.
 bool store_read_is_stale(const struct store_port *port, const struct read *read, uint64_t above);
 
 // Gives back iterators between steps of a read that waits (no credit). The next step reopens.

@@ -5,6 +5,10 @@
 // the position, and a strand whose next chunk the walk has missed is read from the disk again.
 //
 // Everything is done when the network asks for more, so a slow link costs a position and no memory.
+//
+// A block may wait long for the link, so it is read again if a removal has arrived meanwhile. Under
+// steady trims that happens during every read. So the second block counts as in flight as soon as
+// it is read, if there is credit for it. The receiver applies later removals itself.
 
 #include <assert.h>
 #include <stdlib.h>
@@ -273,6 +277,7 @@ static void read_result(struct peer *peer, struct pull *pull)
     }
     pull->is_checked = true;
     out->read_block = read->block;
+    out->is_block_final = pull->was_overtaken && has_credit(peer);
     read->block = NULL;
     peer_send_removals(peer, read);
 }
@@ -368,8 +373,10 @@ static bool give_read(struct peer *peer, struct peer_item *item_out)
         return false;
     }
     out->read_block = NULL;
-    if (out->read.position.counter > replica_send_limit(peer->cluster->replica, pull->actor) ||
-        store_read_is_stale(port_of(peer), &out->read, pull->position)) {
+    pull->was_overtaken =
+        !out->is_block_final && store_read_is_stale(port_of(peer), &out->read, pull->position);
+    if (pull->was_overtaken ||
+        out->read.position.counter > replica_send_limit(peer->cluster->replica, pull->actor)) {
         block_unref(block); // the limit or a removal came after the read began: it is repeated
         pull_settle(peer, pull);
         return false;

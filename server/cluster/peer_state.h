@@ -42,6 +42,7 @@ struct pull {
     uint16_t actor;
     enum pull_state state;
     bool is_checked;         // the chain at the position is the same on both sides
+    bool was_overtaken;      // a removal made its last block stale
     uint64_t position;       // last counter that the other side holds or was sent
     struct hash128 hash;     // of the chunk there, as it said; until it is checked
     struct instant retry_at; // WAITS: not before; after a read that failed
@@ -66,6 +67,7 @@ struct peer_out {
     bool is_read_stale;       // its actor was pulled anew, or is no longer
     bool is_read_open;        // initialised
     struct block *read_block; // what it brought, to be sent; of the actor in read.position
+    bool is_block_final;      // newer removals do not discard `read_block`
 
     struct version_vector removals; // as last sent in REMOVALS
 

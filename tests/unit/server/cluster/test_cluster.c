@@ -82,6 +82,60 @@ START_TEST(verify_finds_a_member_with_equal_heads_and_fewer_events)
 }
 END_TEST
 
+// The second node asks for events that it has missed. Only the test steps the first node's reader.
+static uint16_t begin_catch_up(struct cluster_fixture *fixture, unsigned produces)
+{
+    open_all(fixture, 2);
+    await_members(fixture);
+    cluster_produce(fixture, 0, 1, 10);
+    await_equal(fixture);
+    cluster_node_close(fixture, 1);
+    for (unsigned i = 0; i < produces; i++) {
+        cluster_produce(fixture, 0, 100, 1000);
+        cluster_settle(fixture);
+    }
+    fixture->nodes[0].next_read = instant_add(fixture->now, duration_ms(100000));
+    cluster_node_open(fixture, 1, 0, SECRET);
+    cluster_pass_ms(fixture, 200);
+    return fixture->nodes[0].identity.actor;
+}
+
+// The removal commits after the step, and before the loop takes the step's block.
+static void read_and_remove(struct cluster_fixture *fixture, uint16_t actor, uint64_t last)
+{
+    while (store_step_read(fixture->nodes[0].store)) {
+    }
+    cluster_remove(fixture, 0, actor, 1, last);
+}
+
+START_TEST(steady_removals_do_not_starve_a_member_that_catches_up)
+{
+    static struct cluster_fixture fixture;
+    uint16_t actor = begin_catch_up(&fixture, 10);
+    uint64_t end = cluster_held(&fixture, 0, actor);
+    for (unsigned round = 0; cluster_held(&fixture, 1, actor) < end; round++) {
+        ck_assert_uint_lt(round, 20);
+        read_and_remove(&fixture, actor, cluster_held(&fixture, 1, actor) + 1 + round);
+    }
+    fixture.nodes[0].next_read = fixture.now;
+    await_equal(&fixture);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
+START_TEST(a_block_is_read_again_without_the_events_that_were_removed_meanwhile)
+{
+    static struct cluster_fixture fixture;
+    uint16_t actor = begin_catch_up(&fixture, 2);
+    uint64_t bytes_before = fixture.bytes_moved;
+    read_and_remove(&fixture, actor, cluster_held(&fixture, 0, actor));
+    fixture.nodes[0].next_read = fixture.now;
+    await_equal(&fixture);
+    ck_assert_uint_lt(fixture.bytes_moved - bytes_before, 10 * KIB);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(one_node_founds_its_cluster_at_once)
 {
     static struct cluster_fixture fixture;
@@ -694,6 +748,8 @@ int main(void)
 {
     Suite *suite = suite_create("cluster");
     suite_add(suite, verify_finds_a_member_with_equal_heads_and_fewer_events);
+    suite_add(suite, steady_removals_do_not_starve_a_member_that_catches_up);
+    suite_add(suite, a_block_is_read_again_without_the_events_that_were_removed_meanwhile);
     suite_add(suite, one_node_founds_its_cluster_at_once);
     suite_add(suite, three_fresh_nodes_become_one_cluster);
     suite_add(suite, a_founder_with_a_produce_on_its_way_does_not_give_way);
