@@ -446,11 +446,12 @@ static bool reader_skip_pattern(struct record_reader *reader, struct bytes found
     uint8_t scratch[PATTERN_SKIP_BYTES_MAX];
     struct bytes pattern = bytes_of(found.data + reader->prefix.length, found.length - around);
     const struct filter_entry next = {.text = pattern_skip_next(&reader->wanted, pattern, scratch)};
-    // The result is empty for a wanted pattern. For a damaged one it may not lie ahead.
-    if (bytes_compare(next.text, pattern) <= 0) {
+    // The result is empty for a wanted pattern. After a damaged key it may not lie ahead.
+    struct bytes target = settled_prefix(&key, &next, false);
+    if (bytes_compare(target, found) <= 0) {
         return false;
     }
-    reader_skip_to(reader, settled_prefix(&key, &next, false));
+    reader_skip_to(reader, target);
     return true;
 }
 

@@ -22,6 +22,7 @@ static uint64_t newest_removal;
 static const struct disk_ops *memory_ops;
 static struct disk_ops counting_ops;
 static uint64_t reads_count;
+static uint64_t reads_max = UINT64_MAX;
 
 static int count_get(struct disk *disk, unsigned family, struct bytes key, struct buffer *value)
 {
@@ -31,7 +32,9 @@ static int count_get(struct disk *disk, unsigned family, struct bytes key, struc
 
 static struct bytes count_key(const struct disk_iterator *iterator)
 {
-    reads_count++;
+    if (++reads_count > reads_max) {
+        ck_abort_msg("the search does not end");
+    }
     return memory_ops->iterator_key(iterator);
 }
 
@@ -504,6 +507,28 @@ START_TEST(a_notice_for_a_pattern_reads_only_the_stored_gaps_near_the_cursor)
 }
 END_TEST
 
+// The damage is in the pattern, or in the byte between the pattern and the serial.
+START_TEST(a_search_does_not_seek_backwards_from_a_damaged_key)
+{
+    static const char *const KEYS[] = {"removal/p\xff\x01-serial-", "removal/p/a~-serial-"};
+    test_begin(FORMAT_COMPACT);
+    struct disk_batch *batch = disk_batch_new(fixture.log);
+    ck_assert_ptr_nonnull(batch);
+    disk_batch_put(batch, LOG_META, bytes_of_text(KEYS[_i]), bytes_of_text("not a removal"));
+    ck_assert_int_eq(disk_write(fixture.log, batch), 0);
+    disk_batch_free(batch);
+    struct record_reader reader = {0};
+    struct pending_removal *removal;
+    const struct pattern_skip wanted = {.prefix = bytes_of_text("/ab")};
+    ck_assert_int_eq(record_reader_seek_patterns(&reader, fixture.log, wanted), 0);
+    reads_max = reads_count + 100;
+    ck_assert_int_ne(record_reader_next(&reader, &removal), 0);
+    reads_max = UINT64_MAX;
+    record_reader_deinit(&reader);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("many_removals");
@@ -521,5 +546,6 @@ int main(void)
     suite_add_loop(suite, a_count_lists_again_only_after_a_pattern_that_may_match_a_key, 0, 4);
     suite_add(suite, a_search_passes_over_the_patterns_of_other_folders);
     suite_add(suite, a_notice_for_a_pattern_reads_only_the_stored_gaps_near_the_cursor);
+    suite_add_loop(suite, a_search_does_not_seek_backwards_from_a_damaged_key, 0, 2);
     return check_main(suite);
 }
