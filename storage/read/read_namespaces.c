@@ -89,12 +89,32 @@ static int visit_name(struct store *store, struct record_reader *reader,
     return result == ROW_TOUCHED ? 0 : result;
 }
 
+static int visit_patterns(struct store *store, struct record_reader *reader,
+                          struct checked_page *page)
+{
+    assert(page->count > 0);
+    struct pattern_skip wanted = {page->rows[0].row.name, .is_whole_name = page->count == 1};
+    bool has_system_name = false;
+    for (size_t i = 0; i < page->count; i++) {
+        const struct bytes name = page->rows[i].row.name;
+        size_t shared = 0;
+        while (shared < wanted.prefix.length && shared < name.length &&
+               name.data[shared] == wanted.prefix.data[shared]) {
+            shared++;
+        }
+        wanted.prefix.length = shared;
+        has_system_name |= namespace_is_system(name);
+    }
+    int err = record_reader_seek_patterns(reader, store->log, wanted);
+    reader->skips_system = !has_system_name;
+    return err ? err : record_reader_visit(reader, check_rows, page);
+}
+
 // The lists of pending removals need no search, because their patterns count.
 static int find_settled(struct store *store, struct checked_page *page)
 {
-    const struct filter_entry patterns = {0};
     struct record_reader reader = {0};
-    int err = gone_each_settled(store->log, &patterns, false, check_rows, page);
+    int err = visit_patterns(store, &reader, page);
     for (size_t i = 0; err == 0 && i < page->count; i++) {
         err = page->rows[i].is_touched ? 0 : visit_name(store, &reader, &page->rows[i]);
     }
@@ -192,7 +212,7 @@ static int apply_removals(struct store *store, struct read *read, const struct s
         assert(page.count < read->page_max);
         err = namespace_row_next(&rest, &page.rows[page.count++].row);
     }
-    if (err == 0) {
+    if (err == 0 && page.count > 0) {
         err = find_removals(store, &page);
     }
     for (size_t i = 0; i < page.count; i++) {

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "proto/model/format.h"
+#include "proto/model/namespace_row.h"
 #include "proto/model/numbered.h"
 #include "proto/model/subscription_event.h"
 #include "proto/model/trimmed.h"
@@ -507,6 +508,44 @@ START_TEST(a_notice_for_a_pattern_reads_only_the_stored_gaps_near_the_cursor)
 }
 END_TEST
 
+// Returns the reads of a page whose names are all in one folder.
+static uint64_t list_beside_folders(unsigned first, unsigned end)
+{
+    for (unsigned i = first; i < end; i++) {
+        char pattern[40];
+        snprintf(pattern, sizeof pattern, i % 2 ? "/t%u/**" : PARKED_NAMESPACE "t%u/*", i);
+        (void)erase_ids(pattern, 1);
+    }
+    (void)append_event("/t55/a", bytes_of_text("x"));
+    erase_range("/t55/a*", 1, append_event("/t55/ab", bytes_of_text("x")));
+    (void)append_event("/t55/b", bytes_of_text("x"));
+    fixture_index(&fixture);
+    fixture.store->indexer->is_flush_due = true;
+    fixture_index(&fixture);
+    struct read read;
+    struct namespace_row row;
+    read_init(&read, READ_NAMESPACES);
+    read.filter = fixture_filter("/t55/*");
+    read.page_max = 10;
+    ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
+    uint64_t before = reads_count;
+    fixture_read(&fixture, &read);
+    struct bytes rows = buffer_bytes(&read.names);
+    ck_assert_int_eq(namespace_row_next(&rows, &row), 0);
+    ck_assert(bytes_equal(row.name, bytes_of_text("/t55/b")) && rows.length == 0);
+    read_deinit(&read);
+    return reads_count - before;
+}
+
+START_TEST(a_page_of_names_passes_over_the_patterns_of_other_folders)
+{
+    test_begin(FORMAT_COMPACT);
+    uint64_t few = list_beside_folders(0, FEW);
+    ck_assert_uint_le(list_beside_folders(FEW, MANY), 2 * few);
+    test_end();
+}
+END_TEST
+
 // The damage is in the pattern, or in the byte between the pattern and the serial.
 START_TEST(a_search_does_not_seek_backwards_from_a_damaged_key)
 {
@@ -546,6 +585,7 @@ int main(void)
     suite_add_loop(suite, a_count_lists_again_only_after_a_pattern_that_may_match_a_key, 0, 4);
     suite_add(suite, a_search_passes_over_the_patterns_of_other_folders);
     suite_add(suite, a_notice_for_a_pattern_reads_only_the_stored_gaps_near_the_cursor);
+    suite_add(suite, a_page_of_names_passes_over_the_patterns_of_other_folders);
     suite_add_loop(suite, a_search_does_not_seek_backwards_from_a_damaged_key, 0, 2);
     return check_main(suite);
 }
