@@ -58,6 +58,7 @@ void latest_end_reading(struct latest *latest)
     free(latest->ids);
     latest->ids = NULL;
     latest->ids_count = 0;
+    latest->removed_count = 0;
 }
 
 void latest_reset(struct latest *latest)
@@ -133,6 +134,21 @@ int latest_raise(struct latest *latest, struct bytes name, struct event_id id)
 static int compare_ids(const void *a, const void *b)
 {
     return event_id_compare(*(const struct event_id *)a, *(const struct event_id *)b);
+}
+
+void latest_clear_names(struct latest *latest)
+{
+    for (size_t i = 0; i < latest->slots_count; i++) {
+        latest->slots[i] = (struct latest_slot){0};
+    }
+    latest->names_count = 0;
+}
+
+bool latest_is_removed(const struct latest *latest, struct event_id id)
+{
+    assert(latest->removed_count <= latest->ids_count);
+    return latest->removed_count > 0 &&
+           bsearch(&id, latest->ids, latest->removed_count, sizeof id, compare_ids) != NULL;
 }
 
 int latest_sort(struct latest *latest)

@@ -25,10 +25,18 @@ struct latest {
     enum latest_phase phase;
     uint64_t index_ordinal;        // NAMES: the index's watermark when the search began
     struct buffer after_name;      // NAMES
-    uint64_t searches_count;       // NAMES: of names whose last id was outside the read's bound
+    uint64_t searches_count;       // of names, and of removed ids and hits
     size_t verified;               // VERIFY: entries of `ids`
+    size_t removed_count;          // VERIFY moves so many removed ids to the front of `ids`
+    bool is_second_pass;           // NAMES and VERIFY run again, because some ids were removed
     struct version_vector scanned; // the table accounts for its events inside the read's bound
 };
+
+// Empties the table, but keeps `ids` and the progress of the search.
+void latest_clear_names(struct latest *latest);
+
+// Whether the id is among the first `removed_count` entries of `ids`.
+bool latest_is_removed(const struct latest *latest, struct event_id id);
 
 // Replaces `ids`. ERR_MEMORY, ERR_LIMIT as latest_raise.
 int latest_sort(struct latest *latest) MUST_CHECK;

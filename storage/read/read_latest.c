@@ -2,9 +2,9 @@
 // events in canonical order.
 //
 // The index knows each namespace's last id, so only the log above its watermark is scanned. If that
-// id is outside the read's bound, the name's hits give an earlier one. An id is useless if its
-// event is removed, or need not meet the filter's conditions. The search then scans all matching
-// events instead.
+// id is outside the read's bound, the name's hits give an earlier one. If some ids turn out to be
+// removed, a second pass over the names searches their hits for events that remain. The search
+// scans all matching events instead if that takes too long, or if the filter has conditions.
 //
 // All progress is kept in `struct latest` and in the read's `lower`. No iterator outlives a step,
 // so a removal, a sweep or a pause between steps needs no care.
@@ -15,9 +15,11 @@
 #include "proto/base/planted.h"
 #include "proto/model/slice.h"
 #include "storage/indexer/indexer.h"
+#include "storage/read/first_hit.h"
 #include "storage/read/latest.h"
 #include "storage/read/source.h"
 #include "storage/read/steps.h"
+#include "storage/read/swept_prefix.h"
 #include "storage/removal/hidden.h"
 #include "storage/store_state.h"
 
@@ -26,7 +28,8 @@ enum {
     CHUNK_BYTES_PER_STEP_MAX = 32 * MIB,
     LOADED_CHUNKS_MAX = 16, // the ids of several actors alternate
     SEARCHES_PER_STEP_MAX = IS_CHECKED ? 4 : 1024,
-    SEARCHES_FREE = 64,      // so many are allowed however small the log is
+    CHUNKS_PER_SEARCH_MAX = IS_CHECKED ? 8 : 1024, // a search cannot continue in the next step
+    SEARCHES_FREE = 64,                            // so many are allowed however small the log is
     EVENTS_PER_SEARCH = 128, // a scan of so many costs as much as the search for one name
 };
 
@@ -183,15 +186,69 @@ static int begin_search(struct latest_step *step)
     return err;
 }
 
-// Finds the highest id inside `upper` among the hits, or the none id. Errors of the index.
-static int find_last_hit(struct index_cursor *cursor, const struct version_vector *upper,
+// Counts a search. Returns false once the searches have cost as much as a scan of the log.
+static bool afford_search(struct latest_step *step)
+{
+    pthread_mutex_lock(&step->store->published.lock);
+    uint64_t events = step->store->published.totals.events;
+    pthread_mutex_unlock(&step->store->published.lock);
+    return ++step->latest->searches_count <= SEARCHES_FREE + events / EVENTS_PER_SEARCH;
+}
+
+// Clears the positions of removed events. 0, ERR_MEMORY, or NAMES_SCAN_ALL if the chunk is damaged
+// or the search has become too expensive.
+static int mask_removed(struct latest_step *step, struct index_hit *hit)
+{
+    struct buffer chunk = {0};
+    struct buffer plain = {0};
+    struct chunk_header header;
+    struct reason ignored;
+    uint64_t hidden = UINT64_MAX;
+    int err = chunk_load_hit(step->store, hit->actor, hit->first, &chunk, &header, &ignored);
+    if (err == 0 && !chunk_is_empty(&header)) {
+        err = chunk_hidden(step->store, step->read->hides_by, &header, buffer_bytes(&chunk), &plain,
+                           &hidden, &ignored);
+    }
+    step_count(step, buffer_bytes(&chunk));
+    buffer_deinit(&chunk);
+    buffer_deinit(&plain);
+    if (err) {
+        return err == ERR_MEMORY ? err : NAMES_SCAN_ALL;
+    }
+    hit->positions &= ~hidden;
+    return hit->positions != 0 || afford_search(step) ? 0 : NAMES_SCAN_ALL;
+}
+
+// Returns a counter before which no hit of the name has events left, or UINT64_MAX if none has.
+static uint64_t first_unswept(struct latest_step *step, const struct filter *name)
+{
+    struct version_vector prefix = {0};
+    uint64_t first =
+        swept_prefix_raise(step->store, name, &prefix)
+            ? first_hit_counter(step->store, step->strands, &prefix, &step->read->upper)
+            : 0;
+    version_vector_deinit(&prefix);
+    return first;
+}
+
+// Finds the highest id inside `upper` among the hits from `first_min` on, or the none id. The
+// second pass leaves out removed events. 0, NAMES_SCAN_ALL, ERR_MEMORY, errors of the index.
+static int find_last_hit(struct latest_step *step, struct index_cursor *cursor, uint64_t first_min,
                          struct event_id *id_out)
 {
+    const struct version_vector *upper = &step->read->upper;
+    const unsigned chunks_end = step->chunks + CHUNKS_PER_SEARCH_MAX;
     struct event_id found = {0};
     struct index_hit hit;
     int result = index_cursor_seek_backward(cursor, version_vector_highest(upper));
     while (result == 0 && (result = index_cursor_previous(cursor, &hit)) == 0 &&
-           hit.first + CHUNK_EVENTS_MAX > found.counter) {
+           hit.first + CHUNK_EVENTS_MAX > found.counter && hit.first >= first_min) {
+        if (step->latest->is_second_pass && hit.first <= version_vector_get(upper, hit.actor)) {
+            int outcome = step->chunks < chunks_end ? mask_removed(step, &hit) : NAMES_SCAN_ALL;
+            if (outcome != 0) {
+                return outcome;
+            }
+        }
         for (uint64_t left = hit.positions; left != 0; left &= left - 1) {
             const struct event_id id = {.counter = hit.first + (unsigned)__builtin_ctzll(left),
                                         .actor = hit.actor};
@@ -219,8 +276,9 @@ static int search_name(struct latest_step *step, struct bytes name, struct event
     }
     result = index_cursor_open(step->store->index, filter, never, &cursor, &watermark);
     if (result == 0) {
+        uint64_t first_min = step->latest->is_second_pass ? first_unswept(step, filter) : 0;
         result = version_vector_includes(&watermark, &step->latest->scanned)
-                     ? find_last_hit(cursor, &step->read->upper, id_out)
+                     ? find_last_hit(step, cursor, first_min, id_out)
                      : INDEX_SCAN;
     }
     index_cursor_close(cursor);
@@ -230,15 +288,6 @@ static int search_name(struct latest_step *step, struct bytes name, struct event
         store_lose_index(step->store, result);
     }
     return result == 0 || result == ERR_MEMORY ? result : NAMES_SCAN_ALL;
-}
-
-// Counts a search. Returns false once the searches have cost as much as a scan of the log.
-static bool afford_search(struct latest_step *step)
-{
-    pthread_mutex_lock(&step->store->published.lock);
-    uint64_t events = step->store->published.totals.events;
-    pthread_mutex_unlock(&step->store->published.lock);
-    return ++step->latest->searches_count <= SEARCHES_FREE + events / EVENTS_PER_SEARCH;
 }
 
 // Returns 0, NAMES_SCAN_ALL, ERR_*, or NAMES_PAUSE after it has set the name to continue after.
@@ -251,12 +300,13 @@ static int take_rows(struct latest_step *step, struct bytes rows)
         if (result < 0) {
             return result;
         }
-        bool is_outside = !version_vector_covers(&step->read->upper, row.last);
-        if (row.events == 0 || (is_outside && !afford_search(step))) {
+        bool needs_search = !version_vector_covers(&step->read->upper, row.last) ||
+                            latest_is_removed(latest, row.last);
+        if (row.events == 0 || (needs_search && !afford_search(step))) {
             return NAMES_SCAN_ALL;
         }
         struct event_id last = row.last;
-        result = is_outside ? search_name(step, row.name, &last) : 0;
+        result = needs_search ? search_name(step, row.name, &last) : 0;
         if (result != 0) {
             return result;
         }
@@ -264,7 +314,7 @@ static int take_rows(struct latest_step *step, struct bytes rows)
         if (result < 0) {
             return result;
         }
-        if (is_outside && ++searches == SEARCHES_PER_STEP_MAX) {
+        if (needs_search && (++searches == SEARCHES_PER_STEP_MAX || step_is_full(step))) {
             buffer_clear(&latest->after_name);
             return buffer_append(&latest->after_name, row.name) ? ERR_MEMORY : NAMES_PAUSE;
         }
@@ -320,15 +370,27 @@ static int verify_ids(struct latest_step *step)
         }
         struct kept_chunk *loaded;
         int result = find_chunk(step, latest->ids[latest->verified], &loaded);
-        if (result == STORE_NOT_FOUND) {
+        if (result < 0) {
+            return result;
+        }
+        if (result == STORE_NOT_FOUND && (latest->is_second_pass || !afford_search(step))) {
             scan_all(latest);
             return 0;
         }
-        if (result != 0) {
-            return result;
+        if (result == STORE_NOT_FOUND) {
+            latest->ids[latest->removed_count++] = latest->ids[latest->verified];
         }
     }
-    latest->phase = LATEST_SCAN;
+    if (latest->removed_count == 0) {
+        latest->phase = LATEST_SCAN;
+        return 0;
+    }
+    // The table has only hashes, so the index must name the namespaces of the removed ids.
+    latest_clear_names(latest);
+    buffer_clear(&latest->after_name);
+    latest->verified = 0;
+    latest->is_second_pass = true;
+    latest->phase = LATEST_NAMES;
     return 0;
 }
 

@@ -397,6 +397,28 @@ START_TEST(events_beyond_the_bound_do_not_make_a_read_of_the_latest_scan_the_log
 }
 END_TEST
 
+// The last event of one key is removed, or all of its events, or those of every key.
+START_TEST(a_removed_last_event_does_not_make_a_read_of_the_latest_scan_the_log)
+{
+    struct read read;
+    uint64_t sum = 0;
+    test_begin();
+    for (unsigned i = 0; i < HISTORY / KEYS; i++) {
+        sum = produce_to_keys(KEYS);
+    }
+    uint64_t last = version_vector_get(store_port_vector(fixture.port), 1);
+    show_in_index();
+    remove_and_sweep(removal_of(_i == 2 ? "/keys/*" : "/keys/9"), _i == 0 ? last : 1, last);
+    begin_read(&read, READ_LATEST, "/keys/*");
+    read.latest = latest_new(fixture.store);
+    struct delivered delivered = finish_read(&read);
+    const uint64_t sums[] = {sum - KEYS, sum - last, 0};
+    ck_assert_uint_eq(delivered.sum, sums[_i]);
+    ck_assert_uint_lt(reads_count, READS_MAX);
+    test_end();
+}
+END_TEST
+
 START_TEST(selecting_one_name_takes_one_seek)
 {
     struct buffer rows = {0};
@@ -435,6 +457,8 @@ int main(void)
     suite_add(suite, a_backward_search_returns_to_the_scan_if_the_hits_are_stale);
     suite_add_loop(suite, events_beyond_the_bound_do_not_make_a_read_of_the_latest_scan_the_log, 0,
                    2);
+    suite_add_loop(suite, a_removed_last_event_does_not_make_a_read_of_the_latest_scan_the_log, 0,
+                   3);
     suite_add(suite, selecting_one_name_takes_one_seek);
     return check_main(suite);
 }
