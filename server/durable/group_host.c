@@ -109,6 +109,7 @@ int host_open(struct durable *durable)
     hosting->groups = groups;
     hosting->durable = durable;
     hosting->idle_since = groups->service->now; // until somebody is attached
+    hosting->shrink_at = INSTANT_NEVER;
     hosting->timer.expired = timer_expired;
     list_init(&hosting->link);
     list_init(&hosting->ready_link);
@@ -501,10 +502,24 @@ static bool is_to_be_let_go(struct hosting *hosting)
            instant_reached(idle_until(hosting), hosting->groups->service->now);
 }
 
+// The delay lets a busy group use its spare memory again, instead of allocating for each event.
+static void shrink_when_due(struct hosting *hosting)
+{
+    struct instant now = hosting->groups->service->now;
+    if (instant_reached(hosting->shrink_at, now)) {
+        group_shrink(hosting->group);
+        hosting->shrink_at = INSTANT_NEVER;
+    } else if (hosting->shrink_at.ns == INSTANT_NEVER.ns && group_can_shrink(hosting->group)) {
+        hosting->shrink_at = instant_add(now, duration_ms(HOST_SHRINK_MS));
+    }
+}
+
 void host_arm(struct hosting *hosting, struct instant jobs_due)
 {
     struct service *service = hosting->groups->service;
     struct instant due = instant_earlier(jobs_due, group_deadline(hosting->group));
+    shrink_when_due(hosting);
+    due = instant_earlier(due, hosting->shrink_at);
     if (!hosting->session) {
         due = instant_earlier(due, hosting->open_at);
     }

@@ -24,6 +24,7 @@ enum {
     REDELIVERIES_MAX = 64, // reads of one group for what comes again, at once
     PARKINGS_MAX = 16,     // events of one group that are being parked, at once
     HOST_IDLE_MS = 10000,  // a group without consumers is let go after that
+    HOST_SHRINK_MS = 1000, // a group keeps its spare memory so long
     HOST_RETRY_MS = 1000,  // after the log or the reader failed
     // Groups that go on in one turn; the others in the next ones. As with connections that are
     // flushed, a round of all is as long, but what each finds to do meanwhile costs it once.
@@ -206,6 +207,7 @@ struct hosting {
     uint32_t in_flight;    // reads and appends
     struct timer timer;
     struct instant idle_since; // INSTANT_NEVER: somebody is attached
+    struct instant shrink_at;  // INSTANT_NEVER: the group has little spare memory
     struct handover handover;
 
     // reading

@@ -76,11 +76,21 @@ void group_free(struct group *group)
     if (!group) {
         return;
     }
-    for (struct tree_node *node = group->segments.first; node; node = node->next) {
-        reason_unref(segment_of(node)->reason);
+    struct tree_node *node = group->segments.first;
+    while (node) {
+        struct segment *segment = segment_of(node);
+        node = node->next;
+        reason_unref(segment->reason);
+        pool_give(&group->segments_pool, segment);
+    }
+    node = group->lanes_by_key.first;
+    while (node) {
+        struct lane *lane = container_of(node, struct lane, by_key);
+        node = node->next;
+        pool_give(&group->lanes_pool, lane);
     }
     reason_unref(group->last_reason);
-    struct tree_node *node = group->consumers.first;
+    node = group->consumers.first;
     while (node) {
         struct consumer *consumer = container_of(node, struct consumer, by_id);
         node = node->next;
@@ -92,6 +102,17 @@ void group_free(struct group *group)
     pool_deinit(&group->lanes_pool);
     version_vector_deinit(&group->cursor);
     free(group);
+}
+
+bool group_can_shrink(const struct group *group)
+{
+    return group->segments_pool.free_count + group->lanes_pool.free_count > SPARE_ITEMS_MAX;
+}
+
+void group_shrink(struct group *group)
+{
+    pool_shrink(&group->segments_pool);
+    pool_shrink(&group->lanes_pool);
 }
 
 // --- Events ------------------------------------------------------------------------------------

@@ -25,6 +25,10 @@ struct group_config {
 int group_new(const struct group_config *config, struct group **group_out) MUST_CHECK;
 void group_free(struct group *group);
 
+// A group keeps the memory of finished events for later ones, until group_shrink frees it.
+bool group_can_shrink(const struct group *group);
+void group_shrink(struct group *group);
+
 // --- Consumers ---------------------------------------------------------------------------------
 
 struct group_consumer {

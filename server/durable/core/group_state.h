@@ -30,6 +30,7 @@ enum {
     WORKS_ALONE_MAX_MS = 86400000, // the same, of what a client says it works on
     TRIAL_DOUBLINGS_MAX = 6,       // of the ack wait, before a silent consumer is tried again
     RECORD_AFTER_MS = 1000,        // then a failure or a lease goes into a checkpoint
+    SPARE_ITEMS_MAX = 8,           // segments and lanes that an idle group may keep
     SEGMENTS_PER_RANGE = 3,        // that may have to be taken for one range that is done
     // Runs that follow one another are joined to one segment up to so much: a segment costs as much
     // as many events. Its bytes are shared out evenly where it is divided, and its age is that of

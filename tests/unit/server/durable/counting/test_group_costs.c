@@ -1,5 +1,6 @@
 // The work of a group for one request does not grow with its other workers or pending events.
 
+#include "server/durable/core/group_state.h"
 #include "tests/unit/server/durable/named_fixture.h"
 
 enum { WORKERS = 200, MANY = 1000 };
@@ -292,6 +293,23 @@ START_TEST(a_lag_that_needs_no_read_needs_no_position)
 }
 END_TEST
 
+START_TEST(an_idle_group_frees_the_memory_of_its_finished_events)
+{
+    uint8_t id[PENDING_ID_LENGTH];
+    leave_pending(MANY);
+    const struct pool *segments = &hosted()->group->segments_pool;
+    ck_assert_uint_ge(segments->used_count, MANY / 2);
+    for (uint32_t number = 1; number < MANY; number += 2) {
+        pending_id_encode(id_of(number), id);
+        EXPECT(PENDING(PENDING_ACK, "", .ids = bytes_of(id, sizeof id)), "");
+    }
+    cluster_pass_ms(&fixture, HOST_SHRINK_MS);
+    ck_assert_uint_eq(segments->used_count, 1);
+    ck_assert_uint_le(segments->free_count, SPARE_ITEMS_MAX);
+    EXPECT(LIST(), "1000b#1 ");
+}
+END_TEST
+
 int main(void)
 {
     const TTest *once[] = {
@@ -308,6 +326,7 @@ int main(void)
         a_holder_finds_its_events_without_looking_up_the_others,
         a_group_does_not_merge_its_own_checkpoints,
         a_lag_that_needs_no_read_needs_no_position,
+        an_idle_group_frees_the_memory_of_its_finished_events,
     };
     return run_worker_tests("group costs", prepare_numbered, NULL, 0, once,
                             sizeof once / sizeof(const TTest *));
