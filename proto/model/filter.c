@@ -29,7 +29,6 @@ struct filter {
     bool has_system;    // an entry for the system's names
     bool is_exact;      // one entry, a name
     size_t globs_count;
-    struct glob *globs[PATTERNS_MAX];
     uint64_t timestamp_min_ms;
     uint64_t number_min; // 0: plain events match too
     uint64_t number_max;
@@ -39,6 +38,7 @@ struct filter {
     struct buffer rights_bytes; // what it points into
     struct buffer key;
     size_t key_names_length; // of the entries, at the front of the key
+    struct glob *globs[];
 };
 
 struct draft_entry {
@@ -275,7 +275,7 @@ static int filter_set_conditions(struct filter *filter, const struct draft *draf
 // Takes the globs out of the draft if it succeeds.
 static int filter_build(struct draft *draft, struct filter **filter_out)
 {
-    struct filter *filter = calloc(1, sizeof *filter);
+    struct filter *filter = calloc(1, sizeof *filter + draft->count * sizeof(struct glob *));
     if (!filter) {
         return ERR_MEMORY;
     }
