@@ -15,7 +15,79 @@ void access_fold_deinit(struct access_fold *fold)
         buffer_deinit(&fold->entries[i].data);
     }
     free(fold->entries);
+    free(fold->ended);
+    version_vector_deinit(&fold->ends);
     *fold = (struct access_fold){0};
+}
+
+// Returns the slot with this id, or the free slot for it.
+static struct access_end *slot_of(struct access_end *slots, size_t count, const struct uuid *id)
+{
+    for (uint64_t at = hash64(bytes_of(id->bytes, sizeof id->bytes));; at++) {
+        struct access_end *slot = &slots[at & (count - 1)];
+        if (uuid_is_zero(&slot->id) || uuid_equal(&slot->id, id)) {
+            return slot;
+        }
+    }
+}
+
+static bool has_ended(const struct access_fold *fold, const struct uuid *id)
+{
+    return fold->ended_count > 0 && !uuid_is_zero(&slot_of(fold->ended, fold->ended_slots, id)->id);
+}
+
+static int grow_ended(struct access_fold *fold)
+{
+    size_t count = fold->ended_slots > 0 ? 2 * fold->ended_slots : 4;
+    struct access_end *slots = calloc(count, sizeof *slots);
+    if (!slots) {
+        return ERR_MEMORY;
+    }
+    for (size_t i = 0; i < fold->ended_slots; i++) {
+        if (!uuid_is_zero(&fold->ended[i].id)) {
+            *slot_of(slots, count, &fold->ended[i].id) = fold->ended[i];
+        }
+    }
+    free(fold->ended);
+    fold->ended = slots;
+    fold->ended_slots = count;
+    return 0;
+}
+
+// Members must not wait for a replaced end: a rescue may have cut it off.
+static void lower_ends(struct access_fold *fold, uint16_t actor)
+{
+    uint64_t highest = 0;
+    for (size_t i = 0; i < fold->ended_slots; i++) {
+        struct event_id latest = fold->ended[i].latest;
+        highest = latest.actor == actor && latest.counter > highest ? latest.counter : highest;
+    }
+    int err = version_vector_set(&fold->ends, actor, highest);
+    assert(err == 0); // the entry exists
+}
+
+// The caller must drop the entry with that id.
+static int note_end(struct access_fold *fold, const struct access_event *event)
+{
+    assert(!uuid_is_zero(&event->about));
+    if (2 * fold->ended_count >= fold->ended_slots && grow_ended(fold)) {
+        return ERR_MEMORY;
+    }
+    struct access_end *slot = slot_of(fold->ended, fold->ended_slots, &event->about);
+    const struct access_end before = *slot;
+    bool is_new = uuid_is_zero(&before.id);
+    if (!is_new && event_id_compare(event->id, before.latest) <= 0) {
+        return 0;
+    }
+    if (version_vector_raise(&fold->ends, event->id.actor, event->id.counter)) {
+        return ERR_MEMORY;
+    }
+    *slot = (struct access_end){.id = event->about, .latest = event->id};
+    fold->ended_count += is_new;
+    if (!is_new && before.latest.counter == version_vector_get(&fold->ends, before.latest.actor)) {
+        lower_ends(fold, before.latest.actor);
+    }
+    return 0;
 }
 
 // Where it is, or belongs.
@@ -58,12 +130,11 @@ static int entry_init(struct access_entry *entry, const struct access_event *eve
     *entry = (struct access_entry){
         .id = event->about,
         .latest = event->id,
-        .is_over = event->kind == ACCESS_ENDED,
         .kind = event->kind,
         .expires_ms = event->expires_ms,
         .name_hash = hash64(event->name),
     };
-    int err = entry->is_over ? 0 : access_event_encode(event, &entry->data);
+    int err = access_event_encode(event, &entry->data);
     if (err) {
         buffer_deinit(&entry->data);
     }
@@ -73,8 +144,7 @@ static int entry_init(struct access_entry *entry, const struct access_event *eve
 // Takes another entry with the same id, and keeps the one that counts.
 static void entry_take(struct access_entry *entry, struct access_entry other)
 {
-    bool is_final = entry->is_over != other.is_over && !IS_PLANTED(PLANTED_REMOVAL_LOSES);
-    if (is_final ? entry->is_over : event_id_compare(other.latest, entry->latest) <= 0) {
+    if (event_id_compare(other.latest, entry->latest) <= 0) {
         buffer_deinit(&other.data);
         return;
     }
@@ -82,9 +152,29 @@ static void entry_take(struct access_entry *entry, struct access_entry other)
     *entry = other;
 }
 
+static int add_end(struct access_fold *fold, const struct access_event *event)
+{
+    if (note_end(fold, event)) {
+        return ERR_MEMORY;
+    }
+    struct access_entry *entry = find(fold, &event->about);
+    if (entry) {
+        buffer_deinit(&entry->data);
+        fold->count--;
+        memmove(entry, entry + 1, (size_t)(fold->entries + fold->count - entry) * sizeof *entry);
+    }
+    return 0;
+}
+
 int access_fold_add(struct access_fold *fold, const struct access_event *event)
 {
     assert(fold->gathered == 0);
+    if (event->kind == ACCESS_ENDED) {
+        return add_end(fold, event);
+    }
+    if (has_ended(fold, &event->about) && !IS_PLANTED(PLANTED_REMOVAL_LOSES)) {
+        return 0;
+    }
     struct access_entry entry;
     struct access_entry *known = find(fold, &event->about);
     if ((!known && fold->count == fold->capacity && grow_entries(fold)) ||
@@ -111,7 +201,9 @@ int access_fold_gather(struct access_fold *fold, const struct access_event *even
             return ERR_MEMORY;
         }
     }
-    if (entry_init(&fold->entries[fold->count + fold->gathered], event)) {
+    struct access_entry *entry = &fold->entries[fold->count + fold->gathered];
+    *entry = (struct access_entry){.id = event->about}; // for an end: the sort drops it
+    if (event->kind == ACCESS_ENDED ? note_end(fold, event) : entry_init(entry, event)) {
         return ERR_MEMORY;
     }
     fold->gathered++;
@@ -132,10 +224,12 @@ void access_fold_sort(struct access_fold *fold)
     struct access_entry *entries = fold->entries;
     uint32_t total = fold->count + fold->gathered;
     qsort(entries, total, sizeof *entries, compare_entries);
-    fold->count = 1;
+    fold->count = 0;
     fold->gathered = 0;
-    for (uint32_t i = 1; i < total; i++) {
-        if (uuid_equal(&entries[i].id, &entries[fold->count - 1].id)) {
+    for (uint32_t i = 0; i < total; i++) {
+        if (has_ended(fold, &entries[i].id)) {
+            buffer_deinit(&entries[i].data);
+        } else if (fold->count > 0 && uuid_equal(&entries[i].id, &entries[fold->count - 1].id)) {
             entry_take(&entries[fold->count - 1], entries[i]);
         } else {
             entries[fold->count++] = entries[i];
@@ -145,12 +239,25 @@ void access_fold_sort(struct access_fold *fold)
 
 bool access_fold_knows(const struct access_fold *fold, const struct uuid *id)
 {
-    return uuid_is_zero(id) || find(fold, id);
+    return uuid_is_zero(id) || find(fold, id) || has_ended(fold, id);
+}
+
+int access_fold_append_held(const struct access_fold *fold, struct buffer *out)
+{
+    struct version_vector held = {0};
+    int err = version_vector_copy(&held, &fold->ends);
+    for (uint32_t i = 0; i < fold->count && err == 0; i++) {
+        struct event_id id = fold->entries[i].latest;
+        err = version_vector_raise(&held, id.actor, id.counter);
+    }
+    err = err ? err : version_vector_encode(&held, out);
+    version_vector_deinit(&held);
+    return err;
 }
 
 static bool decode_entry(const struct access_entry *entry, struct access_event *event_out)
 {
-    if (entry->is_over || access_event_decode(buffer_bytes(&entry->data), event_out) != 0) {
+    if (access_event_decode(buffer_bytes(&entry->data), event_out) != 0) {
         return false;
     }
     event_out->id = entry->latest;

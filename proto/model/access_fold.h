@@ -3,6 +3,7 @@
 #pragma once
 
 #include "proto/model/access_event.h"
+#include "proto/model/version_vector.h"
 
 // Zero-initialised is empty.
 struct access_fold {
@@ -10,14 +11,24 @@ struct access_fold {
     uint32_t count;
     uint32_t gathered; // entries after these, which do not count before access_fold_sort
     uint32_t capacity;
+    // Ended tokens and ONs stay, so that no late event brings them back. This is a hash
+    // table, whose free slots are zero.
+    struct access_end *ended;
+    size_t ended_count;
+    size_t ended_slots;         // 0, or a power of two
+    struct version_vector ends; // the lowest vector that covers their `latest`
 };
 
-// A token, or an ON. What has ended it stays, so that no event which comes late brings it back.
+struct access_end {
+    struct uuid id;
+    struct event_id latest; // the highest id of the events that have ended it
+};
+
+// A token or an ON that has not ended.
 struct access_entry {
     struct uuid id;
-    struct event_id latest; // of the event that says what it is, or that it has ended
-    bool is_over;
-    struct buffer data; // of that event
+    struct event_id latest; // of the event that says what it is
+    struct buffer data;     // of that event
     // Fields of that event, so that a search need not decode it.
     enum access_event_kind kind;
     uint64_t expires_ms;
@@ -37,6 +48,9 @@ void access_fold_sort(struct access_fold *fold);
 
 // Whether an event about this token or ON has come; true of zeros.
 bool access_fold_knows(const struct access_fold *fold, const struct uuid *id);
+
+// Appends the encoding of a version vector that covers all events that count. ERR_MEMORY.
+int access_fold_append_held(const struct access_fold *fold, struct buffer *out) MUST_CHECK;
 
 // The next event of that kind that holds: of a token as it is now, or an ON that is not ended.
 // *next is 0 at first. Views into the fold until the next add. False: that was the last.

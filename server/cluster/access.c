@@ -91,15 +91,7 @@ static void set_heard(struct cluster_access *access, const struct uuid *on)
 
 int cluster_access_append_held(const struct cluster_access *access, struct buffer *out)
 {
-    struct version_vector held = {0};
-    int err = 0;
-    for (uint32_t i = 0; i < access->fold.count && err == 0; i++) {
-        struct event_id id = access->fold.entries[i].latest;
-        err = version_vector_raise(&held, id.actor, id.counter);
-    }
-    err = err ? err : version_vector_encode(&held, out);
-    version_vector_deinit(&held);
-    return err;
+    return access_fold_append_held(&access->fold, out);
 }
 
 // Whether all of the cursor is here that will ever come.

@@ -102,8 +102,39 @@ static void assert_equal(const struct access_fold *a, const struct access_fold *
     for (uint32_t i = 0; i < a->count; i++) {
         ck_assert(uuid_equal(&a->entries[i].id, &b->entries[i].id));
         ck_assert_int_eq(event_id_compare(a->entries[i].latest, b->entries[i].latest), 0);
-        ck_assert_int_eq(a->entries[i].is_over, b->entries[i].is_over);
     }
+    ck_assert_uint_eq(a->ended_count, b->ended_count);
+}
+
+static bool is_last_end(const struct world *world, const struct access_event *event)
+{
+    bool is_last = event->kind == ACCESS_ENDED;
+    for (uint32_t i = 0; i < world->count && is_last; i++) {
+        const struct access_event *other = &world->events[i];
+        is_last = other->kind != ACCESS_ENDED || !uuid_equal(&other->about, &event->about) ||
+                  event_id_compare(other->id, event->id) <= 0;
+    }
+    return is_last;
+}
+
+static void assert_held_is_right(const struct world *world, const struct access_fold *fold)
+{
+    struct buffer encoded = {0};
+    struct version_vector held = {0};
+    struct version_vector right = {0};
+    ck_assert_int_eq(access_fold_append_held(fold, &encoded), 0);
+    struct bytes rest = buffer_bytes(&encoded);
+    ck_assert_int_eq(version_vector_decode(&rest, &held), 0);
+    for (uint32_t i = 0; i < world->count; i++) {
+        const struct access_event *event = &world->events[i];
+        if (is_last_end(world, event) || holds(world, &event->about) == event) {
+            ck_assert_int_eq(version_vector_raise(&right, event->id.actor, event->id.counter), 0);
+        }
+    }
+    ck_assert(version_vector_includes(&held, &right) && version_vector_includes(&right, &held));
+    version_vector_deinit(&right);
+    version_vector_deinit(&held);
+    buffer_deinit(&encoded);
 }
 
 static void assert_fold_is_right(const struct world *world, const struct access_fold *fold)
@@ -116,6 +147,8 @@ static void assert_fold_is_right(const struct world *world, const struct access_
         ck_assert(access_fold_knows(fold, about));
         expected += holds(world, about) == &world->events[i];
     }
+    ck_assert_uint_eq(fold->count, expected); // so no search visits an ended token
+    assert_held_is_right(world, fold);
     for (size_t i = 0; i < 2; i++) {
         for (uint32_t next = 0; access_fold_next(fold, KINDS[i], &next, &event); expected--) {
             const struct access_event *right = holds(world, &event.about);
@@ -140,7 +173,7 @@ static void assert_gathering_is_right(const struct world *world)
     access_fold_sort(&fold);
     assert_fold_is_right(world, &fold);
     assert_equal(&world->folds[0], &fold);
-    ck_assert_uint_le(fold.capacity, 4 * (uint64_t)fold.count);
+    ck_assert_uint_le(fold.capacity, 4 * (fold.count + fold.ended_count));
     access_fold_deinit(&fold);
 }
 
