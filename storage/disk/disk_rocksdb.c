@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "proto/base/limits.h"
@@ -354,19 +355,33 @@ static int iterator_status(const struct disk_iterator *base)
 
 // --- The rest
 
+// The sum for a large directory is reused for a millisecond per file. So the time spent here does
+// not grow with the number of files, however often the status is requested.
 static uint64_t used_bytes(struct disk *base)
 {
-    DIR *directory = opendir(disk_of(base)->path);
+    enum { FRESH_FILES_MAX = 256 };
+    struct rocksdb_disk *disk = disk_of(base);
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    if (now_ms < atomic_load(&disk->used_until_ms)) {
+        return atomic_load(&disk->used_bytes);
+    }
+    DIR *directory = opendir(disk->path);
     uint64_t used = 0;
+    uint64_t files = 0;
     for (struct dirent *entry; directory && (entry = readdir(directory)) != NULL;) {
         struct stat status;
         if (fstatat(dirfd(directory), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0) {
             used += (uint64_t)status.st_blocks * 512;
+            files++;
         }
     }
     if (directory) {
         closedir(directory);
     }
+    atomic_store(&disk->used_bytes, used);
+    atomic_store(&disk->used_until_ms, files > FRESH_FILES_MAX ? now_ms + files : 0);
     return used;
 }
 
@@ -398,6 +413,7 @@ static uint64_t memory_bytes(struct disk *base)
 
 void database_close(struct rocksdb_disk *disk)
 {
+    atomic_store(&disk->used_until_ms, 0);
     for (unsigned column = 0; column < disk->columns_count; column++) {
         if (disk->columns[column]) {
             rocksdb_column_family_handle_destroy(disk->columns[column]);

@@ -53,6 +53,8 @@ struct rocksdb_disk {
     rocksdb_readoptions_t *read_options[DISK_FAMILIES_MAX][DISK_READ_SCAN + 1];
     char prefixes[DISK_FAMILIES_MAX + 1]; // prefixes[f] == f: first key bytes, bounds of iterators
     char *path;
+    _Atomic uint64_t used_bytes;    // the last sum of the files' sizes
+    _Atomic uint64_t used_until_ms; // it is reused until then, by the monotonic clock
     struct rocksdb_health health;
     struct write_log_space space;
     int directory_fd;                  // of path; -1: no database is open
