@@ -174,8 +174,7 @@ def blocked_readers_end_when_their_token_is_removed(folder):
         shop.server.weir("access", "remove", f"t{shop.tokens_count}")
         shop.owner.call("XADD", KEY, "*", "data", "secret")
         for client in (reader, worker):
-            reply = client.read()
-            expect(prefix_of(reply) in ("NOPERM", "NOAUTH"), "not refused", reply)
+            expect_equal(prefix_of(client.read()), "NOAUTH", "the answer to the blocked read")
     expect_equal(shop.owner.call("XPENDING", KEY, "g")[0], 1, "pending entries")
 
 

@@ -1,5 +1,6 @@
 // Error replies. Clients decide by the first word of an error, so those words are Redis's.
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -19,6 +20,19 @@ int resp_fail(struct resp_call *call, const char *format, ...)
     call->reply.failure = 0;
     resp_write_error(&call->reply, bytes_of_text(text));
     return RESP_DONE;
+}
+
+int resp_fail_denied(struct resp_call *call)
+{
+    const struct denial *denial = session_denial(call->resp->session);
+    assert(denial != NULL);
+    if (denial->code != WIRE_DENIED) {
+        return resp_fail(call, "LOADING %s", denial->text);
+    }
+    return resp_fail(call, "NOAUTH Authentication required: %s",
+                     call->resp->has_token ? denial->text
+                                           : "send a weir token with AUTH or HELLO 3 AUTH. An "
+                                             "administrator makes one with weir access add");
 }
 
 static const char *prefix_of(uint32_t code)
@@ -42,6 +56,12 @@ static const char *prefix_of(uint32_t code)
 int resp_fail_with(struct resp_call *call, const struct reply *error)
 {
     struct bytes text = error->error.text;
+    // The token may have been removed, or have expired, while the command waited.
+    const struct session *session = call->resp->session;
+    const struct denial *denial = session != NULL ? session_denial(session) : NULL;
+    if (error->error.code == WIRE_DENIED && denial != NULL && denial->code == WIRE_DENIED) {
+        return resp_fail_denied(call);
+    }
     return resp_fail(call, "%s %.*s", prefix_of(error->error.code), (int)text.length,
                      text.length > 0 ? (const char *)text.data : "");
 }

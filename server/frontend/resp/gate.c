@@ -1,7 +1,5 @@
 // Decides whether a client may send commands at all. The session checks the rights to each key.
 
-#include <assert.h>
-
 #include "server/frontend/resp/resp.h"
 #include "server/session/readiness.h"
 
@@ -66,19 +64,6 @@ int resp_gate(struct resp_call *call)
         return RESP_CLOSE;
     }
     return RESP_WAITING;
-}
-
-int resp_fail_denied(struct resp_call *call)
-{
-    const struct denial *denial = session_denial(call->resp->session);
-    assert(denial != NULL);
-    if (denial->code != WIRE_DENIED) {
-        return resp_fail(call, "LOADING %s", denial->text);
-    }
-    return resp_fail(call, "NOAUTH Authentication required: %s",
-                     call->resp->has_token ? denial->text
-                                           : "send a weir token with AUTH or HELLO 3 AUTH. An "
-                                             "administrator makes one with weir access add");
 }
 
 void resp_drop_listener(struct resp *resp)

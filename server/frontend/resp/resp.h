@@ -185,9 +185,6 @@ bool resp_gate_refuses(const struct resp *resp, struct reason *error_out);
 // Answers a call that this client may not make: RESP_DONE or RESP_CLOSE. Else RESP_WAITING.
 int resp_gate(struct resp_call *call);
 
-// Answers NOAUTH, or LOADING if the node does not know its tokens yet. The session must be denied.
-int resp_fail_denied(struct resp_call *call);
-
 // Replaces the session by one with this token, or without a token if it is empty. Drops the
 // listener. If the node does not accept the token, the old session stays, and it returns ERR_DENIED
 // with the reason in *denial_out. ERR_MEMORY.
@@ -209,7 +206,11 @@ const struct resp_command *resp_command_find(struct bytes name);
 int resp_fail(struct resp_call *call, const char *format, ...) PRINTF_LIKE(2, 3);
 
 // The same for a REPLY_ERROR of the service: NOPERM, TRYAGAIN, OOM or ERR, with the service's text.
+// A denial is NOAUTH if the session's token is no longer valid.
 int resp_fail_with(struct resp_call *call, const struct reply *error);
+
+// Answers NOAUTH, or LOADING if the node does not know its tokens yet. The session must be denied.
+int resp_fail_denied(struct resp_call *call);
 
 // Records the error in the call's reply as the refusal of a produce. Does nothing for other
 // replies.

@@ -1,6 +1,8 @@
 #include "server/frontend/resp/write_batch.h"
 #include "tests/unit/check_main.h"
 
+static struct resp connection;
+
 static const struct {
     enum wire_error code;
     int outcome;
@@ -19,7 +21,7 @@ static const struct {
 START_TEST(answers_an_error_only_if_nothing_was_stored)
 {
     for (size_t i = 0; i < sizeof FAILURES / sizeof *FAILURES; i++) {
-        struct resp_call call = {.reply.protocol = 2};
+        struct resp_call call = {.resp = &connection, .reply.protocol = 2};
         const struct session_item error = {
             .head = {
                 .kind = REPLY_ERROR,
@@ -36,7 +38,7 @@ END_TEST
 
 START_TEST(wrongtype_does_not_depend_on_the_text)
 {
-    struct resp_call call = {.reply.protocol = 2};
+    struct resp_call call = {.resp = &connection, .reply.protocol = 2};
     const struct session_item error = {.head = {.kind = REPLY_ERROR, .error.code = WIRE_REFUSED},
                                        .is_plain_only = true};
     ck_assert_int_eq(write_fail_with(&call, &error), RESP_DONE);
@@ -47,7 +49,7 @@ END_TEST
 
 START_TEST(closes_if_a_stored_write_cannot_be_answered)
 {
-    struct resp_call call = {.reply.protocol = 2};
+    struct resp_call call = {.resp = &connection, .reply.protocol = 2};
     resp_write_integer(&call.reply, 1);
     ck_assert_int_eq(write_finish(&call), RESP_DONE);
     call.reply.failure = ERR_MEMORY;
