@@ -491,19 +491,9 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
     return err;
 }
 
-// Its words count from whom this node has dialled, or who has proved itself. Of others only the
-// code: whoever can connect could fill the log with texts that are never the same.
-static struct bytes refusal_text(const struct peer *peer, const struct peer_refuse *refuse)
-{
-    bool is_known = peer->dial != 0 || peer->state == PEER_LINKED;
-    return is_known && refuse->text.length > 0
-               ? refuse->text
-               : bytes_of_text(peer_refusal_name((enum peer_refusal)refuse->code));
-}
-
 static void take_refusal(struct peer *peer, const struct peer_refuse *refuse)
 {
-    struct bytes words = refusal_text(peer, refuse);
+    struct bytes words = peer_refusal_text(peer, refuse);
     int length = words.length < REASON_LENGTH_MAX ? (int)words.length : REASON_LENGTH_MAX;
     struct reason text;
     reason_set(&text, 0, "the peer refused the link: %.*s", length, (const char *)words.data);

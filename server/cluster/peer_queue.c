@@ -94,6 +94,21 @@ void peer_end(struct peer *peer, uint32_t refusal, const char *text)
     service_wake(peer->cluster->service); // for the turn that tells the replica
 }
 
+// Its words count from whom this node has dialled, or who has proved itself. Of others only the
+// code: whoever can connect could fill the log with texts that are never the same.
+struct bytes peer_refusal_text(const struct peer *peer, const struct peer_refuse *refuse)
+{
+    bool is_known = peer->dial != 0 || peer->state == PEER_LINKED;
+    if (!is_known && refuse->code == REFUSAL_PROTOCOL) {
+        return bytes_of_text("this node's greeting came late or out of order, usually because a "
+                             "node or the network stalled. The peer connects again, so act only "
+                             "if this repeats");
+    }
+    return is_known && refuse->text.length > 0
+               ? refuse->text
+               : bytes_of_text(peer_refusal_name((enum peer_refusal)refuse->code));
+}
+
 void peer_release(struct peer *peer)
 {
     bool is_told = peer->is_told || peer->cluster->is_over;

@@ -208,6 +208,8 @@ void peer_send(struct peer *peer, const struct peer_message *message);
 
 // Ends the link from inside: says why, if `refusal` is not 0.
 void peer_end(struct peer *peer, uint32_t refusal, const char *text);
+// Returns the reason to log for a refusal that the peer has sent.
+struct bytes peer_refusal_text(const struct peer *peer, const struct peer_refuse *refuse);
 void peer_landed(struct peer *peer);  // one thing less is in flight; may free the peer
 void peer_release(struct peer *peer); // frees it, if nobody needs it any more
 void peer_clear_queue(struct peer *peer);
