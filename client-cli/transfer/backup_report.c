@@ -28,6 +28,7 @@ int backup_summary_print(const struct cli *cli, enum format format,
     bytes_format(summary->new_bytes, more);
     uuid_format(&summary->list->cluster, cluster);
     uuid_format(&summary->list->node, node);
+    const char *plural = summary->events == 1 ? "" : "s";
     int err;
     if (format == FORMAT_JSON) {
         err = output_text(&output,
@@ -36,11 +37,11 @@ int backup_summary_print(const struct cli *cli, enum format format,
                           summary->is_verified ? "events" : "new_events", summary->events,
                           summary->bytes, summary->files, time.text, cluster, node);
     } else if (summary->is_verified) {
-        err = output_text(&output, "the backup is whole: %" PRIu64 " events (%s), as of %s\n",
-                          summary->events, all, time.text);
+        err = output_text(&output, "the backup is whole: %" PRIu64 " event%s (%s), as of %s\n",
+                          summary->events, plural, all, time.text);
     } else {
-        err = output_text(&output, "%" PRIu64 " new events (%s); the backup has %s\n",
-                          summary->events, more, all);
+        err = output_text(&output, "%" PRIu64 " new event%s (%s); the backup has %s\n",
+                          summary->events, plural, more, all);
     }
     int status = output_end(&output, err);
     output_deinit(&output);

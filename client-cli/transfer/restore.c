@@ -251,8 +251,8 @@ static int restore_all(const struct cli *cli, const struct options *options,
         cli_say("nothing was restored"); // the server has said why
         return STATUS_FAILURE;
     }
-    cli_remark(cli, "restored %" PRIu64 " events. Start the node with this data directory: %s",
-               sending.events, options->data_dir);
+    cli_remark(cli, "restored %" PRIu64 " event%s. Start the node with this data directory: %s",
+               sending.events, sending.events == 1 ? "" : "s", options->data_dir);
     return STATUS_OK;
 }
 
