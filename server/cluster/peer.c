@@ -491,19 +491,19 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
     return err;
 }
 
-static void take_refusal(struct peer *peer, const struct peer_refuse *refuse)
+static void take_refusal(struct peer *peer, const struct peer_refuse *refusal)
 {
-    struct bytes words = peer_refusal_text(peer, refuse);
+    struct bytes words = peer_refusal_text(peer, refusal);
     int length = words.length < REASON_LENGTH_MAX ? (int)words.length : REASON_LENGTH_MAX;
     struct reason text;
     reason_set(&text, 0, "the peer refused the link: %.*s", length, (const char *)words.data);
-    if (refuse->code == REFUSAL_DUPLICATE || refuse->code == REFUSAL_SHUTDOWN) {
+    if (refusal->code == REFUSAL_DUPLICATE || refusal->code == REFUSAL_SHUTDOWN) {
         service_log(peer->cluster->service, LOG_DEBUG, "%s: %s", peer->name,
                     text.text); // as it should be
     } else {
         cluster_complain(peer->cluster, peer->name, text.text);
     }
-    peer->refusal = refuse->code;
+    peer->refusal = refusal->code;
     peer_end(peer, 0, NULL);
 }
 
