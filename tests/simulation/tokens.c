@@ -279,16 +279,30 @@ static void guest_take(struct plain_client *client, const struct reply *reply)
 
 // --- The end -----------------------------------------------------------------------------------
 
+static bool has_end(const struct access_fold *fold, const struct access_end *end)
+{
+    for (size_t i = 0; i < fold->ended_slots; i++) {
+        if (uuid_equal(&fold->ended[i].id, &end->id)) {
+            return event_id_compare(fold->ended[i].latest, end->latest) == 0;
+        }
+    }
+    return false;
+}
+
 static bool is_same_table(const struct machine *a, const struct machine *b)
 {
     const struct access_fold *one = &a->service->cluster->access.fold;
     const struct access_fold *other = &b->service->cluster->access.fold;
-    bool is_excused = a->branch || b->branch; // until it starts again
-    bool is_same = is_excused || one->count == other->count;
-    for (uint32_t i = 0; i < one->count && is_same && !is_excused; i++) {
+    if (a->branch || b->branch) {
+        return true; // until it starts again
+    }
+    bool is_same = one->count == other->count && one->ended_count == other->ended_count;
+    for (uint32_t i = 0; i < one->count && is_same; i++) {
         is_same = uuid_equal(&one->entries[i].id, &other->entries[i].id) &&
-                  event_id_compare(one->entries[i].latest, other->entries[i].latest) == 0 &&
-                  one->entries[i].is_over == other->entries[i].is_over;
+                  event_id_compare(one->entries[i].latest, other->entries[i].latest) == 0;
+    }
+    for (size_t i = 0; i < one->ended_slots && is_same; i++) {
+        is_same = uuid_is_zero(&one->ended[i].id) || has_end(other, &one->ended[i]);
     }
     return is_same;
 }
