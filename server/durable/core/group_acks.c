@@ -88,9 +88,11 @@ enum group_ack_result group_ack(struct group *group, consumer_id id, const struc
             at = segment_last(segment) + 1;
         }
     }
+    // The reserve does not cover the gaps between events that other clients work on. Without memory
+    // for them, the acknowledgement counts in part and must be repeated.
     int err = segments_fill_done(group, range->actor, first, last, &count);
-    assert(err == 0); // only done ones are there now
-    return acked(group, consumer, count, now, counted_out);
+    enum group_ack_result result = acked(group, consumer, count, now, counted_out);
+    return err ? GROUP_NO_MEMORY : result;
 }
 
 void group_pass_removed(struct group *group, const struct done_range *range, struct instant now)

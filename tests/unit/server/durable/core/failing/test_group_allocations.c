@@ -301,6 +301,33 @@ START_TEST(with_a_key_every_allocation_may_fail)
 }
 END_TEST
 
+// Another client works on every second counter, so each gap between them needs a segment.
+START_TEST(an_ack_over_many_gaps_may_run_out_of_memory)
+{
+    enum { FIRST = 20, LAST = 40 };
+    struct group_action action;
+    failing_nth = 0;
+    begin(GROUP_KEY_NAMESPACE);
+    group_credit(group, 2, 1000);
+    group_leave(group, 1, GROUP_LEFT, now);
+    group_leave(group, 3, GROUP_LEFT, now);
+    for (uint64_t counter = FIRST; counter <= LAST; counter += 2) {
+        struct group_run run = {.actor = 3, .first = counter, .count = 1, .key = 1, .bytes = 1};
+        ck_assert_int_eq(group_offer(group, &run), 0);
+        ck_assert(group_next_action(group, now, &action) && action.kind == GROUP_DELIVER);
+    }
+    ck_assert_int_eq(group_join(group, &(struct group_consumer){.id = 4, .in_flight_max = 1}, now),
+                     0);
+    group_shrink(group);
+    allocations = 0;
+    failing_nth = 5;
+    ack_of(4, 3, FIRST, LAST);
+    ck_assert_uint_gt(allocations, failing_nth);
+    ck_assert_uint_eq(group_counts(group).acked, LAST - FIRST + 1);
+    group_free(group);
+}
+END_TEST
+
 // --- How much it takes -------------------------------------------------------------------------
 
 START_TEST(a_million_above_a_stuck_one_cost_little)
@@ -399,6 +426,7 @@ int main(void)
     Suite *suite = suite_create("group allocations");
     suite_add(suite, without_a_key_every_allocation_may_fail);
     suite_add(suite, with_a_key_every_allocation_may_fail);
+    suite_add(suite, an_ack_over_many_gaps_may_run_out_of_memory);
     suite_add(suite, a_million_above_a_stuck_one_cost_little);
     suite_add(suite, memory_is_bounded);
     return check_main(suite);
