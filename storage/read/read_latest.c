@@ -238,13 +238,15 @@ static int find_last_hit(struct latest_step *step, struct index_cursor *cursor, 
 {
     const struct version_vector *upper = &step->read->upper;
     const unsigned chunks_end = step->chunks + CHUNKS_PER_SEARCH_MAX;
+    const uint64_t bytes_end = step->chunk_bytes + CHUNK_BYTES_PER_STEP_MAX;
     struct event_id found = {0};
     struct index_hit hit;
     int result = index_cursor_seek_backward(cursor, version_vector_highest(upper));
     while (result == 0 && (result = index_cursor_previous(cursor, &hit)) == 0 &&
            hit.first + CHUNK_EVENTS_MAX > found.counter && hit.first >= first_min) {
         if (step->latest->is_second_pass && hit.first <= version_vector_get(upper, hit.actor)) {
-            int outcome = step->chunks < chunks_end ? mask_removed(step, &hit) : NAMES_SCAN_ALL;
+            bool may_load = step->chunks < chunks_end && step->chunk_bytes < bytes_end;
+            int outcome = may_load ? mask_removed(step, &hit) : NAMES_SCAN_ALL;
             if (outcome != 0) {
                 return outcome;
             }
