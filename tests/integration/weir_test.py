@@ -8,6 +8,7 @@ A test file defines functions with @test and ends with main(). Output is TAP.
 """
 
 import contextlib
+import ctypes
 import glob
 import json
 import os
@@ -48,6 +49,10 @@ CLI = os.path.join(BUILD, "client-cli", "weir")
 
 # What processes inherit: nothing that would configure them behind a test's back.
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith(("WEIR_", "AWS_"))}
+
+# meson sets MALLOC_PERTURB_ for the programs under test. In Python it only costs time.
+M_PERTURB = -6
+ctypes.CDLL(None).mallopt(M_PERTURB, 0)
 
 processes = []  # everything that was started and may still run
 
