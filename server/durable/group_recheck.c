@@ -144,10 +144,13 @@ void recheck_turn(struct hosting *hosting)
     while (hosting->checks_count < CHECKS_AT_ONCE) {
         if (recheck->left.first <= recheck->left.last) {
             check_next_run(hosting, &recheck->left);
-        } else if (++recheck->span < position_spans_count(&recheck->round)) {
-            recheck->left = position_span(&recheck->round, recheck->span);
+        } else if (recheck->span + 1 < position_spans_count(&recheck->round)) {
+            recheck->left = position_span(&recheck->round, ++recheck->span);
         } else {
-            end_round(recheck, now);
+            // Rounds must not overlap, because holders_watch_gone waits until no check is open.
+            if (hosting->checks_count == 0) {
+                end_round(recheck, now);
+            }
             return;
         }
     }

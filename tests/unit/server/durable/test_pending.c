@@ -501,6 +501,35 @@ START_TEST(a_take_with_slow_reads_ends_although_a_trim_hits_each_attempt)
 }
 END_TEST
 
+// One delete hits the batch. The others hit waiting events, and each causes a check.
+START_TEST(slow_checks_of_waiting_events_do_not_stall_a_take)
+{
+    struct read *reads[INTERCEPTED_MAX];
+    begin_named(false, 200);
+    EXPECT(take_named("a", 1), "1 ");
+    delete_event(2);
+    cluster_pass_ms(&fixture, 200);
+    delay_reads(100000);
+    const char *text = take_named("a", 9);
+    for (unsigned round = 0; strcmp(text, "open") == 0; round++) {
+        ck_assert_uint_lt(round, 20);
+        size_t count = intercept_reads(reads);
+        delete_event(100 + round);
+        if (round == 0) {
+            delete_event(3);
+        }
+        cluster_pass_ms(&fixture, 200);
+        for (size_t i = 0; i < count; i++) {
+            finish_intercepted_read(reads[i]);
+        }
+        text = named_answer(&first);
+    }
+    ck_assert_msg(strstr(text, "4 5 6 7 8 9 10 11 ") == text, "%s", text);
+    delay_reads(0);
+    cluster_pass_ms(&fixture, 2000);
+}
+END_TEST
+
 START_TEST(a_late_take_gets_the_rest_of_its_batch)
 {
     struct read *read = intercept_read_of_take();
@@ -583,6 +612,7 @@ int main(void)
         a_slow_read_that_a_removal_has_overtaken_is_repeated_in_order,
         a_take_whose_whole_batch_is_trimmed_gets_later_events,
         a_take_with_slow_reads_ends_although_a_trim_hits_each_attempt,
+        slow_checks_of_waiting_events_do_not_stall_a_take,
         a_late_take_gets_the_rest_of_its_batch,
         a_numbered_subscription_needs_one_name_no_key_and_the_new_format,
     };
