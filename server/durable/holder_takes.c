@@ -230,7 +230,13 @@ static void end_collecting(struct holder *holder)
         holder_drop_deliveries(holder);
     }
     bool is_incomplete = holder->recipient.has_missed;
-    if (job && (is_incomplete || list_is_empty(&holder->deliveries))) {
+    if (job && job->call->request.kind == REQUEST_TAKE && !is_incomplete &&
+        list_is_empty(&holder->deliveries) && is_out_of_patience(job)) {
+        finish_job(job, WIRE_TIMEOUT,
+                   "the subscription's events were removed or unreadable before they could be "
+                   "handed out: try again; if trims cause this, ask for more events at once, or "
+                   "keep them longer");
+    } else if (job && (is_incomplete || list_is_empty(&holder->deliveries))) {
         job->holder = NULL;
         holder->job = NULL;
         job->read_at = next_poll(job);

@@ -530,6 +530,37 @@ START_TEST(slow_checks_of_waiting_events_do_not_stall_a_take)
 }
 END_TEST
 
+START_TEST(a_take_times_out_if_trims_remove_each_whole_batch)
+{
+    enum { READ_MS = 200, ROUNDS_MAX = READER_PATIENCE_MS / READ_MS + 10 };
+    struct read *reads[INTERCEPTED_MAX];
+    begin_named(false, 200);
+    EXPECT(take_named("a", 1), "1 ");
+    delete_event(2);
+    cluster_pass_ms(&fixture, 200);
+    delay_reads(100000);
+    const char *text = take_named("a", 2);
+    unsigned lowest = 3;
+    for (unsigned round = 0; strcmp(text, "open") == 0; round++) {
+        ck_assert_uint_lt(round, ROUNDS_MAX);
+        size_t count = intercept_reads(reads);
+        remove_events(STEP_TRIM_BEFORE, lowest += 4);
+        cluster_pass_ms(&fixture, READ_MS);
+        for (size_t i = 0; i < count; i++) {
+            finish_intercepted_read(reads[i]);
+        }
+        text = named_answer(&first);
+    }
+    ck_assert_str_eq(text, wire_error_name(WIRE_TIMEOUT));
+    delay_reads(0);
+    cluster_pass_ms(&fixture, 2000);
+    EXPECT(LIST(), "");
+    char expected[16];
+    snprintf(expected, sizeof expected, "%u ", lowest);
+    EXPECT(take_named("a", 1), expected);
+}
+END_TEST
+
 START_TEST(a_late_take_gets_the_rest_of_its_batch)
 {
     struct read *read = intercept_read_of_take();
@@ -613,6 +644,7 @@ int main(void)
         a_take_whose_whole_batch_is_trimmed_gets_later_events,
         a_take_with_slow_reads_ends_although_a_trim_hits_each_attempt,
         slow_checks_of_waiting_events_do_not_stall_a_take,
+        a_take_times_out_if_trims_remove_each_whole_batch,
         a_late_take_gets_the_rest_of_its_batch,
         a_numbered_subscription_needs_one_name_no_key_and_the_new_format,
     };
