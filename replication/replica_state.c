@@ -181,7 +181,10 @@ void replica_member_at(const struct replica *replica, uint32_t index,
     const struct source *source = sources_of(replica, member->actor);
     if (source) {
         out.source = source->link;
-        out.claimed = source->claimed > out.held ? source->claimed : out.held;
+        // Events after a seal are never fetched, such as the branch of a rescued node.
+        bool is_cut = member->is_sealed && source->claimed > member->seal;
+        uint64_t claimed = is_cut ? member->seal : source->claimed;
+        out.claimed = claimed > out.held ? claimed : out.held;
         out.behind_since = source->behind_since;
     }
     const struct link *link = link_of_actor(replica, member->actor);

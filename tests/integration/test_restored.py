@@ -264,7 +264,7 @@ def texts(node):
     return sorted({event["data"] for event in node.events("-n", "/a")})
 
 
-def check_reverted(folder, *names):
+def check_reverted(folder, *names, alone_count=50):
     """A member is reverted, goes on alone with ids that the others know, and is rescued."""
     snapshot = os.path.join(folder, "snapshot")
     with Cluster(folder, 3, "--start-wait", "100ms") as cluster:
@@ -283,7 +283,7 @@ def check_reverted(folder, *names):
         revert(node, snapshot, *names)
         node.start()
         wait_until(node.may_produce, "it produces alone")
-        alone = [f"alone {n}" for n in range(50)]
+        alone = [f"alone {n}" for n in range(alone_count)]
         node.produce_lines("/a", alone)
         cluster[2].start()
         cluster[3].start()
@@ -294,6 +294,8 @@ def check_reverted(folder, *names):
             lost = each.weir("cluster", "lost", "1", "60..100", "--yes", status=None)
             expect(lost.status != 0, "what members hold is given up", lost)
         expect(node.weir("cluster", "verify", status=None).status != 0, "verify says equal")
+        verdicts = cluster[2].weir("cluster", "verify", status=None).stdout
+        expect("missing events of actor 1" not in verdicts, "the branch counts as lag", verdicts)
         node.restart()  # as ever, with the actor that it had
         cluster.wait_ready()
         cluster.wait_equal()
@@ -308,7 +310,7 @@ def alarm(node, code):
 
 @test
 def reverted_member_that_went_on_alone_loses_nothing(folder):
-    check_reverted(folder, "log", "identity")
+    check_reverted(folder, "log", "identity", alone_count=500)  # its branch passes the seal
 
 
 @test
