@@ -94,6 +94,7 @@ node_sources = files(
   'cluster/dispatch.c',
   'cluster/folded_events.c',
   'cluster/format_gate.c',
+  'cluster/lost_commands.c',
   'cluster/member_events.c',
   'cluster/member_names.c',
   'cluster/member_waits.c',

@@ -14,6 +14,7 @@
 #include "proto/base/planted.h"
 #include "server/cluster/access.h"
 #include "server/cluster/cluster.h"
+#include "server/cluster/lost_commands.h"
 #include "server/cluster/peer.h"
 #include "server/durable/groups.h"
 #include "server/retention/retention.h"
@@ -272,6 +273,7 @@ static void give_back_append(struct service *service, struct append *append)
         cluster_spare_appended(service->cluster, append);
         break;
     case APPEND_OF_HOLLOW:
+        lost_commands_answer(service->cluster, append);
         cluster_hollow_appended(service->cluster, append);
         break;
     case APPEND_OF_REPAIR:

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "server/cluster/cluster_state.h"
+#include "server/cluster/lost_commands.h"
 #include "server/retention/retention.h"
 
 struct hollow_append {
@@ -14,14 +15,6 @@ struct hollow_append {
     struct hash128 hash;
     bool is_told; // by a member, which says it again if it was too early or too late
 };
-
-static const char *why_not(int result)
-{
-    return result == STORE_DUPLICATE ? "some of them are intact"
-           : result == STORE_GAP
-               ? "the events after them are damaged too: give up both as one range"
-               : "the range does not start and end at chunk boundaries";
-}
 
 static void forget(struct cluster *cluster, uint16_t actor, uint64_t first, uint64_t last)
 {
@@ -54,20 +47,21 @@ void cluster_hollow_appended(struct cluster *cluster, struct append *append)
         service_log(cluster->service, LOG_WARNING,
                     "not skipping events %llu to %llu of actor %u on this node: %s",
                     (unsigned long long)append->first, (unsigned long long)append->last,
-                    append->actor, why_not(append->result));
+                    append->actor, lost_refusal_text(append->result));
         forget(cluster, append->actor, append->first, append->last); // so that it can be said again
     }
     free(filling);
 }
 
-static void submit(struct cluster *cluster, const struct damaged_chunk *hollow,
+// Returns false without memory.
+static bool submit(struct cluster *cluster, const struct damaged_chunk *hollow,
                    const struct hash128 *hash, bool is_told)
 {
     struct hollow_append *filling = calloc(1, sizeof *filling);
     if (!filling) {
         service_log(cluster->service, LOG_WARNING,
                     "out of memory while skipping lost events: run weir cluster lost again");
-        return;
+        return false;
     }
     filling->hash = hash ? *hash : (struct hash128){{0}};
     filling->is_told = is_told;
@@ -79,6 +73,7 @@ static void submit(struct cluster *cluster, const struct damaged_chunk *hollow,
         .last = hollow->last,
     };
     service_append(cluster->service, &filling->append, APPEND_OF_HOLLOW);
+    return true;
 }
 
 void cluster_hollow(struct cluster *cluster, uint16_t actor, uint64_t first, uint64_t last)
@@ -92,8 +87,24 @@ void cluster_hollow(struct cluster *cluster, uint16_t actor, uint64_t first, uin
     const struct damaged_chunk hollow = {.actor = actor, .first = first, .last = last};
     const struct strand_end *end = cluster_end(cluster, actor);
     cluster->hollows[cluster->hollows_next++ % HOLLOWS_MAX] = hollow;
-    if (end && end->last >= last) {
-        submit(cluster, &hollow, NULL, false);
+    if (!end || end->last < last) {
+        return;
+    }
+    bool is_submitted = submit(cluster, &hollow, NULL, false);
+    if (!is_submitted) {
+        forget(cluster, actor, first, last);
+    }
+    LIST_FOR_EACH(&cluster->commands, link)
+    {
+        struct call *call = call_of_link(link);
+        if (!lost_command_is_for(call, actor, first, last)) {
+            continue;
+        }
+        call->token = LOST_TOKEN_WAITING;
+        if (!is_submitted) {
+            list_remove(link);
+            call_refuse(cluster->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
+        }
     }
 }
 

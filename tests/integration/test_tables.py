@@ -152,7 +152,7 @@ def events_that_cannot_be_given_up_have_an_alarm_that_says_what_to_do(folder):
             continue  # the node cannot do without it
         server.weir("consume", "--no-reconnect", status=None)
         if damaged_files(server):
-            server.weir("cluster", "lost", *lost.groups(), "--yes")
+            server.weir("cluster", "lost", *lost.groups(), "--yes", status=1)
             text = "cannot be given up: replace"
             wait_until(lambda: text in str(server.status()["alarms"]), "an alarm that says it")
             stuck += 1

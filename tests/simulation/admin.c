@@ -135,6 +135,8 @@ static void take_reply(struct admin *admin, const struct reply *reply)
     // A node that never became a member has nothing that could be retired.
     is_done |= admin->world->is_calm && strstr(admin->answer, "no member has actor") != NULL;
     is_done |= order->machine != UINT32_MAX && strstr(admin->answer, "no event in that range");
+    // lost_range.c repeats the order while the machine reports the damage.
+    is_done |= strstr(admin->answer, "this node has not given up") != NULL;
     // The other retirement would take ten seconds to fail as well, so this one keeps its turn.
     bool keeps_turn =
         !is_done && is_new_advice && may_force(admin, order) && has_other_gone(admin, order->actor);

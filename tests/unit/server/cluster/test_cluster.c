@@ -542,6 +542,30 @@ START_TEST(a_chunk_that_was_damaged_before_it_was_scanned_can_be_given_up)
 }
 END_TEST
 
+START_TEST(giving_up_a_range_fails_if_the_log_declines)
+{
+    static struct cluster_fixture fixture;
+    struct answered answered = {0};
+    open_all(&fixture, 1);
+    await_members(&fixture);
+    for (unsigned i = 0; i < 3; i++) {
+        cluster_produce(&fixture, 0, 1, 100);
+        cluster_pass_ms(&fixture, 100);
+    }
+    uint64_t lost = cluster_held(&fixture, 0, 1) - 1; // the event before it stays intact
+    cluster_lose_chunk(&fixture, 0, (struct event_id){.counter = lost, .actor = 1});
+    struct session *session;
+    ck_assert_int_eq(session_open(fixture.nodes[0].service, &fixture.nodes[0], &session), 0);
+    ask(&fixture, session, &(struct request_cluster){CLUSTER_LOST, 1, lost - 1, lost});
+    cluster_pass_ms(&fixture, 3000);
+    take_answers(session, &answered);
+    ck_assert_ptr_nonnull(strstr(fixture.nodes[0].log_text, "intact"));
+    ck_assert_uint_eq(answered.error, WIRE_REFUSED);
+    session_close(session);
+    cluster_fixture_deinit(&fixture);
+}
+END_TEST
+
 // However many ask: the loop has links to keep alive.
 START_TEST(a_turn_answers_a_bounded_number_of_requests)
 {
@@ -762,6 +786,7 @@ int main(void)
     suite_add(suite, a_node_that_starts_again_catches_up);
     suite_add(suite, a_request_is_answered_once_also_at_the_end);
     suite_add(suite, a_chunk_that_was_damaged_before_it_was_scanned_can_be_given_up);
+    suite_add(suite, giving_up_a_range_fails_if_the_log_declines);
     suite_add(suite, a_turn_answers_a_bounded_number_of_requests);
     suite_add(suite, a_repair_does_not_wait_for_an_answer_over_a_link_that_has_ended);
     suite_add(suite, a_damaged_chunk_is_repaired_from_another_node);
