@@ -218,7 +218,7 @@ static int restore_all(const struct cli *cli, const struct options *options,
     int error = start_server(options, &pid, &sending.fd);
     if (error) {
         cli_say("cannot start " SERVER ", which writes the data: %s%s", strerror(error),
-                error == ENOENT ? ". Install the server on this machine" : "");
+                error == ENOENT ? ". Put it beside weir or in the PATH" : "");
         return STATUS_FAILURE;
     }
     progress_init(&sending.progress, false, clock_now());
