@@ -388,7 +388,7 @@ void cluster_answer_verifies(struct cluster *cluster)
         struct call *call = call_of_link(link);
         if (call->request.cluster.which == CLUSTER_VERIFY && call->token == 0) {
             struct reason text;
-            reason_set(&text, 0, "%s; the counts of events were compared with %u",
+            reason_set(&text, 0, "%s; the counts of events were compared with %u of them",
                        call->letter.reason.text, cluster->comparison.compared_count);
             answer_call(cluster, call, 0, text.text);
         }
