@@ -137,6 +137,7 @@ node_sources = files(
   'durable/group_inherit.c',
   'durable/group_names.c',
   'durable/group_tail.c',
+  'durable/group_trims.c',
   'durable/group_turns.c',
   'durable/handover.c',
   'durable/group_writer.c',

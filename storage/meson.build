@@ -108,6 +108,7 @@ storage_sources = files(
   'read/removed_names.c',
   'read/source.c',
   'read/swept_prefix.c',
+  'read/trim_floor.c',
   'read/trim_reader.c',
   'removal/due_list.c',
   'removal/expired_summary.c',

@@ -117,6 +117,12 @@ bool store_port_list_removed(struct store_port *port, const struct filter *filte
                              const struct version_vector *upper, uint64_t serial,
                              struct position *removed);
 
+// Raises `floor` by the trims above `serial` of the filter's only namespace. Every numbered event
+// of that namespace inside the result is removed. Leaves out the trims that need the disk, or more
+// memory.
+void store_port_find_trims(struct store_port *port, const struct filter *filter, uint64_t serial,
+                           struct version_vector *floor);
+
 // Accounts for all removals and losses so far, also for those that are on their way, as a reader
 // may that begins afresh. Sets the serial up to which it needs no report. ERR_MEMORY.
 int store_port_account_all(struct store_port *port, struct accounted *accounted,

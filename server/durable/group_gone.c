@@ -82,6 +82,15 @@ void host_tell_gone(struct hosting *hosting, const struct gone_notice *notice)
     }
 }
 
+void host_tell_trims(struct hosting *hosting)
+{
+    struct kept_notice kept = {0};
+    if (trims_take_notice(hosting, &kept)) {
+        host_tell_gone(hosting, &kept.notice);
+    }
+    kept_notice_deinit(&kept);
+}
+
 // --- Events that were read ---------------------------------------------------------------------
 
 static void check_free(struct gone_check *check)
@@ -234,9 +243,16 @@ static void check_open_events(struct hosting *hosting)
     uint64_t last = 0;
     bool is_listed = store_port_list_removed(port, hosting->filter, reader_reach(hosting),
                                              hosting->gone_serial, &removed);
+    bool may_take_leases = false;
+    trims_raise_floor(hosting, hosting->gone_serial);
+    host_tell_trims(hosting);
     for (uint32_t i = 0; is_listed && i < position_spans_count(&removed); i++) {
-        const struct done_range span = position_span(&removed, i);
-        if (has_open_event(hosting, span)) {
+        if (!has_open_event(hosting, position_span(&removed, i))) {
+            continue;
+        }
+        may_take_leases = true;
+        const struct done_range span = trims_above_floor(hosting, position_span(&removed, i));
+        if (span.first <= span.last && has_open_event(hosting, span)) {
             first = span.first < first ? span.first : first;
             last = span.last > last ? span.last : last;
         }
@@ -245,7 +261,7 @@ static void check_open_events(struct hosting *hosting)
         doubt_open_events(hosting, NULL, 0, UINT64_MAX);
     } else if (first <= last) {
         doubt_open_events(hosting, &removed, first, last);
-    } else if (hosting->leases_serial >= hosting->gone_serial) {
+    } else if (!may_take_leases && hosting->leases_serial >= hosting->gone_serial) {
         hosting->leases_serial = store_port_gone_serial(port); // leased events are open too
     }
     // The store may be ahead of the port, but the reader's next block is checked only up to here.

@@ -472,6 +472,7 @@ static void run_actions(struct hosting *hosting)
 {
     struct instant now = hosting->groups->service->now;
     struct group_action action;
+    host_tell_trims(hosting);
     while (!hosting->is_short && group_next_action(hosting->group, now, &action)) {
         switch (action.kind) {
         case GROUP_DELIVER:

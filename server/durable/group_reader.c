@@ -335,6 +335,7 @@ static int offer_held(struct hosting *hosting)
         if (err) {
             return err;
         }
+        trims_finish_offered(hosting, &part);
         hosting->offering.count += count;
         if (hosting->offering.count == run.count) {
             hosting->offering.count = 0;
@@ -443,6 +444,7 @@ void reader_run(struct hosting *hosting)
             host_mark(hosting);
             return;
         }
+        trims_keep_step(hosting, session_subscription(hosting->session, READER_ID));
         if (!session_take(hosting->session, &item)) {
             return;
         }
@@ -496,6 +498,9 @@ const struct held_run *reader_find(struct hosting *hosting, struct event_id even
 {
     struct held_run *found = &hosting->found;
     struct held *last = hosting->find_held;
+    if (version_vector_covers(&hosting->trim_floor, event)) {
+        return NULL; // it was in flight during its trim, and has come back
+    }
     if (last && (is_in(&found->run, event) ||
                  find_in(hosting, last, found->offset + found->run.bytes.length, event))) {
         return found;

@@ -158,6 +158,8 @@ void recheck_turn(struct hosting *hosting)
 
 void recheck_close(struct hosting *hosting)
 {
+    version_vector_deinit(&hosting->trim_floor);
+    hosting->is_trim_untold = false;
     position_deinit(&hosting->failed_ranges);
     position_deinit(&hosting->recheck.doubted);
     position_deinit(&hosting->recheck.round);

@@ -5,8 +5,8 @@
 // group_deliver.c: what goes out; group_writer.c: checkpoints and parked events; group_lag.c: how
 // far it is behind; group_gone.c: removed and lost events; group_turns.c: which groups have a turn.
 // group_deleted.c: the names of deleted subscriptions, and the limit. group_refold.c: folding the
-// log again. holders.h has the consumers without a connection, and handover.h the change of the
-// coordinator.
+// log again. group_trims.c: trims of a numbered group. holders.h has the consumers without a
+// connection, and handover.h the change of the coordinator.
 #pragma once
 
 #include "proto/base/list.h"
@@ -268,6 +268,8 @@ struct hosting {
 
     struct tree_node by_name;  // `low` is 0 while it is not in the tree
     uint64_t concerned_serial; // the removals above it, up to groups.gone_serial, do not concern it
+    struct version_vector trim_floor; // trims have taken all of the group's events inside it
+    bool is_trim_untold;              // one of them was open, and no notice has said so yet
     struct recheck recheck;
     struct position failed_ranges;  // whose checks have failed
     struct instant failed_retry_at; // then they are checked again
@@ -479,6 +481,9 @@ bool host_may_be_gone(const struct hosting *hosting, struct done_range range, ui
 // Keeps the notice for `subscriptions show`, and sends it to the attached consumers.
 void host_tell_gone(struct hosting *hosting, const struct gone_notice *notice);
 
+// Tells of the open events that trims have taken. Call it before later events go out.
+void host_tell_trims(struct hosting *hosting);
+
 // Forgets the notices of the generation before. Call it when the generation has changed.
 void durable_reset_gone(struct durable *durable);
 
@@ -493,6 +498,20 @@ void recheck_note_removals(struct hosting *hosting, uint64_t serial);
 bool recheck_leases_in(struct hosting *hosting, struct done_range range);
 void recheck_turn(struct hosting *hosting);
 void recheck_close(struct hosting *hosting);
+
+// --- group_trims.c -----------------------------------------------------------------------------
+
+// Raises the floor by the trims above `serial`, and finishes the waiting events inside it.
+void trims_raise_floor(struct hosting *hosting, uint64_t serial);
+// Returns the part of the range above the floor. If there is none, `first` is above `last`.
+struct done_range trims_above_floor(const struct hosting *hosting, struct done_range range);
+// Finishes the events inside the floor of a run that was just offered to the group.
+void trims_finish_offered(struct hosting *hosting, const struct group_run *run);
+// Keeps the reader from dropping its next block if the floor covers all events that were removed
+// from that block since its read. `reader` may be NULL.
+void trims_keep_step(struct hosting *hosting, struct subscription *reader);
+// Returns false if no notice is due. Without memory the notice stays due.
+bool trims_take_notice(struct hosting *hosting, struct kept_notice *notice_out);
 
 // --- progress.c --------------------------------------------------------------------------------
 

@@ -12,6 +12,7 @@ static uint64_t times[NUMBERS_MAX]; // by number
 static struct reply_pending got;    // the last answer, without its views
 static uint64_t got_idle_ms;        // of its last row
 static uint32_t got_events;
+static size_t got_notice_length; // of the names in the last answer to a TAKE
 
 static inline void prepare_numbered(void)
 {
@@ -141,6 +142,8 @@ static inline const char *named_answer(struct worker *worker)
     if (item.head.kind == REPLY_PENDING) {
         got = item.head.pending;
         note_rows(worker, got.rows);
+    } else if (item.head.kind == REPLY_TAKEN) {
+        got_notice_length = item.head.taken.gone.names.length;
     }
     block_unref(item.block);
     return worker->text;

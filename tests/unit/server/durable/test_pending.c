@@ -1,6 +1,7 @@
 // Named holders and PENDING through sessions. Most tests run twice: with the first worker at the
 // coordinator, and at the node that forwards to it.
 
+#include "server/session/subscription.h"
 #include "tests/unit/server/durable/named_fixture.h"
 
 START_TEST(a_named_holder_takes_further_events_and_skips_plain_ones)
@@ -411,6 +412,8 @@ static void finish_intercepted_read(struct read *read)
     fixture.nodes[coordinator].is_woken = true;
     if (read->owner == READ_OF_GONE_CHECK) {
         groups_gone_check_read(read);
+    } else if (read->owner == READ_OF_SUBSCRIPTION) {
+        subscription_read_completed(read);
     } else {
         ck_assert_int_eq(read->owner, READ_OF_REDELIVERY);
         groups_redelivery_read(read);
@@ -453,7 +456,8 @@ START_TEST(a_take_whose_whole_batch_is_trimmed_gets_later_events)
     delete_event(4); // so that 3 and 5 need two reads
     cluster_pass_ms(&fixture, 200);
     delay_reads(500);
-    remove_events(STEP_TRIM_BEFORE, 6);
+    delete_event(3); // a trim would finish them without a read
+    delete_event(5);
     cluster_pass_ms(&fixture, 50);
     EXPECT(take_named("a", 2), "open"); // its reads follow the checks of the same events
     size_t count = intercept_reads(reads);
@@ -561,6 +565,55 @@ START_TEST(a_take_times_out_if_trims_remove_each_whole_batch)
 }
 END_TEST
 
+START_TEST(a_take_needs_no_read_to_pass_trimmed_events)
+{
+    definition.queue = _i ? 4 : 100; // the short queue leaves a part of the block unoffered
+    begin_named(false, 40);
+    EXPECT(take_named("a", 1), "1 ");
+    ack_digits("1");
+    remove_events(STEP_TRIM_BEFORE, 2); // the leader reads for its first trim
+    cluster_pass_ms(&fixture, 200);
+    delay_reads(100000);
+    remove_events(STEP_TRIM_BEFORE, 20);
+    EXPECT(take_named("a", 2), "20 21 ");
+    ck_assert_uint_gt(got_notice_length, 0);
+    EXPECT(take_named("a", 1), "22 ");
+    ck_assert_uint_eq(got_notice_length, 0);
+    remove_events(STEP_TRIM_BEFORE, 21);
+    remove_events(STEP_TRIM_BEFORE, 22);
+    EXPECT(take_named("a", 1), "23 ");
+    delay_reads(0);
+    cluster_pass_ms(&fixture, 2000);
+    EXPECT(LIST(), "22a#1 23a#1 ");
+}
+END_TEST
+
+// In the second run a delete comes too, so the block must be read again.
+START_TEST(a_group_keeps_a_block_whose_first_events_were_trimmed_during_its_read)
+{
+    struct read *reads[INTERCEPTED_MAX];
+    begin_named(false, 9);
+    remove_events(STEP_TRIM_BEFORE, 2); // the leader reads for its first trim
+    cluster_pass_ms(&fixture, 200);
+    delay_reads(100000);
+    EXPECT(take_named("a", 3), "open");
+    ck_assert_uint_eq(intercept_reads(reads), 1);
+    finish_intercepted_read(reads[0]); // it brings only the notice of that trim
+    EXPECT(named_answer(&first), "open");
+    ck_assert_uint_eq(intercept_reads(reads), 1);
+    ck_assert(reads[0]->owner == READ_OF_SUBSCRIPTION && reads[0]->block->events == 8);
+    remove_events(STEP_TRIM_BEFORE, 4);
+    if (_i) {
+        delete_event(5);
+        delay_reads(0);
+    }
+    finish_intercepted_read(reads[0]);
+    EXPECT(named_answer(&first), _i ? "4 6 7 " : "4 5 6 ");
+    delay_reads(0);
+    cluster_pass_ms(&fixture, 2000);
+}
+END_TEST
+
 START_TEST(a_late_take_gets_the_rest_of_its_batch)
 {
     struct read *read = intercept_read_of_take();
@@ -628,6 +681,8 @@ int main(void)
         answers_are_bounded_and_lose_nothing,
         no_event_overtakes_one_whose_read_has_failed,
         slow_checks_that_keep_failing_leave_pauses,
+        a_take_needs_no_read_to_pass_trimmed_events,
+        a_group_keeps_a_block_whose_first_events_were_trimmed_during_its_read,
         bad_requests_are_refused,
     };
     const TTest *once[] = {
