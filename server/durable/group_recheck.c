@@ -130,7 +130,8 @@ void recheck_turn(struct hosting *hosting)
     struct instant now = hosting->groups->service->now;
     recheck->is_put_off = false;
     repeat_failed_checks(hosting, now);
-    if (position_spans_count(&recheck->round) == 0) {
+    bool has_waited = position_spans_count(&recheck->round) > 0;
+    if (!has_waited) {
         if (position_spans_count(&recheck->doubted) == 0) {
             return;
         }
@@ -150,6 +151,8 @@ void recheck_turn(struct hosting *hosting)
             // Rounds must not overlap, because holders_watch_gone waits until no check is open.
             if (hosting->checks_count == 0) {
                 end_round(recheck, now);
+                // Removals may have come during the reads, and no other turn may follow.
+                recheck->is_put_off = has_waited && position_spans_count(&recheck->doubted) > 0;
             }
             return;
         }

@@ -41,9 +41,10 @@ static void commit_append(struct append *append)
     ck_assert_int_eq(append->result, 0);
 }
 
-static void remove_events(uint64_t first, uint64_t last)
+// If `due_ms` is not 0, the removal takes none of the events, because they have no time to live.
+static void store_removal(uint64_t first, uint64_t last, uint64_t due_ms)
 {
-    struct removal removal = {.names = {bytes_of_text(EVENTS_SPACE), true}};
+    struct removal removal = {.names = {bytes_of_text(EVENTS_SPACE), true}, .due_ms = due_ms};
     struct buffer data = {0};
     struct buffer event = {0};
     ck_assert_int_eq(position_add(&removal.position, 1, base + first, base + last), 0);
@@ -58,6 +59,11 @@ static void remove_events(uint64_t first, uint64_t last)
     buffer_deinit(&data);
     buffer_deinit(&event);
     removal_deinit(&removal);
+}
+
+static void remove_events(uint64_t first, uint64_t last)
+{
+    store_removal(first, last, 0);
 }
 
 // Acknowledges all that comes after the first `skipped` deliveries, and compares their numbers.
@@ -143,6 +149,28 @@ START_TEST(the_removal_of_finished_events_causes_no_notice)
     ck_assert_uint_eq(taker_ack(&taker, 0, 1), 1);
     remove_events(10, 10);
     expect_rest_and_end(9, "10 ");
+}
+END_TEST
+
+// The first check finds its event, so no checkpoint gives the group another turn.
+START_TEST(a_removal_during_a_round_of_checks_gets_the_next_round)
+{
+    struct cluster_node *node = &fixture.nodes[0];
+    begin(0, GROUP_KEY_NONE);
+    taker_attach(&fixture, &taker, 100);
+    taker_nack(&taker, 0, 600000, "later");
+    taker_nack(&taker, 9, 600000, "later");
+    ck_assert_uint_eq(taker_ack(&taker, 1, 8), 8);
+    cluster_pass_ms(&fixture, 10000);
+    node->next_read = instant_add(fixture.now, duration_ms(50));
+    store_removal(1, 1, 1);
+    remove_events(10, 10);
+    cluster_pass_ms(&fixture, 10000);
+    struct group_row row = look(&fixture);
+    ck_assert_uint_eq(row.counts.again, 1);
+    version_vector_deinit(&row.cursor);
+    taker_deinit(&taker);
+    groups_close(&fixture);
 }
 END_TEST
 
@@ -307,6 +335,7 @@ int main(void)
     suite_add(suite, events_in_flight_do_not_come_again);
     suite_add(suite, a_removed_event_is_not_parked);
     suite_add(suite, the_removal_of_finished_events_causes_no_notice);
+    suite_add(suite, a_removal_during_a_round_of_checks_gets_the_next_round);
     suite_add_loop(suite, open_events_that_a_repair_leaves_out_cause_a_notice, 0, 5);
     suite_add(suite, a_new_subscription_gets_no_notice_of_earlier_removals);
     suite_add(suite, events_after_a_seal_do_not_go_out);
