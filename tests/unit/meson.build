@@ -307,6 +307,7 @@ unit_tests += {
       'group_deleted',
       'group_gone',
       'group_order',
+      'group_trims',
       'groups',
       'leases',
       'pending',
