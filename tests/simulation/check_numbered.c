@@ -183,10 +183,39 @@ static bool is_unconditional(const struct operation *operation)
     return operation->count > 0 && operation->intent.producer_kind == PRODUCER_NONE;
 }
 
+// Whether a namespace of the operation had lost its number 1 by then, and may begin with a plain
+// event.
+static bool has_lost_first_number(struct world *world, const struct operation *operation,
+                                  struct instant by)
+{
+    uint32_t names = 0;
+    for (uint32_t i = 0; i < operation->parts.count; i++) {
+        names |= 1U << operation->parts.items[i].name;
+    }
+    for (uint32_t i = 0; i < world->series.losses_count; i++) {
+        const struct series_loss *loss = &world->series.losses[i];
+        const struct history_strand *strand = history_strand(&world->history, loss->first.actor);
+        uint32_t end = loss->is_admitted && loss->from.ns <= by.ns
+                           ? history_event_above(strand, loss->last)
+                           : 0;
+        for (uint32_t k = history_event_above(strand, loss->first.counter - 1); k < end; k++) {
+            if (strand->events[k].number.number == 1 &&
+                (names >> strand->events[k].name_at_issue & 1)) {
+                exception_note(world, EXCEPTION_MAJORITY_LOST);
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 // The leader judges no produce after an earlier one of the same connection was not judged.
 static void check_pipeline(struct world *world, const struct finding *findings, uint32_t index)
 {
     const struct operation *operations = world->operations.items;
+    struct instant judged_by =
+        findings[index].count > 0 ? history_stored_at(&world->history, findings[index].events[0].id)
+                                  : operations[index].answered_at;
     for (uint32_t i = operations[index].previous; i != NO_OPERATION; i = operations[i].previous) {
         const struct operation *earlier = &operations[i];
         if (findings[i].count > 0) {
@@ -195,6 +224,9 @@ static void check_pipeline(struct world *world, const struct finding *findings, 
         // If it was stored and then lost, check_linearizable decides.
         bool is_skipped = is_unconditional(earlier) && earlier->error != WIRE_REFUSED &&
                           world->history.produces[earlier->produce].stored == 0;
+        // The client may have left before it got the refusal.
+        is_skipped = is_skipped && (operation_is_answered(earlier) ||
+                                    !has_lost_first_number(world, earlier, judged_by));
         if (operation_was_turned_away(earlier) || is_skipped) {
             complain(world, index, "was judged after an earlier produce of its connection failed");
         }
@@ -209,30 +241,6 @@ static void note_transaction(struct world *world, const struct operation *stored
     if (stored->count > 2 * CHUNK_EVENTS_MAX) {
         world_note(world, RARE_TRANSACTION_LARGE);
     }
-}
-
-// Whether a namespace of the operation has lost its number 1, and may begin with a plain event now.
-static bool has_lost_first_number(struct world *world, const struct operation *operation)
-{
-    uint32_t names = 0;
-    for (uint32_t i = 0; i < operation->parts.count; i++) {
-        names |= 1U << operation->parts.items[i].name;
-    }
-    for (uint32_t i = 0; i < world->series.losses_count; i++) {
-        const struct series_loss *loss = &world->series.losses[i];
-        const struct history_strand *strand = history_strand(&world->history, loss->first.actor);
-        uint32_t end = loss->is_admitted && loss->from.ns <= operation->answered_at.ns
-                           ? history_event_above(strand, loss->last)
-                           : 0;
-        for (uint32_t k = history_event_above(strand, loss->first.counter - 1); k < end; k++) {
-            if (strand->events[k].number.number == 1 &&
-                (names >> strand->events[k].name_at_issue & 1)) {
-                exception_note(world, EXCEPTION_MAJORITY_LOST);
-                return true;
-            }
-        }
-    }
-    return false;
 }
 
 static void check_operation(struct world *world, const struct finding *findings, uint32_t index)
@@ -252,7 +260,8 @@ static void check_operation(struct world *world, const struct finding *findings,
         complain(world, index, "is in the log in part");
     } else if (found > 0 && is_denied) {
         complain(world, index, "is in the log, although its answer says that it is not");
-    } else if (operation->error == WIRE_REFUSED && !has_lost_first_number(world, operation)) {
+    } else if (operation->error == WIRE_REFUSED &&
+               !has_lost_first_number(world, operation, operation->answered_at)) {
         complain(world, index, "is refused, although its namespace began with a numbered event");
     } else if (!operation->is_redis && (found > 0 || operation_has_verdict(operation))) {
         check_pipeline(world, findings, index);
