@@ -332,10 +332,10 @@ static int offer_held(struct hosting *hosting)
         int err = !looks_at_events(hosting)
                       ? group_offer(hosting->group, &part)
                       : offer_keys(hosting, held->block->kind, &run, begin, begin + count);
+        trims_finish_offered(hosting, &part); // a failed offer may have opened some events too
         if (err) {
             return err;
         }
-        trims_finish_offered(hosting, &part);
         hosting->offering.count += count;
         if (hosting->offering.count == run.count) {
             hosting->offering.count = 0;
