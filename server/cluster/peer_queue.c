@@ -94,8 +94,8 @@ void peer_end(struct peer *peer, uint32_t refusal, const char *text)
     service_wake(peer->cluster->service); // for the turn that tells the replica
 }
 
-// Its words count from whom this node has dialled, or who has proved itself. Of others only the
-// code: whoever can connect could fill the log with texts that are never the same.
+// Uses the peer's own text only if this node dialled it or it is authenticated. Otherwise the text
+// comes from the refusal code, so that a stranger cannot flood the log with distinct messages.
 struct bytes peer_refusal_text(const struct peer *peer, const struct peer_refuse *refuse)
 {
     bool is_known = peer->dial != 0 || peer->state == PEER_LINKED;

@@ -503,7 +503,7 @@ void recheck_close(struct hosting *hosting);
 
 // Raises the floor by the trims above `serial`, and finishes the waiting events inside it.
 void trims_raise_floor(struct hosting *hosting, uint64_t serial);
-// Returns the part of the range above the floor. If there is none, `first` is above `last`.
+// Returns the part of the range above the floor. An empty result has `first` > `last`.
 struct done_range trims_above_floor(const struct hosting *hosting, struct done_range range);
 // Finishes the events inside the floor of a run that was just offered to the group.
 void trims_finish_offered(struct hosting *hosting, const struct group_run *run);
