@@ -3,7 +3,22 @@
 #include "server/session/subscription.h"
 #include "tests/unit/server/durable/named_fixture.h"
 
+int __real_group_offer(struct group *group, const struct group_run *run);
+int __wrap_group_offer(struct group *group, const struct group_run *run);
+
 static struct taker taker;
+static bool next_offer_fails;
+
+// An offer may run out of memory after it has opened events.
+int __wrap_group_offer(struct group *group, const struct group_run *run)
+{
+    int err = __real_group_offer(group, run);
+    if (next_offer_fails) {
+        next_offer_fails = false;
+        return ERR_MEMORY;
+    }
+    return err;
+}
 
 static void attach_at_coordinator(uint32_t in_flight_max)
 {
@@ -76,7 +91,8 @@ static void finish_read(struct read *read)
     cluster_pass_ms(&fixture, 100);
 }
 
-// The reader passes the trim silently, so the notice must come from the group.
+// The reader passes the trim silently, so the notice must come from the group. In the second run
+// the offer fails, and its events go out before the next reader could report the trim.
 START_TEST(a_trim_in_a_kept_block_causes_a_notice)
 {
     begin_named(false, 9);
@@ -88,10 +104,13 @@ START_TEST(a_trim_in_a_kept_block_causes_a_notice)
     ck_assert_uint_eq(read->block->events, 8);
     trim_before(4);
     ck_assert_uint_eq(taker.notices, 1);
+    next_offer_fails = _i;
     finish_read(read);
+    ck_assert(!next_offer_fails);
     ck_assert_uint_eq(taker.notices, 2);
-    ck_assert_uint_eq(taker.count, 6);
     fixture.nodes[coordinator].next_read = fixture.now;
+    cluster_pass_ms(&fixture, 2 * HOST_RETRY_MS);
+    ck_assert_uint_eq(taker.count, 6);
     taker_deinit(&taker);
 }
 END_TEST
@@ -139,6 +158,7 @@ END_TEST
 int main(void)
 {
     const TTest *twice[] = {
+        a_trim_in_a_kept_block_causes_a_notice,
         a_trim_ends_the_leases_of_its_events,
         a_trim_of_finished_events_causes_no_notice,
         events_after_a_trim_and_a_delete_of_the_last_number_go_out,
@@ -146,7 +166,6 @@ int main(void)
     const TTest *once[] = {
         a_trimmed_event_that_comes_back_unsent_does_not_go_out,
         an_attached_consumer_can_acknowledge_a_trimmed_event,
-        a_trim_in_a_kept_block_causes_a_notice,
     };
     return run_worker_tests("group_trims", prepare_numbered, twice,
                             sizeof twice / sizeof(const TTest *), once,
