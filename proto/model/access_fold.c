@@ -15,7 +15,9 @@ void access_fold_deinit(struct access_fold *fold)
         buffer_deinit(&fold->entries[i].data);
     }
     free(fold->entries);
+    free(fold->names);
     free(fold->ended);
+    buffer_deinit(&fold->changed_ids);
     version_vector_deinit(&fold->ends);
     *fold = (struct access_fold){0};
 }
@@ -113,6 +115,59 @@ static struct access_entry *find(const struct access_fold *fold, const struct uu
     return is_there ? &fold->entries[place] : NULL;
 }
 
+static uint64_t hash_name(struct bytes name)
+{
+    return hash64(name) | 1;
+}
+
+static int compare_names(const void *left, const void *right)
+{
+    const struct access_name *a = left;
+    const struct access_name *b = right;
+    return a->hash != b->hash ? (a->hash > b->hash) - (a->hash < b->hash)
+                              : uuid_compare(&a->id, &b->id);
+}
+
+// Returns the index of the first name that is not below this one.
+static uint32_t place_of_name(const struct access_fold *fold, const struct access_name *name)
+{
+    uint32_t low = 0;
+    uint32_t high = fold->count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (compare_names(&fold->names[middle], name) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+// The fold must have room for it.
+static void insert_entry(struct access_fold *fold, struct access_entry entry)
+{
+    const struct access_name name = {entry.name_hash, entry.id};
+    uint32_t place = place_of(fold, &entry.id);
+    memmove(fold->entries + place + 1, fold->entries + place, (fold->count - place) * sizeof entry);
+    fold->entries[place] = entry;
+    place = place_of_name(fold, &name);
+    memmove(fold->names + place + 1, fold->names + place, (fold->count - place) * sizeof name);
+    fold->names[place] = name;
+    fold->count++;
+}
+
+static void remove_entry(struct access_fold *fold, struct access_entry *entry)
+{
+    const struct access_name name = {entry->name_hash, entry->id};
+    uint32_t place = place_of_name(fold, &name);
+    assert(place < fold->count && compare_names(&fold->names[place], &name) == 0);
+    buffer_deinit(&entry->data);
+    fold->count--;
+    memmove(entry, entry + 1, (size_t)(fold->entries + fold->count - entry) * sizeof *entry);
+    memmove(fold->names + place, fold->names + place + 1, (fold->count - place) * sizeof name);
+}
+
 static int grow_entries(struct access_fold *fold)
 {
     uint32_t capacity = fold->capacity > 0 ? 2 * fold->capacity : 4;
@@ -121,6 +176,11 @@ static int grow_entries(struct access_fold *fold)
         return ERR_MEMORY;
     }
     fold->entries = entries;
+    struct access_name *names = realloc(fold->names, capacity * sizeof *names);
+    if (!names) {
+        return ERR_MEMORY;
+    }
+    fold->names = names;
     fold->capacity = capacity;
     return 0;
 }
@@ -132,7 +192,7 @@ static int entry_init(struct access_entry *entry, const struct access_event *eve
         .latest = event->id,
         .kind = event->kind,
         .expires_ms = event->expires_ms,
-        .name_hash = hash64(event->name),
+        .name_hash = event->kind == ACCESS_GRANTED ? hash_name(event->name) : 0,
     };
     int err = access_event_encode(event, &entry->data);
     if (err) {
@@ -159,9 +219,7 @@ static int add_end(struct access_fold *fold, const struct access_event *event)
     }
     struct access_entry *entry = find(fold, &event->about);
     if (entry) {
-        buffer_deinit(&entry->data);
-        fold->count--;
-        memmove(entry, entry + 1, (size_t)(fold->entries + fold->count - entry) * sizeof *entry);
+        remove_entry(fold, entry);
     }
     return 0;
 }
@@ -169,6 +227,10 @@ static int add_end(struct access_fold *fold, const struct access_event *event)
 int access_fold_add(struct access_fold *fold, const struct access_event *event)
 {
     assert(fold->gathered == 0);
+    if (fold->knows_changes &&
+        buffer_append(&fold->changed_ids, bytes_of(&event->about, sizeof event->about))) {
+        return ERR_MEMORY;
+    }
     if (event->kind == ACCESS_ENDED) {
         return add_end(fold, event);
     }
@@ -181,20 +243,22 @@ int access_fold_add(struct access_fold *fold, const struct access_event *event)
         entry_init(&entry, event)) {
         return ERR_MEMORY;
     }
-    if (known) {
+    if (known && (known->name_hash == entry.name_hash ||
+                  event_id_compare(entry.latest, known->latest) <= 0)) {
         entry_take(known, entry);
         return 0;
     }
-    uint32_t place = place_of(fold, &entry.id);
-    memmove(fold->entries + place + 1, fold->entries + place, (fold->count - place) * sizeof entry);
-    fold->entries[place] = entry;
-    fold->count++;
+    if (known) {
+        remove_entry(fold, known);
+    }
+    insert_entry(fold, entry);
     return 0;
 }
 
 // It sorts before it grows, so that the memory depends on the tokens and not on their changes.
 int access_fold_gather(struct access_fold *fold, const struct access_event *event)
 {
+    fold->knows_changes = false;
     if (fold->count + fold->gathered == fold->capacity) {
         access_fold_sort(fold);
         if (fold->count >= fold->capacity / 2 && grow_entries(fold)) {
@@ -235,6 +299,22 @@ void access_fold_sort(struct access_fold *fold)
             entries[fold->count++] = entries[i];
         }
     }
+    for (uint32_t i = 0; i < fold->count; i++) {
+        fold->names[i] = (struct access_name){entries[i].name_hash, entries[i].id};
+    }
+    qsort(fold->names, fold->count, sizeof *fold->names, compare_names);
+}
+
+void access_fold_forget_changes(struct access_fold *fold)
+{
+    assert(fold->gathered == 0);
+    buffer_deinit(&fold->changed_ids);
+    fold->knows_changes = true;
+}
+
+const struct access_entry *access_fold_find(const struct access_fold *fold, const struct uuid *id)
+{
+    return find(fold, id);
 }
 
 bool access_fold_knows(const struct access_fold *fold, const struct uuid *id)
@@ -264,9 +344,27 @@ static bool decode_entry(const struct access_entry *entry, struct access_event *
     return true;
 }
 
+// Passes the entries with this hash in the order of their ids.
+static bool next_with_hash(const struct access_fold *fold, uint64_t hash, uint32_t *next,
+                           struct access_event *event_out)
+{
+    uint32_t first = place_of_name(fold, &(struct access_name){.hash = hash});
+    while (first + *next < fold->count && fold->names[first + *next].hash == hash) {
+        const struct access_entry *entry = find(fold, &fold->names[first + (*next)++].id);
+        assert(entry);
+        if (decode_entry(entry, event_out)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool access_fold_next(const struct access_fold *fold, enum access_event_kind kind, uint32_t *next,
                       struct access_event *event_out)
 {
+    if (kind == ACCESS_SWITCHED_ON) {
+        return next_with_hash(fold, 0, next, event_out);
+    }
     while (*next < fold->count) {
         const struct access_entry *entry = &fold->entries[(*next)++];
         if (entry->kind == kind && decode_entry(entry, event_out)) {
@@ -279,11 +377,8 @@ bool access_fold_next(const struct access_fold *fold, enum access_event_kind kin
 bool access_fold_next_named(const struct access_fold *fold, struct bytes name, uint32_t *next,
                             struct access_event *event_out)
 {
-    uint64_t hash = hash64(name);
-    while (*next < fold->count) {
-        const struct access_entry *entry = &fold->entries[(*next)++];
-        if (entry->name_hash == hash && entry->kind == ACCESS_GRANTED &&
-            decode_entry(entry, event_out) && bytes_equal(event_out->name, name)) {
+    while (next_with_hash(fold, hash_name(name), next, event_out)) {
+        if (bytes_equal(event_out->name, name)) {
             return true;
         }
     }

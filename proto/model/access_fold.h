@@ -8,6 +8,7 @@
 // Zero-initialised is empty.
 struct access_fold {
     struct access_entry *entries; // sorted by id
+    struct access_name *names;    // of the `count` entries, sorted by hash and then by id
     uint32_t count;
     uint32_t gathered; // entries after these, which do not count before access_fold_sort
     uint32_t capacity;
@@ -17,6 +18,15 @@ struct access_fold {
     size_t ended_count;
     size_t ended_slots;         // 0, or a power of two
     struct version_vector ends; // the lowest vector that covers their `latest`
+    // The struct uuid of each event since access_fold_forget_changes, if `knows_changes`.
+    // Otherwise any entry may have changed.
+    struct buffer changed_ids;
+    bool knows_changes;
+};
+
+struct access_name {
+    uint64_t hash;
+    struct uuid id;
 };
 
 struct access_end {
@@ -32,7 +42,7 @@ struct access_entry {
     // Fields of that event, so that a search need not decode it.
     enum access_event_kind kind;
     uint64_t expires_ms;
-    uint64_t name_hash;
+    uint64_t name_hash; // 0 for an ON, and never for a token
 };
 
 void access_fold_deinit(struct access_fold *fold);
@@ -45,6 +55,12 @@ int access_fold_add(struct access_fold *fold, const struct access_event *event) 
 // may have no effect until access_fold_sort is called, and access_fold_add must wait for that call.
 int access_fold_gather(struct access_fold *fold, const struct access_event *event) MUST_CHECK;
 void access_fold_sort(struct access_fold *fold);
+
+// Empties `changed_ids`, and sets `knows_changes`.
+void access_fold_forget_changes(struct access_fold *fold);
+
+// Returns the token or ON with this id, until the next add. NULL if it is unknown or has ended.
+const struct access_entry *access_fold_find(const struct access_fold *fold, const struct uuid *id);
 
 // Whether an event about this token or ON has come; true of zeros.
 bool access_fold_knows(const struct access_fold *fold, const struct uuid *id);

@@ -6,7 +6,9 @@
 #include "proto/base/random.h"
 #include "tests/unit/check_main.h"
 
-enum { NODES = 3, EVENTS_MAX = 24 };
+enum { NODES = 3, EVENTS_MAX = 24, NAMES_COUNT = 3 };
+
+static const char *const NAMES[NAMES_COUNT] = {"shop", "web", "billing"};
 
 struct world {
     struct access_event events[EVENTS_MAX]; // in the order in which they were made
@@ -44,7 +46,7 @@ static void make_event(struct random *random, struct world *world)
         .kind = ACCESS_GRANTED,
         .id = {.counter = 1 + world->count / 2, .actor = (uint16_t)(node + 1)}, // often concurrent
         .about = {{(uint8_t)(1 + random_below(random, 255)), (uint8_t)(1 + world->count)}},
-        .name = bytes_of_text("shop"),
+        .name = bytes_of_text(NAMES[random_below(random, NAMES_COUNT)]),
         .rights = bytes_of_text(RIGHTS[random_below(random, 4)]),
     };
     if (world->count > 0 && event_id_compare(world->events[world->count - 1].id, event.id) == 0) {
@@ -137,6 +139,21 @@ static void assert_held_is_right(const struct world *world, const struct access_
     buffer_deinit(&encoded);
 }
 
+// A search by name gives the same tokens as a walk through all of them, in the same order.
+static void assert_name_is_found(const struct access_fold *fold, struct bytes name)
+{
+    struct access_event token;
+    struct access_event named;
+    uint32_t next_named = 0;
+    for (uint32_t next = 0; access_fold_next(fold, ACCESS_GRANTED, &next, &token);) {
+        if (bytes_equal(token.name, name)) {
+            ck_assert(access_fold_next_named(fold, name, &next_named, &named));
+            ck_assert(uuid_equal(&named.about, &token.about));
+        }
+    }
+    ck_assert(!access_fold_next_named(fold, name, &next_named, &named));
+}
+
 static void assert_fold_is_right(const struct world *world, const struct access_fold *fold)
 {
     static const enum access_event_kind KINDS[] = {ACCESS_GRANTED, ACCESS_SWITCHED_ON};
@@ -149,6 +166,9 @@ static void assert_fold_is_right(const struct world *world, const struct access_
     }
     ck_assert_uint_eq(fold->count, expected); // so no search visits an ended token
     assert_held_is_right(world, fold);
+    for (size_t i = 0; i < NAMES_COUNT; i++) {
+        assert_name_is_found(fold, bytes_of_text(NAMES[i]));
+    }
     for (size_t i = 0; i < 2; i++) {
         for (uint32_t next = 0; access_fold_next(fold, KINDS[i], &next, &event); expected--) {
             const struct access_event *right = holds(world, &event.about);
