@@ -253,6 +253,7 @@ node_sources = files(
   'session/subscription_tails.c',
   'session/timer.c',
   'session/token_log.c',
+  'session/token_table.c',
   'session/traffic.c',
   'session/transaction_check.c',
   'session/version_lookup.c',

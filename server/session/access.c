@@ -16,6 +16,7 @@
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/token_log.h"
+#include "server/session/token_table.h"
 
 static const struct rights NO_RIGHTS;
 
@@ -52,179 +53,44 @@ static const struct denial ACCESS_RETIRED = {
     WIRE_BUSY, "this node is retired, and no longer learns which tokens are valid: use another "
                "node. On its machine, root and the node's user can use --socket DATA_DIR/socket"};
 
-// A decoded token is large, so each version of the access shares the unchanged ones with the next.
-struct access_token {
-    atomic_uint references;
-    struct uuid id;
-    uint8_t hash[HMAC_LENGTH]; // SHA-256 of the token's bytes
-    struct bytes data;         // of its event, which follows the struct
-    struct bytes name;
-    const uint8_t *key; // for derived tokens, in `data`; NULL: it may not delegate
-    struct rights rights;
-};
-
 struct access {
     atomic_uint references;
     bool is_on;
     bool is_closed;
     bool is_retired;
     bool may_lack_tokens; // an unknown token may be valid
-    size_t count;
-    size_t slots_count;            // a power of two, above the count
-    struct access_token **by_hash; // a hash table, in the same allocation
-    struct access_token **by_key;  // another, of the tokens that may delegate
-    struct access_token *tokens[]; // sorted by id
+    struct token_table tokens;
 };
-
-// Returns the slot of the token with this hash, or the free slot for it.
-static struct access_token **slot_of(const struct access *access, const uint8_t hash[HMAC_LENGTH])
-{
-    for (uint64_t at = load_be64(hash);; at++) {
-        struct access_token **slot = &access->by_hash[at & (access->slots_count - 1)];
-        if (!*slot || memcmp((*slot)->hash, hash, HMAC_LENGTH) == 0) {
-            return slot;
-        }
-    }
-}
-
-// The same for the start of a key.
-static struct access_token **slot_of_maker(const struct access *access,
-                                           const uint8_t maker[DERIVED_TOKEN_MAKER_LENGTH])
-{
-    for (uint64_t at = load_be64(maker);; at++) {
-        struct access_token **slot = &access->by_key[at & (access->slots_count - 1)];
-        if (!*slot || memcmp((*slot)->key, maker, DERIVED_TOKEN_MAKER_LENGTH) == 0) {
-            return slot;
-        }
-    }
-}
-
-// Sets *token_out to NULL if the rights are of a newer version. ERR_MEMORY.
-static int token_new(const struct access_entry *entry, struct access_token **token_out)
-{
-    struct access_event event = {0};
-    struct access_token *token = malloc(sizeof *token + entry->data.length);
-    *token_out = NULL;
-    if (!token) {
-        return ERR_MEMORY;
-    }
-    token->data =
-        bytes_of(memcpy(token + 1, entry->data.data, entry->data.length), entry->data.length);
-    int err = access_event_decode(token->data, &event);
-    struct bytes rights = err == 0 ? event.rights : (struct bytes){0};
-    if (rights_decode(&rights, &token->rights) != 0) {
-        free(token);
-        return 0;
-    }
-    atomic_init(&token->references, 1);
-    token->id = entry->id;
-    token->name = event.name;
-    token->key = token->rights.may_delegate ? access_event_key(&event) : NULL;
-    memcpy(token->hash, event.hash, sizeof token->hash);
-    *token_out = token;
-    return 0;
-}
-
-// Returns a new reference to the entry's token if `before` has it unchanged, or else NULL. The
-// entries must come in the order of their ids, and *next is 0 at first.
-static struct access_token *share_token(const struct access *before,
-                                        const struct access_entry *entry, size_t *next)
-{
-    while (before && *next < before->count) {
-        struct access_token *token = before->tokens[*next];
-        int order = uuid_compare(&token->id, &entry->id);
-        if (order > 0) {
-            break;
-        }
-        ++*next;
-        if (order == 0 && bytes_equal(token->data, buffer_bytes(&entry->data))) {
-            atomic_fetch_add_explicit(&token->references, 1, memory_order_relaxed);
-            return token;
-        }
-    }
-    return NULL;
-}
-
-static bool is_valid_token(const struct access_entry *entry, uint64_t now_ms)
-{
-    return entry->kind == ACCESS_GRANTED && (entry->expires_ms == 0 || entry->expires_ms > now_ms);
-}
-
-// Of all tokens that are valid then. Lowers *until_ms to when one expires. NULL: no memory.
-static struct access *access_new(const struct access_fold *fold, const struct access *before,
-                                 uint64_t now_ms, uint64_t *until_ms)
-{
-    size_t count = 0;
-    for (uint32_t i = 0; i < fold->count; i++) {
-        count += is_valid_token(&fold->entries[i], now_ms);
-    }
-    size_t slots_count = 1;
-    while (slots_count < 2 * count) {
-        slots_count *= 2;
-    }
-    struct access *access =
-        calloc(1, sizeof *access + (count + 2 * slots_count) * sizeof(struct access_token *));
-    if (!access) {
-        return NULL;
-    }
-    atomic_init(&access->references, 1);
-    access->slots_count = slots_count;
-    access->by_hash = access->tokens + count;
-    access->by_key = access->by_hash + slots_count;
-    size_t next = 0;
-    for (uint32_t i = 0; i < fold->count; i++) {
-        const struct access_entry *entry = &fold->entries[i];
-        uint64_t expires_ms = entry->expires_ms != 0 ? entry->expires_ms : UINT64_MAX;
-        if (!is_valid_token(entry, now_ms)) {
-            continue;
-        }
-        *until_ms = expires_ms < *until_ms ? expires_ms : *until_ms;
-        struct access_token *token = share_token(before, entry, &next);
-        if (!token && token_new(entry, &token) != 0) {
-            access_unref(access);
-            return NULL;
-        }
-        if (token) {
-            access->tokens[access->count++] = token;
-            *slot_of(access, token->hash) = token;
-        }
-        if (token && token->key) {
-            *slot_of_maker(access, token->key) = token;
-        }
-    }
-    return access;
-}
 
 void access_unref(struct access *access)
 {
     if (!access || atomic_fetch_sub_explicit(&access->references, 1, memory_order_acq_rel) > 1) {
         return;
     }
-    for (size_t i = 0; i < access->count; i++) {
-        struct access_token *token = access->tokens[i];
-        if (atomic_fetch_sub_explicit(&token->references, 1, memory_order_acq_rel) == 1) {
-            free(token);
-        }
-    }
+    token_table_deinit(&access->tokens);
     free(access);
 }
 
 // --- Nodes and sessions ------------------------------------------------------------------------
 
-int node_set_access(struct node *node, const struct access_fold *fold, bool is_on, bool is_closed,
+int node_set_access(struct node *node, struct access_fold *fold, bool is_on, bool is_closed,
                     uint64_t now_ms, uint64_t *until_ms)
 {
-    // Only the caller's thread replaces node->access.
-    struct access *access = access_new(fold, node->access, now_ms, until_ms);
-    if (!access) {
+    struct access *before = node->access; // only the caller's thread replaces it
+    struct access *access = malloc(sizeof *access);
+    if (!access ||
+        token_table_init(&access->tokens, before ? &before->tokens : NULL, fold, now_ms) != 0) {
+        free(access);
         return ERR_MEMORY;
     }
+    uint64_t expires_ms = token_table_expiry_ms(&access->tokens);
+    *until_ms = expires_ms < *until_ms ? expires_ms : *until_ms;
+    atomic_init(&access->references, 1);
     access->is_on = is_on;
     access->is_closed = is_closed;
     access->is_retired = atomic_load(&node->view.is_retired);
     access->may_lack_tokens = atomic_load(&node->view.may_lack_tokens);
     pthread_mutex_lock(&node->why_lock);
-    struct access *before = node->access;
     node->access = access;
     atomic_fetch_add(&node->access_version, 1);
     pthread_mutex_unlock(&node->why_lock);
@@ -241,14 +107,15 @@ int node_set_access(struct node *node, const struct access_fold *fold, bool is_o
 static const struct access_token *find_token(const struct access *access,
                                              const uint8_t hash[HMAC_LENGTH])
 {
-    return access ? *slot_of(access, hash) : NULL;
+    return access ? token_table_find(&access->tokens, hash) : NULL;
 }
 
 // Returns why the session's derived token is not valid now, or NULL.
 static const struct denial *check_derived(const struct access *access,
                                           struct derived_access *derived)
 {
-    const struct access_token *maker = access ? *slot_of_maker(access, derived->token.maker) : NULL;
+    const struct access_token *maker =
+        access ? token_table_find_maker(&access->tokens, derived->token.maker) : NULL;
     if (!maker) {
         return access && access->may_lack_tokens ? &ACCESS_CLOSED : &UNKNOWN_MAKER;
     }

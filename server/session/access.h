@@ -17,7 +17,8 @@ struct session;
 // `is_closed`: nobody may do anything, but who comes through the node's own socket: the node does
 // not know yet who may do what. Lowers *until_ms to when a token expires. The first loop's thread,
 // or before the loops run. Until the first call access is off. ERR_MEMORY: nothing has changed.
-int node_set_access(struct node *node, const struct access_fold *fold, bool is_on, bool is_closed,
+// It consumes the fold's list of changes, so a fold can serve only one node.
+int node_set_access(struct node *node, struct access_fold *fold, bool is_on, bool is_closed,
                     uint64_t now_ms, uint64_t *until_ms) MUST_CHECK;
 
 // Returns the rights of the session's client, or NULL if the client is not restricted. They are

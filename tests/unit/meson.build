@@ -522,7 +522,7 @@ unit_tests += {
       base,
       declare_dependency(link_args: '-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'),
     ],
-    'names': ['frontend/http/failing/http_allocations', 'session/failing/service_allocations'],
+    'names': ['frontend/http/failing/http_allocations', 'session/failing/service_allocations', 'session/failing/token_table'],
     'sources': files('server/node_fixture.c', 'storage/log_fixture.c'),
     'suites': ['faults'],
     'timeout': 600,

@@ -4,16 +4,16 @@
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
 
-int __real_node_set_access(struct node *node, const struct access_fold *fold, bool is_on,
-                           bool is_closed, uint64_t now_ms, uint64_t *until_ms);
-int __wrap_node_set_access(struct node *node, const struct access_fold *fold, bool is_on,
-                           bool is_closed, uint64_t now_ms, uint64_t *until_ms);
+int __real_node_set_access(struct node *node, struct access_fold *fold, bool is_on, bool is_closed,
+                           uint64_t now_ms, uint64_t *until_ms);
+int __wrap_node_set_access(struct node *node, struct access_fold *fold, bool is_on, bool is_closed,
+                           uint64_t now_ms, uint64_t *until_ms);
 
 static struct cluster_fixture fixture;
 static bool has_no_memory;
 
-int __wrap_node_set_access(struct node *node, const struct access_fold *fold, bool is_on,
-                           bool is_closed, uint64_t now_ms, uint64_t *until_ms)
+int __wrap_node_set_access(struct node *node, struct access_fold *fold, bool is_on, bool is_closed,
+                           uint64_t now_ms, uint64_t *until_ms)
 {
     return has_no_memory ? ERR_MEMORY
                          : __real_node_set_access(node, fold, is_on, is_closed, now_ms, until_ms);
