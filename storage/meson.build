@@ -83,6 +83,7 @@ storage_sources = files(
   'read/gone_names.c',
   'read/gone_notice.c',
   'read/gone_report.c',
+  'read/kept_counts.c',
   'read/latest.c',
   'read/passage.c',
   'read/read.c',

@@ -4,6 +4,7 @@
 
 #include <assert.h>
 
+#include "storage/read/readers.h"
 #include "storage/read/remaining.h"
 #include "storage/read/trim_reader.h"
 
@@ -28,32 +29,13 @@ static int read_window(struct trim_reader *trims, uint32_t gaps_max, struct gaps
     return result < 0 ? result : 0;
 }
 
-// Counts the numbers above `after`, up to `last`, that lie in no gap.
-static int count_kept(struct trim_reader *trims, uint64_t after, uint64_t last, uint64_t *count_out)
-{
-    struct gap gap;
-    uint64_t count = 0;
-    int result = after < last ? trim_reader_seek(trims, after + 1) : RECORDS_END;
-    while (result == 0 && after < last && (result = trim_reader_next(trims, &gap)) == 0 &&
-           gap.first <= last) {
-        count += gap.first > after ? gap.first - 1 - after : 0;
-        after = gap.last > after ? gap.last : after;
-    }
-    *count_out = count + (after < last ? last - after : 0);
-    return result < 0 ? result : 0;
-}
-
-// Other removals have taken all events up to `number`. Their count is not stored, so this reads the
-// gaps on the side of that number that has fewer numbers.
+// Other removals have taken all events up to `number`.
 static int raise_floor(struct trim_reader *trims, uint64_t number)
 {
     struct trimmed *trimmed = trims->trimmed;
-    uint64_t length = trimmed_length(trimmed, trimmed->version);
-    bool counts_rest = trimmed->version - number < number - trimmed->floor;
     uint64_t count;
     struct gap next;
-    int result = counts_rest ? count_kept(trims, number, trimmed->version, &count)
-                             : count_kept(trims, trimmed->floor, number, &count);
+    int result = kept_counts_get(trims->store->readers->kept_counts, trims, number, &count);
     if (result == 0) {
         result = trim_reader_seek(trims, number + 1);
     }
@@ -66,10 +48,7 @@ static int raise_floor(struct trim_reader *trims, uint64_t number)
     if (result == 0 && next.first <= number + 1) {
         number = next.last < trimmed->version ? next.last : trimmed->version;
     }
-    trimmed_raise_floor(trimmed, number, 0,
-                        !counts_rest     ? count
-                        : length > count ? length - count
-                                         : 0);
+    trimmed_raise_floor(trimmed, number, 0, count);
     return 0;
 }
 

@@ -6,11 +6,14 @@ struct readers *readers_new(uint64_t seed)
 {
     struct readers *readers = calloc(1, sizeof *readers);
     struct empty_prefixes *empty_prefixes = readers ? empty_prefixes_new(seed) : NULL;
-    if (empty_prefixes == NULL) {
+    struct kept_counts *kept_counts = empty_prefixes ? kept_counts_new(seed) : NULL;
+    if (kept_counts == NULL) {
+        empty_prefixes_free(empty_prefixes);
         free(readers);
         return NULL;
     }
     readers->empty_prefixes = empty_prefixes;
+    readers->kept_counts = kept_counts;
     pthread_mutex_init(&readers->lock, NULL);
     store_condition_init(&readers->changed);
     read_list_init(&readers->waiting);
@@ -23,6 +26,7 @@ void readers_free(struct readers *readers)
         return;
     }
     empty_prefixes_free(readers->empty_prefixes);
+    kept_counts_free(readers->kept_counts);
     pthread_mutex_destroy(&readers->lock);
     pthread_cond_destroy(&readers->changed);
     free(readers);

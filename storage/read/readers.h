@@ -2,6 +2,7 @@
 #pragma once
 
 #include "storage/read/empty_prefixes.h"
+#include "storage/read/kept_counts.h"
 #include "storage/store_state.h"
 
 // The last empty range that a read has sought backwards. It may be outdated, torn, or of another
@@ -20,6 +21,7 @@ struct readers {
     _Atomic uint64_t latest_bytes; // of all `struct latest`
     struct range_hint range_hints[RANGE_HINTS];
     struct empty_prefixes *empty_prefixes;
+    struct kept_counts *kept_counts;
 };
 
 struct readers *readers_new(uint64_t seed); // NULL: no memory

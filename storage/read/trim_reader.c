@@ -88,6 +88,7 @@ int trim_reader_open(struct trim_reader *reader)
     }
     pthread_rwlock_rdlock(&gone->lock);
     int err = version_vector_copy(&reader->seals, &gone->seals);
+    reader->may_lack_gaps = gone->state.needed.count > 0 || gone->state.postponed.count > 0;
     pthread_rwlock_unlock(&gone->lock);
     if (err == 0) {
         err = gone_each_pending(gone, reader->name, note_removal, reader);

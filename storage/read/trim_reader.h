@@ -20,6 +20,7 @@ struct trim_reader {
     struct event_id newest;        // the removal that `trimmed` is from
     uint64_t newest_serial;
     struct version_vector seals; // a copy of gone.seals
+    bool may_lack_gaps;          // some removals have yet to arrive, or to take effect
     struct record_reader records;
     struct buffer unsettled; // the gaps of pending removals, and the recent ones after a seek
     bool is_sorted;          // `unsettled` is a list of gaps (gaps.h)

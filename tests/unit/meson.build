@@ -186,6 +186,7 @@ unit_tests += {
       'index_rebuild',
       'key_tally',
       'log_cluster',
+      'kept_counts',
       'log_commit',
       'log_cut',
       'log_damage',
