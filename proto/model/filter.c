@@ -390,6 +390,11 @@ bool filter_has_conditions(const struct filter *filter)
            filter->rights || filter->number_min > 0;
 }
 
+bool filter_wants_only_numbered(const struct filter *filter)
+{
+    return filter->number_min > 0;
+}
+
 bool filter_is_everything(const struct filter *filter)
 {
     return filter->is_every_name && !filter_has_conditions(filter);

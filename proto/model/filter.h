@@ -47,6 +47,7 @@ bool filter_is_every_name(const struct filter *filter);
 bool filter_only_name(const struct filter *filter, struct bytes *name_out);
 
 bool filter_has_conditions(const struct filter *filter);
+bool filter_wants_only_numbered(const struct filter *filter);
 
 // Whether every event matches: every name, without conditions. System events are not part of
 // "everything", so a chunk may be delivered whole only if it holds none: see filter_positions.

@@ -12,7 +12,8 @@ struct store;
 enum { SWEPT_PREFIX_MISSES = IS_CHECKED ? 1 : 16 };
 
 // If the filter has exactly one name, raises `prefix` to the positions of that name's settled
-// removals, and to what earlier reads have found empty. Returns whether it rose. The filter may be
-// NULL. After an error the prefix is merely shorter. Call it only inside a step of a read.
+// removals, and to what earlier reads have found empty. The result holds only for events that the
+// filter matches. Returns whether it rose. The filter may be NULL. After an error the prefix is
+// merely shorter. Call it only inside a step of a read.
 bool swept_prefix_raise(struct store *store, const struct filter *filter,
                         struct version_vector *prefix);

@@ -499,6 +499,67 @@ START_TEST(the_search_for_a_remaining_event_skips_a_gap)
 }
 END_TEST
 
+static int count_get(struct disk *disk, unsigned family, struct bytes key, struct buffer *value)
+{
+    reads_count++;
+    return memory_ops->get(disk, family, key, value);
+}
+
+static uint64_t count_events(struct world *world, uint64_t number_min)
+{
+    const struct filter_entry name = {bytes_of_text(SPACE_NAMES[0]), .is_exact = true};
+    const struct filter_conditions conditions = {.number_min = number_min};
+    struct read read;
+    uint64_t count = 0;
+    read_init(&read, READ_CANONICAL);
+    ck_assert_int_eq(filter_new_with(&name, 1, &conditions, &read.filter, &read.reason), 0);
+    ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(world->log.port)), 0);
+    reads_count = 0;
+    while (!read.done) {
+        fixture_read(&world->log, &read);
+        ck_assert_int_eq(read.result, 0);
+        count += read.block ? read.block->events : 0;
+        block_unref(read.block);
+        read.block = NULL;
+    }
+    read_deinit(&read);
+    return count;
+}
+
+// The trim leaves a plain event of the series, and the other namespace keeps every chunk alive.
+START_TEST(only_a_read_of_numbered_events_skips_the_position_of_a_trim)
+{
+    enum { HISTORY = 1000 };
+    static struct disk_ops counting_ops;
+    struct world world;
+    uint64_t counter = 0;
+    world_init(&world, 1, DISK_KIND_MEMORY);
+    fixture_produce(&world.log, 1);
+    for (unsigned i = 0; i < HISTORY + 2; i++) {
+        const struct stored_request request = {.has_numbers = i != HISTORY / 2, .row.count = 1};
+        counter = add_request(&world, request)->row.number == HISTORY ? world.clock + 2 : counter;
+        add_request(&world, (struct stored_request){.space = 1, .row.count = _i ? 200 : 1});
+        commit_slot(&world, CHUNK_EVENTS_MAX);
+    }
+    ck_assert_uint_eq(version_of(&world, true), HISTORY + 1);
+    uint64_t events = count_events(&world, 0);
+    trim_up_to(&world, HISTORY, counter, true);
+    do {
+        fixture_index(&world.log);
+    } while (store_step_sweep(world.log.store, 1));
+    ck_assert_uint_eq(store_removals_pending(world.log.store), 0);
+    memory_ops = world.log.store->log->ops;
+    counting_ops = *memory_ops;
+    counting_ops.get = count_get;
+    counting_ops.iterator_key = count_key;
+    world.log.store->log->ops = &counting_ops;
+    ck_assert_uint_eq(count_events(&world, 1), 1);
+    ck_assert_uint_lt(reads_count, HISTORY / 5);
+    ck_assert_uint_eq(count_events(&world, 0), events - HISTORY);
+    world_deinit(&world);
+}
+END_TEST
+
 START_TEST(a_trim_after_a_seal_leaves_the_numbers_of_the_next_series)
 {
     struct world world;
@@ -654,6 +715,7 @@ int main(void)
     suite_add_loop(suite, rows_after_a_seal_are_ignored, 0, 2);
     suite_add(suite, the_floor_stays_below_the_first_event_that_a_removal_leaves);
     suite_add(suite, the_search_for_a_remaining_event_skips_a_gap);
+    suite_add_loop(suite, only_a_read_of_numbered_events_skips_the_position_of_a_trim, 0, 2);
     suite_add_loop(suite, a_trim_after_a_seal_leaves_the_numbers_of_the_next_series, 0, 2);
     suite_add_loop(suite, a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits, 0, 2);
     suite_add(suite, a_page_keeps_a_key_whose_entry_is_replaced_and_swept_while_it_waits);
