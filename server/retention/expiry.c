@@ -1,14 +1,23 @@
 // The keeper's duty for events with a time to live. A pass asks the store which events are due by
 // the keeper's time, and writes one removal with that time for each top folder. The store leaves
 // out the events that a pending removal takes, so no removal is written twice.
+//
+// The list keeps a chunk until it is swept. While the sweep is far behind, a pass therefore resumes
+// where the previous one ended, and only an occasional pass reads the whole list.
 
 #include <stdlib.h>
 
+#include "proto/base/planted.h"
 #include "server/retention/retention_state.h"
 #include "server/session/node.h"
 #include "storage/removal/expired.h"
 
-enum { PASS_INTERVAL_MS = 1000, SUMMARY_BYTES = 512 * KIB };
+enum {
+    PASS_INTERVAL_MS = 1000,
+    SUMMARY_BYTES = 512 * KIB,
+    WHOLE_PASS_INTERVAL_MS = 30000,
+    UNSWEPT_CHUNKS_MIN = IS_CHECKED ? 1 : 256, // passes resume if a whole one has met so many
+};
 
 struct expiry_pass {
     struct retention_read reading;
@@ -26,6 +35,7 @@ bool expiry_is_wanted(const struct retention *retention)
 void expiry_end_pass(struct retention *retention)
 {
     struct expiry_pass *pass = retention->expiry.pass;
+    retention->expiry.resume_ms = 0;
     if (!pass) {
         return;
     }
@@ -46,6 +56,28 @@ static enum duty_outcome finish_pass(struct retention *retention, int err)
     retention->expiry.error = err;
     expiry_end_pass(retention);
     return DUTY_DONE;
+}
+
+// If the last write of the pass fails, the keeper calls expiry_end_pass, which undoes this.
+static enum duty_outcome complete_pass(struct retention *retention)
+{
+    const struct expired *expired = &retention->expiry.pass->expired;
+    bool is_behind = expired->from_ms != 0 || expired->unswept_count >= UNSWEPT_CHUNKS_MIN;
+    uint64_t resume_ms = is_behind ? expired->resume_ms : 0;
+    enum duty_outcome outcome = finish_pass(retention, 0);
+    retention->expiry.resume_ms = resume_ms;
+    return outcome;
+}
+
+// Only a whole pass makes summaries, so one that follows resumed passes always tries to.
+static void choose_start(struct expiry *expiry, uint64_t now_ms, struct expired *expired)
+{
+    bool resumes =
+        expiry->resume_ms != 0 && expiry->resume_ms <= now_ms && now_ms <= expiry->horizon_ms;
+    expiry->horizon_ms = resumes ? expiry->horizon_ms : now_ms + WHOLE_PASS_INTERVAL_MS;
+    expired->from_ms = resumes ? expiry->resume_ms : 0;
+    expired->horizon_ms = expiry->horizon_ms;
+    expired->summary_bytes = expiry->resume_ms != 0 ? 0 : SUMMARY_BYTES;
 }
 
 static void step_done(struct retention_read *reading)
@@ -82,7 +114,7 @@ static enum duty_outcome begin_pass(struct retention *retention)
     read->time_ms = now_ms;
     pass->reading.done = step_done;
     pass->expired.actor = node_actor(service->node);
-    pass->expired.summary_bytes = SUMMARY_BYTES;
+    choose_start(&retention->expiry, now_ms, &pass->expired);
     int err = version_vector_copy(&read->upper, store_port_vector(service->port));
     return err ? finish_pass(retention, err) : read_on(retention);
 }
@@ -122,5 +154,5 @@ enum duty_outcome expiry_step(struct retention *retention, struct event_writer *
     }
     expired_clear(&pass->expired);
     pass->written = 0;
-    return read->done ? finish_pass(retention, 0) : DUTY_GOES_ON;
+    return read->done ? complete_pass(retention) : DUTY_GOES_ON;
 }

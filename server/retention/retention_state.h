@@ -89,6 +89,8 @@ struct expiry {
     struct expiry_pass *pass; // NULL between passes
     struct instant next;      // no pass begins earlier
     int error;                // of the last pass
+    uint64_t resume_ms;       // where the next pass may begin in the list; 0: at its start
+    uint64_t horizon_ms;      // a pass after this time begins at the start
 };
 
 // Slows the producers while retention is behind (pacer.c). Bytes are as in pacer_written_bytes.

@@ -26,6 +26,8 @@ struct due_walk {
     struct buffer chunk;
     struct buffer plain;
     size_t bytes;
+    bool has_found;   // the current chunk has a due event that no removal has taken
+    bool is_finished; // the current chunk was read, and has no other event due by the horizon
 };
 
 static void folder_deinit(struct expired_folder *folder)
@@ -202,6 +204,7 @@ static int add_events(struct due_walk *walk, const struct chunk_header *header)
     uint64_t hidden;
     int err = chunk_hidden(walk->store, read->hides_by, header, chunk, &walk->plain, &hidden,
                            &read->reason);
+    walk->is_finished = err == 0;
     if (err || hidden == chunk_positions(header)) {
         return err;
     }
@@ -213,8 +216,12 @@ static int add_events(struct due_walk *walk, const struct chunk_header *header)
         if (due_ms != 0 && due_ms <= read->time_ms) {
             struct event_id id = {.counter = header->first + i, .actor = header->actor};
             err = add_event(walk, event.name, id);
+            walk->has_found = true;
+        } else if (due_ms != 0 && due_ms <= read->expired->horizon_ms) {
+            walk->is_finished = false;
         }
     }
+    walk->is_finished &= err == 0;
     return err;
 }
 
@@ -245,15 +252,22 @@ static int add_chunk(struct due_walk *walk, struct event_id id)
 static int walk_entries(struct due_walk *walk, const struct due_entry *entries, size_t count)
 {
     struct read *read = walk->read;
+    struct expired *expired = read->expired;
     for (size_t i = 0; i < count && entries[i].time_ms <= read->time_ms; i++) {
-        if (walk->bytes >= STEP_BYTES || expired_is_full(read->expired)) {
+        if (walk->bytes >= STEP_BYTES || expired_is_full(expired)) {
             return 0;
         }
+        walk->has_found = false;
+        walk->is_finished = false;
         int err = add_chunk(walk, entries[i].chunk);
         if (err) {
             return err;
         }
-        read->expired->last = entries[i];
+        if (!walk->is_finished && entries[i].time_ms < expired->resume_ms) {
+            expired->resume_ms = entries[i].time_ms;
+        }
+        expired->unswept_count += !walk->has_found;
+        expired->last = entries[i];
     }
     read->done = count < STEP_CHUNKS || entries[count - 1].time_ms > read->time_ms;
     return 0;
@@ -269,11 +283,12 @@ static bool tries_summary(const struct store *store, const struct read *read,
     return bytes == 0 || chance % bytes < folder->list.length + bytes / SUMMARY_LISTS;
 }
 
-// A summary would take the due events of a damaged chunk, of which no list has told.
+// A summary would take the due events of a damaged or skipped chunk, also if no list has told of
+// them.
 static int summarise_folders(struct store *store, const struct read *read)
 {
     struct expired *expired = read->expired;
-    if (expired->actor == 0 || expired->has_damage) {
+    if (expired->actor == 0 || expired->has_damage || expired->from_ms != 0) {
         return 0;
     }
     uint64_t found_ms = read->done ? read->time_ms : expired->last.time_ms;
@@ -287,6 +302,22 @@ static int summarise_folders(struct store *store, const struct read *read)
     return err;
 }
 
+static int begin_walk(struct store *store, const struct read *read)
+{
+    struct expired *expired = read->expired;
+    uint64_t added_ms;
+    int err = ttl_list_refresh(store->ttl, store->log, &added_ms);
+    if (err) {
+        return err;
+    }
+    uint64_t from_ms = added_ms < expired->from_ms ? added_ms : expired->from_ms;
+    expired->last = ttl_list_start(store->ttl);
+    expired->last.time_ms = from_ms > expired->last.time_ms ? from_ms : expired->last.time_ms;
+    expired->resume_ms = read->time_ms + 1;
+    expired->unswept_count = 0;
+    return 0;
+}
+
 int read_step_expired(struct store *store, struct read *read)
 {
     struct due_walk walk = {.store = store, .read = read};
@@ -295,14 +326,10 @@ int read_step_expired(struct store *store, struct read *read)
     size_t count;
     assert(read->time_ms != 0 && !expired_is_full(expired));
     read->done = false;
-    if (expired->last.time_ms == 0) {
-        int err = ttl_list_refresh(store->ttl, store->log);
-        if (err) {
-            return err;
-        }
-        expired->last = ttl_list_start(store->ttl);
+    int err = expired->last.time_ms == 0 ? begin_walk(store, read) : 0;
+    if (err == 0) {
+        err = due_list_read(store->log, DUE_TTL, expired->last, STEP_CHUNKS, entries, &count);
     }
-    int err = due_list_read(store->log, DUE_TTL, expired->last, STEP_CHUNKS, entries, &count);
     if (err == 0) {
         err = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &walk.strands);
     }

@@ -28,12 +28,19 @@ struct expired_folder {
 
 // Zero-initialised, it is empty and the walk begins at the start of the list.
 struct expired {
-    uint16_t actor;        // if it is not 0, the walk makes summaries of this actor's removals
-    size_t summary_bytes;  // of a folder's new lists between two tries, on average; 0: always tries
-    struct due_entry last; // the walk has passed this entry
-    bool has_damage;       // a chunk could not be read
-    bool has_long_list;    // the folders must be written before it gets too long
-    uint32_t splits;       // how often that was so in this walk
+    uint16_t actor;       // if it is not 0, the walk makes summaries of this actor's removals
+    size_t summary_bytes; // of a folder's new lists between two tries, on average; 0: always tries
+    // The walk skips the entries before `from_ms`, except for those that are new since the previous
+    // walk. It sets `resume_ms` to the `from_ms` with which later walks miss no event that is due
+    // up to `horizon_ms`, provided that this walk's removals are stored.
+    uint64_t from_ms;
+    uint64_t horizon_ms;
+    uint64_t resume_ms;
+    uint64_t unswept_count; // chunks that the walk passed, although their due events are removed
+    struct due_entry last;  // the walk has passed this entry
+    bool has_damage;        // a chunk could not be read
+    bool has_long_list;     // the folders must be written before it gets too long
+    uint32_t splits;        // how often that was so in this walk
     uint32_t count;
     uint32_t recent;    // the index of the folder that matched last
     size_t lists_bytes; // of all folders

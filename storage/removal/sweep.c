@@ -19,7 +19,8 @@ int sweep_open(struct store *store)
     pthread_mutex_init(&sweep->lock, NULL);
     store_condition_init(&sweep->woken);
     store->sweep = sweep;
-    int err = ttl_list_refresh(store->ttl, store->log);
+    uint64_t ignored_ms;
+    int err = ttl_list_refresh(store->ttl, store->log, &ignored_ms);
     return err ? err : sweep_ledger_load(store->log, &sweep->ledger);
 }
 

@@ -39,12 +39,13 @@ struct due_entry ttl_list_start(struct ttl_list *list)
     return (struct due_entry){.time_ms = atomic_load(&list->floor_ms)};
 }
 
-int ttl_list_refresh(struct ttl_list *list, struct disk *log)
+int ttl_list_refresh(struct ttl_list *list, struct disk *log, uint64_t *added_ms_out)
 {
     struct due_entry first;
     size_t count;
     pthread_mutex_lock(&list->lock);
     struct due_entry start = ttl_list_start(list);
+    *added_ms_out = list->added_ms;
     list->added_ms = UINT64_MAX;
     pthread_mutex_unlock(&list->lock);
     int err = due_list_read(log, DUE_TTL, start, 1, &first, &count);

@@ -20,8 +20,9 @@ struct ttl_list {
 struct ttl_list *ttl_list_new(void); // NULL: no memory
 void ttl_list_free(struct ttl_list *list);
 
-// Raises the floor to the first entry. Only one thread may call it at a time. ERR_*.
-int ttl_list_refresh(struct ttl_list *list, struct disk *log) MUST_CHECK;
+// Raises the floor to the first entry, and gives the earliest time that a commit has added since
+// the previous call (UINT64_MAX if none). Only one thread may call it at a time. ERR_*.
+int ttl_list_refresh(struct ttl_list *list, struct disk *log, uint64_t *added_ms_out) MUST_CHECK;
 
 // Returns the place from which due_list_read finds all entries.
 struct due_entry ttl_list_start(struct ttl_list *list);

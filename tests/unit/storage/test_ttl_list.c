@@ -154,6 +154,35 @@ START_TEST(exactly_the_due_events_go)
 }
 END_TEST
 
+// All chunks have the same timestamp, so many of them are due before they arrive, as a peer's can
+// be.
+START_TEST(a_resumed_walk_leaves_nothing_for_a_whole_one)
+{
+    enum { TIMES = 40 };
+    uint64_t resume_ms = 0;
+    setup(test_seed());
+    for (uint64_t time = 1; time < TIMES; time++) {
+        for (uint64_t i = random_below(&fixture.random, 3); i > 0; i--) {
+            struct buffer events = {0};
+            add_event(&events, "/a/1", 1 + random_below(&fixture.random, time));
+            add_event(&events, "/a/2", random_below(&fixture.random, time + 5));
+            submit(APPEND_PRODUCE, &events, 2);
+        }
+        expired.from_ms = resume_ms;
+        expired.horizon_ms = start_ms + TIMES;
+        expire(time);
+        resume_ms = expired.resume_ms;
+        expired.from_ms = 0;
+        find_expired(time);
+        ck_assert_uint_eq(expired.count, 0);
+        if (random_below(&fixture.random, 4) == 0) {
+            store_step_sweep(fixture.store, sweep_ms);
+        }
+    }
+    teardown();
+}
+END_TEST
+
 START_TEST(a_removal_ends_at_its_newest_event_and_leaves_other_folders_listed)
 {
     struct buffer events = {0};
@@ -370,6 +399,7 @@ int main(void)
 {
     Suite *suite = suite_create("ttl_list");
     suite_add(suite, exactly_the_due_events_go);
+    suite_add(suite, a_resumed_walk_leaves_nothing_for_a_whole_one);
     suite_add(suite, a_removal_ends_at_its_newest_event_and_leaves_other_folders_listed);
     suite_add(suite, another_removal_takes_the_entry_with_the_event);
     suite_add(suite, the_events_of_a_damaged_chunk_expire_after_its_repair);

@@ -124,6 +124,73 @@ START_TEST(a_folder_gets_one_removal_a_second_and_none_twice_while_the_sweep_lag
 }
 END_TEST
 
+static const struct disk_ops *memory_ops;
+static uint64_t gets_count;
+
+static int count_get(struct disk *disk, unsigned family, struct bytes key, struct buffer *value)
+{
+    gets_count++;
+    return memory_ops->get(disk, family, key, value);
+}
+
+// Leaves so many expired chunks that the keeper resumes its passes.
+static void open_with_unswept_chunks(unsigned count)
+{
+    keeper_cluster_open(1);
+    cluster.sweeps = false;
+    for (unsigned i = 0; i < count; i++) {
+        produce(0, "/a/1", 1, 1);
+    }
+    cluster_pass_ms(&cluster, 2 * LATE_MS);
+    ck_assert_uint_eq(count_of(0, "**"), 0);
+}
+
+START_TEST(a_pass_does_not_read_the_chunks_that_wait_for_the_sweep)
+{
+    enum { CHUNKS = 400 };
+    static struct disk_ops counting_ops;
+    open_with_unswept_chunks(CHUNKS);
+    memory_ops = cluster.nodes[0].log->ops;
+    counting_ops = *memory_ops;
+    counting_ops.get = count_get;
+    cluster.nodes[0].log->ops = &counting_ops;
+    for (unsigned i = 0; i < 10; i++) {
+        produce(0, "/a/1", 1, 1);
+        cluster_pass_ms(&cluster, LATE_MS);
+    }
+    ck_assert_uint_lt(gets_count, CHUNKS);
+    ck_assert_uint_eq(count_of(0, "**"), 0);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(the_later_events_of_an_unswept_chunk_go_on_time)
+{
+    static const uint64_t ttls_ms[] = {1, 8000, 20000, 45000, 100000};
+    enum { COUNT = sizeof ttls_ms / sizeof *ttls_ms };
+    struct buffer events = {0};
+    open_with_unswept_chunks(300);
+    for (unsigned i = 0; i < COUNT; i++) {
+        struct buffer attributes = {0};
+        ck_assert(!attributes_append_ttl(&attributes, NULL, 0, (struct event_id){0}, ttls_ms[i]));
+        ck_assert(!event_append(&events, bytes_of_text("/b/1"), bytes_of_text("x"),
+                                buffer_bytes(&attributes)));
+        buffer_deinit(&attributes);
+    }
+    const struct request request = {
+        .kind = REQUEST_PRODUCE,
+        .produce = {.events = buffer_bytes(&events), .events_count = COUNT}};
+    ck_assert_uint_eq(ask(0, request).error, 0);
+    cluster_pass_ms(&cluster, LATE_MS);
+    for (unsigned i = 0; i < COUNT; i++) {
+        cluster_pass_ms(&cluster, (int64_t)(ttls_ms[i] - (i > 0 ? ttls_ms[i - 1] : 0)));
+        ck_assert_uint_eq(count_of(0, "**"), COUNT - 1 - i);
+    }
+    buffer_deinit(&events);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(names_of_every_form_expire_also_if_one_pass_cannot_list_them)
 {
     static const char *const names[] = {"/a",     "/a/",     "/a/.hidden", "/.a/b", "a",    "a/b",
@@ -198,6 +265,8 @@ int main(void)
     suite_add_loop(suite, a_clock_that_is_years_ahead_removes_nothing_early, 0, 2);
     suite_add(suite, a_fast_clock_without_links_ends_no_time_to_live_early);
     suite_add(suite, a_folder_gets_one_removal_a_second_and_none_twice_while_the_sweep_lags);
+    suite_add(suite, a_pass_does_not_read_the_chunks_that_wait_for_the_sweep);
+    suite_add(suite, the_later_events_of_an_unswept_chunk_go_on_time);
     suite_add(suite, names_of_every_form_expire_also_if_one_pass_cannot_list_them);
     suite_add_loop(suite, old_lists_are_summarised_also_if_events_expire_seldom, 0, 2);
     suite_add_loop(suite, a_member_that_was_paused_does_not_repeat_the_removals_of_the_others, 0,
