@@ -32,7 +32,7 @@ enum {
     TABLES_OPEN_MAX = 256, // at some 10 KiB each; of them index and filter are in the block cache
     BLOOM_BITS_PER_KEY = 10,
     CACHE_SHARD_BITS = 3,
-    COMPACTION_THREADS = 3,  // for the log, the index, and the index that is being rebuilt
+    COMPACTION_THREADS = 2,  // for the log and the index
     FIRST_LEVEL_BUFFERS = 2, // they are several times as large as their compressed tables
     LOG_LEVEL_NOTHING = 5,   // the highest, at which nothing is ever said
     TABLE_FORMAT = 5,        // that every version since 6.6 reads, 7.8 among them
@@ -336,8 +336,8 @@ static int open_log(struct rocksdb_disk *disk, const struct disk_rocksdb_config 
     return message ? explain(config, message, reason) : 0;
 }
 
-// All databases of a process share RocksDB's threads, and each uses one of each kind at a time.
-// With a single thread, every table that the sweep compacts would wait for a merge of the index.
+// All databases of a process share RocksDB's threads. With a single thread, every table that the
+// sweep compacts would wait for a merge of the index.
 static void add_background_threads(void)
 {
     rocksdb_env_t *shared = rocksdb_create_default_env();

@@ -346,6 +346,8 @@ static void compact_range(struct rocksdb_disk *disk, unsigned column, struct byt
     enum { REWRITE_LAST_LEVEL_ONCE = 3 }; // BottommostLevelCompaction::kForceOptimized
     rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
     rocksdb_compactoptions_set_bottommost_level_compaction(options, REWRITE_LAST_LEVEL_ONCE);
+    // The disk's reserve has room for one merge of the log at a time.
+    rocksdb_compactoptions_set_exclusive_manual_compaction(options, true);
     rocksdb_compact_range_cf_opt(disk->db, disk->columns[column], options, (const char *)first.data,
                                  first.length, (const char *)last.data, last.length);
     rocksdb_compactoptions_destroy(options);
