@@ -15,8 +15,8 @@
 enum {
     PASS_INTERVAL_MS = 1000,
     SUMMARY_BYTES = 512 * KIB,
-    WHOLE_PASS_INTERVAL_MS = 30000,
-    UNSWEPT_CHUNKS_MIN = IS_CHECKED ? 1 : 256, // passes resume if a whole one has met so many
+    WHOLE_PASS_INTERVAL_MS = 10000,
+    UNSWEPT_CHUNKS_MIN = IS_CHECKED ? 1 : 256, // met by a whole pass, before passes resume
 };
 
 struct expiry_pass {
@@ -69,7 +69,7 @@ static enum duty_outcome complete_pass(struct retention *retention)
     return outcome;
 }
 
-// Only a whole pass makes summaries, so one that follows resumed passes always tries to.
+// A pass that skips chunks makes no summaries, so the next whole pass tries every folder.
 static void choose_start(struct expiry *expiry, uint64_t now_ms, struct expired *expired)
 {
     bool resumes =

@@ -283,8 +283,7 @@ static bool tries_summary(const struct store *store, const struct read *read,
     return bytes == 0 || chance % bytes < folder->list.length + bytes / SUMMARY_LISTS;
 }
 
-// A summary would take the due events of a damaged or skipped chunk, also if no list has told of
-// them.
+// A summary would take the due events of a damaged or skipped chunk, even if no list names them.
 static int summarise_folders(struct store *store, const struct read *read)
 {
     struct expired *expired = read->expired;
@@ -312,7 +311,8 @@ static int begin_walk(struct store *store, const struct read *read)
     }
     uint64_t from_ms = added_ms < expired->from_ms ? added_ms : expired->from_ms;
     expired->last = ttl_list_start(store->ttl);
-    expired->last.time_ms = from_ms > expired->last.time_ms ? from_ms : expired->last.time_ms;
+    expired->from_ms = from_ms > expired->last.time_ms ? from_ms : 0;
+    expired->last.time_ms = expired->from_ms != 0 ? from_ms : expired->last.time_ms;
     expired->resume_ms = read->time_ms + 1;
     expired->unswept_count = 0;
     return 0;

@@ -30,9 +30,10 @@ struct expired_folder {
 struct expired {
     uint16_t actor;       // if it is not 0, the walk makes summaries of this actor's removals
     size_t summary_bytes; // of a folder's new lists between two tries, on average; 0: always tries
-    // The walk skips the entries before `from_ms`, except for those that are new since the previous
-    // walk. It sets `resume_ms` to the `from_ms` with which later walks miss no event that is due
-    // up to `horizon_ms`, provided that this walk's removals are stored.
+    // The walk skips the entries before `from_ms`. It lowers that time to include the entries that
+    // are new since the previous walk, and to 0 if nothing is left to skip. It sets `resume_ms` to
+    // the `from_ms` with which later walks miss no event that is due up to `horizon_ms`, provided
+    // that this walk's removals are stored.
     uint64_t from_ms;
     uint64_t horizon_ms;
     uint64_t resume_ms;

@@ -154,11 +154,11 @@ START_TEST(a_pass_does_not_read_the_chunks_that_wait_for_the_sweep)
     counting_ops = *memory_ops;
     counting_ops.get = count_get;
     cluster.nodes[0].log->ops = &counting_ops;
-    for (unsigned i = 0; i < 10; i++) {
+    for (unsigned i = 0; i < 5; i++) {
         produce(0, "/a/1", 1, 1);
         cluster_pass_ms(&cluster, LATE_MS);
     }
-    ck_assert_uint_lt(gets_count, CHUNKS);
+    ck_assert_uint_lt(gets_count, 2 * CHUNKS); // one whole pass may be among them
     ck_assert_uint_eq(count_of(0, "**"), 0);
     keeper_cluster_close();
 }
