@@ -128,7 +128,7 @@ static int compare_names(const void *left, const void *right)
                               : uuid_compare(&a->id, &b->id);
 }
 
-// Returns the index of the first name that is not below this one.
+// Returns the index of the first name that is not below `name`.
 static uint32_t place_of_name(const struct access_fold *fold, const struct access_name *name)
 {
     uint32_t low = 0;
@@ -144,7 +144,7 @@ static uint32_t place_of_name(const struct access_fold *fold, const struct acces
     return low;
 }
 
-// The fold must have room for it.
+// The fold must have room for the entry.
 static void insert_entry(struct access_fold *fold, struct access_entry entry)
 {
     const struct access_name name = {entry.name_hash, entry.id};

@@ -18,7 +18,7 @@ struct access_fold {
     size_t ended_count;
     size_t ended_slots;         // 0, or a power of two
     struct version_vector ends; // the lowest vector that covers their `latest`
-    // The struct uuid of each event since access_fold_forget_changes, if `knows_changes`.
+    // The `about` of each event since access_fold_forget_changes, if `knows_changes`.
     // Otherwise any entry may have changed.
     struct buffer changed_ids;
     bool knows_changes;

@@ -207,7 +207,7 @@ static int trie_remove(struct token_node **root, const uint8_t *key, struct acce
     return 0;
 }
 
-// Of several tokens with this key, every node must choose the same: the one with the highest id.
+// If several tokens have this key, every member must choose the token with the highest id.
 static struct access_token *find_token(const struct token_table *table, enum token_index index,
                                        const uint8_t *key)
 {
@@ -320,7 +320,7 @@ static int add_all(struct token_table *table, const struct token_table *before,
     return err;
 }
 
-// Asserts that each token below the node is valid, and is what the fold says.
+// Asserts that each token below the node is valid, and matches its entry in the fold.
 static void check_node(const struct token_table *table, const struct token_node *node,
                        unsigned depth, const struct access_fold *fold)
 {

@@ -34,7 +34,7 @@ int token_table_init(struct token_table *table, const struct token_table *before
                      struct access_fold *fold, uint64_t now_ms) MUST_CHECK;
 void token_table_deinit(struct token_table *table); // any thread
 
-// Return the token with this hash, or with a key that begins so; NULL if there is none.
+// Return the token with this hash, or with a key with this prefix; NULL if there is none.
 const struct access_token *token_table_find(const struct token_table *table,
                                             const uint8_t hash[HMAC_LENGTH]);
 const struct access_token *token_table_find_maker(const struct token_table *table,

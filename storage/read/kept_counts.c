@@ -3,7 +3,7 @@
 // the gaps above the mark. The mark is the end of the stored gaps, so few gaps lie above it, and a
 // queue's next deletes usually do.
 //
-// The table is direct-mapped: a name replaces the one that had its slot.
+// The table is direct-mapped: a name replaces the previous name in its slot.
 
 #include "storage/read/kept_counts.h"
 
