@@ -183,15 +183,56 @@ static bool is_unconditional(const struct operation *operation)
     return operation->count > 0 && operation->intent.producer_kind == PRODUCER_NONE;
 }
 
-// Whether a namespace of the operation had lost its number 1 by then, and may begin with a plain
-// event.
-static bool has_lost_first_number(struct world *world, const struct operation *operation,
-                                  struct instant by)
+// Returns a bit for each name of which the final log has a numbered event from before `at`.
+static uint32_t numbered_names(const struct world *world, const struct finding *findings,
+                               struct instant at)
 {
     uint32_t names = 0;
-    for (uint32_t i = 0; i < operation->parts.count; i++) {
-        names |= 1U << operation->parts.items[i].name;
+    for (uint32_t i = 0; i < world->operations.count; i++) {
+        for (uint32_t k = 0; k < findings[i].count; k++) {
+            const struct found_event *event = &findings[i].events[k];
+            if (event->known.number.number > 0 &&
+                history_stored_at(&world->history, event->id).ns < at.ns) {
+                names |= 1U << event->known.name;
+            }
+        }
     }
+    return names;
+}
+
+// Returns a bit for each name that had got a plain event by then.
+static uint32_t plain_names(const struct history *history, struct instant by)
+{
+    uint32_t names = 0;
+    for (uint32_t actor = 1; actor < history->strands_count; actor++) {
+        const struct history_strand *strand = history->strands[actor];
+        for (uint32_t k = 0; strand && k < strand->events_count; k++) {
+            const struct history_event *event = &strand->events[k];
+            const struct event_id id = {.counter = event->counter, .actor = (uint16_t)actor};
+            if (event->name_at_issue < NAMES_COUNT && event->number.number == 0 &&
+                history_stored_at(history, id).ns <= by.ns) {
+                names |= 1U << event->name_at_issue;
+            }
+        }
+    }
+    return names;
+}
+
+// Whether a namespace that the operation numbers had lost its number 1 by then, and may have had
+// only plain events.
+static bool may_be_refused(struct world *world, const struct finding *findings,
+                           const struct operation *operation, struct instant by)
+{
+    uint32_t names = 0;
+    if (world->series.losses_count == 0) {
+        return false;
+    }
+    for (uint32_t i = 0; i < operation->parts.count; i++) {
+        const struct part *part = &operation->parts.items[i];
+        names |= part->kind == PART_PLAIN ? 0 : 1U << part->name;
+    }
+    names &= plain_names(&world->history, by);
+    names &= ~numbered_names(world, findings, operation->sent_at);
     for (uint32_t i = 0; i < world->series.losses_count; i++) {
         const struct series_loss *loss = &world->series.losses[i];
         const struct history_strand *strand = history_strand(&world->history, loss->first.actor);
@@ -226,7 +267,7 @@ static void check_pipeline(struct world *world, const struct finding *findings, 
                           world->history.produces[earlier->produce].stored == 0;
         // The client may have left before it got the refusal.
         is_skipped = is_skipped && (operation_is_answered(earlier) ||
-                                    !has_lost_first_number(world, earlier, judged_by));
+                                    !may_be_refused(world, findings, earlier, judged_by));
         if (operation_was_turned_away(earlier) || is_skipped) {
             complain(world, index, "was judged after an earlier produce of its connection failed");
         }
@@ -261,7 +302,7 @@ static void check_operation(struct world *world, const struct finding *findings,
     } else if (found > 0 && is_denied) {
         complain(world, index, "is in the log, although its answer says that it is not");
     } else if (operation->error == WIRE_REFUSED &&
-               !has_lost_first_number(world, operation, operation->answered_at)) {
+               !may_be_refused(world, findings, operation, operation->answered_at)) {
         complain(world, index, "is refused, although its namespace began with a numbered event");
     } else if (!operation->is_redis && (found > 0 || operation_has_verdict(operation))) {
         check_pipeline(world, findings, index);
