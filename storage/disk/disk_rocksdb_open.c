@@ -56,6 +56,9 @@ static void set_durability(rocksdb_options_t *options, const struct disk_rocksdb
     rocksdb_options_set_wal_compression(options, rocksdb_no_compression);
     rocksdb_options_set_unordered_write(options, false);
     rocksdb_options_set_enable_pipelined_write(options, false);
+    // All databases of a process share RocksDB's threads. With a single thread, every table that
+    // the sweep compacts would wait for a merge of the index.
+    rocksdb_options_increase_parallelism(options, COMPACTION_THREADS);
     rocksdb_options_set_max_background_flushes(options, 1);
     rocksdb_options_set_max_background_compactions(options, 1);
 }
@@ -336,15 +339,6 @@ static int open_log(struct rocksdb_disk *disk, const struct disk_rocksdb_config 
     return message ? explain(config, message, reason) : 0;
 }
 
-// All databases of a process share RocksDB's threads. With a single thread, every table that the
-// sweep compacts would wait for a merge of the index.
-static void add_background_threads(void)
-{
-    rocksdb_env_t *shared = rocksdb_create_default_env();
-    rocksdb_env_set_background_threads(shared, COMPACTION_THREADS);
-    rocksdb_env_destroy(shared);
-}
-
 static void write_lock_init(struct rocksdb_disk *disk)
 {
     pthread_rwlockattr_t attributes;
@@ -375,7 +369,6 @@ int disk_new(const struct disk_rocksdb_config *config, struct rocksdb_disk **dis
     disk->families_count = config->families_count;
     disk->columns_count = config->has_write_log ? config->families_count + 1 : 1;
     write_lock_init(disk);
-    add_background_threads();
     disk->cache = cache_new(config->block_cache_bytes);
     disk->flush_options = rocksdb_flushoptions_create();
     disk->write_options = rocksdb_writeoptions_create();
