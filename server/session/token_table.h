@@ -34,9 +34,10 @@ int token_table_init(struct token_table *table, const struct token_table *before
                      struct access_fold *fold, uint64_t now_ms) MUST_CHECK;
 void token_table_deinit(struct token_table *table); // any thread
 
-// Return the token with this hash, or with a key with this prefix; NULL if there is none.
+// Returns the token that has this hash, or NULL.
 const struct access_token *token_table_find(const struct token_table *table,
                                             const uint8_t hash[HMAC_LENGTH]);
+// Returns the token whose key begins with `maker`, or NULL.
 const struct access_token *token_table_find_maker(const struct token_table *table,
                                                   const uint8_t maker[DERIVED_TOKEN_MAKER_LENGTH]);
 

@@ -29,7 +29,7 @@ struct floor {
     size_t offset;
     rocksdb_t *database; // NULL if the file is used
     rocksdb_writeoptions_t *synced;
-    int blocked_reader; // 0 if there is none
+    int blocked_reader; // the socket that waits in XREAD, or 0
     char *batch;
     int followers_count;
     struct pollfd followers[FOLLOWERS_MAX];
