@@ -127,10 +127,12 @@ static struct outgoing *open_batch(const struct produces *produces)
 static int open_new(struct produces *produces, const struct produces_call *call,
                     struct outgoing **outgoing_out)
 {
-    struct outgoing *outgoing = calloc(1, sizeof *outgoing);
+    struct outgoing *outgoing = malloc(sizeof *outgoing);
     if (!outgoing) {
         return ERR_MEMORY;
     }
+    memset(outgoing, 0, offsetof(struct outgoing, reason));
+    outgoing->reason.text[0] = '\0';
     list_init(&outgoing->node);
     int err = buffer_append(&outgoing->after, call->settings.after);
     if (err != 0) {

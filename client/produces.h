@@ -56,7 +56,7 @@ struct outgoing {
     uint32_t full_count;    // attempts that were refused because a disk is full
     bool is_behind_failure; // and therefore not sent again
     bool is_denied;         // on this connection, and queued for a newer token; see `reason`
-    struct reason reason;
+    struct reason reason;   // must come last, because only its first byte is zeroed
 };
 
 static inline bool outgoing_is_transaction(const struct outgoing *outgoing)

@@ -6,6 +6,7 @@
 #include "client/event_view.h"
 #include "client/result.h"
 #include "client/weir_state.h"
+#include "proto/base/prefetch.h"
 #include "proto/model/request_type.h"
 
 // Returns their count.
@@ -98,9 +99,26 @@ static bool redirect_request(struct weir *weir, struct asked *asked, const struc
            weir_try_next_node(weir, &asked->refusals, waits, reply->error.text);
 }
 
+// In a deep pipeline, a request leaves the processor's cache before its answer comes. Its buffer of
+// events is prefetched too, because the next new request reuses it.
+static void prefetch_following(const struct list_node *batches, const struct outgoing *outgoing)
+{
+    if (outgoing->node.next == batches) {
+        return;
+    }
+    const struct outgoing *next = container_of(outgoing->node.next, struct outgoing, node);
+    if (next->conditional && next->node.next != batches) {
+        size_t length = next->batch.events.length;
+        prefetch_bytes(next->conditional, sizeof *next->conditional);
+        prefetch_bytes(next->batch.events.data, length < KIB ? length : KIB);
+        prefetch_bytes(next->node.next, offsetof(struct outgoing, reason) + CACHE_LINE_BYTES);
+    }
+}
+
 // An older node takes a transaction for an invalid or unknown request, and gives no useful advice.
 static bool answer_produce(struct weir *weir, struct outgoing *outgoing, const struct reply *reply)
 {
+    prefetch_following(&weir->produces.batches, outgoing);
     uint32_t code = reply->kind == REPLY_ERROR ? reply->error.code : 0;
     if (code == WIRE_NO_LEADER) {
         produces_note_no_leader(outgoing, weir->roster.at, weir->ready_at, weir->now);

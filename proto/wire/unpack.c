@@ -256,8 +256,9 @@ struct bytes unpack_map_encoded(struct unpack *unpack, const char *field)
 
 void unpack_skip(struct unpack *unpack, uint64_t count, const char *field)
 {
-    uint64_t pending[MSGPACK_DEPTH_MAX + 1] = {count};
+    uint64_t pending[MSGPACK_DEPTH_MAX + 1];
     size_t depth = 0;
+    pending[0] = count;
     while (!unpack->err) {
         if (pending[depth] == 0) {
             if (depth == 0) {
