@@ -8,6 +8,7 @@ base_sources = files(
   'base/hmac.c',
   'base/message.c',
   'base/random.c',
+  'base/slab.c',
   'base/tree.c',
 )
 base_library = static_library(

@@ -71,3 +71,11 @@ struct row_lookup {
     struct row row;
     struct row older;
 };
+
+// Asks whether an idempotency key is new. Unlike a lookup, it is answered from memory alone.
+struct key_probe {
+    struct bytes name;
+    const uint8_t *key; // the result of key_hash
+    bool is_new;        // a result; false means that a lookup must decide
+    uint64_t hash;      // the index's
+};

@@ -19,6 +19,7 @@
 
 struct data_dir;
 struct disk;
+struct key_probe;
 struct latest;
 struct row_lookup;
 struct store;
@@ -41,7 +42,7 @@ struct store_config {
     uint64_t counters_dropped; // that may have been issued above the lease: see --drop-torn-log
     uint64_t recent_bytes_max; // the cache of recent blocks
     uint64_t index_bytes_max;  // memory of the indexer
-    uint64_t latest_bytes_max; // of all `struct latest` together; 0: 16 MiB
+    uint64_t latest_bytes_max; // of all `struct latest` and the cached streams; 0: 16 MiB
     uint64_t index_stale_min;  // fewer swept events cause no rebuild of the index; 0: the default
     uint64_t list_bytes_max;   // of the lists of expired namespaces in one folder; 0: the default
     uint64_t reserve_bytes;    // free disk space below which produce is refused; read-only: twice
@@ -517,6 +518,11 @@ void store_read(struct store_port *port, struct read *read);
 // The same for a READ_ROWS, but runs the step in the calling thread, which may be any thread. The
 // read completes like any other: later, if it must wait for the indexer.
 void store_run_read(struct store_port *port, struct read *read);
+
+// Sets `is_new` for keys that no chunk up to this ordinal has. It neither reads the disk nor waits
+// for the indexer, so it may leave any probe as it is. Any thread.
+void store_probe_keys(struct store *store, uint64_t ordinal, struct key_probe *probes,
+                      uint32_t count);
 
 // The next completed read; NULL: none.
 struct read *store_port_take_read(struct store_port *port);

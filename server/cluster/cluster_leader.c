@@ -43,6 +43,12 @@ static void read_rows(void *context, struct read *read)
     }
 }
 
+static void probe_keys(void *context, uint64_t ordinal, struct key_probe *probes, uint32_t count)
+{
+    const struct cluster *cluster = context;
+    store_probe_keys(cluster->node->store, ordinal, probes, count);
+}
+
 static uint64_t newest_ordinal(void *context)
 {
     const struct cluster *cluster = context;
@@ -172,6 +178,7 @@ int cluster_make_leader(struct cluster *cluster)
                 .removals_pending = removals_pending,
                 .series_start = series_start,
                 .format = cluster_format,
+                .probe_keys = probe_keys,
             },
         .seed = cluster->node->seed,
         .cache_bytes_max = cache_share < CACHE_BYTES_MAX ? cache_share : CACHE_BYTES_MAX,

@@ -5,6 +5,8 @@
 
 #include <assert.h>
 
+#include "proto/base/prefetch.h"
+#include "proto/base/slab.h"
 #include "proto/model/step.h"
 #include "server/numbered/leader.h"
 #include "server/session/numbered_request.h"
@@ -18,16 +20,17 @@ struct jobs {
     uint32_t count; // at the leader, or in `results`
     size_t bytes;
     struct list_node results;
+    struct slab_source slabs;
     struct reason text;    // of the result that was taken last
     uint8_t *step_results; // of that result
 };
 
 struct job {
-    struct leader_request request;
     struct list_node link; // of the results
     struct jobs *jobs;
     uint64_t token;
     struct numbered_request *owner; // NULL: the request's views point into `data`
+    struct leader_request request;
     uint8_t data[];
 };
 
@@ -48,7 +51,7 @@ static void job_free(struct job *job)
     list_remove(&job->link);
     numbered_request_unref(job->owner);
     free(job->request.results);
-    free(job);
+    slab_free(job);
 }
 
 void jobs_close(struct jobs *jobs)
@@ -62,6 +65,7 @@ void jobs_close(struct jobs *jobs)
         job_free(container_of(link, struct job, link));
     }
     if (jobs->count == 0) {
+        slab_source_release(&jobs->slabs);
         free(jobs->step_results);
         free(jobs);
     }
@@ -123,11 +127,11 @@ int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
         return ERR_LIMIT;
     }
     size_t length = owner ? 0 : bytes + numbered->conditions.producer.length;
-    struct job *job = malloc(sizeof *job + length);
+    struct job *job = slab_alloc(jobs->count > 0 ? &jobs->slabs : NULL, sizeof *job + length);
     uint8_t *results =
         draft->steps_count > 0 ? calloc(draft->steps_count, STEP_RESULT_LENGTH) : NULL;
     if (!job || (draft->steps_count > 0 && !results)) {
-        free(job);
+        slab_free(job);
         free(results);
         return ERR_MEMORY;
     }
@@ -177,6 +181,11 @@ bool jobs_take_result(struct jobs *jobs, struct peer_judged *judged_out)
         return false;
     }
     struct job *job = container_of(link, struct job, link);
+    if (job->owner && link->next != &jobs->results) {
+        const struct job *next = container_of(link->next, struct job, link);
+        prefetch_ahead(job, next, offsetof(struct job, request.link));
+        prefetch_ahead(job->owner, next->owner, sizeof *job->owner);
+    }
     *judged_out = (struct peer_judged){.token = job->token, .error = job->request.error};
     if (job->request.error) {
         jobs->text = job->request.reason;

@@ -124,11 +124,19 @@ static void raise_clock(struct leader *leader, uint64_t clock)
     }
 }
 
+static bool is_for_this_term(const struct leader *leader, const struct leader_request *request)
+{
+    return leader->term != TERM_NONE && ballot_equal(request->ballot, leader->series.ballot);
+}
+
 void leader_submit(struct leader *leader, struct leader_request *request)
 {
     request->error = 0;
     request->verdict = (struct produce_verdict){0};
     request->head = (struct event_id){0};
+    // This saves check_ballots two walks through the new requests.
+    leader->checked_serial +=
+        leader->checked_serial == leader->serial && is_for_this_term(leader, request);
     request->serial = ++leader->serial;
     request->version_row = NULL;
     request->producer_row = NULL;
@@ -145,6 +153,11 @@ void leader_submit(struct leader *leader, struct leader_request *request)
         request_fail(leader, request, WIRE_BUSY,
                      "nothing was stored: too many requests wait at the leader; try again later");
     }
+    // A deep pipeline would push its requests out of the processor's cache before the next turn.
+    if (leader->serial % PREPARED_TOGETHER == 0 && leader->checked_serial == leader->serial &&
+        leader->term == TERM_SERVING) {
+        leader_rows_prepare(leader);
+    }
 }
 
 // Fails the submitted requests that were meant for another term. Each is checked once per term.
@@ -158,7 +171,7 @@ static void check_ballots(struct leader *leader)
     for (link = link->next; link != &leader->submitted;) {
         struct leader_request *request = container_of(link, struct leader_request, link);
         link = link->next;
-        if (leader->term == TERM_NONE || !ballot_equal(request->ballot, leader->series.ballot)) {
+        if (!is_for_this_term(leader, request)) {
             fail_unled(leader, request);
         }
     }

@@ -9,6 +9,7 @@
 #include "proto/model/reply.h"
 #include "replication/series_status.h"
 
+struct key_probe;
 struct leader;
 struct read;
 struct version_vector;
@@ -43,7 +44,6 @@ struct leader_request {
     // were not: WIRE_NO_LEADER, WIRE_BUSY, WIRE_DISK_FULL, WIRE_CORRUPT, WIRE_INTERNAL,
     // WIRE_TOO_LARGE, and WIRE_REFUSED, which is a verdict and does not break the chain.
     enum wire_error error; // 0: `verdict` holds
-    struct reason reason;  // set only with an error
     struct produce_verdict verdict;
     struct event_id head; // the asking node answers once its log holds this id
 
@@ -57,6 +57,8 @@ struct leader_request {
     struct cached_row *older_row;
     struct leader_step *plan; // one for each step, while the request holds their rows
     uint32_t stored_events;   // counts each trimmed namespace as an event too
+
+    struct reason reason; // a result; it comes last, because only an error touches it
 };
 
 // The leader's view of the node. The cluster's driver implements it, and tests script it.
@@ -81,6 +83,8 @@ struct leader_env {
     // actor is a node.
     uint64_t (*series_start)(void *context, uint16_t series);
     uint32_t (*format)(void *context); // of the cluster
+    // As store_probe_keys.
+    void (*probe_keys)(void *context, uint64_t ordinal, struct key_probe *probes, uint32_t count);
 };
 
 struct leader_config {

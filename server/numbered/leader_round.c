@@ -208,6 +208,22 @@ static int judge_transaction(struct leader *leader, struct round_draft *round,
     return 0;
 }
 
+static void prefetch_next_prepared(const struct leader *leader,
+                                   const struct leader_request *request)
+{
+    const struct leader_request *next = request_prefetch(&leader->prepared, request);
+    if (!next || next->is_barrier) {
+        return;
+    }
+    prefetch_ahead(request->events.data, next->events.data, 3 * (size_t)CACHE_LINE_BYTES);
+    if (next->version_row) {
+        prefetch_bytes(next->version_row, offsetof(struct cached_row, trimming_bytes));
+    }
+    if (next->producer_row) {
+        prefetch_bytes(next->producer_row, sizeof(struct cached_row) + CACHE_LINE_BYTES);
+    }
+}
+
 // Takes the first prepared request out of its list, unless it must wait. Returns 0 or MUST_WAIT.
 static int judge_request(struct leader *leader, struct round_draft *round,
                          struct leader_request *request)
@@ -219,6 +235,7 @@ static int judge_request(struct leader *leader, struct round_draft *round,
         request_move(leader, request, &round->requests);
         return 0;
     }
+    prefetch_next_prepared(leader, request);
     if (!leader_rows_are_known(leader, request)) {
         return request->error != 0 ? 0 : MUST_WAIT;
     }
@@ -279,6 +296,7 @@ int leader_round_begin(struct leader *leader)
         return ROUND_NOT_NEEDED;
     }
     while ((request = request_first(&round.requests)) != NULL) {
+        (void)request_prefetch(&round.requests, request);
         request->round = series->round + 1;
         request->head = head;
         request_move(leader, request, &leader->judged);
@@ -299,6 +317,7 @@ void leader_round_confirm(struct leader *leader)
              !IS_PLANTED(PLANTED_ANSWER_WHEN_CHOSEN))) {
             return;
         }
+        (void)request_prefetch(&leader->judged, request);
         leader->confirmed_events += request->stored_events;
         list_remove(link);
         list_append(&leader->finished, link);

@@ -50,6 +50,7 @@ void leader_rows_announce(struct leader *leader, struct leader_request *request)
     key_hash(request->conditions.producer, request->key_hash);
     const struct cached_key key = producer_key_of(request);
     row_cache_prefetch(&leader->cache, &key);
+    row_cache_prefetch(&leader->cache, &(struct cached_key){.name = request->name});
 }
 
 static int hold_rows(struct leader *leader, struct leader_request *request, uint32_t period)
@@ -85,6 +86,42 @@ static bool has_room(const struct row_cache *cache)
     return !row_cache_is_full(cache) && cache->held_bytes <= cache->bytes_max / 2;
 }
 
+// The uncached keys of some prepared requests.
+struct wanted_keys {
+    uint32_t count;
+    struct key_probe probes[PREPARED_TOGETHER];
+    struct cached_row *rows[PREPARED_TOGETHER];
+};
+
+// Nearly all keys are new, and the index can usually tell that without a read.
+static void settle_new_keys(struct leader *leader, struct wanted_keys *keys)
+{
+    const struct leader_env *env = &leader->config.env;
+    if (keys->count == 0) {
+        return;
+    }
+    env->probe_keys(env->context, leader->covered.ordinal, keys->probes, keys->count);
+    for (uint32_t i = 0; i < keys->count; i++) {
+        if (keys->probes[i].is_new) {
+            row_cache_set_absent(keys->rows[i]);
+        }
+    }
+    keys->count = 0;
+}
+
+static void add_wanted_key(struct leader *leader, struct wanted_keys *keys, struct cached_row *row)
+{
+    if (!row || row->state != CACHED_WANTED || row->key.producer_kind != PRODUCER_KEY) {
+        return;
+    }
+    keys->rows[keys->count] = row;
+    keys->probes[keys->count++] =
+        (struct key_probe){.name = row->key.name, .key = row->key.producer.data};
+    if (keys->count == PREPARED_TOGETHER) {
+        settle_new_keys(leader, keys);
+    }
+}
+
 void leader_rows_prepare(struct leader *leader)
 {
     if (list_is_empty(&leader->submitted)) {
@@ -92,11 +129,13 @@ void leader_rows_prepare(struct leader *leader)
     }
     const struct leader_env *env = &leader->config.env;
     const uint32_t period = row_cache_period(env->slot_time_ms(env->context));
+    struct wanted_keys keys;
+    keys.count = 0;
     LIST_FOR_EACH(&leader->submitted, link)
     {
         struct leader_request *request = container_of(link, struct leader_request, link);
         if (!has_room(&leader->cache) && !list_is_empty(&leader->prepared)) {
-            return;
+            break;
         }
         if (!request->is_barrier && hold_rows(leader, request, period) != 0) {
             request_fail_for_memory(leader, request);
@@ -104,7 +143,9 @@ void leader_rows_prepare(struct leader *leader)
         }
         list_remove(link);
         list_append(&leader->prepared, link);
+        add_wanted_key(leader, &keys, request->producer_row);
     }
+    settle_new_keys(leader, &keys);
 }
 
 static struct cached_row *get_sequence(struct leader *leader, const struct cached_row *producer,

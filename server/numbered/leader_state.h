@@ -7,6 +7,7 @@
 //   finished   `finished` is due; a request that fails comes here from any list
 #pragma once
 
+#include "proto/base/prefetch.h"
 #include "proto/model/step.h"
 #include "server/numbered/leader.h"
 #include "server/numbered/row_cache.h"
@@ -14,7 +15,8 @@
 #include "storage/row_lookup.h"
 #include "storage/store.h"
 
-enum { LOOKUPS_MAX = 512 }; // of one read
+enum { LOOKUPS_MAX = 512 };      // of one read
+enum { PREPARED_TOGETHER = 32 }; // requests
 
 struct lookup_batch {
     struct row_lookup lookups[LOOKUPS_MAX];
@@ -102,6 +104,19 @@ static inline struct leader_request *request_first(const struct list_node *list)
 {
     struct list_node *link = list_first(list);
     return link ? container_of(link, struct leader_request, link) : NULL;
+}
+
+// Call it for each request of a walk through a list. Returns the next request, or NULL.
+static inline const struct leader_request *request_prefetch(const struct list_node *list,
+                                                            const struct leader_request *request)
+{
+    if (request->link.next == list) {
+        return NULL;
+    }
+    const struct leader_request *next =
+        container_of(request->link.next, struct leader_request, link);
+    prefetch_ahead(request, next, offsetof(struct leader_request, reason));
+    return next;
 }
 
 // The next round may begin before this node's log holds the slot that was chosen last.

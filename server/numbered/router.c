@@ -11,6 +11,7 @@
 
 #include <assert.h>
 
+#include "proto/base/prefetch.h"
 #include "proto/model/transaction.h"
 #include "server/numbered/jobs.h"
 #include "server/numbered/request_list.h"
@@ -438,6 +439,7 @@ bool router_hand_over(struct router *router, const struct router_view *view)
     LIST_FOR_EACH(&router->waiting, node)
     {
         struct numbered_request *request = numbered_request_of(node);
+        prefetch_ahead(node, node->next, sizeof *request);
         if (router_fail_if_broken(router, request) ||
             is_held_back(request, link, view->series->ballot) ||
             router_refuse_if_leader_is_old(router, request, view)) {

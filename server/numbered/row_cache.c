@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
+#include "proto/base/prefetch.h"
 
 enum {
     BUCKETS_MIN = 256,
@@ -200,7 +201,7 @@ static struct cached_row *add_row(struct row_cache *cache, const struct cached_k
 void row_cache_prefetch(const struct row_cache *cache, const struct cached_key *key)
 {
     if (cache->buckets) {
-        __builtin_prefetch(bucket_of(cache, hash_of(cache, key)));
+        prefetch_bytes(bucket_of(cache, hash_of(cache, key)), 1);
     }
 }
 
@@ -282,6 +283,13 @@ struct cached_row *row_cache_take_wanted(struct row_cache *cache)
     return row;
 }
 
+void row_cache_set_absent(struct cached_row *row)
+{
+    assert(row->references > 0 && row->pinned_at == 0 && row->state != CACHED_LOADING);
+    list_remove(&row->link);
+    row->state = CACHED_KNOWN;
+}
+
 void row_cache_pin(struct row_cache *cache, struct cached_row *row, uint64_t counter)
 {
     assert(row->references > 0 && row->state != CACHED_LOADING && counter > 0);
@@ -347,6 +355,7 @@ void row_cache_unpin(struct row_cache *cache, uint64_t counter)
         if (row->pinned_at > counter) {
             return;
         }
+        prefetch_bytes(link->next->next, sizeof *row);
         list_remove(link);
         row->pinned_at = 0;
         cache->pinned_bytes -= row_bytes(row);

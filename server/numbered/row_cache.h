@@ -91,6 +91,9 @@ void row_cache_refresh(struct row_cache *cache, struct cached_row *row, uint32_t
 // Returns the next row to look up, now CACHED_LOADING and referenced, or NULL if no row waits.
 struct cached_row *row_cache_take_wanted(struct row_cache *cache);
 
+// The index has no row for this referenced key, so it needs no lookup. May be repeated.
+void row_cache_set_absent(struct cached_row *row);
+
 // The caller has changed a referenced row by events up to `counter`, which never decreases.
 void row_cache_pin(struct row_cache *cache, struct cached_row *row, uint64_t counter);
 

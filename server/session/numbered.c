@@ -20,9 +20,6 @@
 // A request and its job at the leader are much larger than a small event, so they are charged too.
 enum { REQUEST_OVERHEAD_BYTES = 1024 };
 
-static_assert(offsetof(struct numbered_request, queued) == 0,
-              "the queue frees a produce by this member");
-
 // --- Submitting --------------------------------------------------------------------------------
 
 // Whether this node can take the request to a leader. If not, the request is answered.
@@ -50,9 +47,10 @@ static bool has_numbered_format(struct session *session, uint64_t id, bool is_ba
 }
 
 // Answers the request and returns NULL if there is no memory.
-static struct numbered_request *request_new(struct session *session, uint64_t id, size_t length)
+static struct numbered_request *request_new(struct session *session, uint64_t id,
+                                            struct slab_source *slabs, size_t length)
 {
-    struct numbered_request *request = malloc(sizeof *request + length);
+    struct numbered_request *request = slab_alloc(slabs, sizeof *request + length);
     if (!request) {
         session_answer_error(session, id, WIRE_BUSY, "out of memory: nothing was stored");
         return NULL;
@@ -74,7 +72,7 @@ static void submit_barrier(struct session *session, uint64_t id)
     if (!has_numbered_format(session, id, true)) {
         return;
     }
-    struct numbered_request *request = request_new(session, id, 0);
+    struct numbered_request *request = request_new(session, id, NULL, 0);
     if (!request) {
         return;
     }
@@ -136,6 +134,18 @@ static void refuse_part(struct session *session, uint64_t id, enum wire_error er
                                              .text = strdup(reason->text)});
 }
 
+// Only a deep pipeline is charged enough memory for a slab. A request that waits in the session's
+// queue may stay much longer than its neighbours.
+static struct slab_source *slabs_for(struct session *session,
+                                     const struct request_numbered *numbered,
+                                     const struct produce_draft *draft)
+{
+    bool is_deep = session->numbered_launched >= SLAB_BYTES / REQUEST_OVERHEAD_BYTES;
+    bool may_wait = numbered->after.cursor.length > 0 || draft->has_parents ||
+                    !list_is_empty(&session->produces);
+    return is_deep && !may_wait ? &session->numbered_slabs : NULL;
+}
+
 static void submit_produce(struct session *session, uint64_t id,
                            const struct request_numbered *numbered)
 {
@@ -165,7 +175,7 @@ static void submit_produce(struct session *session, uint64_t id,
         return;
     }
     struct numbered_request *request =
-        request_new(session, id,
+        request_new(session, id, slabs_for(session, numbered, &draft),
                     numbered->events.length + numbered->conditions.producer.length +
                         numbered->steps.length + (size_t)draft.steps_count * STEP_RESULT_LENGTH);
     if (!request) {
@@ -289,6 +299,7 @@ static void finish_request(struct numbered_request *request)
         }
         produce_discharge(&request->queued);
         if (--session->numbered_launched == 0) {
+            slab_source_release(&session->numbered_slabs);
             produces_advance(session);
         }
     }

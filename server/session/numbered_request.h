@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "proto/base/instant.h"
+#include "proto/base/slab.h"
 #include "proto/model/numbered.h"
 #include "proto/model/series_event.h"
 #include "proto/model/step.h"
@@ -78,7 +79,7 @@ static inline void numbered_request_unref(struct numbered_request *request)
 {
     if (request && atomic_fetch_sub_explicit(&request->references, 1, memory_order_acq_rel) == 1) {
         free(request->text);
-        free(request);
+        slab_free(request);
     }
 }
 

@@ -54,7 +54,11 @@ static void produce_discard(struct queued_produce *queued)
     list_remove(&queued->link);
     wait_free(queued->wait);
     produce_discharge(queued);
-    free(queued);
+    if (queued->append) {
+        free(queued);
+    } else {
+        numbered_request_unref(numbered_request_of(&queued->link));
+    }
 }
 
 // A numbered produce stops the later ones, unless the request itself is invalid.

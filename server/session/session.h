@@ -112,6 +112,7 @@ struct session {
     bool has_numbered_failed;          // as "not stored" or "unknown": no further one is accepted
     struct event_id numbered_head;     // of the last numbered produce or barrier that succeeded
     struct numbered_pipeline pipeline; // belongs to the first loop
+    struct slab_source numbered_slabs; // holds a slab only while numbered_launched > 0
 
     struct list_node queries;        // all
     struct list_node queries_queued; // not started

@@ -178,6 +178,11 @@ static bool filter_excludes(const struct key_table *table, uint64_t hash)
     return false;
 }
 
+bool key_table_excludes(const struct key_table *table, uint64_t hash)
+{
+    return !table->has_single_rows && filter_excludes(table, hash >> (64 - HASH_BITS));
+}
+
 // --- Nodes -------------------------------------------------------------------------------------
 
 // Numbers the nodes level by level.

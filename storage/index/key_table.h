@@ -49,6 +49,9 @@ int key_table_load_filter(struct index *index) MUST_CHECK;
 
 void key_table_prefetch(const struct key_table *table, uint64_t hash); // any thread
 
+// Whether the memory alone shows that the table lacks the key. Any thread.
+bool key_table_excludes(const struct key_table *table, uint64_t hash);
+
 // Any thread. Sets key->row to the last stored row of the key that the reader may see. Returns 0,
 // KEY_NOT_FOUND or an error of key_table_open.
 enum { KEY_NOT_FOUND = 1 };

@@ -10,14 +10,33 @@
 #include "storage/index/row_tail.h"
 #include "storage/index/run_search.h"
 
+// Leaves the watermark's vector empty. The caller holds the index's lock.
+static void take_shown_rows(struct row_reader *reader, struct index *index)
+{
+    *reader = (struct row_reader){
+        .index = index,
+        .tail = row_tail_ref(index->rows.shown_tail),
+        .watermark = index->rows.shown,
+    };
+    reader->watermark.vector = (struct version_vector){0};
+}
+
+bool row_reader_open_for_probes(struct row_reader *reader, struct index *index)
+{
+    if (pthread_rwlock_tryrdlock(&index->disk_lock) != 0) {
+        return false;
+    }
+    pthread_mutex_lock(&index->lock);
+    take_shown_rows(reader, index);
+    pthread_mutex_unlock(&index->lock);
+    return true;
+}
+
 int row_reader_open(struct row_reader *reader, struct index *index)
 {
-    *reader = (struct row_reader){.index = index};
     index_read_begin_new(index);
     pthread_mutex_lock(&index->lock);
-    reader->tail = row_tail_ref(index->rows.shown_tail);
-    reader->watermark = index->rows.shown;
-    reader->watermark.vector = (struct version_vector){0};
+    take_shown_rows(reader, index);
     int err = version_vector_copy(&reader->watermark.vector, &index->rows.shown.vector);
     pthread_mutex_unlock(&index->lock);
     return err;
@@ -134,16 +153,21 @@ static int find_key(struct row_reader *reader, struct row_lookup *lookup)
     return result == KEY_NOT_FOUND ? ROW_NONE : result;
 }
 
-void row_reader_prefetch(const struct row_reader *reader, const struct row_lookup *lookup)
+void row_reader_probe_keys(const struct row_reader *reader, struct key_probe *probes,
+                           uint32_t count)
 {
-    if (lookup->kind != ROW_PRODUCER || lookup->producer_kind != PRODUCER_KEY) {
-        return;
-    }
     const struct key_table *keys = &reader->index->rows.keys;
-    uint64_t hash = key_row_hash(keys, lookup->name, lookup->producer.data);
-    key_table_prefetch(keys, hash);
-    if (reader->tail) {
-        row_tail_prefetch_key(reader->tail, hash);
+    for (uint32_t i = 0; i < count; i++) {
+        probes[i].hash = key_row_hash(keys, probes[i].name, probes[i].key);
+        key_table_prefetch(keys, probes[i].hash);
+        if (reader->tail) {
+            row_tail_prefetch_key(reader->tail, probes[i].hash);
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct key_row key = {.name = probes[i].name, .key = probes[i].key, .hash = probes[i].hash};
+        probes[i].is_new = (!reader->tail || !row_tail_find_key(reader->tail, &key, COUNTER_MAX)) &&
+                           key_table_excludes(keys, key.hash);
     }
 }
 

@@ -54,8 +54,12 @@ struct row_reader {
 int row_reader_open(struct row_reader *reader, struct index *index) MUST_CHECK;
 void row_reader_close(struct row_reader *reader);
 
-// Gets the memory on its way that row_reader_find will need for the lookup.
-void row_reader_prefetch(const struct row_reader *reader, const struct row_lookup *lookup);
+// Opens a reader that serves only row_reader_probe_keys. Returns false, with nothing to close, if
+// that would wait for a reset of the index.
+bool row_reader_open_for_probes(struct row_reader *reader, struct index *index) MUST_CHECK;
+void row_reader_probe_keys(const struct row_reader *reader, struct key_probe *probes,
+                           uint32_t count);
+
 // Sets the results of the lookup. ERR_MEMORY; ERR_IO, ERR_CORRUPT: the index is damaged.
 int row_reader_find(struct row_reader *reader, struct row_lookup *lookup) MUST_CHECK;
 // Appends the runs after `runs->last` and raises it, up to `runs->count_max`. The same errors.

@@ -31,12 +31,17 @@ static int check_passed_chunks(struct store *store, struct reason *reason)
     return result;
 }
 
+static bool rows_cover(const struct store *store, const struct row_reader *reader, uint64_t ordinal)
+{
+    return store_has_index(store) && reader->watermark.is_usable &&
+           reader->watermark.ordinal >= ordinal;
+}
+
 // Chunks that were passed over are looked for after the watermark is taken: a chunk that is no
 // longer listed then has its rows on the disk.
 static int check_coverage(struct store *store, const struct row_reader *reader, struct read *read)
 {
-    if (store_has_index(store) && reader->watermark.is_usable &&
-        reader->watermark.ordinal >= read->ordinal_end) {
+    if (rows_cover(store, reader, read->ordinal_end)) {
         return check_passed_chunks(store, &read->reason);
     }
     return indexer_is_broken(store) ? read_fail_without_index(store, read) : READ_AGAIN;
@@ -86,9 +91,6 @@ static int answer_lookups(struct remaining *remaining, struct row_reader *reader
     reader->has_rows = read->hides_by > 0 ? has_rows : NULL;
     reader->context = remaining;
     read->rows_serial = gone_serial(remaining->store->gone);
-    for (uint32_t i = 0; i < read->lookups_count; i++) {
-        row_reader_prefetch(reader, &read->lookups[i]);
-    }
     for (uint32_t i = 0; i < read->lookups_count; i++) {
         struct row_lookup *lookup = &read->lookups[i];
         int err = answer_lookup(remaining, reader, lookup, &read->reason);
@@ -186,4 +188,17 @@ int read_step_rows(struct store *store, struct read *read)
     version_vector_deinit(&indexed);
     remaining_deinit(&remaining);
     return result;
+}
+
+void store_probe_keys(struct store *store, uint64_t ordinal, struct key_probe *probes,
+                      uint32_t count)
+{
+    struct row_reader reader;
+    if (!row_reader_open_for_probes(&reader, store->index)) {
+        return;
+    }
+    if (rows_cover(store, &reader, ordinal) && check_passed_chunks(store, NULL) == 0) {
+        row_reader_probe_keys(&reader, probes, count);
+    }
+    row_reader_close(&reader);
 }

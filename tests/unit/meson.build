@@ -7,7 +7,18 @@ unit_tests = {}
 unit_tests += {
   'proto/base': {
     'dependencies': [base],
-    'names': ['base64', 'bytes', 'compress', 'err', 'hash', 'hmac', 'list', 'random', 'tree'],
+    'names': [
+      'base64',
+      'bytes',
+      'compress',
+      'err',
+      'hash',
+      'hmac',
+      'list',
+      'random',
+      'slab',
+      'tree',
+    ],
   },
 }
 

@@ -44,6 +44,14 @@ static void expect_answer(const struct world *world, size_t visible,
     }
 }
 
+static bool is_key_new(struct world *world, const struct stored_request *request)
+{
+    struct key_probe probe = {.name = bytes_of_text(SPACE_NAMES[request->space]),
+                              .key = request->hash};
+    store_probe_keys(world->log.store, request->ordinal, &probe, 1);
+    return probe.is_new;
+}
+
 static void expect_model(struct world *world, bool waits)
 {
     enum { LOOKUPS = 60 };
@@ -52,6 +60,7 @@ static void expect_model(struct world *world, bool waits)
     for (unsigned i = 0; i < LOOKUPS; i++) {
         size_t among = i % 2 == 0 && world->count > 10 ? 10 : world->count;
         asked[i] = &world->requests[world->count - 1 - draw(world, among)];
+        ck_assert(asked[i]->kind != PRODUCER_KEY || !is_key_new(world, asked[i]));
         lookups[i] = version_lookup(SPACE_NAMES[asked[i]->space]);
         if (i % 3 == 1) {
             lookups[i].kind = ROW_NUMBER;
@@ -238,8 +247,10 @@ START_TEST(a_damaged_chunk_fails_lookups_until_it_is_repaired)
     struct stored_request *request = commit_damaged(&world, &copy);
     struct row_lookup lookup = producer_lookup(request);
     struct append repair = {.kind = APPEND_REPAIR, .bytes = buffer_bytes(&copy)};
+    ck_assert(!is_key_new(&world, request));
     ck_assert_int_eq(fixture_submit(&world.log, &repair), 0);
     fixture_index(&world.log);
+    ck_assert(!is_key_new(&world, request) && is_key_new(&world, &(struct stored_request){0}));
     ck_assert_int_eq(look_up(&world, &lookup, 1, true), 3);
     expect_row(&lookup.row, &request->row, ROW_PRODUCER);
     ck_assert_uint_eq(version_of(&world, true), 3);

@@ -193,6 +193,27 @@ static void look_up(const struct leader_fixture *fixture, uint32_t count, struct
                                &lookup->older);
 }
 
+static uint32_t indexed_count(const struct leader_fixture *fixture)
+{
+    uint32_t count = fixture->logged_count;
+    while (count > 0 && fixture->events[count - 1].ordinal > fixture->index_ordinal) {
+        count--;
+    }
+    return count;
+}
+
+static void env_probe_keys(void *context, uint64_t ordinal, struct key_probe *probes,
+                           uint32_t count)
+{
+    const struct leader_fixture *fixture = context;
+    bool answers = fixture->answers_probes && ordinal <= fixture->index_ordinal;
+    for (uint32_t i = 0; answers && i < count; i++) {
+        probes[i].is_new =
+            !fixture_last_origin(fixture, indexed_count(fixture), probes[i].name, PRODUCER_KEY,
+                                 bytes_of(probes[i].key, KEY_HASH_LENGTH), NULL);
+    }
+}
+
 void fixture_answer_read(struct leader_fixture *fixture, unsigned which, int err)
 {
     struct read *read = fixture->reads[which];
@@ -206,10 +227,7 @@ void fixture_answer_read(struct leader_fixture *fixture, unsigned which, int err
     fixture->is_answered[which] = true;
     read->result = err;
     read->ordinal = fixture->index_ordinal;
-    uint32_t count = fixture->logged_count;
-    while (count > 0 && fixture->events[count - 1].ordinal > fixture->index_ordinal) {
-        count--;
-    }
+    uint32_t count = indexed_count(fixture);
     for (uint32_t i = 0; err == 0 && i < read->lookups_count; i++) {
         look_up(fixture, count, &read->lookups[i]);
     }
@@ -324,7 +342,7 @@ struct leader_fixture *fixture_new(struct leader_config limits)
     struct leader_config config = {
         .env = {fixture, env_series, env_propose, env_read, env_ordinal, env_clock, env_refusal,
                 env_wall_ms, env_compress_state, env_wake, env_foreign_ordinal, env_vector,
-                env_removals_pending, env_series_start, env_format},
+                env_removals_pending, env_series_start, env_format, env_probe_keys},
         .cache_bytes_max = limits.cache_bytes_max ? limits.cache_bytes_max : 16 * MIB,
         .lag_events_max = limits.lag_events_max ? limits.lag_events_max : 1000000,
         .request_bytes_max = limits.request_bytes_max ? limits.request_bytes_max : 16 * MIB,

@@ -63,6 +63,7 @@ struct leader_fixture {
     uint32_t reads_count;   // ever
     uint32_t lookups_count; // of those reads
     bool is_index_lazy;     // it catches up as soon as a lookup waits for it
+    bool answers_probes;    // otherwise every key needs a lookup
     uint32_t tags;
 };
 

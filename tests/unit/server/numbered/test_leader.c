@@ -40,6 +40,34 @@ START_TEST(an_idle_leader_neither_proposes_nor_reads)
 }
 END_TEST
 
+START_TEST(new_keys_need_no_lookup)
+{
+    enum { COUNT = 3 * PREPARED_TOGETHER };
+    static struct test_request requests[COUNT];
+    struct leader_fixture *fixture = fixture_new(generous);
+    fixture->answers_probes = true;
+    fixture->is_index_lazy = true;
+    fixture_submit(fixture, &requests[0], "/a", 1, any, NULL);
+    fixture_settle(fixture);
+    uint32_t lookups = fixture->lookups_count;
+    for (unsigned i = 0; i < COUNT; i++) {
+        const char key[] = {(char)('0' + i / 2), '\0'};
+        fixture_submit(fixture, &requests[i], "/a", 1, with_key(key), NULL);
+    }
+    fixture_settle(fixture);
+    ck_assert_uint_eq(fixture->lookups_count, lookups);
+    for (unsigned i = 0; i < COUNT; i += 2) {
+        assert_repeats(&requests[i + 1], &requests[i]);
+    }
+
+    fixture_new_term(fixture, true); // its cache is empty, and the index still lacks the keys
+    fixture_submit(fixture, &requests[1], "/a", 1, with_key("0"), NULL);
+    fixture_settle(fixture);
+    assert_repeats(&requests[1], &requests[0]);
+    fixture_free(fixture);
+}
+END_TEST
+
 START_TEST(answers_wait_until_a_majority_has_the_slot_in_its_logs)
 {
     struct leader_fixture *fixture = fixture_new(generous);
@@ -390,5 +418,6 @@ int main(void)
     suite_add(suite, the_end_of_a_term_tells_what_may_have_been_stored);
     suite_add(suite, requests_wait_while_their_term_opens);
     suite_add(suite, ids_lie_above_the_clocks_of_leader_and_askers);
+    suite_add(suite, new_keys_need_no_lookup);
     return check_main(suite);
 }

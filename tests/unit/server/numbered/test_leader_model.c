@@ -257,6 +257,7 @@ START_TEST(verdicts_agree_with_a_search_of_all_earlier_events)
             .request_bytes_max = one_in(4) ? 8 * KIB : 0,
         });
         fixture->is_sole_voter = one_in(2);
+        fixture->answers_probes = one_in(2);
         fixture->check_done = check_done;
         run.fixture = fixture;
         run.count = run.chains_count = run.answered_events = 0;
