@@ -2,6 +2,7 @@
 
 #include "storage/indexer/indexer.h"
 #include "storage/key_tally.h"
+#include "storage/read/readers.h"
 #include "storage/removal/sweep.h"
 #include "storage/store_state.h"
 
@@ -46,6 +47,8 @@ struct store_usage store_measure_usage(struct store *store)
         .index_bytes = disk_used_bytes(store->index_disk),
         .memory_bytes = disk_memory_bytes(store->log) + index_disk_memory_bytes(store->index) +
                         recent_bytes(&store->recent) + index_memory_bytes(store->index) +
-                        key_tally_memory_bytes(store->keys) + atomic_load(&store->appended_bytes),
+                        key_tally_memory_bytes(store->keys) +
+                        stream_cache_bytes(store->readers->streams) +
+                        atomic_load(&store->appended_bytes),
     };
 }

@@ -384,10 +384,25 @@ bool filter_only_name(const struct filter *filter, struct bytes *name_out)
     return true;
 }
 
-bool filter_has_conditions(const struct filter *filter)
+static bool has_conditions_besides_numbers(const struct filter *filter)
 {
     return filter->timestamp_min_ms > 0 || filter->attributes_count > 0 || filter->is_impossible ||
-           filter->rights || filter->number_min > 0;
+           filter->rights;
+}
+
+bool filter_has_conditions(const struct filter *filter)
+{
+    return has_conditions_besides_numbers(filter) || filter->number_min > 0;
+}
+
+bool filter_only_numbers(const struct filter *filter, uint64_t *min_out, uint64_t *max_out)
+{
+    if (filter->number_min == 0 || has_conditions_besides_numbers(filter)) {
+        return false;
+    }
+    *min_out = filter->number_min;
+    *max_out = filter->number_max;
+    return true;
 }
 
 bool filter_wants_only_numbered(const struct filter *filter)

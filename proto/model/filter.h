@@ -49,6 +49,9 @@ bool filter_only_name(const struct filter *filter, struct bytes *name_out);
 bool filter_has_conditions(const struct filter *filter);
 bool filter_wants_only_numbered(const struct filter *filter);
 
+// Whether its only condition is a range of numbers. An open range ends at UINT64_MAX.
+bool filter_only_numbers(const struct filter *filter, uint64_t *min_out, uint64_t *max_out);
+
 // Whether every event matches: every name, without conditions. System events are not part of
 // "everything", so a chunk may be delivered whole only if it holds none: see filter_positions.
 bool filter_is_everything(const struct filter *filter);

@@ -366,36 +366,6 @@ static bool meets_holes(const struct search *search, const struct gone_state *st
            position_reach(search, &holes) == REACH_NOW;
 }
 
-// Whether a needed removal lies after a seal, and is not in this log's own tail of that actor.
-static bool is_behind_a_seal(const struct gone *gone, const struct sealed_tails *tails,
-                             const struct version_vector *needed)
-{
-    for (uint32_t i = 0; i < needed->count; i++) {
-        const struct version_entry *entry = &needed->entries[i];
-        uint64_t after_seal = version_vector_get(&gone->seals, entry->actor);
-        bool is_held = version_vector_get(&tails->firsts, entry->actor) != 0 &&
-                       version_vector_get(&gone->state.ids, entry->actor) >= entry->counter;
-        if (after_seal != 0 && entry->counter >= after_seal && !is_held) {
-            return true;
-        }
-    }
-    return false;
-}
-
-// Whether the missing removals are all of retired actors, and one of them never arrives.
-static bool misses_only_sealed(const struct gone *gone, const struct sealed_tails *tails,
-                               const struct version_vector *needed)
-{
-    for (uint32_t i = 0; i < needed->count; i++) {
-        const struct version_entry *entry = &needed->entries[i];
-        if (version_vector_get(&gone->state.ids, entry->actor) < entry->counter &&
-            version_vector_get(&gone->seals, entry->actor) == 0) {
-            return false;
-        }
-    }
-    return is_behind_a_seal(gone, tails, needed);
-}
-
 // Sets `awaited`, or adds the holes to the report. ERR_MEMORY.
 static int search_holes_locked(struct search *search, const struct gone *gone, struct read *read)
 {
@@ -411,7 +381,8 @@ static int search_holes_locked(struct search *search, const struct gone *gone, s
     if (!meets_holes(search, state)) {
         return 0;
     }
-    if (read->holes == HOLES_AWAITED && !misses_only_sealed(gone, &search->tails, &state->needed)) {
+    if (read->holes == HOLES_AWAITED &&
+        !gone_misses_only_sealed(gone, &search->tails, &state->needed)) {
         return version_vector_copy(&search->report->awaited, &state->needed);
     }
     const struct position position = {.vector = state->unexplained};
@@ -592,7 +563,7 @@ static int note_checked_locked(struct search *search, const struct gone *gone)
     }
     bool are_holes_accounted =
         version_vector_includes(&search->accounted->removals, &state->needed);
-    bool is_only_sealed = misses_only_sealed(gone, &search->tails, &state->needed);
+    bool is_only_sealed = gone_misses_only_sealed(gone, &search->tails, &state->needed);
     bool lacks_some = false;
     for (uint32_t i = 0; i < state->ids.count; i++) {
         const struct version_entry *entry = &state->ids.entries[i];
@@ -730,6 +701,25 @@ int gone_notice_find(struct store *store, struct read *read)
     return err;
 }
 
+bool gone_proves_intact(struct store *store, const struct filter *filter,
+                        const struct version_vector *lower, const struct version_vector *upper,
+                        uint64_t serial)
+{
+    struct gone *gone = store->gone;
+    const struct accounted nothing = {0};
+    struct search search = {
+        .filter = filter, .lower = lower, .upper = upper, .accounted = &nothing, .after = serial};
+    pthread_rwlock_rdlock(&gone->lock);
+    bool is_intact = gone->behind_seals_serial <= serial && gone->state.repaired_serial <= serial &&
+                     search_memory_locked(&search, gone) == 0;
+    pthread_rwlock_unlock(&gone->lock);
+    if (!is_intact || search.is_complete) {
+        return is_intact;
+    }
+    // The sweep of a newer removal may delete a record before the search gets to it.
+    return search_disk(&search, store) == 0 && atomic_load(&gone->sweeping_serial) <= search.newest;
+}
+
 // --- For ports -----------------------------------------------------------------------------------
 
 bool store_port_may_be_gone(struct store_port *port, const struct filter *filter,
@@ -768,13 +758,4 @@ bool store_port_list_removed(struct store_port *port, const struct filter *filte
     int err = search_memory_locked(&search, gone);
     pthread_rwlock_unlock(&gone->lock);
     return err == 0 && search.is_complete;
-}
-
-bool store_port_misses_only_sealed(struct store_port *port, const struct version_vector *removals)
-{
-    struct gone *gone = port->store->gone;
-    pthread_rwlock_rdlock(&gone->lock);
-    bool is_only_sealed = misses_only_sealed(gone, &port->tails, removals);
-    pthread_rwlock_unlock(&gone->lock);
-    return is_only_sealed;
 }

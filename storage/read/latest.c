@@ -9,7 +9,7 @@
 #include "storage/read/readers.h"
 #include "storage/store_state.h"
 
-enum { SLOTS_MIN = 64, BUDGET_BYTES_DEFAULT = 16 << 20 };
+enum { SLOTS_MIN = 64 };
 
 struct latest_slot {
     uint64_t counter; // 0: the slot is free
@@ -25,14 +25,14 @@ static void budget_refund(struct store *store, size_t bytes)
 // Allocates zeroed memory from the budget. ERR_LIMIT, ERR_MEMORY.
 static int budget_allocate(struct store *store, size_t bytes, void **memory_out)
 {
-    uint64_t configured = store->config.latest_bytes_max;
-    uint64_t budget = configured > 0 ? configured : BUDGET_BYTES_DEFAULT;
+    uint64_t budget = readers_bytes_max(store);
     bool fits = atomic_fetch_add(&store->readers->latest_bytes, bytes) + bytes <= budget;
     void *memory = fits ? calloc(1, bytes) : NULL;
     if (memory == NULL) {
         budget_refund(store, bytes);
         return fits ? ERR_MEMORY : ERR_LIMIT;
     }
+    readers_fit_streams(store);
     *memory_out = memory;
     return 0;
 }

@@ -29,7 +29,7 @@ static int read_step(struct store *store, struct read *read)
 {
     switch (read->kind) {
     case READ_CANONICAL:
-        return read_step_canonical(store, read);
+        return read_step_stream(store, read);
     case READ_ARRIVAL:
         return read_step_arrival(store, read);
     case READ_EVENT:

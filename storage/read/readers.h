@@ -3,6 +3,7 @@
 
 #include "storage/read/empty_prefixes.h"
 #include "storage/read/kept_counts.h"
+#include "storage/read/stream_cache.h"
 #include "storage/store_state.h"
 
 // The last empty range that a read has sought backwards. It may be outdated, torn, or of another
@@ -22,10 +23,16 @@ struct readers {
     struct range_hint range_hints[RANGE_HINTS];
     struct empty_prefixes *empty_prefixes;
     struct kept_counts *kept_counts;
+    struct stream_cache *streams;
 };
 
 struct readers *readers_new(uint64_t seed); // NULL: no memory
 void readers_free(struct readers *readers);
+
+// The tables of latest ids and the cache of streams share so many bytes. The tables come first.
+uint64_t readers_bytes_max(const struct store *store);
+// Shrinks the cache of streams to the memory that the tables leave.
+void readers_fit_streams(struct store *store);
 
 void readers_add(struct readers *readers, struct read *read);
 struct read *readers_take(struct readers *readers); // NULL: no read waits

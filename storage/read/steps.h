@@ -13,6 +13,8 @@ struct read_state {
 };
 
 int read_step_canonical(struct store *store, struct read *read) MUST_CHECK;
+// As read_step_canonical, but the load of a numbered stream goes through the cache of streams.
+int read_step_stream(struct store *store, struct read *read) MUST_CHECK;
 int read_step_arrival(struct store *store, struct read *read) MUST_CHECK;
 int read_step_event(struct store *store, struct read *read) MUST_CHECK;
 int read_step_last(struct store *store, struct read *read) MUST_CHECK;

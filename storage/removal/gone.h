@@ -14,6 +14,8 @@
 #include "proto/model/removal.h"
 #include "proto/model/trimmed.h"
 
+struct sealed_tails;
+
 struct pending_removal {
     struct list_node link;          // in gone.pending
     struct pending_removal *next;   // in its bucket, or among the patterns
@@ -176,6 +178,10 @@ bool gone_are_doubts_accounted(const struct gone_state *state, const struct acco
 
 // Returns a serial up to which the reader has accounted for everything. The caller holds the lock.
 uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *accounted);
+
+// Whether the missing removals are all of retired actors, and one of them never arrives.
+bool gone_misses_only_sealed(const struct gone *gone, const struct sealed_tails *tails,
+                             const struct version_vector *needed);
 
 // Replaces a mark if the new state is due for one. The caller holds the lock for writing.
 void gone_set_mark(struct gone *gone, const struct gone_state *state);

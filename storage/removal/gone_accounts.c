@@ -106,3 +106,41 @@ uint64_t store_port_gone_before(struct store_port *port, uint64_t counter)
     accounted_deinit(&earlier);
     return serial;
 }
+
+// Whether a needed removal lies after a seal, and is not in this log's own tail of that actor.
+static bool is_behind_a_seal(const struct gone *gone, const struct sealed_tails *tails,
+                             const struct version_vector *needed)
+{
+    for (uint32_t i = 0; i < needed->count; i++) {
+        const struct version_entry *entry = &needed->entries[i];
+        uint64_t after_seal = version_vector_get(&gone->seals, entry->actor);
+        bool is_held = version_vector_get(&tails->firsts, entry->actor) != 0 &&
+                       version_vector_get(&gone->state.ids, entry->actor) >= entry->counter;
+        if (after_seal != 0 && entry->counter >= after_seal && !is_held) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gone_misses_only_sealed(const struct gone *gone, const struct sealed_tails *tails,
+                             const struct version_vector *needed)
+{
+    for (uint32_t i = 0; i < needed->count; i++) {
+        const struct version_entry *entry = &needed->entries[i];
+        if (version_vector_get(&gone->state.ids, entry->actor) < entry->counter &&
+            version_vector_get(&gone->seals, entry->actor) == 0) {
+            return false;
+        }
+    }
+    return is_behind_a_seal(gone, tails, needed);
+}
+
+bool store_port_misses_only_sealed(struct store_port *port, const struct version_vector *removals)
+{
+    struct gone *gone = port->store->gone;
+    pthread_rwlock_rdlock(&gone->lock);
+    bool is_only_sealed = gone_misses_only_sealed(gone, &port->tails, removals);
+    pthread_rwlock_unlock(&gone->lock);
+    return is_only_sealed;
+}

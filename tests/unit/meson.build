@@ -211,6 +211,7 @@ unit_tests += {
       'many_removals',
       'mend',
       'missing_removals',
+      'read_stream',
       'rows',
       'stamp',
       'sweep',

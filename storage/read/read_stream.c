@@ -1,0 +1,305 @@
+// The events of a numbered stream are scattered over the log, so loading it costs a lookup and a
+// decompression for each event. Applications load the same streams again and again. So the first
+// step of such a read is cached under its name, start and limits. The next read with the same key
+// takes these events, reads only the rest from the log, and stores both parts together.
+//
+// Nothing invalidates an entry. Instead, each use searches the removals since the previous use.
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "proto/base/compress.h"
+#include "proto/base/planted.h"
+#include "proto/model/page_walk.h"
+#include "storage/read/gone_notice.h"
+#include "storage/read/readers.h"
+#include "storage/read/steps.h"
+
+// Fewer or denser events are cheap to read from the log. The simulator caches them too.
+enum {
+    EVENTS_MIN = IS_CHECKED ? 1 : 4,
+    COUNTERS_PER_EVENT_MIN = IS_CHECKED ? 1 : 8,
+};
+
+struct stream_load {
+    struct store *store;
+    struct read *read;
+    struct hash128 key;
+    uint64_t number_max;
+    bool has_limit;
+    struct cached_stream cached;
+};
+
+// Only a series has numbered events. The result is a view of the vector.
+static struct version_vector series_of(const struct version_vector *vector)
+{
+    struct version_vector series = {.entries = vector->entries, .count = vector->count};
+    for (; series.count > 0 && series.entries->actor < SERIES_ACTOR_MIN; series.count--) {
+        series.entries++;
+    }
+    return series;
+}
+
+static struct hash128 hash_pair(struct hash128 hash, uint64_t first, uint64_t second, uint64_t seed)
+{
+    const uint64_t words[] = {load_be64(hash.bytes), load_be64(hash.bytes + 8), first, second};
+    return hash128_keyed(bytes_of(words, sizeof words), seed);
+}
+
+static struct hash128 key_of(const struct read *read, struct bytes name, uint64_t number_min,
+                             uint64_t seed)
+{
+    const struct version_vector start = series_of(&read->lower);
+    struct hash128 key = hash_pair(hash128_keyed(name, seed), number_min, start.count, seed);
+    for (uint32_t i = 0; i < start.count; i++) {
+        key = hash_pair(key, start.entries[i].actor, start.entries[i].counter, seed);
+    }
+    return hash_pair(key, read->events_max, read->bytes_max, seed);
+}
+
+static bool is_held(struct store *store, const struct version_vector *vector)
+{
+    pthread_mutex_lock(&store->published.lock);
+    bool is_included = version_vector_includes(&store->published.vector, vector);
+    pthread_mutex_unlock(&store->published.lock);
+    return is_included;
+}
+
+// Returns false if the step cannot use the cache.
+static bool load_init(struct stream_load *load, struct store *store, struct read *read)
+{
+    struct bytes name;
+    uint64_t number_min;
+    *load = (struct stream_load){.store = store, .read = read, .has_limit = read->events_max > 0};
+    if (read->state || !read->filter || filter_wants_system(read->filter) ||
+        !filter_only_numbers(read->filter, &number_min, &load->number_max) ||
+        !filter_only_name(read->filter, &name) || !is_held(store, &read->upper)) {
+        return false;
+    }
+    load->key = key_of(read, name, number_min, store->config.seed);
+    return true;
+}
+
+// --- Using an entry ----------------------------------------------------------------------------
+
+// Whether `outer` includes all ids of `inner` up to `last`, in canonical order.
+static bool includes_through(const struct version_vector *outer, const struct version_vector *inner,
+                             struct event_id last)
+{
+    for (uint32_t i = 0; i < inner->count; i++) {
+        const struct version_entry *entry = &inner->entries[i];
+        const struct event_id missing = {.counter = version_vector_get(outer, entry->actor) + 1,
+                                         .actor = entry->actor};
+        if (missing.counter <= entry->counter && event_id_compare(missing, last) <= 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// Whether the log would give the read exactly the cached events first.
+static bool is_prefix_of_read(const struct stream_load *load)
+{
+    const struct cached_stream *cached = &load->cached;
+    const struct read *read = load->read;
+    const struct version_vector upper = series_of(&read->upper);
+    return cached->gone_serial <= read->hides_by && cached->last_number <= load->number_max &&
+           includes_through(&upper, &cached->covered, cached->last_id) &&
+           includes_through(&cached->covered, &upper, cached->last_id) &&
+           gone_proves_intact(load->store, read->filter, &read->lower, &cached->covered,
+                              cached->gone_serial);
+}
+
+// Returns the cached events, or NULL if there are no valid ones.
+static struct block *find_events(struct stream_load *load)
+{
+    struct stream_cache *cache = load->store->readers->streams;
+    struct cached_stream *cached = &load->cached;
+    if (!stream_cache_get(cache, &load->key, cached)) {
+        return NULL;
+    }
+    struct block *block =
+        is_prefix_of_read(load) ? block_new(BLOCK_SLICES, cached->plain_length) : NULL;
+    if (!block) {
+        stream_cache_remove(cache, &load->key);
+        cached_stream_deinit(cached);
+        return NULL;
+    }
+    int err = decompress_block(block_bytes(cached->compressed), block->data, cached->plain_length);
+    assert(err == 0);
+    block->length = cached->plain_length;
+    block->events = cached->events_count;
+    return block;
+}
+
+// Moves the read past the cached events. The other strands follow, as in read_canonical.c.
+static int pass_cached_events(const struct stream_load *load)
+{
+    const struct cached_stream *cached = &load->cached;
+    struct read *read = load->read;
+    const struct version_vector upper = series_of(&read->upper);
+    for (uint32_t i = 0; i < upper.count; i++) {
+        const struct version_entry *end = &upper.entries[i];
+        uint64_t covered = version_vector_get(&cached->covered, end->actor);
+        if (version_vector_raise(&read->lower, end->actor,
+                                 covered < end->counter ? covered : end->counter)) {
+            return ERR_MEMORY;
+        }
+    }
+    if (read->tells_gone && read->hides_by > 0 &&
+        version_vector_merge_up_to(&read->lower, &read->upper, cached->last_id.counter - 1)) {
+        return ERR_MEMORY;
+    }
+    if (load->has_limit) {
+        assert(cached->events_count <= read->events_max);
+        read->events_max -= cached->events_count;
+    }
+    read->done =
+        (load->has_limit && read->events_max == 0) || version_vector_includes(&read->lower, &upper);
+    return version_vector_copy(&read->vector, &read->lower);
+}
+
+static struct block *join_blocks(const struct block *first, const struct block *second)
+{
+    assert(first->kind == BLOCK_SLICES && second->kind == BLOCK_SLICES);
+    struct block *block = block_new(BLOCK_SLICES, first->length + second->length);
+    if (block) {
+        memcpy(block->data, first->data, first->length);
+        memcpy(block->data + first->length, second->data, second->length);
+        block->length = first->length + second->length;
+        block->events = first->events + second->events;
+    }
+    return block;
+}
+
+// Fills the rest of the step from the log.
+static int append_newer_events(struct store *store, struct read *read)
+{
+    struct block *older = read->block;
+    const uint64_t events_max = read->events_max;
+    read->block = NULL;
+    read->bytes_max -= older->length;
+    int err = read_step_canonical(store, read);
+    read->bytes_max += older->length;
+    struct block *newer = read->block;
+    read->block = err == 0 && newer ? join_blocks(older, newer) : block_ref(older);
+    block_unref(newer);
+    block_unref(older);
+    if (err != ERR_CORRUPT) {
+        return read->block ? err : ERR_MEMORY;
+    }
+    // The cached events are delivered first, and the next step reports the damage.
+    read_park(read);
+    reason_clear(&read->reason);
+    read->events_max = events_max;
+    read->done = false;
+    return version_vector_copy(&read->lower, &read->vector);
+}
+
+// --- Storing an entry --------------------------------------------------------------------------
+
+// Returns NULL if there is no memory.
+static struct block *compress_slices(struct bytes slices)
+{
+    size_t bound = compress_bound(slices.length);
+    uint8_t *state = malloc(compress_state_bytes() + bound);
+    if (!state) {
+        return NULL;
+    }
+    uint8_t *out = state + compress_state_bytes();
+    size_t length = compress_block(state, slices, out, bound);
+    struct block *block = block_new(BLOCK_SLICES, length);
+    if (block) {
+        memcpy(block->data, out, length);
+        block->length = length;
+    }
+    free(state);
+    return block;
+}
+
+// Returns false if the events are not worth caching, or if there is no memory.
+static bool set_events(struct cached_stream *cached, const struct block *block)
+{
+    if (block->events < EVENTS_MIN || block->length > 2 * BLOCK_BYTES_MAX) {
+        return false;
+    }
+    uint64_t first = 0;
+    for (struct bytes rest = block_bytes(block); rest.length > 0;) {
+        struct slice slice;
+        int err = slice_next(&rest, &slice);
+        assert(err == 0);
+        first = first > 0 ? first : slice.first;
+        cached->last_id =
+            (struct event_id){.counter = slice.first + slice.count - 1, .actor = slice.actor};
+    }
+    if ((cached->last_id.counter - first + 1) / COUNTERS_PER_EVENT_MIN < block->events) {
+        return false;
+    }
+    block_unref(cached->compressed);
+    cached->compressed = compress_slices(block_bytes(block));
+    cached->plain_length = block->length;
+    cached->events_count = block->events;
+    cached->last_number = slices_last_number(block_bytes(block));
+    return cached->compressed != NULL;
+}
+
+// A limit or a highest number may have left out events after the last one.
+static int set_covered(struct stream_load *load)
+{
+    const struct read *read = load->read;
+    struct cached_stream *cached = &load->cached;
+    const struct version_vector upper = series_of(&read->upper);
+    bool is_limited = load->number_max < UINT64_MAX || (load->has_limit && read->events_max == 0);
+    if (read->done && !is_limited) {
+        return version_vector_copy(&cached->covered, &upper);
+    }
+    version_vector_clear(&cached->covered);
+    if (version_vector_merge_before(&cached->covered, &upper, cached->last_id)) {
+        return ERR_MEMORY;
+    }
+    return version_vector_raise(&cached->covered, cached->last_id.actor, cached->last_id.counter);
+}
+
+static void cache_step(struct stream_load *load)
+{
+    const struct block *block = load->read->block;
+    struct cached_stream *cached = &load->cached;
+    if (!block || (block->events != cached->events_count && !set_events(cached, block)) ||
+        set_covered(load)) {
+        return;
+    }
+    cached->gone_serial = load->read->hides_by;
+    stream_cache_put(load->store->readers->streams, &load->key, cached);
+    readers_fit_streams(load->store);
+}
+
+// --- The step ----------------------------------------------------------------------------------
+
+static int load_step(struct stream_load *load)
+{
+    struct read *read = load->read;
+    assert(!read->block);
+    read->block = find_events(load);
+    if (!read->block) {
+        return read_step_canonical(load->store, read);
+    }
+    int err = pass_cached_events(load);
+    if (err || read->done || read->block->length >= read->bytes_max) {
+        return err;
+    }
+    return append_newer_events(load->store, read);
+}
+
+int read_step_stream(struct store *store, struct read *read)
+{
+    struct stream_load load;
+    if (!load_init(&load, store, read)) {
+        return read_step_canonical(store, read);
+    }
+    int err = load_step(&load);
+    if (err == 0) {
+        cache_step(&load);
+    }
+    cached_stream_deinit(&load.cached);
+    return err;
+}

@@ -1,0 +1,41 @@
+// The events that recent loads of numbered streams have returned. The least recently used entries
+// are evicted. The cache only stores entries; read_stream.c decides whether they are still valid.
+// Any thread may use it.
+#pragma once
+
+#include "proto/base/hash.h"
+#include "proto/model/block.h"
+#include "proto/model/version_vector.h"
+
+struct stream_cache;
+
+// All events of one read between its start and `covered`. Zero-initialised is empty.
+struct cached_stream {
+    struct block *compressed; // a reference to the slices, in LZ4
+    size_t plain_length;
+    uint32_t events_count;
+    struct event_id last_id;
+    uint64_t last_number;
+    struct version_vector covered;
+    uint64_t gone_serial; // no removal up to this serial takes any of the events
+};
+
+void cached_stream_deinit(struct cached_stream *stream);
+
+struct stream_cache *stream_cache_new(void); // returns NULL if there is no memory
+void stream_cache_free(struct stream_cache *cache);
+
+// Copies the entry into an empty stream. Returns false if there is no entry, or no memory.
+bool stream_cache_get(struct stream_cache *cache, const struct hash128 *key,
+                      struct cached_stream *stream_out);
+
+// Replaces the entry with a copy of the stream. Without memory, the key has no entry afterwards.
+void stream_cache_put(struct stream_cache *cache, const struct hash128 *key,
+                      const struct cached_stream *stream);
+
+void stream_cache_remove(struct stream_cache *cache, const struct hash128 *key);
+
+// Evicts entries until the rest takes at most `bytes_max`.
+void stream_cache_shrink(struct stream_cache *cache, uint64_t bytes_max);
+
+uint64_t stream_cache_bytes(struct stream_cache *cache);

@@ -1,0 +1,308 @@
+// Loads of numbered streams through the cache, compared with the same reads from the log.
+
+#include "proto/base/limits.h"
+#include "storage/read/readers.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/storage/rows_fixture.h"
+
+enum { LOADED_SPACES = 2, OTHER_SPACE = 4, STREAM_EVENTS = 50 };
+
+struct load {
+    unsigned space;
+    uint64_t number_min; // 0 means 1
+    uint64_t number_max;
+    uint64_t events_max;
+    size_t bytes_max;      // 0: the default
+    struct event_id start; // if set, the only entry of the lower bound
+    struct event_id end;   // if set, it replaces its actor's upper bound
+    uint64_t as_of_serial;
+    int expected_result;
+};
+
+static const struct disk_ops *memory_ops;
+static uint64_t chunk_reads;
+
+static int count_get(struct disk *disk, unsigned family, struct bytes key, struct buffer *value)
+{
+    chunk_reads += family == LOG_CHUNKS;
+    return memory_ops->get(disk, family, key, value);
+}
+
+static struct bytes count_value(const struct disk_iterator *iterator)
+{
+    struct bytes value = memory_ops->iterator_value(iterator);
+    struct chunk_header header;
+    chunk_reads += chunk_header_parse(value, &header) == 0;
+    return value;
+}
+
+// Stores numbered events between events of another namespace, and returns the last id.
+static struct event_id append(struct world *world, unsigned space, uint32_t count)
+{
+    const struct stored_request request = {.space = space, .has_numbers = true, .row.count = count};
+    struct event_id id = add_request(world, request)->row.id;
+    add_request(world, (struct stored_request){.space = OTHER_SPACE, .row.count = 30});
+    commit_slot(world, CHUNK_EVENTS_MAX);
+    return id;
+}
+
+static void init_with_streams(struct world *world, uint64_t seed)
+{
+    static struct disk_ops counting_ops;
+    world_init(world, seed, DISK_KIND_MEMORY);
+    for (unsigned i = 0; i < LOADED_SPACES * STREAM_EVENTS; i++) {
+        append(world, i % LOADED_SPACES, 1);
+    }
+    fixture_index(&world->log);
+    memory_ops = world->log.log->ops;
+    counting_ops = *memory_ops;
+    counting_ops.get = count_get;
+    counting_ops.iterator_value = count_value;
+    world->log.log->ops = &counting_ops;
+}
+
+static void remove_event(struct world *world, const char *names, struct event_id id)
+{
+    struct removal removal = {.names = {bytes_of_text(names), .is_exact = !strchr(names, '*')}};
+    ck_assert_int_eq(position_add(&removal.position, id.actor, id.counter, id.counter), 0);
+    fixture_remove(&world->log, &removal);
+    removal_deinit(&removal);
+}
+
+static void sweep_all(struct world *world)
+{
+    do {
+        fixture_index(&world->log);
+    } while (store_step_sweep(world->log.store, 1));
+}
+
+// A second name keeps the read away from the cache.
+static void prepare_read(struct world *world, const struct load *load, bool uses_cache,
+                         struct read *read)
+{
+    const struct filter_entry names[] = {
+        {bytes_of_text(SPACE_NAMES[load->space]), .is_exact = true},
+        {bytes_of_text("/unused"), .is_exact = true},
+    };
+    const struct filter_conditions numbers = {
+        .number_min = load->number_min > 0 ? load->number_min : 1, .number_max = load->number_max};
+    read_init(read, READ_CANONICAL);
+    read->events_max = load->events_max;
+    read->bytes_max = load->bytes_max > 0 ? load->bytes_max : read->bytes_max;
+    read->as_of_serial = load->as_of_serial;
+    ck_assert_int_eq(filter_new_with(names, 2 - uses_cache, &numbers, &read->filter, NULL), 0);
+    ck_assert_int_eq(version_vector_copy(&read->upper, store_port_vector(world->log.port)), 0);
+    if (load->start.actor != 0) {
+        ck_assert_int_eq(version_vector_set(&read->lower, load->start.actor, load->start.counter),
+                         0);
+    }
+    if (load->end.actor != 0) {
+        ck_assert_int_eq(version_vector_set(&read->upper, load->end.actor, load->end.counter), 0);
+    }
+}
+
+struct loaded {
+    struct buffer events; // each after its id
+    uint64_t count;
+    struct version_vector cursor; // before the current step
+    const struct read *read;
+};
+
+static void note_event(void *context, struct event_id id, uint64_t timestamp_ms,
+                       const struct event *event)
+{
+    struct loaded *loaded = context;
+    const uint64_t head[] = {id.counter, id.actor, timestamp_ms};
+    ck_assert(!version_vector_covers(&loaded->cursor, id) &&
+              version_vector_covers(&loaded->read->vector, id) &&
+              buffer_append(&loaded->events, bytes_of(head, sizeof head)) == 0 &&
+              buffer_append(&loaded->events, event->encoded) == 0);
+    loaded->count++;
+}
+
+static struct loaded run_load(struct world *world, const struct load *load, bool uses_cache)
+{
+    struct read read;
+    struct loaded loaded = {.read = &read};
+    prepare_read(world, load, uses_cache, &read);
+    chunk_reads = 0;
+    while (!read.done && read.result == 0) {
+        fixture_read(&world->log, &read);
+        if (read.block) {
+            block_visit(read.block, note_event, &loaded);
+        }
+        block_unref(read.block);
+        read.block = NULL;
+        ck_assert_int_eq(version_vector_merge(&loaded.cursor, &read.vector), 0);
+    }
+    ck_assert_int_eq(read.result, load->expected_result);
+    read_deinit(&read);
+    version_vector_deinit(&loaded.cursor);
+    loaded.read = NULL;
+    return loaded;
+}
+
+// Returns the number of events. Afterwards, chunk_reads counts the load through the cache.
+static uint64_t check_load(struct world *world, struct load load)
+{
+    struct loaded expected = run_load(world, &load, false);
+    struct loaded loaded = run_load(world, &load, true);
+    ck_assert_uint_eq(loaded.count, expected.count);
+    ck_assert(bytes_equal(buffer_bytes(&loaded.events), buffer_bytes(&expected.events)));
+    buffer_deinit(&expected.events);
+    buffer_deinit(&loaded.events);
+    return loaded.count;
+}
+
+START_TEST(a_repeated_load_reads_only_the_new_events)
+{
+    struct world world;
+    init_with_streams(&world, 1);
+    ck_assert_uint_eq(check_load(&world, (struct load){0}), STREAM_EVENTS);
+    ck_assert_uint_ge(chunk_reads, STREAM_EVENTS);
+    for (unsigned added = 1; added <= 20; added++) {
+        append(&world, 0, 1);
+        ck_assert_uint_eq(check_load(&world, (struct load){0}), STREAM_EVENTS + added);
+        ck_assert_uint_le(chunk_reads, 4);
+    }
+    check_load(&world, (struct load){0});
+    ck_assert_uint_eq(chunk_reads, 0);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(only_a_removal_of_its_events_ends_an_entry)
+{
+    struct world world;
+    init_with_streams(&world, 1);
+    struct event_id own = append(&world, 0, 1);
+    struct event_id other = append(&world, 1, 1);
+    check_load(&world, (struct load){0});
+    for (unsigned is_own = 0; is_own <= 1; is_own++) {
+        remove_event(&world, SPACE_NAMES[!is_own], is_own ? own : other);
+        if (_i) {
+            sweep_all(&world);
+        }
+        ck_assert_uint_eq(check_load(&world, (struct load){0}), STREAM_EVENTS + !is_own);
+        ck_assert_int_eq(chunk_reads > 0, is_own);
+    }
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(cached_events_come_before_the_report_of_later_damage)
+{
+    struct world world;
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    init_with_streams(&world, 1);
+    check_load(&world, (struct load){0});
+    event_id_encode_key(append(&world, 0, 1), key);
+    ck_assert_int_eq(disk_medium_flip(world.log.log_medium, LOG_CHUNKS, bytes_of(key, sizeof key),
+                                      (size_t)8 * CHUNK_HEADER_LENGTH),
+                     0);
+    for (unsigned i = 0; i < 2; i++) {
+        ck_assert_uint_eq(check_load(&world, (struct load){.expected_result = ERR_CORRUPT}),
+                          STREAM_EVENTS);
+    }
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(the_least_recently_used_stream_gives_way)
+{
+    struct world world;
+    init_with_streams(&world, 1);
+    struct store *store = world.log.store;
+    check_load(&world, (struct load){0});
+    store->config.latest_bytes_max = stream_cache_bytes(store->readers->streams) * 5 / 2;
+    for (uint64_t first = 1; first <= 3; first++) {
+        check_load(&world, (struct load){.space = 1, .number_min = first});
+        check_load(&world, (struct load){0});
+        ck_assert_uint_eq(chunk_reads, 0);
+    }
+    check_load(&world, (struct load){.space = 1});
+    ck_assert_uint_gt(chunk_reads, 0);
+
+    struct latest *latest = latest_new(store);
+    ck_assert_int_eq(latest_raise(latest, bytes_of_text("/a"), world.requests[0].row.id), 0);
+    ck_assert_uint_le(stream_cache_bytes(store->readers->streams) + store->readers->latest_bytes,
+                      store->config.latest_bytes_max);
+    latest_free(latest);
+    world_deinit(&world);
+}
+END_TEST
+
+// The choices are few, so that loads often meet the entries of earlier loads.
+static struct load draw_load(struct world *world)
+{
+    struct load load = {.space = draw(world, LOADED_SPACES)};
+    uint64_t version = model_version(world, load.space);
+    uint64_t serial = store_port_gone_serial(world->log.port);
+    switch (draw(world, 8)) {
+    case 0:
+        load.number_min = 20;
+        break;
+    case 1:
+        load.events_max = STREAM_EVENTS + 10;
+        break;
+    case 2:
+        load.bytes_max = KIB;
+        break;
+    case 3:
+        load.start = world->requests[30].row.id;
+        break;
+    default:
+        break;
+    }
+    load.number_max = draw(world, 4) == 0 ? version - draw(world, 4) : 0;
+    load.as_of_serial = serial > 1 && draw(world, 4) == 0 ? serial - 1 : 0;
+    if (draw(world, 4) == 0) {
+        load.end = world->requests[world->count - 1 - draw(world, 40)].row.id;
+        load.end.counter += draw(world, 8) == 0 ? 100 : 0; // perhaps beyond the log
+    }
+    return load;
+}
+
+static void change_log(struct world *world)
+{
+    const struct stored_request *recent = &world->requests[world->count - 1 - draw(world, 8)];
+    unsigned choice = draw(world, 40);
+    if (choice < 12) {
+        append(world, draw(world, LOADED_SPACES), 1 + draw(world, 3));
+    } else if (choice < 16) {
+        remove_event(world, choice == 12 ? "/**" : SPACE_NAMES[recent->space], recent->row.id);
+    } else if (choice < 18) {
+        sweep_all(world);
+    } else if (choice == 18) {
+        world->head = (struct chunk_header){.actor = (uint16_t)(world->head.actor + 1)};
+    }
+}
+
+START_TEST(every_load_returns_the_events_of_the_log)
+{
+    uint64_t seed = test_seed();
+    for (unsigned round = 0; round < test_rounds(8); round++) {
+        struct world world;
+        unsigned hits = 0;
+        init_with_streams(&world, seed + round);
+        for (unsigned i = 0; i < 300; i++) {
+            change_log(&world);
+            check_load(&world, draw_load(&world));
+            hits += chunk_reads < STREAM_EVENTS / 2;
+        }
+        ck_assert_uint_gt(hits, 20);
+        world_deinit(&world);
+    }
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("storage/read_stream");
+    suite_add(suite, a_repeated_load_reads_only_the_new_events);
+    suite_add_loop(suite, only_a_removal_of_its_events_ends_an_entry, 0, 2);
+    suite_add(suite, cached_events_come_before_the_report_of_later_damage);
+    suite_add(suite, the_least_recently_used_stream_gives_way);
+    suite_add(suite, every_load_returns_the_events_of_the_log);
+    return check_main(suite);
+}
