@@ -110,6 +110,7 @@ storage_sources = files(
   'read/removed_names.c',
   'read/source.c',
   'read/stream_cache.c',
+  'read/step_update.c',
   'read/swept_prefix.c',
   'read/trim_floor.c',
   'read/trim_reader.c',

@@ -470,6 +470,10 @@ struct read {
     // With tells_gone: so often the read still fills `awaited` in place of a report that it cannot
     // add to `accounted` yet.
     uint8_t notice_waits;
+    // With tells_gone: a step may bring the surviving events together with a report. If it brings
+    // only the report (no `vector`, not `done`), set `lower` and `ordinal` again.
+    bool reads_past_reports;
+    bool stays_in_memory;             // the store's: the search for removals must not read the disk
     struct original_names *originals; // ERASED_COPIES: the submitter's
 
     // results
@@ -491,7 +495,7 @@ struct read {
         struct hash128 hash; // that the next chunk names
     } hollow;                // STRAND
     struct version_vector removals; // STRAND, CHUNK: see struct append; empty without thin chunks
-    struct gone_report gone; // with tells_gone; if it has names, the step brings nothing else
+    struct gone_report gone; // with tells_gone; a report ends the step, unless reads_past_reports
     uint64_t rows_serial;    // ROWS: includes the removals of every slot that the answers know
 };
 // A step of LAST or NEIGHBOR, too, ends after a bounded amount of work: then it has found nothing
@@ -533,6 +537,13 @@ bool store_read_is_stale(const struct store_port *port, const struct read *read,
 
 // Gives back iterators between steps of a read that waits (no credit). The next step reopens.
 void read_park(struct read *read);
+
+// Applies newer trims to the read's last step, without reading the disk. `block` has the slices of
+// that step, which began at `lower`. Sets read->block to the surviving events, or NULL, and
+// read->gone to the report of these trims. Returns false if the step must be read again instead;
+// set the read's `gone_serial` and `accounted` again before that.
+bool store_port_update_step(struct store_port *port, struct read *read,
+                            const struct version_vector *lower, const struct block *block);
 
 // --- The latest event of each namespace --------------------------------------------------------
 // A table of the highest id of each namespace. READ_LATEST fills it, and its owner must not use it

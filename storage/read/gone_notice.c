@@ -598,7 +598,10 @@ static int search_all(struct search *search, struct store *store, struct read *r
         result = search_memory_locked(search, gone);
     }
     pthread_rwlock_unlock(&gone->lock);
-    return result != 0 || waits || search->is_complete ? result : search_disk(search, store);
+    if (result != 0 || waits || search->is_complete) {
+        return result;
+    }
+    return read->stays_in_memory ? ERR_LIMIT : search_disk(search, store);
 }
 
 // The search was cut short, so the notice must include every event that is gone.

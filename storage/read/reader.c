@@ -90,11 +90,27 @@ static int read_check_gone(struct store *store, struct read *read)
     return READ_REPORTED;
 }
 
+// No later check repeats the report, so a failure must not lose it. The next step meets the failure
+// again.
+static int read_step_past_report(struct store *store, struct read *read)
+{
+    if (read_step(store, read) != 0) {
+        read_park(read);
+        block_unref(read->block);
+        read->block = NULL;
+        version_vector_clear(&read->vector);
+        read->done = false;
+    }
+    return READ_REPORTED;
+}
+
 // Iterators and open chunks from before a removal or a sweep would show events that are gone.
 static int read_step_locked(struct store *store, struct read *read)
 {
     int result = read_check_gone(store, read);
-    if (result != 0) {
+    bool reads_past_report =
+        result == READ_REPORTED && read->reads_past_reports && read->gone.awaited.count == 0;
+    if (result != 0 && !reads_past_report) {
         return result;
     }
     uint64_t serial = read->tells_gone ? read->gone_checked : gone_serial(store->gone);
@@ -108,7 +124,7 @@ static int read_step_locked(struct store *store, struct read *read)
     }
     read->hides_by = serial;
     read->sweep_writes = store->sweep_writes;
-    return read_step(store, read);
+    return reads_past_report ? read_step_past_report(store, read) : read_step(store, read);
 }
 
 // Whether the read tells a consumer or a member why events are missing.
@@ -120,7 +136,8 @@ static bool explains_holes(const struct read *read)
 // The first check may read many records, so it runs before the lock holds up the sweep.
 static int read_step_checked(struct store *store, struct read *read)
 {
-    int result = read_check_gone(store, read);
+    bool checks_once = read->reads_past_reports && gone_notice_is_quick(store->gone, read);
+    int result = checks_once ? 0 : read_check_gone(store, read);
     if (result == 0) {
         bool excludes_repairs = explains_holes(read);
         store_begin_reading(store);
