@@ -247,6 +247,7 @@ node_sources = files(
   'session/subscription_live.c',
   'session/subscription_numbers.c',
   'session/subscription_replay.c',
+  'session/subscription_retry.c',
   'session/subscription_stable.c',
   'session/subscription_start.c',
   'session/subscription_stranded.c',

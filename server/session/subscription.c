@@ -311,6 +311,7 @@ static bool take_item(struct subscription *subscription, struct session_item *it
 bool subscription_take(struct subscription *subscription, struct session_item *item_out)
 {
     subscription_wake(subscription);
+    subscription_update_step(subscription);
     subscription->is_rewound = false; // asked: it is read again
     bool is_taken = subscription->state != SUBSCRIPTION_OVER && take_item(subscription, item_out);
     if (!is_taken && subscription->state == SUBSCRIPTION_OVER) {

@@ -30,7 +30,7 @@ enum subscription_state {
 
 // What one step of a read brought, until it is taken.
 struct subscription_step {
-    struct block *block;          // NULL if there is none
+    struct block *block;          // NULL if there is none; may be empty after a notice
     struct version_vector passed; // the cursor rises by it
     uint64_t ordinal_next;        // LIVE
     uint64_t gone_serial;         // the block has no event that a removal up to this serial takes
@@ -82,6 +82,7 @@ struct subscription {
     struct accounted accounted;   // neither do these; the client gets them with its cursor
     struct position finished;     // nor do these events, which a group has done already
     uint32_t searches_repeated;   // for the start, because of removals
+    uint64_t setbacks;            // reports and stale steps since the last delivery
     uint64_t delivered;
     uint64_t passed;
     uint64_t passed_told;
@@ -241,7 +242,7 @@ void subscription_started(struct subscription *subscription); // a read of the s
 // Returns true if it has launched a check that must come back before the replay begins.
 bool subscription_check_gone_first(struct subscription *subscription);
 // Takes the report of a read that is back. Returns true if the caller must not go on: a mark is
-// due, the subscription has failed, or its numbers are being checked.
+// due in place of the step, the subscription has failed, or its numbers are being checked.
 bool subscription_note_gone(struct subscription *subscription);
 // Sets the removals that the start has accounted for. ERR_MEMORY.
 int subscription_account_start(struct subscription *subscription, bool is_fresh) MUST_CHECK;
@@ -252,6 +253,11 @@ bool subscription_await_removals(struct subscription *subscription);
 void subscription_holes_resolved(struct waiter *waiter, int result);
 // Whether a removal that came after the waiting step was read may take one of its events.
 bool subscription_step_is_stale(struct subscription *subscription);
+// Whether the replay, or the search for the start, can be repeated instead of failing on a report.
+bool subscription_may_begin_again(const struct subscription *subscription);
+bool subscription_may_search_again(const struct subscription *subscription);
+// Makes the read go on past its reports if removals keep the subscription from delivering.
+void subscription_avoid_starving(struct subscription *subscription);
 // Takes the seals and the open tail from the accounted bytes of the start. ERR_MEMORY.
 int subscription_take_remarks(struct subscription *subscription, struct bytes accounted) MUST_CHECK;
 
@@ -275,6 +281,9 @@ void subscription_read_completed(struct read *read);
 // Drops what was read and not taken. The next step begins again where the cursor is.
 void subscription_rewind(struct subscription *subscription);
 void subscription_launch(struct subscription *subscription);
+// If the waiting step is stale, cuts the trimmed events out of it or drops it. Call it before an
+// item is taken, because a notice may become due.
+void subscription_update_step(struct subscription *subscription);
 bool subscription_take_step(struct subscription *subscription, struct session_item *item_out);
 void subscription_drop_step(struct subscription *subscription);
 void subscription_return_place(struct subscription *subscription);

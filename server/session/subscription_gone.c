@@ -3,11 +3,8 @@
 // A client with FEATURE_GONE then gets a mark. Other clients would ignore the mark, so they get an
 // error.
 
-#include "proto/base/planted.h"
 #include "server/session/session.h"
 #include "server/session/subscription.h"
-
-enum { SEARCHES_REPEATED_MAX = 8 }; // removals may come faster than a long search ends
 
 static bool takes_marks(const struct subscription *subscription)
 {
@@ -53,21 +50,6 @@ static void fail_with_gone(struct subscription *subscription)
     subscription_fail(subscription, WIRE_GONE, text.text);
 }
 
-// A fresh start ignores earlier removals. Until it has delivered an event, it can therefore begin
-// again, unless the removal takes events that were stored after the client was told SUBSCRIBED. A
-// subscription that ends at the present was not going to get those.
-static bool may_begin_again(const struct subscription *subscription)
-{
-    bool is_fresh = subscription->start == START_AT_TIME ||
-                    (subscription->start == START_BEGINNING && subscription->number_min == 0);
-    return is_fresh && subscription->state == SUBSCRIPTION_REPLAY && !subscription->is_stable &&
-           !subscription->has_caught_up && subscription->delivered == 0 &&
-           !(subscription->read.gone.flags & GONE_LOST) &&
-           (version_vector_includes(&subscription->upper, &subscription->read.gone.up_to) ||
-            (subscription->end == END_NOW &&
-             subscription->searches_repeated < SEARCHES_REPEATED_MAX));
-}
-
 // The replay also takes the new events, because they may have replaced the removed ones.
 static void begin_again(struct subscription *subscription)
 {
@@ -83,34 +65,35 @@ static void begin_again(struct subscription *subscription)
     }
 }
 
-// A removal came during the search for a time or the last events. The client has not got a position
-// yet, so the start can move to after the removal.
-static bool may_search_again(const struct subscription *subscription)
-{
-    return (subscription->start == START_LAST || subscription->start == START_AT_TIME) &&
-           subscription->state == SUBSCRIPTION_STARTING && subscription->number_min == 0 &&
-           subscription->searches_repeated < SEARCHES_REPEATED_MAX;
-}
-
 static void tell(struct subscription *subscription)
 {
     if (takes_marks(subscription)) {
         subscription->is_gone_due = true;
         subscription_advance(subscription);
-    } else if (may_search_again(subscription)) {
+    } else if (subscription_may_search_again(subscription)) {
         subscription->searches_repeated++;
         version_vector_clear(&subscription->cursor);
         subscription_begin(subscription);
-    } else if (may_begin_again(subscription)) {
+    } else if (subscription_may_begin_again(subscription)) {
         begin_again(subscription);
     } else {
         fail_with_gone(subscription);
     }
 }
 
+// Whether the read has brought a step that can follow its notice.
+static bool has_read_past_report(const struct read *read)
+{
+    return read->reads_past_reports && (read->done || read->vector.count > 0);
+}
+
 // Acts on the outcome of a check of numbers. Returns false if the subscription may go on.
 static bool follow_check(struct subscription *subscription, int outcome)
 {
+    if (outcome == NUMBERS_MISSING && has_read_past_report(&subscription->read)) {
+        subscription->is_gone_due = true;
+        return false;
+    }
     if (outcome == NUMBERS_MISSING && takes_marks(subscription)) {
         subscription_rewind(subscription);
     }
@@ -122,6 +105,32 @@ static bool follow_check(struct subscription *subscription, int outcome)
         tell(subscription);
     }
     return outcome != NUMBERS_SOUND;
+}
+
+// Returns false if the subscription may go on.
+static bool take_report(struct subscription *subscription)
+{
+    const struct read *read = &subscription->read;
+    subscription->setbacks++;
+    subscription_doubt_report(subscription);
+    bool must_tell = read->gone.names.length > 0;
+    // A check of the step's numbers would overwrite the report.
+    bool keeps_step = has_read_past_report(read) && !(must_tell && subscription->number_min > 0);
+    if (read->reads_past_reports && !keeps_step) {
+        subscription_rewind(subscription);
+    }
+    if (subscription->state == SUBSCRIPTION_OVER) {
+        return true;
+    }
+    if (!must_tell) {
+        return follow_check(subscription, subscription_check_numbers(subscription));
+    }
+    if (keeps_step) {
+        subscription->is_gone_due = true;
+        return false;
+    }
+    tell(subscription);
+    return true;
 }
 
 bool subscription_note_gone(struct subscription *subscription)
@@ -138,21 +147,7 @@ bool subscription_note_gone(struct subscription *subscription)
         return true;
     }
     if (subscription->read.gone.names.length > 0) {
-        subscription_doubt_report(subscription);
+        return take_report(subscription);
     }
-    if (subscription->read.gone.names.length == 0) {
-        return follow_check(subscription, subscription_check_numbers(subscription));
-    }
-    tell(subscription);
-    return true;
-}
-
-bool subscription_step_is_stale(struct subscription *subscription)
-{
-    struct store_port *port = subscription->session->service->port;
-    struct subscription_step *step = &subscription->step;
-    return step->gone_serial < store_port_gone_serial(port) &&
-           !IS_PLANTED(PLANTED_CACHE_KEEPS_GONE) &&
-           store_port_may_be_gone(port, subscription->filter->filter, &subscription->cursor,
-                                  &step->passed, &step->gone_serial);
+    return follow_check(subscription, subscription_check_numbers(subscription));
 }

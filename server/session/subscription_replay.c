@@ -163,17 +163,26 @@ void subscription_read_next(struct subscription *subscription)
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return;
     }
+    subscription_avoid_starving(subscription);
     subscription->place_steps++;
     subscription_launch(subscription);
 }
 
-// Keeps what the read brought until it is taken; without events, it is passed at once.
+// Keeps what the read brought until it is taken; without events, it is passed at once, unless a
+// notice must be sent first.
 static void keep_step(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
     struct subscription_step *step = &subscription->step;
     uint64_t ordinal_next = read->done ? read->ordinal_end + 1 : read->ordinal;
     assert(!step->block);
+    if (!read->block && subscription->is_gone_due) {
+        read->block = block_new(BLOCK_SLICES, 0);
+        if (!read->block) {
+            subscription_fail(subscription, WIRE_BUSY, "out of memory");
+            return;
+        }
+    }
     if (read->block) {
         struct version_vector passed = step->passed;
         step->block = read->block;
@@ -270,20 +279,39 @@ static void pass_before_cut(struct subscription *subscription, const struct bloc
     }
 }
 
+void subscription_update_step(struct subscription *subscription)
+{
+    struct subscription_step *step = &subscription->step;
+    struct read *read = &subscription->read;
+    if (!step->block || step->block->events == 0 || subscription->credit <= 0 ||
+        subscription->is_gone_due || !subscription_step_is_stale(subscription)) {
+        return;
+    }
+    subscription->setbacks++;
+    if (!read->reads_past_reports || version_vector_copy(&read->vector, &step->passed) ||
+        !store_port_update_step(subscription->session->service->port, read, &subscription->cursor,
+                                step->block)) {
+        subscription_rewind(subscription);
+        return;
+    }
+    // The read now looks as if the store had just returned it.
+    subscription_drop_step(subscription);
+    subscription->is_read_done = false;
+    step_completed(subscription);
+}
+
 bool subscription_take_step(struct subscription *subscription, struct session_item *item_out)
 {
-    if (subscription_step_is_stale(subscription)) {
-        subscription_rewind(subscription);
-        subscription->is_rewound = false; // the session is asking now, so it is read again at once
-        return false;
-    }
     struct subscription_step *step = &subscription->step;
     struct block *block = step->block;
     bool has_system = subscription->is_everything && block_has_system(block, 0);
     bool is_cut = subscription_must_cut(subscription, block->events);
     bool is_limited = false;
     step->block = NULL;
-    if (is_cut || has_system) {
+    if (block->events == 0) {
+        block_unref(block);
+        block = NULL;
+    } else if (is_cut || has_system) {
         struct block *cut = NULL;
         bool is_done = subscription_cut(subscription, block, 0,
                                         has_system ? subscription->filter : NULL, &cut);

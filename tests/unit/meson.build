@@ -126,6 +126,7 @@ unit_tests += {
       'session/service_sleepers',
       'session/service_stable',
       'session/service_tails',
+      'session/service_trims',
       'session/service_subscribe',
       'session/former_clusters',
       'session/timer',
