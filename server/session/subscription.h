@@ -83,6 +83,7 @@ struct subscription {
     struct position finished;     // nor do these events, which a group has done already
     uint32_t searches_repeated;   // for the start, because of removals
     uint64_t setbacks;            // reports and stale steps since the last delivery
+    bool had_setbacks;            // before the last delivery
     uint64_t delivered;
     uint64_t passed;
     uint64_t passed_told;

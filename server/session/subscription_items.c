@@ -32,6 +32,7 @@ void subscription_deliver(struct subscription *subscription, struct block *block
     item_out->head.kind = block->kind == BLOCK_CHUNKS ? DELIVERY_CHUNKS : DELIVERY_SLICES;
     subscription->credit -= (int64_t)item_out->length;
     subscription->delivered += events;
+    subscription->had_setbacks = subscription->setbacks > 0;
     subscription->setbacks = 0;
     subscription->sleeper.waits = 0;
     subscription->sleeper.is_idle = false;

@@ -46,7 +46,10 @@ void subscription_avoid_starving(struct subscription *subscription)
         (subscription->number_min > 0 && subscription->skips_numbers)) {
         return;
     }
-    if (read->reads_past_reports || subscription->setbacks >= SETBACKS_MAX) {
+    if (read->reads_past_reports && subscription->setbacks == 0 && !subscription->had_setbacks) {
+        read->reads_past_reports = false; // whole chunks are much cheaper than slices
+        read->slices_only = subscription->slices_only;
+    } else if (read->reads_past_reports || subscription->setbacks >= SETBACKS_MAX) {
         read->reads_past_reports = true;
         read->slices_only = true;
         read->events_max = 0; // the store would count events that are cut out later

@@ -43,7 +43,7 @@ static uint64_t find_survivors(const struct new_trims *list, const struct slice 
     for (unsigned i = 0; i < slice->count; i++) {
         event_next_trusted(&rest, &events[i]);
     }
-    for (size_t i = 0; i < list->count; i++) {
+    for (size_t i = 0; i < list->count && survivors != 0; i++) {
         uint64_t inside = survivors & removal_positions(list->trims[i], first, slice->count);
         for (; inside != 0; inside &= inside - 1) {
             int at = __builtin_ctzll(inside);

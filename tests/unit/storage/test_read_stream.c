@@ -190,16 +190,44 @@ START_TEST(only_a_removal_of_its_events_ends_an_entry)
 }
 END_TEST
 
+static void damage_chunk(struct world *world, struct event_id first)
+{
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key(first, key);
+    ck_assert_int_eq(disk_medium_flip(world->log.log_medium, LOG_CHUNKS, bytes_of(key, sizeof key),
+                                      (size_t)8 * CHUNK_HEADER_LENGTH),
+                     0);
+}
+
+START_TEST(lost_events_and_removed_events_after_a_seal_leave_the_cache)
+{
+    struct world world;
+    init_with_streams(&world, 1);
+    struct event_id id = append(&world, 0, 1);
+    struct append loss = {
+        .kind = APPEND_HOLLOW, .actor = id.actor, .first = id.counter, .last = world.clock};
+    append(&world, 1, 1);
+    ck_assert_uint_eq(check_load(&world, (struct load){0}), STREAM_EVENTS + 1);
+    if (_i) {
+        damage_chunk(&world, id);
+        ck_assert_int_eq(fixture_submit(&world.log, &loss), 0);
+    } else {
+        struct removal removal = {.names = {bytes_of_text("/a"), true}, .is_behind_seals = true};
+        ck_assert_int_eq(position_add(&removal.position, id.actor, id.counter, id.counter), 0);
+        fixture_remove(&world.log, &removal);
+        removal_deinit(&removal);
+    }
+    ck_assert_uint_eq(check_load(&world, (struct load){0}), STREAM_EVENTS);
+    world_deinit(&world);
+}
+END_TEST
+
 START_TEST(cached_events_come_before_the_report_of_later_damage)
 {
     struct world world;
-    uint8_t key[EVENT_ID_KEY_LENGTH];
     init_with_streams(&world, 1);
     check_load(&world, (struct load){0});
-    event_id_encode_key(append(&world, 0, 1), key);
-    ck_assert_int_eq(disk_medium_flip(world.log.log_medium, LOG_CHUNKS, bytes_of(key, sizeof key),
-                                      (size_t)8 * CHUNK_HEADER_LENGTH),
-                     0);
+    damage_chunk(&world, append(&world, 0, 1));
     for (unsigned i = 0; i < 2; i++) {
         ck_assert_uint_eq(check_load(&world, (struct load){.expected_result = ERR_CORRUPT}),
                           STREAM_EVENTS);
@@ -301,6 +329,7 @@ int main(void)
     Suite *suite = suite_create("storage/read_stream");
     suite_add(suite, a_repeated_load_reads_only_the_new_events);
     suite_add_loop(suite, only_a_removal_of_its_events_ends_an_entry, 0, 2);
+    suite_add_loop(suite, lost_events_and_removed_events_after_a_seal_leave_the_cache, 0, 2);
     suite_add(suite, cached_events_come_before_the_report_of_later_damage);
     suite_add(suite, the_least_recently_used_stream_gives_way);
     suite_add(suite, every_load_returns_the_events_of_the_log);

@@ -30,6 +30,7 @@ static struct {
     uint64_t last;             // number
     bool is_told[NUMBERS + 2]; // a notice has named this number
     unsigned plain_count;
+    enum block_kind last_kind;
     bool is_over;
 } seen;
 
@@ -130,6 +131,7 @@ static void check_events(const struct session_item *item)
     struct bytes rest = bytes_of(item->block->data + item->offset, item->length);
     struct buffer scratch = {0};
     ck_assert_uint_gt(rest.length, 0);
+    seen.last_kind = item->block->kind;
     while (rest.length > 0) {
         struct block_run run;
         struct slice slice;
@@ -219,7 +221,8 @@ static void begin(void)
 {
     node_fixture_init(&fixture, 5);
     ck_assert_int_eq(session_open(fixture.service, &seen, &session), 0);
-    session_set_features(session, FEATURE_NUMBERS | FEATURE_GONE | FEATURE_ACCOUNTED);
+    session_set_features(session, FEATURE_CHUNKS | FEATURE_LZ4 | FEATURE_NUMBERS | FEATURE_GONE |
+                                      FEATURE_ACCOUNTED);
     memset(&seen, 0, sizeof seen);
     series = (struct fixture_peer){0};
     floor_number = 0;
@@ -346,6 +349,16 @@ START_TEST(an_erasure_among_trims_takes_the_waiting_events)
 }
 END_TEST
 
+START_TEST(a_replay_sends_whole_chunks_again_after_the_trims_end)
+{
+    begin_with_waiting_step(EVERYTHING);
+    run_without_trims();
+    expect_all_survivors();
+    ck_assert_int_eq(seen.last_kind, BLOCK_CHUNKS);
+    end();
+}
+END_TEST
+
 static void act_at_random(struct random *random)
 {
     switch (random_below(random, 6)) {
@@ -399,5 +412,6 @@ int main(void)
     suite_add_loop(suite, an_erasure_among_trims_takes_the_waiting_events, 0, READERS_COUNT);
     suite_add_loop(suite, any_order_of_trims_deletes_and_steps_keeps_the_promises, 0,
                    READERS_COUNT);
+    suite_add(suite, a_replay_sends_whole_chunks_again_after_the_trims_end);
     return check_main(suite);
 }
