@@ -15,6 +15,12 @@ void store_signal_index(struct store *store)
     pthread_cond_signal(&store->indexer->changed);
 }
 
+void indexer_ask_for_flush(struct store *store)
+{
+    atomic_store(&store->indexer->is_flush_asked, true);
+    store_signal_index(store);
+}
+
 // Waking the indexer for every small commit takes a processor from the next one. Readers see only
 // what is flushed, so an indexer that will wake for its next flush anyway can sleep until then.
 void store_note_commit(struct store *store, size_t bytes)

@@ -2,8 +2,8 @@
 // blocks from the cache, and what has left it from the disk. A chunk that is damaged there is
 // passed over and remembered, so that readers do not take the index's silence for its absence, and
 // is added when it is repaired. A full window is flushed at once; what is less than a window is
-// flushed when a reader waits for it, or after a second, so that single events do not cost a flush
-// each. The rows of numbered events need no flush: readers get them after each step.
+// flushed when a reader waits or asks for it, or after a second, so that single events do not cost
+// a flush each. The rows of numbered events need no flush: readers get them after each step.
 //
 // It believes no list to be whole. Every chunk names the one before it, and the published vector
 // the last of each actor: what is missing between is looked for in the strands, and until it is
@@ -445,6 +445,7 @@ static bool has_room_for_part(struct store *store)
 // A flush of less than a part stays in memory, so a full disk does not prevent it.
 static bool indexer_flush(struct store *store)
 {
+    atomic_store(&store->indexer->is_flush_asked, false);
     store->indexer->is_flush_due = false;
     store->indexer->flush_due = (struct timespec){0};
     bool writes_part = index_wants_flush(store->index);
@@ -519,7 +520,8 @@ static int indexer_serve_rows(struct store *store, bool is_wanted)
 static bool indexer_step_idle(struct store *store, bool is_wanted, bool is_flush_wanted)
 {
     bool is_unflushed = index_added_ordinal(store->index) > index_ordinal(store->index);
-    if (is_unflushed && (is_flush_wanted || store->indexer->is_flush_due)) {
+    if (is_unflushed && (is_flush_wanted || store->indexer->is_flush_due ||
+                         atomic_load(&store->indexer->is_flush_asked))) {
         return indexer_flush(store);
     }
     int result = indexer_serve_rows(store, is_wanted);

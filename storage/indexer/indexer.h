@@ -34,6 +34,8 @@ void store_lose_index(struct store *store, int error);
 // Whether it can be asked.
 bool store_has_index(const struct store *store);
 void store_signal_index(struct store *store);
+// Makes the indexer show all events to readers soon, instead of within a second.
+void indexer_ask_for_flush(struct store *store);
 // Begins a survey for emptied names early, if the log's count of swept events has risen much.
 void indexer_note_swept(struct store *store, uint64_t swept_events);
 void store_note_commit(struct store *store, size_t bytes); // wakes the indexer only if needed

@@ -12,9 +12,10 @@ struct indexer {
     bool wakes_by_itself;     // it waits, but only until its next flush
     bool is_wanted;           // a reader waits
     bool is_flush_wanted;     // a reader of namespaces waits; rows need no flush
-    atomic_int lost;        // what is wrong with the index: an error, INDEX_KNOWS_LOST; 0: nothing
-    atomic_bool is_broken;  // it cannot be built now: tried again later, reads scan
-    atomic_bool lacks_room; // it is broken because the disk is too full for a part
+    atomic_int lost;       // what is wrong with the index: an error, INDEX_KNOWS_LOST; 0: nothing
+    atomic_bool is_broken; // it cannot be built now: tried again later, reads scan
+    atomic_bool is_flush_asked; // see indexer_ask_for_flush
+    atomic_bool lacks_room;     // it is broken because the disk is too full for a part
     atomic_bool is_catching_up; // far behind, but not because much is produced
     bool interrupted;
     struct buffer scratch;

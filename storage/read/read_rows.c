@@ -202,3 +202,40 @@ void store_probe_keys(struct store *store, uint64_t ordinal, struct key_probe *p
     }
     row_reader_close(&reader);
 }
+
+static bool find_later_ids(struct row_reader *reader, struct bytes name, uint64_t number,
+                           struct later_events *later)
+{
+    struct row_lookup last = {.kind = ROW_VERSION, .name = name};
+    struct row_lookup first = {.kind = ROW_NUMBER, .name = name, .number = number + 1};
+    if (row_reader_find(reader, &last) != 0) {
+        return false;
+    }
+    later->indexed = version_vector_get(&reader->watermark.vector, later->actor);
+    if (last.row.number <= number) {
+        return true;
+    }
+    if (row_reader_find(reader, &first) != 0) {
+        return false;
+    }
+    later->first = first.row.id.counter;
+    later->last = last.row.id.counter;
+    return first.row.id.actor == later->actor && last.row.id.actor == later->actor;
+}
+
+// The rows leave out the hidden end of a sealed series, but the caller may still be reading it.
+bool rows_find_later(struct store *store, struct bytes name, uint64_t number,
+                     struct later_events *later)
+{
+    struct sealed_tails tails = {0};
+    struct row_reader reader;
+    bool is_known = row_reader_open(&reader, store->index) == 0 &&
+                    sealed_tails_find(store, &tails) == 0 && rows_cover(store, &reader, 0) &&
+                    check_passed_chunks(store, NULL) == 0 &&
+                    version_vector_get(&tails.firsts, later->actor) == 0;
+    reader.hidden_from = &tails.firsts;
+    is_known = is_known && find_later_ids(&reader, name, number, later);
+    row_reader_close(&reader);
+    sealed_tails_deinit(&tails);
+    return is_known;
+}

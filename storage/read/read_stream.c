@@ -21,9 +21,12 @@ enum {
     COUNTERS_PER_EVENT_MIN = IS_CHECKED ? 1 : 8,
 };
 
+enum { SCANNED_COUNTERS_MAX = 512 }; // opening the index costs more than scanning so many
+
 struct stream_load {
     struct store *store;
     struct read *read;
+    struct bytes name;
     struct hash128 key;
     uint64_t number_max;
     bool has_limit;
@@ -68,16 +71,25 @@ static bool is_held(struct store *store, const struct version_vector *vector)
 // Returns false if the step cannot use the cache.
 static bool load_init(struct stream_load *load, struct store *store, struct read *read)
 {
-    struct bytes name;
     uint64_t number_min;
     *load = (struct stream_load){.store = store, .read = read, .has_limit = read->events_max > 0};
     if (read->state || !read->filter || filter_wants_system(read->filter) ||
         !filter_only_numbers(read->filter, &number_min, &load->number_max) ||
-        !filter_only_name(read->filter, &name) || !is_held(store, &read->upper)) {
+        !filter_only_name(read->filter, &load->name) || !is_held(store, &read->upper)) {
         return false;
     }
-    load->key = key_of(read, name, number_min, store->config.seed);
+    load->key = key_of(read, load->name, number_min, store->config.seed);
     return true;
+}
+
+static bool is_limit_reached(const struct stream_load *load)
+{
+    return load->has_limit && load->read->events_max == 0;
+}
+
+static bool is_step_full(const struct stream_load *load)
+{
+    return is_limit_reached(load) || load->read->block->length >= load->read->bytes_max;
 }
 
 // --- Using an entry ----------------------------------------------------------------------------
@@ -154,8 +166,7 @@ static int pass_cached_events(const struct stream_load *load)
         assert(cached->events_count <= read->events_max);
         read->events_max -= cached->events_count;
     }
-    read->done =
-        (load->has_limit && read->events_max == 0) || version_vector_includes(&read->lower, &upper);
+    read->done = is_limit_reached(load) || version_vector_includes(&read->lower, &upper);
     return version_vector_copy(&read->vector, &read->lower);
 }
 
@@ -173,7 +184,7 @@ static struct block *join_blocks(const struct block *first, const struct block *
 }
 
 // Fills the rest of the step from the log.
-static int append_newer_events(struct store *store, struct read *read)
+static int append_from_log(struct store *store, struct read *read)
 {
     struct block *older = read->block;
     const uint64_t events_max = read->events_max;
@@ -194,6 +205,68 @@ static int append_newer_events(struct store *store, struct read *read)
     read->events_max = events_max;
     read->done = false;
     return version_vector_copy(&read->lower, &read->vector);
+}
+
+// Appends the events between two counters of a series. The series must have no wanted event between
+// the read's position and `first`. The read is done if it has reached `last` or its limit.
+static int append_range(struct stream_load *load, uint16_t actor, uint64_t first, uint64_t last)
+{
+    struct read *read = load->read;
+    if (version_vector_raise(&read->lower, actor, first <= last ? first - 1 : last) ||
+        version_vector_copy(&read->vector, &read->lower)) {
+        return ERR_MEMORY;
+    }
+    uint64_t passed = version_vector_get(&read->lower, actor);
+    read->done = passed >= last;
+    if (read->done) {
+        return 0;
+    }
+    const struct version_vector upper = read->upper;
+    const bool skips_index = read->skips_index;
+    struct version_entry end = {.actor = actor, .counter = last};
+    read->upper = (struct version_vector){.entries = &end, .count = 1};
+    read->skips_index = last - passed <= SCANNED_COUNTERS_MAX;
+    int err = append_from_log(load->store, read);
+    read_park(read);
+    read->upper = upper;
+    read->skips_index = skips_index;
+    return err;
+}
+
+// Returns the only series that the read has not finished, or 0 if there are several.
+static uint16_t unfinished_series(const struct read *read)
+{
+    const struct version_vector upper = series_of(&read->upper);
+    uint16_t actor = 0;
+    unsigned count = 0;
+    for (uint32_t i = 0; i < upper.count; i++) {
+        if (version_vector_get(&read->lower, upper.entries[i].actor) < upper.entries[i].counter) {
+            actor = upper.entries[i].actor;
+            count++;
+        }
+    }
+    return count == 1 ? actor : 0;
+}
+
+// The rows are cheaper to ask than the postings, and closer to the end of the log. So they narrow
+// the rest of the read to two ranges: the stream's new events, and the chunks that they lack.
+static int append_newer_events(struct stream_load *load)
+{
+    struct read *read = load->read;
+    struct later_events later = {.actor = unfinished_series(read)};
+    if (later.actor == 0 ||
+        !rows_find_later(load->store, load->name, load->cached.last_number, &later)) {
+        return append_from_log(load->store, read);
+    }
+    const uint64_t end = version_vector_get(&read->upper, later.actor);
+    if (later.first > 0) {
+        int err = append_range(load, later.actor, later.first, later.last < end ? later.last : end);
+        if (err || !read->done || is_step_full(load)) {
+            read->done = is_limit_reached(load);
+            return err;
+        }
+    }
+    return append_range(load, later.actor, later.indexed + 1, end);
 }
 
 // --- Storing an entry --------------------------------------------------------------------------
@@ -249,7 +322,7 @@ static int set_covered(struct stream_load *load)
     const struct read *read = load->read;
     struct cached_stream *cached = &load->cached;
     const struct version_vector upper = series_of(&read->upper);
-    bool is_limited = load->number_max < UINT64_MAX || (load->has_limit && read->events_max == 0);
+    bool is_limited = load->number_max < UINT64_MAX || is_limit_reached(load);
     if (read->done && !is_limited) {
         return version_vector_copy(&cached->covered, &upper);
     }
@@ -284,10 +357,10 @@ static int load_step(struct stream_load *load)
         return read_step_canonical(load->store, read);
     }
     int err = pass_cached_events(load);
-    if (err || read->done || read->block->length >= read->bytes_max) {
+    if (err || read->done || is_step_full(load)) {
         return err;
     }
-    return append_newer_events(load->store, read);
+    return append_newer_events(load);
 }
 
 int read_step_stream(struct store *store, struct read *read)

@@ -31,6 +31,7 @@ enum {
     LONG_SCAN_COUNTERS = IS_CHECKED ? 8 : 1024,
     COUNTERS_PER_HIT = IS_CHECKED ? 2 : 128, // a scan of so many costs as much as one hit
     FEW_HITS_MAX = 4096,
+    LONG_TAIL_COUNTERS = 256,
 };
 
 struct chunk_source {
@@ -43,6 +44,7 @@ struct chunk_source {
     struct version_vector lower;      // what the log is scanned above
     struct version_vector hits_lower; // what hits of the index are wanted above
     struct version_vector upper;
+    uint64_t upper_highest;
     struct version_vector watermark;
     struct version_vector held; // when the scan began
     struct passage passage;
@@ -358,6 +360,10 @@ static int source_start(struct chunk_source *source)
         if (result != 0) {
             return result;
         }
+        // Otherwise each read would scan up to a second of the events of all other namespaces.
+        if (version_vector_distance(&source->lower, &source->upper) >= LONG_TAIL_COUNTERS) {
+            indexer_ask_for_flush(source->store);
+        }
     }
     int result = passage_init(&source->passage, &source->lower, &source->upper, &source->held);
     if (result == 0) {
@@ -379,6 +385,7 @@ static int source_open_from(struct store *store, const struct filter *filter,
     source->filter = filter;
     source->hides_by = hides_by;
     source->first_min = first_min;
+    source->upper_highest = version_vector_highest(upper);
     source->is_resumed_scan = is_resumed_scan;
     int result = version_vector_copy(&source->lower, lower);
     if (result == 0) {
@@ -552,6 +559,10 @@ static int scan_settle(struct chunk_source *source, struct reason *reason)
             int result = chunk_check(source->store, id.actor, id.counter, value,
                                      &source->scan_header, reason);
             return result == 0 ? scan_meet(source, strand, value, reason) : result;
+        }
+        if (id.counter > source->upper_highest) {
+            source->scan_ended = true;
+            return 0;
         }
         if (passed == PASSES_BEFORE_PAUSE) {
             return SOURCE_PAUSE;

@@ -52,3 +52,15 @@ int block_of_event(const struct chunk_header *header, struct bytes chunk, uint64
 int index_open_with_passed(struct store *store, const struct filter *filter, struct index_scan scan,
                            struct index_cursor **cursor_out, struct version_vector *watermark_out,
                            struct buffer *passed_out) MUST_CHECK;
+
+// Where one series has the events of a namespace that follow a certain number.
+struct later_events {
+    uint16_t actor;   // the caller sets it, and zeroes the rest
+    uint64_t indexed; // the answer covers the counters up to here
+    uint64_t first;   // both counters are 0 if there is no such event
+    uint64_t last;
+};
+
+// Asks the rows, without waiting for the indexer. Returns false if they cannot tell.
+bool rows_find_later(struct store *store, struct bytes name, uint64_t number,
+                     struct later_events *later);

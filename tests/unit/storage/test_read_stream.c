@@ -161,12 +161,30 @@ START_TEST(a_repeated_load_reads_only_the_new_events)
     ck_assert_uint_eq(check_load(&world, (struct load){0}), STREAM_EVENTS);
     ck_assert_uint_ge(chunk_reads, STREAM_EVENTS);
     for (unsigned added = 1; added <= 20; added++) {
-        append(&world, 0, 1);
+        for (unsigned i = 0; i < 20; i++) {
+            append(&world, i != 10, 1);
+        }
+        ck_assert_uint_eq(version_of(&world, true), STREAM_EVENTS + added); // waits for the rows
         ck_assert_uint_eq(check_load(&world, (struct load){0}), STREAM_EVENTS + added);
         ck_assert_uint_le(chunk_reads, 4);
     }
     check_load(&world, (struct load){0});
     ck_assert_uint_eq(chunk_reads, 0);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(only_one_read_scans_the_newest_events_of_other_namespaces)
+{
+    struct world world;
+    world_init(&world, 1, DISK_KIND_MEMORY);
+    for (unsigned i = 0; i < 1000 || index_ordinal(world.log.store->index) + 10 > i; i++) {
+        append(&world, i > 0, 1);
+        fixture_index(&world.log);
+    }
+    ck_assert_uint_eq(check_load(&world, (struct load){0}), 1);
+    fixture_index(&world.log);
+    ck_assert_uint_eq(index_ordinal(world.log.store->index), store_port_ordinal(world.log.port));
     world_deinit(&world);
 }
 END_TEST
@@ -303,6 +321,8 @@ static void change_log(struct world *world)
         sweep_all(world);
     } else if (choice == 18) {
         world->head = (struct chunk_header){.actor = (uint16_t)(world->head.actor + 1)};
+    } else if (choice < 28) {
+        fixture_index(&world->log);
     }
 }
 
@@ -328,6 +348,7 @@ int main(void)
 {
     Suite *suite = suite_create("storage/read_stream");
     suite_add(suite, a_repeated_load_reads_only_the_new_events);
+    suite_add(suite, only_one_read_scans_the_newest_events_of_other_namespaces);
     suite_add_loop(suite, only_a_removal_of_its_events_ends_an_entry, 0, 2);
     suite_add_loop(suite, lost_events_and_removed_events_after_a_seal_leave_the_cache, 0, 2);
     suite_add(suite, cached_events_come_before_the_report_of_later_damage);
