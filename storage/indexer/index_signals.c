@@ -17,8 +17,10 @@ void store_signal_index(struct store *store)
 
 void indexer_ask_for_flush(struct store *store)
 {
-    atomic_store(&store->indexer->is_flush_asked, true);
-    store_signal_index(store);
+    if (!indexer_is_broken(store)) { // a broken indexer retries at its own pace
+        atomic_store(&store->indexer->is_flush_asked, true);
+        store_signal_index(store);
+    }
 }
 
 // Waking the indexer for every small commit takes a processor from the next one. Readers see only

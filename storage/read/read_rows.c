@@ -213,13 +213,15 @@ static bool find_later_ids(struct row_reader *reader, struct bytes name, uint64_
     }
     later->indexed = version_vector_get(&reader->watermark.vector, later->actor);
     if (last.row.number <= number) {
-        return true;
+        return last.row.number == number || later->indexed < later->after;
     }
-    if (row_reader_find(reader, &first) != 0) {
+    // A gap in the numbers may be a block of rows that the disk has lost.
+    if (row_reader_find(reader, &first) != 0 || first.row.number != number + 1) {
         return false;
     }
     later->first = first.row.id.counter;
     later->last = last.row.id.counter;
+    later->are_adjacent = later->last - later->first == last.row.number - first.row.number;
     return first.row.id.actor == later->actor && last.row.id.actor == later->actor;
 }
 

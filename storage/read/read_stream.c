@@ -21,8 +21,6 @@ enum {
     COUNTERS_PER_EVENT_MIN = IS_CHECKED ? 1 : 8,
 };
 
-enum { SCANNED_COUNTERS_MAX = 512 }; // opening the index costs more than scanning so many
-
 struct stream_load {
     struct store *store;
     struct read *read;
@@ -207,17 +205,18 @@ static int append_from_log(struct store *store, struct read *read)
     return version_vector_copy(&read->lower, &read->vector);
 }
 
-// Appends the events between two counters of a series. The series must have no wanted event between
-// the read's position and `first`. The read is done if it has reached `last` or its limit.
-static int append_range(struct stream_load *load, uint16_t actor, uint64_t first, uint64_t last)
+// Appends the events between two counters of the last cached event's series. It must have no wanted
+// event between the read's position and `first`. The read is done if it has reached `last` or its
+// limit.
+static int append_range(struct stream_load *load, uint64_t first, uint64_t last, bool scans)
 {
+    const uint16_t actor = load->cached.last_id.actor;
     struct read *read = load->read;
     if (version_vector_raise(&read->lower, actor, first <= last ? first - 1 : last) ||
         version_vector_copy(&read->vector, &read->lower)) {
         return ERR_MEMORY;
     }
-    uint64_t passed = version_vector_get(&read->lower, actor);
-    read->done = passed >= last;
+    read->done = version_vector_get(&read->lower, actor) >= last;
     if (read->done) {
         return 0;
     }
@@ -225,7 +224,7 @@ static int append_range(struct stream_load *load, uint16_t actor, uint64_t first
     const bool skips_index = read->skips_index;
     struct version_entry end = {.actor = actor, .counter = last};
     read->upper = (struct version_vector){.entries = &end, .count = 1};
-    read->skips_index = last - passed <= SCANNED_COUNTERS_MAX;
+    read->skips_index = scans;
     int err = append_from_log(load->store, read);
     read_park(read);
     read->upper = upper;
@@ -253,20 +252,23 @@ static uint16_t unfinished_series(const struct read *read)
 static int append_newer_events(struct stream_load *load)
 {
     struct read *read = load->read;
-    struct later_events later = {.actor = unfinished_series(read)};
-    if (later.actor == 0 ||
+    struct later_events later = {.actor = load->cached.last_id.actor,
+                                 .after = load->cached.last_id.counter};
+    // A later series may use the same numbers again.
+    if (unfinished_series(read) != later.actor ||
         !rows_find_later(load->store, load->name, load->cached.last_number, &later)) {
         return append_from_log(load->store, read);
     }
     const uint64_t end = version_vector_get(&read->upper, later.actor);
     if (later.first > 0) {
-        int err = append_range(load, later.actor, later.first, later.last < end ? later.last : end);
+        int err = append_range(load, later.first, later.last < end ? later.last : end,
+                               later.are_adjacent);
         if (err || !read->done || is_step_full(load)) {
             read->done = is_limit_reached(load);
             return err;
         }
     }
-    return append_range(load, later.actor, later.indexed + 1, end);
+    return append_range(load, later.indexed + 1, end, true);
 }
 
 // --- Storing an entry --------------------------------------------------------------------------

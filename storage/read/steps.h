@@ -55,10 +55,12 @@ int index_open_with_passed(struct store *store, const struct filter *filter, str
 
 // Where one series has the events of a namespace that follow a certain number.
 struct later_events {
-    uint16_t actor;   // the caller sets it, and zeroes the rest
+    uint16_t actor;   // the caller sets this and `after`, and zeroes the rest
+    uint64_t after;   // the counter of the event with that number
     uint64_t indexed; // the answer covers the counters up to here
     uint64_t first;   // both counters are 0 if there is no such event
     uint64_t last;
+    bool are_adjacent; // no other event lies between them
 };
 
 // Asks the rows, without waiting for the indexer. Returns false if they cannot tell.

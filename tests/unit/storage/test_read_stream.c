@@ -1,6 +1,8 @@
 // Loads of numbered streams through the cache, compared with the same reads from the log.
 
 #include "proto/base/limits.h"
+#include "storage/index/internal.h"
+#include "storage/index/row_format.h"
 #include "storage/read/readers.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/rows_fixture.h"
@@ -254,6 +256,43 @@ START_TEST(cached_events_come_before_the_report_of_later_damage)
 }
 END_TEST
 
+START_TEST(a_missing_block_of_rows_hides_no_event)
+{
+    struct world world;
+    init_with_streams(&world, 1);
+    check_load(&world, (struct load){0});
+    for (unsigned i = 1; i <= 2; i++) {
+        append(&world, 0, 1);
+        ck_assert_uint_eq(version_of(&world, true), STREAM_EVENTS + i);
+        ck_assert_int_eq(index_rows_write(world.log.store->index), 0);
+    }
+    struct row_key key;
+    struct disk_batch *batch = disk_batch_new(world.log.index);
+    row_key_of_block(&key, bytes_of_text("/a"), STREAM_EVENTS + 1, SERIES_ACTOR_MIN);
+    disk_batch_delete(batch, INDEX_ROWS, row_key_bytes(&key));
+    ck_assert_int_eq(disk_write(world.log.index, batch), 0);
+    disk_batch_free(batch);
+    ck_assert_uint_eq(check_load(&world, (struct load){0}), STREAM_EVENTS + 2);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(a_load_returns_the_numbers_that_a_later_series_uses_again)
+{
+    struct world world;
+    init_with_streams(&world, 1);
+    check_load(&world, (struct load){0});
+    world.head = (struct chunk_header){.actor = SERIES_ACTOR_MIN + 1};
+    append(&world, 1, 1);
+    check_load(&world, (struct load){0});
+    world.count = world.committed = world.count / 2; // the model forgets the newest numbers
+    append(&world, 0, 1);
+    fixture_index(&world.log);
+    ck_assert_uint_eq(check_load(&world, (struct load){0}), STREAM_EVENTS + 1);
+    world_deinit(&world);
+}
+END_TEST
+
 START_TEST(the_least_recently_used_stream_gives_way)
 {
     struct world world;
@@ -352,6 +391,8 @@ int main(void)
     suite_add_loop(suite, only_a_removal_of_its_events_ends_an_entry, 0, 2);
     suite_add_loop(suite, lost_events_and_removed_events_after_a_seal_leave_the_cache, 0, 2);
     suite_add(suite, cached_events_come_before_the_report_of_later_damage);
+    suite_add(suite, a_missing_block_of_rows_hides_no_event);
+    suite_add(suite, a_load_returns_the_numbers_that_a_later_series_uses_again);
     suite_add(suite, the_least_recently_used_stream_gives_way);
     suite_add(suite, every_load_returns_the_events_of_the_log);
     return check_main(suite);
