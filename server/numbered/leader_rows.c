@@ -278,7 +278,8 @@ static void begin_lookups(struct leader *leader)
     struct cached_row *row;
     while (count < LOOKUPS_MAX && (row = row_cache_take_wanted(&leader->cache)) != NULL) {
         batch->rows[count] = row;
-        if (row->trimming) {
+        bool reads_runs = row->trimming && row->trimming->demand != RUNS_SELDOM;
+        if (reads_runs) {
             row->trimming->runs.count_max = row_cache_runs_max(&leader->cache);
         }
         batch->lookups[count++] = (struct row_lookup){
@@ -291,8 +292,8 @@ static void begin_lookups(struct leader *leader)
             .sequence = row->key.kind == CACHED_PRODUCER ? SEQUENCE_MAX : row->key.sequence,
             .trimmed = row->trimming ? &row->trimming->trimmed : NULL,
             .tells_plain = row->key.kind == CACHED_VERSION,
-            .runs = row->trimming ? &row->trimming->runs : NULL,
-            .are_runs_optional = row->trimming && !row->trimming->wants_runs,
+            .runs = reads_runs ? &row->trimming->runs : NULL,
+            .are_runs_optional = reads_runs && row->trimming->demand == RUNS_ONCE_TRIMMED,
         };
     }
     read_init(&leader->lookup, READ_ROWS);

@@ -85,10 +85,13 @@ static struct bytes take_events(struct bytes *rest, uint64_t count)
     return bytes_of(events.data, events.length - rest->length);
 }
 
-// Such a step needs no runs until the namespace first exceeds the length, and then fetches them.
-static bool only_checks_length(const struct step *step)
+// Only a forecast: a step that lacks runs fetches them.
+static enum runs_demand runs_demand_of(const struct step *step)
 {
-    return step->kind == STEP_APPEND || (keeps_newest(step) && step->number > 0);
+    if (keeps_newest(step) && step->number > 0) {
+        return step->is_approximate ? RUNS_SELDOM : RUNS_ONCE_TRIMMED;
+    }
+    return step->kind == STEP_APPEND ? RUNS_SELDOM : RUNS_ALWAYS;
 }
 
 static int hold_row(struct leader *leader, struct leader_step *step)
@@ -111,7 +114,10 @@ static int hold_row(struct leader *leader, struct leader_step *step)
     if (!row->trimming && row_cache_add_trimming(&leader->cache, row)) {
         return ERR_MEMORY;
     }
-    row->trimming->wants_runs |= !only_checks_length(&step->step);
+    enum runs_demand demand = runs_demand_of(&step->step);
+    if (demand > row->trimming->demand) {
+        row->trimming->demand = demand;
+    }
     return 0;
 }
 

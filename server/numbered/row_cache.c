@@ -3,7 +3,7 @@
 // as soon as the index has it.
 //
 // A lookup gets slower as the index grows. So an evicted row leaves its version in a compact table,
-// which takes a quarter of the memory from the first such eviction on.
+// which takes three eighths of the memory from the first such eviction on.
 
 #include "server/numbered/row_cache.h"
 
@@ -93,16 +93,25 @@ static void grow_buckets(struct row_cache *cache)
     free(old);
 }
 
-// A trimmed namespace needs a read anyway. A lookup gets the trim together with the version, and
-// unlike a fetch it runs beside the open round.
+// A namespace whose next step needs runs or gaps is not kept, because it needs a read anyway. A
+// lookup gets them together with the version, and unlike a fetch it runs beside the open round.
 static void keep_version(struct row_cache *cache, const struct cached_row *row)
 {
-    if (row->key.kind != CACHED_VERSION || (row->trimming && !trimming_is_empty(row->trimming))) {
+    if (row->key.kind != CACHED_VERSION) {
         return;
     }
-    const struct kept_version version = {.number = row->last.number & INT64_MAX,
-                                         .is_untrimmed = row->trimming || row->is_untrimmed,
-                                         .time_ms = row->last.time_ms};
+    const struct trimming *trimming = row->trimming;
+    struct kept_version version = {.number = row->last.number & INT64_MAX,
+                                   .has_floor = trimming || row->is_untrimmed,
+                                   .time_ms = row->last.time_ms};
+    if (trimming) {
+        version.floor = trimming->trimmed.floor;
+        version.floor_counter = trimming->trimmed.floor_counter;
+        if (!trimming_has_only_floor(trimming) ||
+            (version.floor > 0 && trimming->demand != RUNS_SELDOM)) {
+            return;
+        }
+    }
     version_table_put(&cache->evicted, row->key.name, version);
 }
 
@@ -115,7 +124,14 @@ static bool restore_version(struct row_cache *cache, struct cached_row *row)
     }
     row->state = CACHED_KNOWN;
     row->last = (struct last_number){.number = version.number, .time_ms = version.time_ms};
-    row->is_untrimmed = version.is_untrimmed;
+    row->is_untrimmed = version.has_floor && version.floor == 0;
+    // Without memory for the floor, the next trim fetches it.
+    if (version.floor > 0 && row_cache_add_trimming(cache, row) == 0) {
+        row->trimming->is_loaded = true;
+        row->trimming->trimmed.floor = version.floor;
+        row->trimming->trimmed.floor_counter = version.floor_counter;
+        row_cache_weigh(cache, row);
+    }
     return true;
 }
 
@@ -140,7 +156,7 @@ void row_cache_init(struct row_cache *cache, size_t bytes_max, uint64_t seed)
     list_init(&cache->wanted);
     list_init(&cache->pinned);
     list_init(&cache->idle);
-    version_table_init(&cache->evicted, bytes_max / 4, seed);
+    version_table_init(&cache->evicted, bytes_max / 8 * 3, seed);
 }
 
 void row_cache_clear(struct row_cache *cache)
@@ -188,12 +204,12 @@ static struct cached_row *add_row(struct row_cache *cache, const struct cached_k
             memcpy(row->bytes + name_length, key->producer.data, key->producer.length);
     }
     list_init(&row->link);
+    cache->held_bytes += row_bytes(row);
     if (!restore_version(cache, row)) {
         list_append(&cache->wanted, &row->link);
     }
     insert_row(cache, row);
     cache->rows_count++;
-    cache->held_bytes += row_bytes(row);
     evict_idle(cache);
     return row;
 }

@@ -42,10 +42,10 @@ size_t trimming_bytes(const struct trimming *trimming)
            trimming->runs.rows.capacity;
 }
 
-bool trimming_is_empty(const struct trimming *trimming)
+bool trimming_has_only_floor(const struct trimming *trimming)
 {
     const struct trimmed *trimmed = &trimming->trimmed;
-    return trimming->is_loaded && trimmed->floor == 0 && trimmed->deleted_number == 0 &&
+    return trimming->is_loaded && !trimmed->is_floor_vague && trimmed->deleted_number == 0 &&
            trimmed->gap_numbers == 0;
 }
 

@@ -17,6 +17,13 @@ struct kept_prefix {
     uint64_t kept;
 };
 
+// How often the steps of a namespace need its runs, in ascending order.
+enum runs_demand {
+    RUNS_SELDOM,       // an approximate maximum length trims once in many appends
+    RUNS_ONCE_TRIMMED, // an exact one trims with each append, once it has been exceeded
+    RUNS_ALWAYS,
+};
+
 // Zero-initialised, it is not loaded.
 struct trimming {
     bool is_loaded;
@@ -25,16 +32,18 @@ struct trimming {
     struct kept_prefix walked; // where trimming_walk has left the window
     uint64_t changes;          // counts the changes of the trimmed numbers
     struct number_runs runs;
-    uint64_t asked_in; // the serial of the last set of questions that named this namespace
-    bool wants_runs;   // a step will probably need them, even if nothing was trimmed before
-    bool is_changed;   // the open slot owes a removal, and holds a reference to the row
-    bool has_deletes;  // in the open slot, whose removals may then store gaps
+    uint64_t asked_in;       // the serial of the last set of questions that named this namespace
+    enum runs_demand demand; // the highest of its steps so far
+    bool is_changed;         // the open slot owes a removal, and holds a reference to the row
+    bool has_deletes;        // in the open slot, whose removals may then store gaps
     struct cached_row *next_changed;
 };
 
 void trimming_free(struct trimming *trimming); // NULL is fine
 size_t trimming_bytes(const struct trimming *trimming);
-bool trimming_is_empty(const struct trimming *trimming); // it is loaded, and no number is trimmed
+
+// Whether it is loaded, and `floor` and `floor_counter` alone describe the trimmed numbers.
+bool trimming_has_only_floor(const struct trimming *trimming);
 
 // --- Gaps --------------------------------------------------------------------------------------
 

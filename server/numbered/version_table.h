@@ -1,4 +1,4 @@
-// The versions of namespaces whose rows have left the leader's cache, in 32 bytes each. As in the
+// The versions of namespaces whose rows have left the leader's cache, in 48 bytes each. As in the
 // index, a keyed hash of 128 bits stands for the name. The table may forget any entry.
 #pragma once
 
@@ -6,8 +6,10 @@
 
 struct kept_version {
     uint64_t number : 63; // at least 1
-    bool is_untrimmed : 1;
-    uint64_t time_ms;
+    bool has_floor : 1;   // the two fields below describe all trimmed numbers; 0 if there are none
+    uint64_t floor;
+    uint64_t floor_counter;
+    uint64_t time_ms; // of `number`
 };
 
 struct version_table {

@@ -205,6 +205,38 @@ START_TEST(an_evicted_namespace_needs_no_lookup_until_it_is_trimmed_or_the_term_
 }
 END_TEST
 
+// Returns the lookups that the trim needed.
+static uint32_t trim_approximately(struct leader_fixture *fixture, uint64_t keep, uint64_t expected)
+{
+    uint32_t lookups_before = fixture->lookups_count;
+    struct trim trim;
+    submit_step(fixture, &trim,
+                (struct step){STEP_TRIM_LENGTH, bytes_of_text("/a"), .number = keep,
+                              .is_approximate = true});
+    fixture_settle(fixture);
+    assert_trimmed(&trim, expected);
+    return fixture->lookups_count - lookups_before;
+}
+
+START_TEST(an_evicted_namespace_needs_no_lookup_between_its_approximate_trims)
+{
+    struct leader_fixture *fixture =
+        fixture_new((struct leader_config){.cache_bytes_max = SMALL_CACHE_BYTES});
+    fixture->is_index_lazy = true;
+    for (unsigned i = 0; i < 75; i++) {
+        struct test_request append;
+        fixture_submit(fixture, &append, "/a", 4, any, NULL);
+        fixture_settle(fixture);
+    }
+    trim_approximately(fixture, 150, 150);
+    append_to_crowd(fixture, 0);
+    ck_assert_uint_eq(trim_approximately(fixture, 51, 0), 0);
+    append_to_crowd(fixture, 1);
+    ck_assert_uint_eq(trim_approximately(fixture, 50, 100), 1);
+    fixture_free(fixture);
+}
+END_TEST
+
 // Returns false once the trim needs fewer reallocations than that.
 static bool trim_with_failure(unsigned reallocation)
 {
@@ -348,6 +380,7 @@ int main(void)
     suite_add(suite, the_first_trims_of_many_namespaces_share_their_reads);
     suite_add(suite, a_maximum_length_reads_runs_only_when_it_is_exceeded);
     suite_add(suite, an_evicted_namespace_needs_no_lookup_until_it_is_trimmed_or_the_term_ends);
+    suite_add(suite, an_evicted_namespace_needs_no_lookup_between_its_approximate_trims);
     suite_add(suite, numbers_continue_after_a_removal_found_no_memory);
     suite_add(suite, trims_slow_down_while_the_sweep_is_far_behind);
     suite_add(suite, a_trim_that_ends_at_a_removed_event_says_that_its_end_is_vague);
