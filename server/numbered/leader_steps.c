@@ -535,6 +535,61 @@ bool leader_steps_plan(struct leader *leader, struct leader_request *request,
     return leader->fetch.count == 0;
 }
 
+// Counts the appends that wait for a namespace with trims, and returns their events so far.
+static uint64_t add_waiting_events(const struct runs_fetch *fetch, struct cached_row *row,
+                                   uint64_t count)
+{
+    struct trimming *trimming = row ? row->trimming : NULL;
+    if (!trimming) {
+        return 0;
+    }
+    if (trimming->waiting_in != fetch->serial) {
+        trimming->waiting_in = fetch->serial;
+        trimming->waiting_events = 0;
+    }
+    trimming->waiting_events += count;
+    return trimming->waiting_events;
+}
+
+// Asks for the runs that a maximum length will need after the waiting appends. If its floor lies
+// among those, the window is moved to the end of the namespace, where the appends extend it.
+static void foresee_trim(struct steps_plan *plan, const struct leader_step *step, uint64_t waiting)
+{
+    struct trimming *trimming = step->row->trimming;
+    if (step->row->state != CACHED_KNOWN || !trimming->is_loaded ||
+        trimming->asked_in == plan->fetch->serial || trimming->trimmed.gap_numbers > 0) {
+        return;
+    }
+    uint64_t stored = step->row->last.number;
+    uint64_t length = trimmed_length(&trimming->trimmed, stored);
+    uint64_t keep = step->step.number;
+    uint64_t count = length + waiting > keep ? length + waiting - keep : 0;
+    if (length == 0 || count < (step->step.is_approximate ? STEP_APPROXIMATE_MIN : 1)) {
+        return;
+    }
+    uint64_t number = count < length ? trimming->trimmed.floor + count : stored;
+    struct row found;
+    if (!trimming_find_number(trimming, number, &found)) {
+        miss_number(plan, step, number);
+    }
+    trimming->asked_in = plan->fetch->serial; // later trims must not take the window of this one
+}
+
+// A plan knows only the stored events and those of its own request.
+static void foresee_trims(struct steps_plan *plan, const struct leader_request *request)
+{
+    const struct runs_fetch *fetch = plan->fetch;
+    add_waiting_events(fetch, request->version_row, request->events_count);
+    for (uint32_t i = 0; request->plan && i < request->steps_count; i++) {
+        const struct leader_step *step = &request->plan[i];
+        uint64_t count = appends_numbers(&step->step) ? step->step.count : 0;
+        uint64_t waiting = add_waiting_events(fetch, step->row, count);
+        if (waiting > 0 && keeps_newest(&step->step) && fetch->count < FETCH_QUESTIONS_MAX) {
+            foresee_trim(plan, step, waiting);
+        }
+    }
+}
+
 void leader_steps_look_ahead(struct leader *leader)
 {
     struct steps_plan plan = {.fetch = &leader->fetch};
@@ -545,6 +600,7 @@ void leader_steps_look_ahead(struct leader *leader)
         if (request->plan) {
             plan_request(&plan, request, leader->slot.place.timestamp_ms);
         }
+        foresee_trims(&plan, request);
         steps += request->plan ? request->steps_count : 1;
     }
 }

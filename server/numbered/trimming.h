@@ -33,6 +33,8 @@ struct trimming {
     uint64_t changes;          // counts the changes of the trimmed numbers
     struct number_runs runs;
     uint64_t asked_in;       // the serial of the last set of questions that named this namespace
+    uint64_t waiting_events; // of the appends that the look-ahead `waiting_in` has passed
+    uint64_t waiting_in;
     enum runs_demand demand; // the highest of its steps so far
     bool is_changed;         // the open slot owes a removal, and holds a reference to the row
     bool has_deletes;        // in the open slot, whose removals may then store gaps

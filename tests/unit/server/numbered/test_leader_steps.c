@@ -139,6 +139,35 @@ START_TEST(the_first_trims_of_many_namespaces_share_their_reads)
 }
 END_TEST
 
+START_TEST(trims_that_waiting_appends_cause_share_their_reads)
+{
+    enum { NAMES = 100 };
+    static struct test_request appends[NAMES];
+    static struct trim trims[NAMES];
+    static struct test_request later[NAMES];
+    struct leader_fixture *fixture = fixture_new((struct leader_config){0});
+    fixture->is_index_lazy = true;
+    for (unsigned i = 0; i < NAMES; i++) {
+        char name[TEXT_BYTES_MAX];
+        (void)snprintf(name, sizeof name, "/%u", i);
+        fixture_submit(fixture, &appends[i], name, 2, any, NULL);
+    }
+    fixture_settle(fixture);
+    fixture_new_term(fixture, true);
+    uint32_t reads_before = fixture->reads_count;
+    for (unsigned i = 0; i < NAMES; i++) {
+        fixture_submit(fixture, &later[i], appends[i].name, 1, any, NULL);
+        submit_trim_of(fixture, &trims[i], appends[i].name, 2);
+    }
+    fixture_settle(fixture);
+    for (unsigned i = 0; i < NAMES; i++) {
+        assert_trimmed(&trims[i], 1);
+    }
+    ck_assert_uint_lt(fixture->reads_count - reads_before, 10);
+    fixture_free(fixture);
+}
+END_TEST
+
 START_TEST(a_maximum_length_reads_runs_only_when_it_is_exceeded)
 {
     static const struct {
@@ -378,6 +407,7 @@ int main(void)
     suite_add(suite, a_trim_waits_until_the_index_can_have_its_boundary);
     suite_add(suite, a_trim_fails_with_its_lookup_and_the_next_one_asks_again);
     suite_add(suite, the_first_trims_of_many_namespaces_share_their_reads);
+    suite_add(suite, trims_that_waiting_appends_cause_share_their_reads);
     suite_add(suite, a_maximum_length_reads_runs_only_when_it_is_exceeded);
     suite_add(suite, an_evicted_namespace_needs_no_lookup_until_it_is_trimmed_or_the_term_ends);
     suite_add(suite, an_evicted_namespace_needs_no_lookup_between_its_approximate_trims);
