@@ -41,26 +41,26 @@ static int load_state(struct index *index)
     return result;
 }
 
-static int load_intent(struct index *index)
+// If a crash has cut a part, the index continues with the next part number. Readers find blocks
+// only through the places of the state, so they never see the blocks of the cut part.
+static int skip_cut_part(struct index *index)
 {
     struct buffer value = {0};
-    struct index_intent intent;
+    uint32_t part = 0;
     int result = disk_get(index->disk, INDEX_META, INDEX_INTENT_KEY, &value);
     if (result == 0) {
-        result = index_intent_decode(buffer_bytes(&value), &intent);
-    }
-    if (result == 0 && intent.part > index->state.parts) {
-        result = ERR_CORRUPT; // a later part was begun than the state knows of
-    }
-    bool was_cut = result == 0 && intent.part == index->state.parts;
-    if (was_cut && intent.ordinal == INTENT_OF_LATE_CHUNK) {
-        result = ERR_CORRUPT; // what it has written cannot be written once more, nor told apart
-    } else if (was_cut) {
-        index->redo_ordinal = intent.ordinal;
-        index->redo_vector_hash = intent.vector_hash;
+        result = index_intent_decode(buffer_bytes(&value), &part);
     }
     buffer_deinit(&value);
-    return result == DISK_NOT_FOUND ? 0 : result;
+    if (result != 0 || part < index->state.parts) {
+        return result == DISK_NOT_FOUND ? 0 : result;
+    }
+    if (part > index->state.parts) {
+        return ERR_CORRUPT; // a later part was begun than the state knows of
+    }
+    index->state.parts++;
+    result = put_state(index);
+    return result ? result : index_batch_write(index);
 }
 
 static int is_disk_empty(struct index *index, bool *is_empty_out)
@@ -114,8 +114,6 @@ static int begin_at_state(struct index *index)
 static int begin_anew(struct index *index)
 {
     index_state_deinit(&index->state);
-    index->redo_ordinal = 0;
-    index->redo_vector_hash = 0;
     index->rows.newest = (struct event_id){0};
     int err = put_state(index);
     err = err ? err : index_batch_put(index, INDEX_NAMESPACES, INDEX_NAMES_END, bytes_of("", 0));
@@ -191,9 +189,7 @@ int index_resume(struct index *index)
         state = before;
         disk_batch_clear(index->scratch.batch);
         index->scratch.batch_keys = 0;
-        index->redo_ordinal = 0;
-        index->redo_vector_hash = 0;
-        result = load_intent(index);
+        result = skip_cut_part(index);
     }
     index_state_deinit(&state);
     if (result == 0) {
@@ -225,7 +221,7 @@ static int recover(struct index *index)
     bool is_new = false;
     int result = load_state(index);
     if (result == 0) {
-        result = load_intent(index);
+        result = skip_cut_part(index);
     } else if (result == DISK_NOT_FOUND) {
         result = is_disk_empty(index, &is_new);
         if (result == 0) {

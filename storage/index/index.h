@@ -55,11 +55,9 @@ uint64_t index_reached(const struct index *index, uint16_t actor); // up to wher
 
 // Adds a chunk that was passed over (index_has_reached) and writes it to the disk, with everything
 // accumulated and, in the same step, the note that no longer lists it: a crash leaves both or
-// neither. Not while index_is_redoing. Errors of index_add and index_flush.
+// neither. Errors of index_add and index_flush.
 int index_add_late(struct index *index, const struct chunk_header *header, struct bytes body,
                    struct bytes note) MUST_CHECK;
-// Whether a part that a crash cut short is still to be written once more.
-bool index_is_redoing(const struct index *index);
 
 // Bytes kept beside the index, and emptied with it: what was passed over. Written in order with
 // everything else. ERR_*; DISK_NOT_FOUND.
@@ -73,12 +71,12 @@ int index_resume(struct index *index) MUST_CHECK;
 bool index_wants_flush(const struct index *index);
 
 // Makes everything added visible to readers, and moves the watermark. When index_wants_flush, it
-// is written to the disk as a part, the state last: a crash between leaves keys that are ignored
-// and written again. `durable`: also disk_flush.
+// is written to the disk as a part, the state last: a crash between leaves keys that are ignored.
+// `durable`: also disk_flush.
 // ERR_IO, ERR_CORRUPT: the index is to be abandoned; the next start empties it if need be.
 int index_flush(struct index *index, bool durable) MUST_CHECK;
 
-// Writes a part, however little has accumulated. Not while index_is_redoing. The same errors.
+// Writes a part, however little has accumulated. The same errors.
 int index_write_tail(struct index *index) MUST_CHECK;
 
 // The watermark readers see: every chunk up to this arrival ordinal, 0: none. After opening, what

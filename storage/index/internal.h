@@ -31,7 +31,7 @@ struct sheet_bounds {
 // What is on the disk: the value under INDEX_STATE_KEY.
 struct index_state {
     uint64_t ordinal; // watermark: every chunk up to it is in
-    uint32_t parts;   // so far; keys of this part or a later one are leftovers of a crash
+    uint32_t parts;   // so far, including those that a crash has cut, which have no places
     uint32_t names;   // namespaces so far; names with this number or a later one are leftovers
     uint64_t events;
     uint64_t chunks;
@@ -41,16 +41,6 @@ struct index_state {
     uint32_t sheets_capacity;
     struct sheet_bounds *sheets;
     struct version_vector vector;
-};
-
-// Announces a part before its first key. After a crash in it, exactly this part is written again:
-// numbers and parts follow from the order of arrival, so every leftover key is written over. A part
-// with a late chunk does not follow from that order: after a crash in it the index is built anew.
-#define INTENT_OF_LATE_CHUNK UINT64_MAX
-struct index_intent {
-    uint32_t part;
-    uint64_t ordinal;     // last chunk of the part, or INTENT_OF_LATE_CHUNK
-    uint64_t vector_hash; // of the vector with it
 };
 
 extern const struct bytes INDEX_STATE_KEY;
@@ -67,9 +57,9 @@ int index_state_decode(struct bytes bytes, struct index_state *state) MUST_CHECK
 bool index_state_is_older(struct bytes bytes);
 int index_state_add_sheet(struct index_state *state, const struct sheet_bounds *bounds) MUST_CHECK;
 
-int index_intent_encode(const struct index_intent *intent, struct buffer *out) MUST_CHECK;
-int index_intent_decode(struct bytes bytes, struct index_intent *intent_out) MUST_CHECK;
-int index_vector_hash(const struct version_vector *vector, uint64_t *hash_out) MUST_CHECK;
+// The intent announces the number of a part before its first key is written.
+int index_intent_encode(uint32_t part, struct buffer *out) MUST_CHECK;
+int index_intent_decode(struct bytes bytes, uint32_t *part_out) MUST_CHECK;
 
 // --- Accumulating (accumulator.c) --------------------------------------------------------
 
@@ -221,8 +211,6 @@ struct index {
     struct sheet *sheet;      // the last one, as on the disk
     struct accumulator added;
     struct part_scratch scratch;
-    uint64_t redo_ordinal; // a part up to here was cut by a crash and is the next; 0: none
-    uint64_t redo_vector_hash;
     struct name_table known;   // names on the disk, as many as there is memory for
     struct name_table fresh;   // names that are not
     struct buffer fresh_names; // their texts in order of number: length (2), text

@@ -1,7 +1,7 @@
 // Namespaces are numbered in the order of their first arrival. A name on the disk whose number is
-// not given yet stems from an earlier run, and counts as unknown. A part that a crash has cut gives
-// it that very number again. Otherwise the order may differ, because a chunk was damaged, swept or
-// repaired since. So such names are deleted before any other number is given.
+// not given yet stems from an earlier run, and counts as unknown. The order may differ from that
+// run's, because a chunk was damaged, swept or repaired since. So such names are deleted before any
+// other number is given.
 // Most names are found in the table of known ones; a miss costs a read of the disk, unless the
 // table is known to hold all there are. New names are written in byte order, because the disk's
 // buffer takes a key near the one before faster.
@@ -83,9 +83,6 @@ static int delete_later_names(struct index *index, struct disk_iterator *names)
 int index_change_order(struct index *index)
 {
     struct disk_iterator *names;
-    if (index->redo_ordinal != 0) {
-        return ERR_CORRUPT; // what the cut part left would not be written over
-    }
     if (!index->has_later_names) {
         return 0;
     }
@@ -115,7 +112,7 @@ int index_number(struct index *index, struct bytes name, const struct hash128 *h
             return result;
         }
     }
-    int err = index->redo_ordinal == 0 ? index_change_order(index) : 0;
+    int err = index_change_order(index);
     return err ? err : add_fresh(index, name, hash, number_out);
 }
 

@@ -3,9 +3,8 @@
 // with few events does not read past those with many; the others of a group share one, which names
 // those, and is there even if nothing else is in it.
 //
-// Order of writing: rows, intent, names, blocks, sheets of places, state. What a crash leaves of
-// that is a beginning; after it the same part is made again from the same chunks, with the same
-// numbers and keys.
+// Order of writing: rows, intent, names, blocks, sheets of places, state. A crash can leave a
+// prefix of that. The next run puts the same chunks into a part with a new number.
 
 #include "storage/index/internal.h"
 
@@ -233,32 +232,10 @@ static int windows_write(struct index *index, struct index_state *state)
     return 0;
 }
 
-static int state_invalidate(struct index *index)
-{
-    disk_batch_clear(index->scratch.batch);
-    disk_batch_delete(index->scratch.batch, INDEX_META, INDEX_STATE_KEY);
-    int err = disk_write(index->disk, index->scratch.batch);
-    disk_batch_clear(index->scratch.batch);
-    return err ? err : ERR_CORRUPT;
-}
-
 static int intent_put(struct index *index)
 {
-    struct index_intent intent = {.part = index->state.parts, .ordinal = index->added.ordinal};
-    int err = index_vector_hash(&index->added.vector, &intent.vector_hash);
-    if (err) {
-        return err;
-    }
-    bool is_same = index->redo_ordinal == 0 || (index->redo_ordinal == intent.ordinal &&
-                                                index->redo_vector_hash == intent.vector_hash);
-    if (!is_same) {
-        return state_invalidate(index); // the log is not the one that the cut part was made from
-    }
-    if (index->scratch.note != NULL) {
-        intent.ordinal = INTENT_OF_LATE_CHUNK;
-    }
     buffer_clear(&index->scratch.value);
-    err = index_intent_encode(&intent, &index->scratch.value);
+    int err = index_intent_encode(index->state.parts, &index->scratch.value);
     return err ? err
                : index_batch_put(index, INDEX_META, INDEX_INTENT_KEY,
                                  buffer_bytes(&index->scratch.value));
@@ -323,7 +300,6 @@ int index_part_write(struct index *index)
         struct sheet *sheet = index->sheet;
         index->sheet = index->scratch.sheet;
         index->scratch.sheet = sheet;
-        index->redo_ordinal = 0;
         accumulator_clear(&index->added);
         err = index_view_new(index, NULL, 0, &view);
     }

@@ -188,35 +188,21 @@ int index_state_decode(struct bytes bytes, struct index_state *state)
     return err || rest.length > 0 ? ERR_CORRUPT : 0;
 }
 
-int index_intent_encode(const struct index_intent *intent, struct buffer *out)
+// Part (4), unused (16), hash (8). Released versions filled the unused bytes.
+int index_intent_encode(uint32_t part, struct buffer *out)
 {
-    uint8_t bytes[INTENT_LENGTH];
-    store_be32(bytes, intent->part);
-    store_be64(bytes + 4, intent->ordinal);
-    store_be64(bytes + 12, intent->vector_hash);
+    uint8_t bytes[INTENT_LENGTH] = {0};
+    store_be32(bytes, part);
     store_be64(bytes + 20, hash64(bytes_of(bytes, 20)));
     return buffer_append(out, bytes_of(bytes, sizeof bytes));
 }
 
-int index_intent_decode(struct bytes bytes, struct index_intent *intent_out)
+int index_intent_decode(struct bytes bytes, uint32_t *part_out)
 {
     if (bytes.length != INTENT_LENGTH ||
         load_be64(bytes.data + 20) != hash64(bytes_of(bytes.data, 20))) {
         return ERR_CORRUPT;
     }
-    intent_out->part = load_be32(bytes.data);
-    intent_out->ordinal = load_be64(bytes.data + 4);
-    intent_out->vector_hash = load_be64(bytes.data + 12);
+    *part_out = load_be32(bytes.data);
     return 0;
-}
-
-int index_vector_hash(const struct version_vector *vector, uint64_t *hash_out)
-{
-    struct buffer encoded = {0};
-    int err = version_vector_encode(vector, &encoded);
-    if (!err) {
-        *hash_out = hash64(buffer_bytes(&encoded));
-    }
-    buffer_deinit(&encoded);
-    return err;
 }

@@ -68,11 +68,6 @@ static bool ends_window(const struct chunk_header *header)
     return (chunk_last(header) + 1) >> POSTING_WINDOW_BITS != header->first >> POSTING_WINDOW_BITS;
 }
 
-static bool redo_is_due(const struct index *index)
-{
-    return index->redo_ordinal != 0 && index->added.ordinal >= index->redo_ordinal;
-}
-
 static int append_chunk(struct index *index, const struct chunk_header *header, struct bytes body)
 {
     struct accumulator *added = &index->added;
@@ -104,9 +99,6 @@ int index_pass(struct index *index, uint64_t ordinal, uint16_t actor, uint64_t l
     struct accumulator *added = &index->added;
     assert(ordinal >= added->ordinal);
     int err = index->failed;
-    if (!err && redo_is_due(index)) {
-        err = index_part_write(index);
-    }
     if (!err && actor != 0) {
         err = version_vector_raise(&added->vector, actor, last);
     }
@@ -114,11 +106,6 @@ int index_pass(struct index *index, uint64_t ordinal, uint16_t actor, uint64_t l
         added->ordinal = ordinal;
     }
     return err;
-}
-
-bool index_is_redoing(const struct index *index)
-{
-    return index->redo_ordinal != 0;
 }
 
 uint64_t index_reached(const struct index *index, uint16_t actor)
@@ -134,7 +121,6 @@ bool index_has_reached(const struct index *index, uint16_t actor, uint64_t last)
 int index_add_late(struct index *index, const struct chunk_header *header, struct bytes body,
                    struct bytes note)
 {
-    assert(index->redo_ordinal == 0);
     // the vector would cover what lies before the chunk, and is not there
     assert(index_has_reached(index, header->actor, chunk_last(header)));
     bool was_inside_slot = index->rows.is_inside_slot;
@@ -158,9 +144,6 @@ int index_add(struct index *index, uint64_t ordinal, const struct chunk_header *
     struct accumulator *added = &index->added;
     assert(ordinal >= added->ordinal && header->count >= 1 && header->count <= CHUNK_EVENTS_MAX);
     int err = index->failed;
-    if (!err && redo_is_due(index)) {
-        err = index_part_write(index);
-    }
     err = err ? err : append_chunk(index, header, body);
     if (err) {
         return err;
@@ -184,9 +167,6 @@ bool index_wants_flush(const struct index *index)
     const struct accumulator *added = &index->added;
     if (added->chunks_count == 0) {
         return false;
-    }
-    if (index->redo_ordinal != 0) {
-        return redo_is_due(index);
     }
     return added->events_count >= index->part_events_max ||
            (added->events_count >= index->part_events_min && added->is_window_full) ||
@@ -236,7 +216,6 @@ static int show_tail(struct index *index)
 int index_write_tail(struct index *index)
 {
     if (index->failed == 0 && index->added.chunks_count > 0) {
-        assert(index->redo_ordinal == 0);
         return index_part_write(index);
     }
     return index->failed;

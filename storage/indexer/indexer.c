@@ -552,11 +552,11 @@ static bool indexer_step(struct store *store)
     bool is_mended = damage_mended(&store->damage, &mended);
     bool is_reached = is_mended && index_has_reached(store->index, mended.actor, mended.last);
     int result = 0;
-    if (is_reached && !index_is_redoing(store->index)) {
+    if (is_reached) {
         result = indexer_add(store, &mended, next);
     } else if (next <= end) {
         result = indexer_add(store, NULL, next);
-    } else if (is_mended && !is_reached) {
+    } else if (is_mended) {
         result = indexer_forget_passed(store, mended);
     } else {
         return indexer_step_idle(store, is_wanted, is_flush_wanted);

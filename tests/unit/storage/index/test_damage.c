@@ -95,10 +95,7 @@ START_TEST(late_chunk_counts_once_after_any_cut)
         size_t unsynced = disk_medium_unsynced(fixture.medium);
         is_whole = written >= unsynced;
         index_fixture_crash(&fixture, is_whole ? 0 : unsynced - written);
-        if (fixture.was_reset) {
-            ck_assert_int_eq(index_put_note(fixture.index, bytes_of("", 0)), 0);
-            index_fixture_catch_up(&fixture);
-        }
+        ck_assert(!fixture.was_reset);
         catch_up_without(passed);
         add_what_was_passed(passed);
         ck_assert_uint_eq(index_events(fixture.index), events_made());
@@ -182,7 +179,7 @@ START_TEST(cut_part_is_made_again_although_flushed_earlier)
 }
 END_TEST
 
-START_TEST(another_log_after_a_cut_part_empties_the_index)
+static void crash_inside_the_first_part(void)
 {
     begin();
     fixture.part_events = 12000;
@@ -199,11 +196,44 @@ START_TEST(another_log_after_a_cut_part_empties_the_index)
     size_t unsynced = disk_medium_unsynced(fixture.medium);
     ck_assert_uint_ge(unsynced, 3); // the new state, and the part in two batches or more
     index_fixture_crash(&fixture, unsynced - 2);
-    ck_assert_uint_ne(fixture.index->redo_ordinal, 0);
+    ck_assert(!fixture.was_reset);
+    ck_assert_uint_eq(index_added_ordinal(fixture.index), 0);
+}
+
+START_TEST(a_cut_part_leaves_nothing_in_the_index_of_another_log)
+{
+    crash_inside_the_first_part();
     fixture.chunks[0].header.actor = 9; // a log that lost its end and got another
-    ck_assert_int_eq(index_fixture_add(&fixture, SIZE_MAX), ERR_CORRUPT);
+    index_fixture_catch_up(&fixture);
+    index_fixture_check(&fixture);
+    index_fixture_deinit(&fixture);
+}
+END_TEST
+
+// Without the first chunk, the names get other numbers than they had in the cut part.
+START_TEST(a_cut_part_needs_no_rebuild_although_the_order_changes)
+{
+    crash_inside_the_first_part();
+    ck_assert_int_eq(index_put_note(fixture.index, bytes_of_text("passed")), 0);
+    ck_assert_int_eq(index_change_order(fixture.index), 0);
+    catch_up_without(1);
+    add_what_was_passed(1);
     index_fixture_crash(&fixture, 0);
-    ck_assert(fixture.was_reset);
+    ck_assert(!fixture.was_reset);
+    ck_assert_uint_eq(index_events(fixture.index), events_made());
+    index_fixture_check(&fixture);
+    index_fixture_deinit(&fixture);
+}
+END_TEST
+
+START_TEST(a_second_cut_part_in_a_row_needs_no_rebuild)
+{
+    crash_inside_the_first_part();
+    index_fixture_catch_up(&fixture);
+    uint64_t ordinal = index_added_ordinal(fixture.index);
+    index_fixture_crash(&fixture, 1);
+    ck_assert(!fixture.was_reset);
+    ck_assert_uint_lt(index_added_ordinal(fixture.index), ordinal);
     index_fixture_catch_up(&fixture);
     index_fixture_check(&fixture);
     index_fixture_deinit(&fixture);
@@ -576,7 +606,9 @@ int main(void)
     suite_add(suite, names_keep_apart_when_a_chunk_is_missing_the_second_time);
     suite_add(suite, names_keep_apart_when_a_chunk_was_missing_the_first_time);
     suite_add(suite, cut_part_is_made_again_although_flushed_earlier);
-    suite_add(suite, another_log_after_a_cut_part_empties_the_index);
+    suite_add(suite, a_cut_part_leaves_nothing_in_the_index_of_another_log);
+    suite_add(suite, a_cut_part_needs_no_rebuild_although_the_order_changes);
+    suite_add(suite, a_second_cut_part_in_a_row_needs_no_rebuild);
     suite_add(suite, damaged_state_empties_the_index);
     suite_add(suite, other_format_empties_the_index);
     suite_add(suite, damaged_intent_empties_the_index);
