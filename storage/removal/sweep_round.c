@@ -1,7 +1,8 @@
 // A round sweeps the removals that are pending at its beginning, as far as the log holds their
 // positions then. It sorts them by name, and takes them in groups that share one search: a pattern
 // alone, as many exact names as a filter takes, or all exact names if one scan is cheaper.
-// All removals with a due time form the last group.
+// Groups may edit the same chunks again and again, so once they have cost as much as that scan, it
+// takes the remaining names. All removals with a due time form the last group.
 //
 // Most removals resume where a recent one of their name ended. A *wide* one begins far back, and
 // would make the search pass the whole history of the other names. So exact names with a wide
@@ -21,7 +22,6 @@
 enum {
     MEMBERS_PER_STEP = SWEEP_TARGETS_MAX,
     STEP_BYTES = 1 * MIB, // of the records that a step settles
-    CHUNKS_PER_NAME = 8,  // a scan passes about so many chunks while the index looks up one name
     TRIMS_GATHER_MS = 250,
     GATHER_MS_PER_NAME = 25, // of the last round
     MANY_TRIMS_GATHER_MS_MAX = 8000,
@@ -434,15 +434,6 @@ static size_t exact_names_end(const struct sweep_round *round)
     return end;
 }
 
-static bool is_scan_cheaper(struct store *store, const struct sweep_search *search, size_t names)
-{
-    uint64_t counters = version_vector_distance(&search->lower, &search->upper);
-    pthread_mutex_lock(&store->published.lock);
-    uint64_t chunks = store->published.totals.chunks - store->sweep->ledger.swept.chunks;
-    pthread_mutex_unlock(&store->published.lock);
-    return (counters < chunks ? counters : chunks) / CHUNKS_PER_NAME <= names;
-}
-
 // Returns the end of the next group of at most `*count` different names, and sets their count.
 static size_t list_names(const struct sweep_round *round, struct filter_entry *names, size_t *count)
 {
@@ -484,12 +475,13 @@ static int group_begin(struct store *store)
     bool is_exact = round->members[round->finished]->removal.names.is_exact;
     size_t count = is_exact ? PATTERNS_MAX : 1;
     size_t end = list_names(round, names, &count);
-    bool scans = false;
     int err = 0;
     if ((round->finished == 0 || round->finished == round->wide_end) && count == PATTERNS_MAX) {
         err = set_bounds(round, exact_names_end(round));
-        scans = is_scan_cheaper(store, &round->search, exact_names_end(round) - round->finished);
+        round->index_budget = sweep_search_index_budget(store, &round->search,
+                                                        exact_names_end(round) - round->finished);
     }
+    bool scans = count == PATTERNS_MAX && round->index_budget == 0;
     if (err == 0 && !scans) {
         err = set_bounds(round, end);
     }

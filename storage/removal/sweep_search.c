@@ -10,6 +10,8 @@
 enum {
     HITS_PER_STEP = 4096, // those that lead to no chunk included
     EDIT_CHUNK_NS = 8000, // the scan looks each chunk up and loads it, as for a hit
+    CHUNKS_PER_NAME = 8,  // a scan passes about so many chunks while the index looks up one name
+    CHUNKS_PER_HIT = 4,   // and so many while the sweep finds and rewrites the chunk of one hit
 };
 
 void sweep_search_deinit(struct sweep_search *search)
@@ -39,6 +41,54 @@ static bool find_wanted(const struct store *store, uint64_t counter, struct done
     *range_out = position_span(wanted, at);
     range_out->first = range_out->first > counter ? range_out->first : counter;
     return true;
+}
+
+// --- Costs ---------------------------------------------------------------------------------------
+
+// Estimates the chunks of a strand in (lower, upper]: it has no more than it has counters, and no
+// more than arrived at this node between its first and its last one.
+static uint64_t chunks_between(struct disk_iterator *strands, uint64_t lower,
+                               struct version_entry upper)
+{
+    struct chunk_place first;
+    struct chunk_place last;
+    uint64_t counters = upper.counter - lower;
+    if (strand_find_from(strands, upper.actor, lower + 1, &first) != 0 ||
+        strand_find(strands, upper.actor, upper.counter, &last) != 0 ||
+        last.record.ordinal < first.record.ordinal) {
+        return counters;
+    }
+    uint64_t arrivals = last.record.ordinal - first.record.ordinal + 1;
+    return arrivals < counters ? arrivals : counters;
+}
+
+uint64_t sweep_search_index_budget(struct store *store, const struct sweep_search *search,
+                                   size_t names)
+{
+    const uint64_t lookups = (uint64_t)names * CHUNKS_PER_NAME;
+    uint64_t chunks = version_vector_distance(&search->lower, &search->upper);
+    pthread_mutex_lock(&store->published.lock);
+    uint64_t stored = store->published.totals.chunks - store->sweep->ledger.swept.chunks;
+    pthread_mutex_unlock(&store->published.lock);
+    struct disk_iterator *strands;
+    if (chunks > lookups && stored > lookups &&
+        disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands) == 0) {
+        chunks = 0;
+        for (uint32_t i = 0; i < search->upper.count; i++) {
+            const struct version_entry upper = search->upper.entries[i];
+            uint64_t lower = version_vector_get(&search->lower, upper.actor);
+            chunks += chunks_between(strands, lower, upper);
+        }
+        disk_iterator_close(strands);
+    }
+    chunks = stored < chunks ? stored : chunks;
+    return chunks > lookups ? chunks - lookups : 0;
+}
+
+static void charge_hits(struct sweep_round *round, size_t hits)
+{
+    uint64_t cost = (uint64_t)hits * CHUNKS_PER_HIT;
+    round->index_budget -= cost < round->index_budget ? cost : round->index_budget;
 }
 
 // --- The index -----------------------------------------------------------------------------------
@@ -260,6 +310,7 @@ static int step_hits(struct store *store, struct sweep_search *search,
         return result;
     }
     search->hit = last;
+    charge_hits(&store->sweep->round, targets.count);
     if (found != 0) {
         leave_index(search);
     }

@@ -143,6 +143,7 @@ struct sweep_round {
     uint64_t gaps_from; // as in struct sweep_settling, for the first member that is not finished
     struct position wanted; // includes the counters of all events that narrow members take
     struct sweep_search search;
+    uint64_t index_budget; // each hit of the index uses some; at 0, one scan takes the other names
     struct version_vector held;    // at the beginning
     struct version_vector damaged; // as in the edit, for the whole group
     uint64_t serial;               // of the newest removal at the beginning
@@ -304,6 +305,11 @@ int sweep_step_revisits(struct store *store) MUST_CHECK;
 // --- sweep_search.c ---
 
 void sweep_search_deinit(struct sweep_search *search);
+
+// Returns by how many chunks a scan between the search's bounds costs more than looking up so many
+// names in the index. 0: the scan is cheaper.
+uint64_t sweep_search_index_budget(struct store *store, const struct sweep_search *search,
+                                   size_t names);
 
 // Sets the filter if the index can answer for these names, which must be valid. ERR_MEMORY.
 int sweep_search_use_index(struct store *store, struct sweep_search *search,

@@ -72,21 +72,23 @@ static void test_end(void)
 }
 
 // Bypasses the fixture's model, which is too slow for so many removals.
+static uint64_t append_run(enum append_kind kind, struct bytes events, uint32_t count)
+{
+    const struct append_run run = {.length = (uint32_t)events.length, .count = count};
+    struct append append = {
+        .kind = kind, .bytes = events, .runs = &run, .runs_count = 1, .events = count};
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    return append.first;
+}
+
 static uint64_t append_event(const char *name, struct bytes data)
 {
     struct buffer bytes = {0};
     ck_assert_int_eq(event_append_plain(&bytes, bytes_of_text(name), data), 0);
-    const struct append_run run = {.length = (uint32_t)bytes.length, .count = 1};
-    struct append append = {
-        .kind = namespace_is_system(bytes_of_text(name)) ? APPEND_SYSTEM : APPEND_PRODUCE,
-        .bytes = buffer_bytes(&bytes),
-        .runs = &run,
-        .runs_count = 1,
-        .events = 1,
-    };
-    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    bool is_system = namespace_is_system(bytes_of_text(name));
+    uint64_t id = append_run(is_system ? APPEND_SYSTEM : APPEND_PRODUCE, buffer_bytes(&bytes), 1);
     buffer_deinit(&bytes);
-    return append.first;
+    return id;
 }
 
 static void erase_range(const char *names, uint64_t first, uint64_t last)
@@ -302,6 +304,69 @@ START_TEST(the_first_removal_of_a_name_does_not_widen_the_search_for_other_names
     uint64_t young = sweep_beside_first_removal(FEW);
     ck_assert_uint_le(sweep_beside_first_removal(MANY), 2 * young);
     test_end();
+}
+END_TEST
+
+enum { SHARING_NAMES = 1024 };
+
+// Appends events to names in turn, so that each chunk has names of every group of the sweep.
+// Returns the last counter.
+static uint64_t append_to_sharing_names(unsigned count, unsigned per_chunk)
+{
+    struct buffer bytes = {0};
+    uint64_t last = 0;
+    for (unsigned i = 1; i <= count; i++) {
+        char name[40];
+        snprintf(name, sizeof name, "/keys/%04u", i * (PATTERNS_MAX + 1) % SHARING_NAMES);
+        ck_assert_int_eq(event_append_plain(&bytes, bytes_of_text(name), bytes_of_text("x")), 0);
+        if (i % per_chunk == 0) {
+            last = append_run(APPEND_PRODUCE, buffer_bytes(&bytes), per_chunk) + per_chunk - 1;
+            buffer_clear(&bytes);
+        }
+    }
+    buffer_deinit(&bytes);
+    return last;
+}
+
+// Returns the reads of a round that removes so many chunks, which many names share.
+static uint64_t sweep_sharing_names(unsigned chunks, unsigned later_chunks)
+{
+    enum { PER_CHUNK = SHARING_NAMES / PATTERNS_MAX };
+    test_begin(FORMAT_COMPACT);
+    uint64_t last = append_to_sharing_names(chunks * PER_CHUNK, PER_CHUNK);
+    for (unsigned i = 0; i < later_chunks; i++) {
+        (void)append_event("/kept", bytes_of_text("x"));
+    }
+    for (unsigned i = 0; i < SHARING_NAMES; i++) {
+        char name[40];
+        snprintf(name, sizeof name, "/keys/%04u", i);
+        append_removal(name, last);
+    }
+    fixture_index(&fixture);
+    fixture.store->indexer->is_flush_due = true;
+    fixture_index(&fixture);
+    uint64_t before = reads_count;
+    sweep_all(); // it waits for more removals of this wave
+    while (store_step_sweep(fixture.store, 1000)) {
+    }
+    uint64_t reads = reads_count - before;
+    ck_assert_uint_eq(user_events(), later_chunks);
+    test_end();
+    return reads;
+}
+
+START_TEST(later_chunks_do_not_make_the_removal_of_many_names_cost_more)
+{
+    uint64_t young = sweep_sharing_names(MANY, 0);
+    ck_assert_uint_le(sweep_sharing_names(MANY, 10 * MANY), young + young / 10);
+}
+END_TEST
+
+// With so many chunks for each name, the sweep begins with the index.
+START_TEST(the_sweep_does_not_edit_shared_chunks_again_for_each_group_of_names)
+{
+    uint64_t few = sweep_sharing_names(MANY, 0);
+    ck_assert_uint_le(sweep_sharing_names(5 * MANY, 20 * MANY), 15 * few);
 }
 END_TEST
 
@@ -578,6 +643,8 @@ int main(void)
     suite_add(suite, a_notice_passes_over_the_erasures_of_parked_copies);
     suite_add(suite, an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name);
     suite_add(suite, the_first_removal_of_a_name_does_not_widen_the_search_for_other_names);
+    suite_add(suite, later_chunks_do_not_make_the_removal_of_many_names_cost_more);
+    suite_add(suite, the_sweep_does_not_edit_shared_chunks_again_for_each_group_of_names);
     suite_add(suite, a_page_does_not_read_the_removed_names_after_its_last_name);
     suite_add(suite, a_hurried_sweep_does_not_wait_for_the_trims_of_many_names);
     suite_add(suite, a_step_that_ends_inside_a_produce_causes_no_seek_back_through_the_range);
