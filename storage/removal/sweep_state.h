@@ -143,7 +143,7 @@ struct sweep_round {
     uint64_t gaps_from; // as in struct sweep_settling, for the first member that is not finished
     struct position wanted; // includes the counters of all events that narrow members take
     struct sweep_search search;
-    uint64_t index_budget; // each hit of the index uses some; at 0, one scan takes the other names
+    uint64_t index_budget; // hits that cause edits use it up; then one scan takes the other names
     struct version_vector held;    // at the beginning
     struct version_vector damaged; // as in the edit, for the whole group
     uint64_t serial;               // of the newest removal at the beginning
