@@ -10,6 +10,7 @@ client_core_sources = files(
   'handed.c',
   'parts.c',
   'produces.c',
+  'produces_results.c',
   'requests.c',
   'result.c',
   'roster.c',

@@ -1,7 +1,6 @@
 // Batches are a list in the order of the calls, and calls ("tickets") a ring beside it: a batch
 // knows which tickets it holds. A batch keeps its events until it is answered, so that it can be
-// sent again when it is certain that nothing was stored. Results are handed out from the front of
-// the ring, in the order of the calls.
+// sent again when it is certain that nothing was stored.
 //
 // A call with conditions is a batch of its own. It always has a key or a producer, so it is sent
 // again even if it may have been stored. The same holds for a transaction with events. Without
@@ -14,6 +13,7 @@
 
 #include "client/conditions.h"
 #include "client/drafts.h"
+#include "client/produces_state.h"
 #include "client/roster.h"
 #include "proto/base/limits.h"
 
@@ -30,22 +30,6 @@ enum {
 
 #define NOTHING_STORED "nothing was stored"
 
-static struct ticket *ticket_at(const struct produces *produces, uint64_t ticket)
-{
-    return &produces->ring[ticket & (produces->ring_capacity - 1)];
-}
-
-// A transaction without events counts as one pending event, so that the waits wait for it.
-static uint32_t pending_of(const struct ticket *ticket)
-{
-    return ticket->count > 0 ? ticket->count : 1;
-}
-
-static struct outgoing *outgoing_of(struct list_node *node)
-{
-    return node ? container_of(node, struct outgoing, node) : NULL;
-}
-
 // Of the memory of batches that are done, some is kept: it has the size that the next one needs.
 static void give_back(struct produces *produces, struct batch *batch)
 {
@@ -58,7 +42,7 @@ static void give_back(struct produces *produces, struct batch *batch)
     batch_deinit(batch);
 }
 
-static void outgoing_free(struct produces *produces, struct outgoing *outgoing)
+void outgoing_free(struct produces *produces, struct outgoing *outgoing)
 {
     if (produces->queued == &outgoing->node) {
         produces->queued = NULL;
@@ -78,6 +62,7 @@ void produces_init(struct produces *produces, const struct produces_limits *limi
     *produces = (struct produces){.limits = *limits, .ticket_front = 1, .ticket_end = 1};
     list_init(&produces->batches);
     produces->check_at = INSTANT_NEVER;
+    produces->expires_at = INSTANT_NEVER;
 }
 
 void produces_deinit(struct produces *produces)
@@ -612,23 +597,28 @@ static void give_up(struct produces *produces, struct outgoing *first, int err, 
     }
 }
 
-static void start_time(struct conditional *conditional, struct instant now)
+// Only the requests since the last check lack a time limit, and they are the last ones of the list.
+static void start_times(struct produces *produces, struct instant now)
 {
-    if (conditional->has_started) {
-        return;
+    for (struct list_node *node = produces->batches.previous;
+         node != &produces->batches && outgoing_of(node)->ticket_first >= produces->ticket_timed;
+         node = node->previous) {
+        struct conditional *conditional = outgoing_of(node)->conditional;
+        if (!is_unfinished_conditional(outgoing_of(node))) {
+            continue;
+        }
+        conditional->started = now;
+        if (conditional->timeout_ms != WEIR_TIMEOUT_NEVER) {
+            conditional->until = instant_add(now, duration_ms(conditional->timeout_ms));
+        }
+        produces->expires_at = instant_earlier(produces->expires_at, conditional->until);
     }
-    conditional->has_started = true;
-    conditional->started = now;
-    if (conditional->timeout_ms != WEIR_TIMEOUT_NEVER) {
-        conditional->until = instant_add(now, duration_ms(conditional->timeout_ms));
-    }
+    produces->ticket_timed = produces->ticket_end;
 }
 
-bool produces_check_time(struct produces *produces, struct instant now)
+// As produces_check_time.
+static bool end_expired(struct produces *produces, struct instant now)
 {
-    if (!instant_reached(produces->check_at, now)) {
-        return false;
-    }
     struct instant next = INSTANT_NEVER;
     LIST_FOR_EACH(&produces->batches, node)
     {
@@ -636,7 +626,6 @@ bool produces_check_time(struct produces *produces, struct instant now)
         if (!is_unfinished_conditional(outgoing)) {
             continue;
         }
-        start_time(outgoing->conditional, now);
         if (!instant_reached(outgoing->conditional->until, now)) {
             next = instant_earlier(next, outgoing->conditional->until);
         } else if (outgoing->state == OUTGOING_SENT) {
@@ -645,8 +634,19 @@ bool produces_check_time(struct produces *produces, struct instant now)
             give_up(produces, outgoing, ERR_TIMEOUT, outgoing->reason.text);
         }
     }
-    produces->check_at = next;
+    produces->expires_at = next;
     return false;
+}
+
+bool produces_check_time(struct produces *produces, struct instant now)
+{
+    if (!instant_reached(produces->check_at, now)) {
+        return false;
+    }
+    start_times(produces, now);
+    bool is_under_way = instant_reached(produces->expires_at, now) && end_expired(produces, now);
+    produces->check_at = produces->expires_at;
+    return is_under_way;
 }
 
 static_assert(ROSTER_ADDRESSES_MAX <= 64, "each address has a bit in `refusers`");
@@ -689,104 +689,4 @@ void produces_end(struct produces *produces, int err, const char *text)
             give_up(produces, outgoing_of(node), err, text);
         }
     }
-}
-
-static void fill(const struct outgoing *outgoing, const struct ticket *entry, uint64_t ticket,
-                 struct weir_produced *produced)
-{
-    *produced = (struct weir_produced){
-        .ticket = ticket,
-        .err = outgoing->err,
-        .count = entry->count,
-        .context = entry->context,
-    };
-    if (outgoing->conditional) {
-        conditions_fill(&outgoing->conditional->conditions, &outgoing->conditional->verdict,
-                        produced);
-        parts_fill(&outgoing->conditional->parts, produced);
-    }
-    if (outgoing->err != 0) {
-        produced->text = outgoing->reason.text[0] ? outgoing->reason.text : err_text(outgoing->err);
-        return;
-    }
-    produced->first.counter = outgoing->first.counter + entry->offset;
-    produced->first.actor = outgoing->first.actor;
-    produced->nodes_durable = outgoing->nodes_durable;
-    produced->is_not_after_parent = outgoing->remarks & REMARK_NOT_AFTER_PARENT;
-    produced->is_replicas_late = outgoing->remarks & REMARK_REPLICAS_LATE;
-}
-
-bool produces_take(struct produces *produces, struct weir_produced *produced_out,
-                   weir_on_produced **on_produced_out)
-{
-    for (;;) {
-        struct outgoing *outgoing = outgoing_of(list_first(&produces->batches));
-        if (!outgoing || outgoing->state != OUTGOING_ANSWERED) {
-            return false;
-        }
-        if (produces->ticket_front == outgoing->ticket_end) {
-            outgoing_free(produces, outgoing);
-            continue;
-        }
-        uint64_t ticket = produces->ticket_front++;
-        const struct ticket *entry = ticket_at(produces, ticket);
-        if (entry->is_taken) {
-            continue;
-        }
-        produces->pending_events -= pending_of(entry);
-        fill(outgoing, entry, ticket, produced_out);
-        if (produced_out->parts) { // as with the text
-            free(produces->told_parts);
-            produces->told_parts = parts_steal_results(&outgoing->conditional->parts);
-        }
-        if (produced_out->text) { // produces_take_ticket may free the batch
-            reason_set(&produces->told, 0, "%s", produced_out->text);
-            produced_out->text = produces->told.text;
-        }
-        *on_produced_out = entry->on_produced;
-        return true;
-    }
-}
-
-// A program that waits for each result never calls produces_take.
-static void free_taken(struct produces *produces)
-{
-    struct outgoing *outgoing = outgoing_of(list_first(&produces->batches));
-    while (outgoing && outgoing->state == OUTGOING_ANSWERED) {
-        if (produces->ticket_front == outgoing->ticket_end) {
-            outgoing_free(produces, outgoing);
-            outgoing = outgoing_of(list_first(&produces->batches));
-        } else if (ticket_at(produces, produces->ticket_front)->is_taken) {
-            produces->ticket_front++;
-        } else {
-            return;
-        }
-    }
-}
-
-int produces_take_ticket(struct produces *produces, uint64_t ticket,
-                         struct weir_produced *produced_out)
-{
-    free_taken(produces);
-    if (ticket < produces->ticket_front || ticket >= produces->ticket_end) {
-        return WEIR_NOTHING;
-    }
-    struct ticket *entry = ticket_at(produces, ticket);
-    if (entry->is_taken) {
-        return WEIR_NOTHING;
-    }
-    LIST_FOR_EACH(&produces->batches, node)
-    {
-        struct outgoing *outgoing = outgoing_of(node);
-        if (ticket < outgoing->ticket_end) {
-            if (outgoing->state != OUTGOING_ANSWERED) {
-                return WEIR_LATE;
-            }
-            entry->is_taken = true;
-            produces->pending_events -= pending_of(entry);
-            fill(outgoing, entry, ticket, produced_out);
-            return 0;
-        }
-    }
-    return WEIR_NOTHING;
 }

@@ -28,9 +28,8 @@ struct conditional {
     struct produce_verdict verdict;
     struct parts parts; // of a transaction; otherwise zeros
     uint32_t timeout_ms;
-    bool has_started; // the time limit runs; it starts at the first tick after the call
-    bool is_unknown;  // an attempt may have been stored
-    struct instant started;
+    bool is_unknown;        // an attempt may have been stored
+    struct instant started; // the time limit starts at the first tick after the call
     struct instant until;
     uint64_t refusers;             // nodes that had no leader: a bit for each place in the roster
     struct instant refusers_until; // after that, they would not answer another attempt in time
@@ -102,9 +101,11 @@ struct produces {
     uint32_t sent_count;                      // batches
     struct batch spares[PRODUCES_SPARES_MAX]; // memory without events
     uint32_t spares_count;
-    struct instant check_at; // produces_check_time has work then
-    uint64_t given_up;       // counts the requests with conditions that ended unanswered
-    struct reason told;      // the text of the result that produces_take gave last
+    struct instant check_at;   // produces_check_time has work then
+    struct instant expires_at; // no time limit that has started ends earlier
+    uint64_t ticket_timed;     // the time limits of the tickets before it have started
+    uint64_t given_up;         // counts the requests with conditions that ended unanswered
+    struct reason told;        // the text of the result that produces_take gave last
     struct weir_part_result *told_parts; // likewise; owned
     bool has_key_seed;
     uint8_t key_seed[WEIR_KEY_SEED_SIZE];

@@ -219,6 +219,25 @@ START_TEST(a_node_that_does_not_answer_in_time_is_left)
 }
 END_TEST
 
+START_TEST(a_later_produce_has_its_own_time_limit)
+{
+    begin((struct weir_options){0});
+    produce_expecting(0, _i == 0 ? 5000 : 1000);
+    take_id();
+    pass_ms(10);
+    pass_ms(500);
+    produce_expecting(1, 2000);
+    take_id();
+    pass_ms(10);
+    pass_ms(_i == 0 ? 1999 : 489); // the earlier of the two limits is about to end
+    ck_assert_int_eq(weir_want(cluster.weir), WEIR_WANT_BYTES);
+    ck_assert_int_eq(weir_deadline(cluster.weir), cluster.now + MS);
+    pass_ms(1);
+    leave();
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 START_TEST(a_node_without_a_leader_is_not_asked_again_if_it_could_not_answer_in_time)
 {
     begin((struct weir_options){0});
@@ -491,6 +510,7 @@ int main(void)
     suite_add(suite, unfinished_produces_go_to_the_next_node_in_order_with_their_keys);
     suite_add(suite, when_time_is_over_only_a_produce_that_no_leader_got_is_not_stored);
     suite_add(suite, a_node_that_does_not_answer_in_time_is_left);
+    suite_add_loop(suite, a_later_produce_has_its_own_time_limit, 0, 2);
     suite_add(suite, a_node_without_a_leader_is_not_asked_again_if_it_could_not_answer_in_time);
     suite_add(suite, a_refusal_after_an_unanswered_attempt_leaves_the_outcome_unknown);
     suite_add(suite, a_retry_that_comes_too_early_does_not_settle_an_unanswered_attempt);
