@@ -142,10 +142,27 @@ static uint64_t first_level_bytes(const struct disk_rocksdb_config *config, bool
     return bytes < bytes_max ? bytes : bytes_max;
 }
 
+// Keys that begin alike are mostly written next to each other: a strand's chunks, the versions of a
+// head, the sorted edits of the sweep. With a hint for each such beginning, a memtable finds their
+// place in a few comparisons. The C API offers this option only as text.
+static rocksdb_options_t *options_with_insert_hints(const struct disk_rocksdb_config *config)
+{
+    const char *text = config->has_write_log
+                           ? "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.4"
+                           : "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.2";
+    rocksdb_options_t *defaults = rocksdb_options_create();
+    rocksdb_options_t *options = rocksdb_options_create();
+    char *message = NULL;
+    rocksdb_get_options_from_string(defaults, text, options, &message);
+    rocksdb_free(message); // a RocksDB without this option is only slower
+    rocksdb_options_destroy(defaults);
+    return options;
+}
+
 static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
                                       rocksdb_cache_t *cache, bool is_large)
 {
-    rocksdb_options_t *options = rocksdb_options_create();
+    rocksdb_options_t *options = options_with_insert_hints(config);
     set_durability(options, config);
     set_housekeeping(options);
     set_tables(options, config, cache, is_large);
