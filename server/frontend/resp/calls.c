@@ -199,6 +199,13 @@ static enum resp_pipeline class_of(const struct resp_call *call)
     return is_alone ? RESP_ALONE : call->command->pipeline;
 }
 
+static void swap_with_answers(struct resp_call *call)
+{
+    struct buffer answers = call->resp->answers;
+    call->resp->answers = call->reply.buffer;
+    call->reply.buffer = answers;
+}
+
 static void start_call(struct resp_call *call)
 {
     struct resp *resp = call->resp;
@@ -215,6 +222,9 @@ static void start_call(struct resp_call *call)
         resp->has_multi_failed |= resp->is_in_multi;
         finish_reply(call, outcome);
         return;
+    }
+    if (call == first_call(resp) && resp->answers.length == 0) {
+        swap_with_answers(call); // so that a client without a pipeline needs no new buffers
     }
     call->has_started = true;
     resp->running_count++;
@@ -248,9 +258,7 @@ static void answer_finished(struct resp *resp)
     struct resp_call *call;
     while (!resp->is_over && (call = first_call(resp)) != NULL && call->is_finished) {
         if (resp->answers.length == 0) {
-            struct buffer empty = resp->answers;
-            resp->answers = call->reply.buffer;
-            call->reply.buffer = empty;
+            swap_with_answers(call);
         } else {
             add_answer(resp, buffer_bytes(&call->reply.buffer));
         }
