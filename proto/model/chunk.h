@@ -142,6 +142,13 @@ int chunk_validate_ttl(struct bytes chunk, uint64_t data_bytes_max, struct buffe
 int chunk_append(struct buffer *out, struct chunk_header *header, struct bytes plain_body,
                  void *compress_state) MUST_CHECK;
 
+// Whether a new chunk is worth the time of compressing it. A short one saves only a few bytes, and
+// the disk compresses it together with its neighbours.
+static inline bool chunk_is_worth_compressing(struct bytes plain_body)
+{
+    return plain_body.length >= 512;
+}
+
 // Compresses a body ahead of its chunk, into out[0..plain_body.length). Returns its length, or 0
 // when that does not save an eighth (`out` is then undefined).
 size_t chunk_compress_body(void *compress_state, struct bytes plain_body, uint8_t *out);

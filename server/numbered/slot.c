@@ -80,7 +80,9 @@ static void close_chunk(struct slot_builder *slot)
     assert(block->length <= block->capacity);
     assert(CHUNK_HEADER_LENGTH + slot->body.length <= block->capacity - block->length);
     struct buffer out = {.data = block->data, .length = block->length, .capacity = block->capacity};
-    int err = chunk_append(&out, &header, buffer_bytes(&slot->body), slot->compress_state);
+    const struct bytes body = buffer_bytes(&slot->body);
+    int err = chunk_append(&out, &header, body,
+                           chunk_is_worth_compressing(body) ? slot->compress_state : NULL);
     assert(err == 0);
     block->length = out.length;
     buffer_clear(&slot->body);

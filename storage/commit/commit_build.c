@@ -179,7 +179,8 @@ int builder_close_chunk(struct builder *builder, uint32_t open)
     header.open = open;
     struct buffer out = builder_view(builder, need);
     void *state = builder->store->commit->compress_state;
-    bool may_compress = !atomic_load(&builder->store->may_not_compress);
+    bool may_compress = chunk_is_worth_compressing(builder->body) &&
+                        !atomic_load(&builder->store->may_not_compress);
     result = chunk_append(&out, &header, builder->body, may_compress ? state : NULL);
     if (result != 0) {
         return result;

@@ -62,8 +62,9 @@ static void assert_valid(struct slot_builder *slot, uint32_t requests)
         ck_assert(header.open == left && header.first == next.first && header.prev == next.prev);
         ck_assert(hash128_equal(&header.prev_hash, &next.prev_hash));
         ck_assert(header.count == 1 || header.plain_length <= CHUNK_BODY_BYTES_CLOSE);
-        ck_assert_int_eq(header.encoding, slot->compress_state ? CHUNK_LZ4 : CHUNK_PLAIN);
         ck_assert_int_eq(chunk_body(&header, chunk, &scratch, &body), 0);
+        bool is_compressed = slot->compress_state && chunk_is_worth_compressing(body);
+        ck_assert_int_eq(header.encoding, is_compressed ? CHUNK_LZ4 : CHUNK_PLAIN);
         requests -= assert_numbered(body, &header);
         next.prev = chunk_last(&header);
         next.first = next.prev + 1;
