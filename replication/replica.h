@@ -249,6 +249,7 @@ struct replica_vote {
     struct bytes chunks; // of the series, to be appended; may be empty
     struct bytes record; // the new value of VOTE_RECORD_KEY; empty: it stays
     bool needs_space;    // a full disk refuses it
+    bool lacks_ttl;      // as in struct block, for the chunks
 };
 
 enum replica_severity { SEVERITY_INFO, SEVERITY_WARNING, SEVERITY_ERROR };

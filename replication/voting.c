@@ -358,6 +358,7 @@ static bool begin_write(struct replica *replica, bool has_record)
         .record = buffer_bytes(&state->value),
         .needs_space =
             is_user_slot(&state->waiting.slot) || (!had_space && is_user_slot(&state->appended)),
+        .lacks_ttl = state->appended.block && state->appended.block->lacks_ttl,
     };
     request_move(&state->writing, &state->waiting);
     state->write_began = replica->now;

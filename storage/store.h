@@ -222,7 +222,7 @@ struct append {
     bool *is_pipeline_refused;
     // CHUNKS, REPAIR: includes the removals that explain the holes in thin chunks; may be NULL
     const struct version_vector *removals;
-    bool has_ttl;   // PRODUCE, CHUNKS: some events may have a time to live
+    bool has_ttl;   // PRODUCE, CHUNKS, VOTE: some events may have a time to live
     uint32_t owner; // the submitter's: whose it is
     // results
     int result;     // 0, STORE_DUPLICATE, STORE_GAP, STORE_FORK, STORE_ISSUED; ERR_FULL,

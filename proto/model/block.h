@@ -17,6 +17,7 @@ struct block {
     enum block_kind kind;
     uint32_t events;        // how many events are in it
     uint32_t chunks;        // BLOCK_CHUNKS: how many chunks
+    bool lacks_ttl;         // its maker knows that none of its events has a time to live
     uint64_t ordinal_first; // BLOCK_CHUNKS in arrival order: ordinal of the first chunk, the others
                             // follow by one; 0 when the block is not in arrival order
     size_t length;

@@ -77,6 +77,7 @@ void cluster_write_vote(struct cluster *cluster, const struct replica_vote *vote
         .records = &series->record,
         .records_count = vote->record.length > 0 ? 1 : 0,
         .needs_space = vote->needs_space,
+        .has_ttl = !vote->lacks_ttl,
     };
     service_append(cluster->service, &series->append, APPEND_OF_VOTE);
 }

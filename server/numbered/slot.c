@@ -5,6 +5,7 @@
 #include "server/numbered/slot.h"
 
 #include "proto/model/chunk.h"
+#include "proto/model/ttl.h"
 
 enum {
     SLOT_BYTES_CLOSE = 2 * MIB, // only a single request makes a slot larger
@@ -102,6 +103,7 @@ static void add_event(struct slot_builder *slot, const struct event *event,
                                : buffer_append(&slot->body, event->encoded);
     assert(err == 0 && slot->body.length - before <= length_max);
     slot->bytes += slot->body.length - before + (slot->body_count == 0 ? CHUNK_HEADER_LENGTH : 0);
+    slot->has_ttl |= event->attributes.length > 0 && event_ttl_ms(event) != 0;
     slot->body_count++;
     slot->events++;
 }
@@ -167,6 +169,7 @@ struct block *slot_steal(struct slot_builder *slot)
     if (slot->events > 0) {
         close_chunk(slot);
         chain_chunks(slot, block);
+        block->lacks_ttl = !slot->has_ttl;
         slot->last_bytes = slot->bytes;
     } else {
         block_unref(block);
@@ -177,6 +180,7 @@ struct block *slot_steal(struct slot_builder *slot)
     }
     slot->block = NULL;
     slot->is_system = false;
+    slot->has_ttl = false;
     slot->events = 0;
     slot->owed = (struct slot_room){0};
     slot->bytes = 0;

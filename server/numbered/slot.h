@@ -29,6 +29,7 @@ struct slot_builder {
     struct buffer body;  // of the open chunk
     uint16_t body_count;
     bool is_system; // the open chunk
+    bool has_ttl;   // some event has a time to live
     uint32_t events;
     struct slot_room owed; // the caller adds the room that it needs for slot_add_system
     size_t bytes;          // an upper bound for the block, with the open chunk

@@ -504,7 +504,7 @@ int builder_add_chunks(struct builder *builder, struct append *append)
     if (result != 0) {
         return result;
     }
-    builder->has_ttl |= append->has_ttl || append->kind == APPEND_VOTE;
+    builder->has_ttl |= append->has_ttl;
     append->result = chunks_follow(builder->store, append, &skip);
     if (append->result != 0) {
         return 0;

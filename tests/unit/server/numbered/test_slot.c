@@ -3,6 +3,7 @@
 #include "proto/base/compress.h"
 #include "proto/base/random.h"
 #include "proto/model/chunk.h"
+#include "proto/model/ttl.h"
 #include "server/numbered/slot.h"
 #include "tests/unit/check_main.h"
 
@@ -112,10 +113,36 @@ START_TEST(random_requests_fill_valid_slots)
 }
 END_TEST
 
+START_TEST(a_slot_says_whether_it_lacks_a_time_to_live)
+{
+    const struct attribute other = {.key = bytes_of_text("price"), .value = bytes_of_text("$ttl")};
+    struct slot_builder slot = {0};
+    for (unsigned round = 0; round < 3; round++) {
+        const uint64_t ttl_ms = round == 1 ? 5000 : 0;
+        struct buffer attributes = {0};
+        struct buffer event = {0};
+        ck_assert(!attributes_append_ttl(&attributes, &other, 1, (struct event_id){0}, ttl_ms));
+        ck_assert(!event_append(&event, bytes_of_text("/a"), bytes_of_text("x"),
+                                buffer_bytes(&attributes)));
+        slot_begin(&slot, &place, NULL);
+        ck_assert_int_eq(slot_reserve(&slot, event.length, 1), 0);
+        slot_add(&slot, buffer_bytes(&event), 1, NULL, NULL);
+        ck_assert_int_eq(add_request(&slot, 100, 10), 0);
+        struct block *block = slot_steal(&slot);
+        ck_assert(block->lacks_ttl == (ttl_ms == 0));
+        block_unref(block);
+        buffer_deinit(&event);
+        buffer_deinit(&attributes);
+    }
+    slot_deinit(&slot);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/numbered/slot");
     suite_add(suite, the_largest_requests_fit_an_empty_slot);
     suite_add(suite, random_requests_fill_valid_slots);
+    suite_add(suite, a_slot_says_whether_it_lacks_a_time_to_live);
     return check_main(suite);
 }
