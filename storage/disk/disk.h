@@ -17,7 +17,7 @@ struct disk;
 struct disk_batch;
 struct disk_iterator;
 
-enum { DISK_FAMILIES_MAX = 6, DISK_KEY_BYTES_MAX = 2048 };
+enum { DISK_FAMILIES_MAX = 6, DISK_KEY_BYTES_MAX = 2048, DISK_GET_MANY_MAX = 16 };
 
 // Positive outcome of disk_get.
 enum { DISK_NOT_FOUND = 1 };
@@ -47,6 +47,12 @@ int disk_write_and_unlock(struct disk *disk, struct disk_batch *batch,
 
 // Appends the value to `value`. 0, DISK_NOT_FOUND, ERR_IO, ERR_CORRUPT, ERR_MEMORY.
 int disk_get(struct disk *disk, unsigned family, struct bytes key, struct buffer *value) MUST_CHECK;
+
+// Looks up several keys at once, on a disk with a log of writes. It refills `room`, and sets
+// values_out[i] to a view of it. A view is empty if its value is missing, damaged or longer than
+// `length_max`; disk_get tells which. After ERR_IO or ERR_MEMORY all views are empty.
+int disk_get_many(struct disk *disk, unsigned family, const struct bytes *keys, size_t count,
+                  size_t length_max, struct buffer *room, struct bytes *values_out) MUST_CHECK;
 
 // An iterator sees the state of the moment it was opened. Every move may end up nowhere: then
 // valid is false, and disk_iterator_status says whether that is the end (0) or an error
@@ -159,6 +165,9 @@ struct disk_ops {
     int (*write_and_unlock)(struct disk *disk, struct disk_batch *batch, // NULL: write, then unlock
                             pthread_rwlock_t *lock);
     int (*get)(struct disk *disk, unsigned family, struct bytes key, struct buffer *value);
+    // Appends the values to `room`, and sets their lengths. NULL: a get for each key.
+    int (*get_many)(struct disk *disk, unsigned family, const struct bytes *keys, size_t count,
+                    size_t length_max, struct buffer *room, size_t *lengths_out);
     int (*iterator_open)(struct disk *disk, unsigned family, enum disk_read_pattern pattern,
                          struct disk_iterator **iterator_out);
     void (*iterator_close)(struct disk_iterator *iterator);

@@ -460,6 +460,7 @@ const struct disk_ops ROCKSDB_OPS = {
     .write_synced = disk_rocksdb_write_synced,
     .write_and_unlock = disk_rocksdb_write_and_unlock,
     .get = disk_rocksdb_get,
+    .get_many = disk_rocksdb_get_many,
     .iterator_open = iterator_open,
     .iterator_close = iterator_close,
     .iterator_seek = iterator_seek,

@@ -121,6 +121,12 @@ bool tables_has_old_files(struct disk *disk, const struct disk_compaction *compa
 // RocksDB does not name a table whose footer tells of a format that does not exist. False: all do.
 bool tables_find_footer(struct rocksdb_disk *disk, struct reason *path_out);
 
+// --- disk_rocksdb_get_many.c
+
+int disk_rocksdb_get_many(struct disk *base, unsigned family, const struct bytes *keys,
+                          size_t count, size_t length_max, struct buffer *room,
+                          size_t *lengths_out) MUST_CHECK;
+
 // --- disk_rocksdb_ranges.c
 
 // The key as it is stored: `room` holds it if it needs a prefix.

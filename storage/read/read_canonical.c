@@ -653,6 +653,7 @@ int read_step_canonical(struct store *store, struct read *read)
     if (result != 0) {
         return result;
     }
+    source_expect(canonical->source, read->events_max > 0 ? read->events_max : UINT64_MAX);
     while (result == 0 && !step_is_full(canonical, read)) {
         result = canonical_move(store, read);
     }

@@ -16,6 +16,7 @@
 #include "proto/base/planted.h"
 #include "storage/indexer/indexer.h"
 #include "storage/read/first_hit.h"
+#include "storage/read/hit_queue.h"
 #include "storage/read/passage.h"
 #include "storage/read/readers.h"
 #include "storage/read/steps.h"
@@ -64,7 +65,9 @@ struct chunk_source {
     bool hit_ready;
     bool hits_ended;
     struct index_hit hit;
-    struct buffer hit_chunk; // loaded for `hit`
+    struct hit_queue queue;
+    struct bytes hit_bytes; // the chunk of `hit`, in the queue or in hit_chunk
+    struct buffer hit_chunk;
     struct chunk_header hit_header;
     uint64_t hit_hidden;
     uint64_t swept_hits_count;
@@ -427,6 +430,11 @@ int source_reopen(struct chunk_source **source, const struct filter *filter,
     return result;
 }
 
+void source_expect(struct chunk_source *source, uint64_t events)
+{
+    source->queue.events_wanted = events;
+}
+
 uint64_t source_reached(const struct chunk_source *source)
 {
     return source->next.counter > source->first_min ? source->next.counter : source->first_min;
@@ -455,6 +463,7 @@ void source_close(struct chunk_source *source)
     version_vector_deinit(&source->watermark);
     version_vector_deinit(&source->held);
     passage_deinit(&source->passage);
+    hit_queue_deinit(&source->queue);
     buffer_deinit(&source->hit_chunk);
     buffer_deinit(&source->scan_chunk);
     buffer_deinit(&source->passed);
@@ -607,6 +616,7 @@ static int cursor_skip_swept(struct chunk_source *source)
     if (source->hits_ended || first <= source->cursor_hit.first) {
         return 0;
     }
+    hit_queue_clear(&source->queue);
     int err = index_cursor_seek(source->cursor, first);
     return err ? source_leave_index(source, err) : 0;
 }
@@ -623,7 +633,7 @@ static int cursor_settle(struct chunk_source *source)
         }
     }
     for (unsigned passed = 0; !source->cursor_ready && !source->hits_ended; passed++) {
-        int result = index_cursor_next(source->cursor, &source->cursor_hit);
+        int result = hit_queue_next(&source->queue, source->cursor, &source->cursor_hit);
         if (result == INDEX_END) {
             source->hits_ended = true;
             return 0;
@@ -645,9 +655,18 @@ static int cursor_settle(struct chunk_source *source)
 static int hit_load(struct chunk_source *source, struct reason *reason)
 {
     const struct chunk_header *header = &source->hit_header;
-    buffer_clear(&source->hit_chunk);
-    int result = chunk_load_hit(source->store, source->hit.actor, source->hit.first,
-                                &source->hit_chunk, &source->hit_header, reason);
+    const struct index_hit *hit = &source->hit;
+    struct bytes *chunk = &source->hit_bytes;
+    *chunk = bytes_of(NULL, 0);
+    int result = source->is_passed ? 0
+                                   : hit_queue_load(&source->queue, source->store->log,
+                                                    source->cursor, hit, &source->upper, chunk);
+    if (result == 0 && !chunk_is_sound(hit->actor, hit->first, *chunk, &source->hit_header)) {
+        buffer_clear(&source->hit_chunk);
+        result = chunk_load_hit(source->store, hit->actor, hit->first, &source->hit_chunk,
+                                &source->hit_header, reason);
+        *chunk = buffer_bytes(&source->hit_chunk);
+    }
     if (result == 0 && chunk_is_empty(header)) {
         // The other hits inside the range need not be loaded.
         result = version_vector_raise(&source->hits_lower, header->actor, chunk_last(header));
@@ -655,10 +674,11 @@ static int hit_load(struct chunk_source *source, struct reason *reason)
     if (result != 0) {
         return result;
     }
-    source->swept_hits_count +=
-        chunk_is_empty(header) || (source->hit.positions & ~header->gone) == 0;
-    return chunk_hidden(source->store, source->hides_by, header, buffer_bytes(&source->hit_chunk),
-                        &source->scratch, &source->hit_hidden, reason);
+    bool is_swept = chunk_is_empty(header) || (hit->positions & ~header->gone) == 0;
+    source->swept_hits_count += is_swept;
+    hit_queue_note(&source->queue, hit, is_swept ? 0 : chunk->length);
+    return chunk_hidden(source->store, source->hides_by, header, *chunk, &source->scratch,
+                        &source->hit_hidden, reason);
 }
 
 // Takes the next hit, of the cursor or of what the index passed over, and loads its chunk. 0 (ready
@@ -726,7 +746,7 @@ int source_current(struct chunk_source *source, struct source_chunk *chunk_out,
     if (source->at_hit) {
         uint64_t positions = hit_positions(source, &source->hit_header);
         *chunk_out = (struct source_chunk){.header = source->hit_header,
-                                           .chunk = buffer_bytes(&source->hit_chunk),
+                                           .chunk = source->hit_bytes,
                                            .inside = positions & source->hit.positions,
                                            .hidden = source->hit_hidden,
                                            .is_exact_match = !source->is_passed};

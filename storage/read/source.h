@@ -42,6 +42,9 @@ int source_reopen(struct chunk_source **source, const struct filter *filter,
                   uint64_t first_min) MUST_CHECK;
 void source_close(struct chunk_source *source);
 
+// Lets the source load the chunks of about so many events in batches, before they are asked for.
+void source_expect(struct chunk_source *source, uint64_t events);
+
 // The chunk at the source's place. 0, SOURCE_END, SOURCE_PAUSE, ERR_* with a reason.
 int source_current(struct chunk_source *source, struct source_chunk *chunk_out,
                    struct reason *reason) MUST_CHECK;

@@ -442,6 +442,71 @@ START_TEST(selecting_one_name_takes_one_seek)
 }
 END_TEST
 
+static uint64_t batches_count;
+static uint64_t batched_count;
+
+static int count_get_many(struct disk *disk, unsigned family, const struct bytes *keys,
+                          size_t count, size_t length_max, struct buffer *room, size_t *lengths_out)
+{
+    batches_count++;
+    batched_count += count;
+    for (size_t i = 0; i < count; i++) {
+        const size_t before = room->length;
+        ck_assert_int_eq(memory_ops->get(disk, family, keys[i], room), 0);
+        lengths_out[i] = room->length - before;
+    }
+    return 0;
+}
+
+START_TEST(scattered_chunks_are_loaded_in_batches_up_to_the_limit)
+{
+    enum { HITS = 200, LIMIT = 100 };
+    test_begin();
+    (void)alternate(HITS, true);
+    show_in_index();
+    counting_ops.get_many = count_get_many;
+    struct read read;
+    begin_read(&read, READ_CANONICAL, "/hot");
+    read.events_max = LIMIT;
+    ck_assert_uint_eq(finish_read(&read).count, LIMIT);
+    ck_assert_uint_le(batches_count + reads_count, LIMIT / 5);
+    ck_assert_uint_le(batched_count, LIMIT);
+    test_end();
+}
+END_TEST
+
+START_TEST(a_damaged_chunk_in_a_batch_is_reported_after_the_events_before_it)
+{
+    enum { BEFORE = 40 };
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    test_begin();
+    event_id_encode_key((struct event_id){alternate(BEFORE + 1, true), 1}, key);
+    (void)alternate(BEFORE, true);
+    show_in_index();
+    const struct bytes damaged = bytes_of(key, sizeof key);
+    ck_assert_int_eq(_i ? disk_medium_remove(fixture.log_medium, LOG_CHUNKS, damaged)
+                        : disk_medium_flip(fixture.log_medium, LOG_CHUNKS, damaged,
+                                           (size_t)8 * CHUNK_HEADER_LENGTH),
+                     0);
+    struct read read;
+    begin_read(&read, READ_CANONICAL, "/hot");
+    fixture_read(&fixture, &read);
+    ck_assert_int_eq(read.result, 0);
+    ck_assert_uint_ge(read.block->events, BEFORE - 1);
+    uint32_t events = 0;
+    while (read.result == 0 && !read.done) {
+        events += read.block ? read.block->events : 0;
+        block_unref(read.block);
+        read.block = NULL;
+        fixture_read(&fixture, &read);
+    }
+    ck_assert_int_eq(read.result, ERR_CORRUPT);
+    ck_assert_uint_le(events, BEFORE);
+    read_deinit(&read);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("log_read_costs");
@@ -460,5 +525,7 @@ int main(void)
     suite_add_loop(suite, a_removed_last_event_does_not_make_a_read_of_the_latest_scan_the_log, 0,
                    3);
     suite_add(suite, selecting_one_name_takes_one_seek);
+    suite_add(suite, scattered_chunks_are_loaded_in_batches_up_to_the_limit);
+    suite_add_loop(suite, a_damaged_chunk_in_a_batch_is_reported_after_the_events_before_it, 0, 2);
     return check_main(suite);
 }

@@ -494,6 +494,30 @@ static void suite_add_for_every_disk(Suite *suite, const TTest *test)
     suite_add_tcase(suite, test_case);
 }
 
+START_TEST(get_many_leaves_out_missing_and_long_values)
+{
+    struct disk *disk = setup(_i ? DISK_KIND_LOG : DISK_KIND_MEMORY);
+    const char *const names[] = {"d", "b", "c", "a"};
+    const char *const expected[] = {"four", "", "", "one"};
+    struct bytes keys[4];
+    struct bytes values[4];
+    struct buffer room = {0};
+    disk_fixture_put(disk, 1, "a", "one");
+    disk_fixture_put(disk, 1, "c", "three");
+    ck_assert_int_eq(disk_flush(disk), 0);
+    disk_fixture_put(disk, 1, "d", "four");
+    for (size_t i = 0; i < 4; i++) {
+        keys[i] = bytes_of_text(names[i]);
+    }
+    ck_assert_int_eq(disk_get_many(disk, 1, keys, 4, strlen("four"), &room, values), 0);
+    for (size_t i = 0; i < 4; i++) {
+        ck_assert(bytes_equal(values[i], bytes_of_text(expected[i])));
+    }
+    buffer_deinit(&room);
+    teardown();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("disk");
@@ -510,5 +534,6 @@ int main(void)
     suite_add_for_every_disk(suite, sizes_are_reported);
     suite_add_for_every_disk(suite, a_hundred_thousand_keys_stay_in_order);
     suite_add_for_every_disk(suite, random_operations_agree_with_a_model);
+    suite_add_loop(suite, get_many_leaves_out_missing_and_long_values, 0, 2);
     return check_main(suite);
 }

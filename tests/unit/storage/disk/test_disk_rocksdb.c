@@ -492,6 +492,65 @@ START_TEST(a_damaged_table_is_an_error_and_not_the_end)
 }
 END_TEST
 
+// Returns how many of the values are damaged.
+static unsigned compare_get_many(void)
+{
+    uint8_t encoded[DISK_GET_MANY_MAX][4];
+    struct bytes keys[DISK_GET_MANY_MAX];
+    struct bytes values[DISK_GET_MANY_MAX];
+    struct buffer room = {0};
+    unsigned corrupt = 0;
+    for (uint32_t i = 0; i < DISK_GET_MANY_MAX; i++) {
+        store_be32(encoded[i], 1 + i * 24 / (DISK_GET_MANY_MAX - 1));
+        keys[i] = bytes_of(encoded[i], sizeof encoded[i]);
+    }
+    ck_assert_int_eq(
+        disk_get_many(fixture.disk, 0, keys, DISK_GET_MANY_MAX, VALUE_BYTES, &room, values), 0);
+    for (uint32_t i = 0; i < DISK_GET_MANY_MAX; i++) {
+        struct buffer value = {0};
+        corrupt += disk_get(fixture.disk, 0, keys[i], &value) == ERR_CORRUPT;
+        ck_assert(values[i].length == 0 || bytes_equal(values[i], buffer_bytes(&value)));
+        buffer_deinit(&value);
+    }
+    buffer_deinit(&room);
+    return corrupt;
+}
+
+// The places run from the end of the table, with its footer, index and filter, into its values.
+START_TEST(get_many_never_gives_an_older_value_for_a_damaged_one)
+{
+    disk_fixture_init(&fixture, DISK_KIND_LOG);
+    for (uint32_t number = 1; number <= 25; number++) {
+        uint8_t key[4];
+        struct disk_batch *batch = disk_batch_new(fixture.disk);
+        store_be32(key, number);
+        disk_batch_put(batch, 0, bytes_of(key, sizeof key), bytes_of_text("older"));
+        ck_assert_int_eq(disk_write(fixture.disk, batch), 0);
+        disk_batch_free(batch);
+    }
+    ck_assert_int_eq(disk_flush(fixture.disk), 0);
+    write_numbers(1, 25);
+    ck_assert_int_eq(disk_flush(fixture.disk), 0);
+    char path[PATH_BYTES];
+    unsigned corrupt = 0;
+    find_largest_table(path);
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    const off_t size = lseek(fd, 0, SEEK_END);
+    for (off_t back = 1; back < size; back += back < 1600 ? 40 : back) {
+        struct reason reason;
+        uint8_t byte;
+        disk_fixture_close(&fixture);
+        ck_assert_int_eq(pread(fd, &byte, 1, size - back), 1);
+        ck_assert_int_eq(pwrite(fd, &(uint8_t){byte ^ 1}, 1, size - back), 1);
+        corrupt += disk_fixture_open(&fixture, false, &reason) == 0 ? compare_get_many() : 0;
+        ck_assert_int_eq(pwrite(fd, &byte, 1, size - back), 1);
+    }
+    close(fd);
+    ck_assert_uint_gt(corrupt, DISK_GET_MANY_MAX);
+    disk_fixture_deinit(&fixture);
+}
+END_TEST
+
 // The version is the number in front of the eight bytes that end a table.
 START_TEST(a_table_of_a_later_format_is_no_damage)
 {
@@ -633,6 +692,7 @@ int main(int argc, char **argv)
     suite_add(suite, an_older_log_of_writes_with_a_flipped_bit_is_refused);
     suite_add(suite, an_older_log_of_writes_with_garbage_behind_it_is_refused);
     suite_add_loop(suite, a_damaged_table_is_an_error_and_not_the_end, DISK_KIND_LOG, DISK_KINDS);
+    suite_add(suite, get_many_never_gives_an_older_value_for_a_damaged_one);
     suite_add(suite, a_table_of_a_later_format_is_no_damage);
     suite_add(suite, the_index_is_durable_by_flushing);
     suite_add(suite, a_spare_replaces_the_index_or_leaves_nothing_behind);
