@@ -1,4 +1,4 @@
-// The forms of msgpack that events are written in. Only event.c and numbered.c use them.
+// The forms of msgpack that events are written in. Only proto/model uses them.
 #pragma once
 
 #include <assert.h>

@@ -5,6 +5,7 @@
 #include "proto/base/compress.h"
 #include "proto/base/limits.h"
 #include "proto/model/chunk_prefix.h"
+#include "proto/model/numbered.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/proto/model/sample_event.h"
 
@@ -431,6 +432,65 @@ START_TEST(every_prefix_of_a_body_has_its_events)
 }
 END_TEST
 
+// The names, data and attributes have all the forms that chunk_prefix.c tells apart.
+static void append_numbered_events(struct buffer *body, unsigned count)
+{
+    static const uint8_t filler[300] = {0};
+    const struct attribute own = {.key = bytes_of_text("k"), .value = bytes_of_text("v")};
+    const struct event_origin origin = {
+        .kind = PRODUCER_NAMED, .producer = bytes_of_text("p"), .count = 1};
+    struct buffer attributes = {0};
+    ck_assert_int_eq(attributes_append(&attributes, &own, 1, (struct event_id){0}), 0);
+    for (unsigned i = 0; i < count; i++) {
+        const struct event event = {.name = bytes_of(filler, i & 1 ? 40 : 3),
+                                    .data = bytes_of(filler, i & 2 ? sizeof filler : 5),
+                                    .attributes =
+                                        bytes_of(attributes.data, i & 4 ? attributes.length : 0)};
+        const struct event_number number = {i + 1, 1};
+        ck_assert_int_eq(event_append_numbered(body, &event, &number, i & 8 ? &origin : NULL), 0);
+    }
+    buffer_deinit(&attributes);
+}
+
+static void compare_offsets(struct bytes body, uint16_t count)
+{
+    struct buffer chunk = {0};
+    struct buffer prefix = {0};
+    struct chunk_header header;
+    uint32_t offsets[CHUNK_EVENTS_MAX + 1];
+    uint32_t expected[CHUNK_EVENTS_MAX + 1] = {0};
+    struct bytes rest = body;
+    unsigned found = 0;
+    for (struct event event; found < count && event_next(&rest, &event) == 0;) {
+        expected[++found] = (uint32_t)(body.length - rest.length);
+    }
+    append_chunk(&chunk, body, count, false);
+    ck_assert_int_eq(chunk_header_parse(buffer_bytes(&chunk), &header), 0);
+    int err = chunk_body_prefix(&header, buffer_bytes(&chunk), count, &prefix, offsets);
+    ck_assert_int_eq(err, found == count && rest.length == 0 ? 0 : ERR_CORRUPT);
+    ck_assert(err || memcmp(offsets, expected, (count + 1) * sizeof *offsets) == 0);
+    buffer_deinit(&chunk);
+    buffer_deinit(&prefix);
+}
+
+START_TEST(a_prefix_parses_numbered_events_as_event_next_does)
+{
+    enum { COUNT = 20 };
+    struct buffer body = {0};
+    append_numbered_events(&body, COUNT);
+    compare_offsets(buffer_bytes(&body), COUNT);
+    for (size_t bit = 0; bit < 8 * body.length; bit++) {
+        body.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        compare_offsets(buffer_bytes(&body), COUNT);
+        body.data[bit / 8] ^= (uint8_t)(1 << bit % 8);
+    }
+    for (size_t length = body.length / 2; length < body.length; length++) {
+        compare_offsets(bytes_of(body.data, length), COUNT);
+    }
+    buffer_deinit(&body);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("chunk");
@@ -447,5 +507,6 @@ int main(void)
     suite_add(suite, a_chunk_with_something_behind_it_is_no_chunk);
     suite_add(suite, a_body_that_is_not_lz4_is_corrupt);
     suite_add_loop(suite, every_prefix_of_a_body_has_its_events, 0, 2);
+    suite_add(suite, a_prefix_parses_numbered_events_as_event_next_does);
     return check_main(suite);
 }
