@@ -21,6 +21,10 @@ enum {
     COUNTERS_PER_EVENT_MIN = IS_CHECKED ? 1 : 8,
 };
 
+// New events stay plain up to this fraction of the compressed ones. Otherwise a stream would be
+// compressed again after each append.
+enum { COMPRESSED_PER_TAIL_BYTE = 8 };
+
 struct stream_load {
     struct store *store;
     struct read *read;
@@ -120,6 +124,11 @@ static bool is_prefix_of_read(const struct stream_load *load)
                               cached->gone_serial);
 }
 
+static struct bytes compressed_head(const struct cached_stream *cached)
+{
+    return bytes_of(cached->compressed->data, cached->compressed->length - cached->tail_length);
+}
+
 // Returns the cached events, or NULL if there are no valid ones.
 static struct block *find_events(struct stream_load *load)
 {
@@ -135,8 +144,11 @@ static struct block *find_events(struct stream_load *load)
         cached_stream_deinit(cached);
         return NULL;
     }
-    int err = decompress_block(block_bytes(cached->compressed), block->data, cached->plain_length);
+    const struct bytes head = compressed_head(cached);
+    const size_t tail_at = cached->plain_length - cached->tail_length;
+    int err = decompress_block(head, block->data, tail_at);
     assert(err == 0);
+    memcpy(block->data + tail_at, head.data + head.length, cached->tail_length);
     block->length = cached->plain_length;
     block->events = cached->events_count;
     return block;
@@ -168,14 +180,22 @@ static int pass_cached_events(const struct stream_load *load)
     return version_vector_copy(&read->vector, &read->lower);
 }
 
+static struct block *join_bytes(struct bytes first, struct bytes second)
+{
+    struct block *block = block_new(BLOCK_SLICES, first.length + second.length);
+    if (block) {
+        memcpy(block->data, first.data, first.length);
+        memcpy(block->data + first.length, second.data, second.length);
+        block->length = first.length + second.length;
+    }
+    return block;
+}
+
 static struct block *join_blocks(const struct block *first, const struct block *second)
 {
     assert(first->kind == BLOCK_SLICES && second->kind == BLOCK_SLICES);
-    struct block *block = block_new(BLOCK_SLICES, first->length + second->length);
+    struct block *block = join_bytes(block_bytes(first), block_bytes(second));
     if (block) {
-        memcpy(block->data, first->data, first->length);
-        memcpy(block->data + first->length, second->data, second->length);
-        block->length = first->length + second->length;
         block->events = first->events + second->events;
     }
     return block;
@@ -292,29 +312,38 @@ static struct block *compress_slices(struct bytes slices)
     return block;
 }
 
-// Returns false if the events are not worth caching, or if there is no memory.
+// Returns false if the events are not worth caching, or if there is no memory. The block begins
+// with the events that are cached already.
 static bool set_events(struct cached_stream *cached, const struct block *block)
 {
     if (block->events < EVENTS_MIN || block->length > 2 * BLOCK_BYTES_MAX) {
         return false;
     }
-    uint64_t first = 0;
-    for (struct bytes rest = block_bytes(block); rest.length > 0;) {
+    assert(block->length > cached->plain_length);
+    const struct bytes added =
+        bytes_of(block->data + cached->plain_length, block->length - cached->plain_length);
+    for (struct bytes rest = added; rest.length > 0;) {
         struct slice slice;
         int err = slice_next(&rest, &slice);
         assert(err == 0);
-        first = first > 0 ? first : slice.first;
+        cached->first_counter = cached->first_counter > 0 ? cached->first_counter : slice.first;
         cached->last_id =
             (struct event_id){.counter = slice.first + slice.count - 1, .actor = slice.actor};
     }
-    if ((cached->last_id.counter - first + 1) / COUNTERS_PER_EVENT_MIN < block->events) {
+    const uint64_t counters = cached->last_id.counter - cached->first_counter + 1;
+    if (counters / COUNTERS_PER_EVENT_MIN < block->events) {
         return false;
     }
-    block_unref(cached->compressed);
-    cached->compressed = compress_slices(block_bytes(block));
+    struct block *old = cached->compressed;
+    const size_t tail_length = cached->tail_length + added.length;
+    bool extends = old && tail_length <= compressed_head(cached).length / COMPRESSED_PER_TAIL_BYTE;
+    cached->compressed =
+        extends ? join_bytes(block_bytes(old), added) : compress_slices(block_bytes(block));
+    cached->tail_length = extends ? tail_length : 0;
+    block_unref(old);
     cached->plain_length = block->length;
     cached->events_count = block->events;
-    cached->last_number = slices_last_number(block_bytes(block));
+    cached->last_number = slices_last_number(added);
     return cached->compressed != NULL;
 }
 

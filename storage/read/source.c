@@ -117,7 +117,14 @@ static int find_place_by_hint(struct chunk_source *source, uint16_t actor, uint6
         place_out->first <= counter && counter <= place_out->record.last) {
         return 0;
     }
-    int result = strand_find(source->strands, actor, counter, place_out);
+    // A short read often begins with a chunk, and a get costs much less than a seek backwards.
+    int result = STRAND_NONE;
+    if (source->passage.count == 1 && counter <= version_vector_get(&source->held, actor)) {
+        result = strand_get(source->store->log, (struct event_id){counter, actor}, place_out);
+    }
+    if (result == STRAND_NONE) {
+        result = strand_find(source->strands, actor, counter, place_out);
+    }
     if (result == 0 && place_out->record.is_empty && place_out->first < counter) {
         atomic_store(&hint->first, place_out->first);
         atomic_store(&hint->last, place_out->record.last);

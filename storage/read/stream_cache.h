@@ -11,9 +11,11 @@ struct stream_cache;
 
 // All events of one read between its start and `covered`. Zero-initialised is empty.
 struct cached_stream {
-    struct block *compressed; // a reference to the slices, in LZ4
-    size_t plain_length;
+    struct block *compressed; // a reference to the slices, in LZ4 except for the tail
+    size_t tail_length;       // of the newest slices, which are not compressed yet
+    size_t plain_length;      // of all slices
     uint32_t events_count;
+    uint64_t first_counter;
     struct event_id last_id;
     uint64_t last_number;
     struct version_vector covered;

@@ -176,6 +176,54 @@ START_TEST(a_repeated_load_reads_only_the_new_events)
 }
 END_TEST
 
+static unsigned backward_seeks;
+
+static void count_backward_seek(struct disk_iterator *iterator, struct bytes key)
+{
+    backward_seeks++;
+    memory_ops->iterator_seek_for_prev(iterator, key);
+}
+
+START_TEST(a_load_after_an_append_does_not_seek_backwards)
+{
+    struct world world;
+    init_with_streams(&world, 1);
+    struct disk_ops ops = *world.log.log->ops;
+    ops.iterator_seek_for_prev = count_backward_seek;
+    world.log.log->ops = &ops;
+    check_load(&world, (struct load){0});
+    append(&world, 0, 1);
+    ck_assert_uint_eq(version_of(&world, true), STREAM_EVENTS + 1);
+    backward_seeks = 0;
+    struct loaded loaded = run_load(&world, &(struct load){0}, true);
+    ck_assert_uint_eq(loaded.count, STREAM_EVENTS + 1);
+    ck_assert_uint_eq(backward_seeks, 0);
+    buffer_deinit(&loaded.events);
+    world_deinit(&world);
+}
+END_TEST
+
+// A plain event takes more of the cache than a compressed one, so only a compression shrinks it.
+START_TEST(only_some_appends_make_a_load_compress_the_stream_again)
+{
+    enum { LONGER = 500, APPENDS = 30 };
+    struct world world;
+    init_with_streams(&world, 1);
+    for (unsigned i = 0; i < LONGER; i++) {
+        append(&world, 0, 1);
+    }
+    unsigned compressions = 0;
+    for (unsigned i = 0; i < APPENDS; i++) {
+        const uint64_t before = stream_cache_bytes(world.log.store->readers->streams);
+        append(&world, 0, 1);
+        check_load(&world, (struct load){0});
+        compressions += stream_cache_bytes(world.log.store->readers->streams) < before;
+    }
+    ck_assert(compressions > 0 && compressions < APPENDS / 4);
+    world_deinit(&world);
+}
+END_TEST
+
 START_TEST(only_one_read_scans_the_newest_events_of_other_namespaces)
 {
     struct world world;
@@ -387,6 +435,8 @@ int main(void)
 {
     Suite *suite = suite_create("storage/read_stream");
     suite_add(suite, a_repeated_load_reads_only_the_new_events);
+    suite_add(suite, a_load_after_an_append_does_not_seek_backwards);
+    suite_add(suite, only_some_appends_make_a_load_compress_the_stream_again);
     suite_add(suite, only_one_read_scans_the_newest_events_of_other_namespaces);
     suite_add_loop(suite, only_a_removal_of_its_events_ends_an_entry, 0, 2);
     suite_add_loop(suite, lost_events_and_removed_events_after_a_seal_leave_the_cache, 0, 2);
