@@ -239,36 +239,69 @@ static int judge_chunk(struct store *store, struct event_id first, struct sweep_
     return err;
 }
 
+// The newest entries of the list of system chunks between two ids.
+struct list_window {
+    size_t count;                           // of all entries between them
+    struct event_id ids[SWEEP_STEP_CHUNKS]; // a ring
+};
+
+static int window_read(struct disk_iterator *iterator, struct event_id from, struct event_id before,
+                       struct list_window *window)
+{
+    uint8_t start[KEY_LENGTH] = META_SYSTEM;
+    uint8_t end[KEY_LENGTH] = META_SYSTEM;
+    const struct bytes limit = bytes_of(end, sizeof end);
+    event_id_encode_key(from, start + SYSTEM_PREFIX_LENGTH);
+    event_id_encode_key(before, end + SYSTEM_PREFIX_LENGTH);
+    window->count = 0;
+    disk_iterator_seek_below(iterator, bytes_of(start, sizeof start), limit);
+    for (; disk_iterator_is_valid(iterator); disk_iterator_next(iterator)) {
+        struct bytes key = disk_iterator_key(iterator);
+        if (bytes_compare(key, limit) >= 0) {
+            return 0;
+        }
+        if (key.length == KEY_LENGTH) {
+            window->ids[window->count++ % SWEEP_STEP_CHUNKS] =
+                event_id_decode_key(key.data + SYSTEM_PREFIX_LENGTH);
+        }
+    }
+    return disk_iterator_status(iterator);
+}
+
+static bool has_room(const struct sweep_targets *targets, unsigned judged)
+{
+    return judged < SWEEP_STEP_CHUNKS && targets->count + CHUNK_EVENTS_MAX <= SWEEP_STEP_CHUNKS;
+}
+
 // Reads some chunks before *before, which is lowered. It becomes the none id at the end.
+// The list is mostly tombstones, and RocksDB searches its memtable again for each step backwards.
+// So the list is read forwards, in windows of growing length.
 static int find_superseded(struct store *store, struct event_id *before,
                            struct sweep_targets *targets)
 {
-    uint8_t start[KEY_LENGTH] = META_SYSTEM;
+    struct sweep_checkpoints *pass = &store->sweep->checkpoints;
     struct disk_iterator *iterator;
-    int err = disk_iterator_open(store->log, LOG_META, DISK_READ_POINT, &iterator);
+    int err = disk_iterator_open(store->log, LOG_META, DISK_READ_RANGES, &iterator);
     if (err) {
         return err;
     }
-    event_id_encode_key(*before, start + SYSTEM_PREFIX_LENGTH);
-    disk_iterator_seek_for_prev(iterator, bytes_of(start, sizeof start));
-    for (unsigned i = 0; err == 0 && i < SWEEP_STEP_CHUNKS &&
-                         targets->count + CHUNK_EVENTS_MAX <= SWEEP_STEP_CHUNKS;
-         i++) {
-        struct bytes key =
-            disk_iterator_is_valid(iterator) ? disk_iterator_key(iterator) : bytes_of(NULL, 0);
-        if (key.length != KEY_LENGTH || memcmp(key.data, start, SYSTEM_PREFIX_LENGTH) != 0) {
-            *before = (struct event_id){0};
-            err = disk_iterator_status(iterator);
-            break;
-        }
-        if (memcmp(key.data, start, KEY_LENGTH) != 0) {
-            struct sweep_checkpoints *pass = &store->sweep->checkpoints;
+    const uint64_t highest = version_vector_highest(&store->sweep->edit.held);
+    if (before->counter > highest) {
+        *before = (struct event_id){.counter = highest + 1};
+    }
+    unsigned judged = 0;
+    for (uint64_t length = SWEEP_STEP_CHUNKS;
+         err == 0 && !event_id_is_none(*before) && has_room(targets, judged); length *= 2) {
+        const struct event_id from = {before->counter > length ? before->counter - length : 0, 0};
+        struct list_window window;
+        err = window_read(iterator, from, *before, &window);
+        for (; err == 0 && window.count > 0 && has_room(targets, judged); judged++) {
             uint64_t count = targets->count + pass->chunks_moved;
-            *before = event_id_decode_key(key.data + SYSTEM_PREFIX_LENGTH);
+            *before = window.ids[--window.count % SWEEP_STEP_CHUNKS];
             err = judge_chunk(store, *before, targets);
             pass->chunks_kept += targets->count + pass->chunks_moved == count;
         }
-        disk_iterator_previous(iterator);
+        *before = window.count == 0 ? from : *before;
     }
     disk_iterator_close(iterator);
     return err;

@@ -191,12 +191,13 @@ END_TEST
 
 static unsigned passes_count;
 
+// A pass ends with the window that begins before all chunks.
 static void count_pass(struct disk_iterator *iterator, struct bytes key)
 {
     passes_count += key.length == SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH &&
                     memcmp(key.data, META_SYSTEM, SYSTEM_PREFIX_LENGTH) == 0 &&
-                    load_be64(key.data + SYSTEM_PREFIX_LENGTH) == COUNTER_MAX;
-    memory_ops->iterator_seek_for_prev(iterator, key);
+                    load_be64(key.data + SYSTEM_PREFIX_LENGTH) == 0;
+    memory_ops->iterator_seek(iterator, key);
 }
 
 static unsigned passes_for_superseding_removals(void)
@@ -212,11 +213,41 @@ static unsigned passes_for_superseding_removals(void)
 START_TEST(passes_over_the_system_chunks_get_rarer_as_removals_are_dropped)
 {
     test_begin(FORMAT_COMPACT);
-    counting_ops.iterator_seek_for_prev = count_pass;
+    counting_ops.iterator_seek = count_pass;
     unsigned early = passes_for_superseding_removals();
     unsigned late = passes_for_superseding_removals();
     ck_assert_uint_gt(late, 0);
     ck_assert_uint_le(late, early * 2 / 3);
+    test_end();
+}
+END_TEST
+
+static unsigned backward_steps;
+
+static void count_backward_step(struct disk_iterator *iterator)
+{
+    backward_steps++;
+    memory_ops->iterator_previous(iterator);
+}
+
+// The list has a long gap, and before it more entries than one step takes.
+START_TEST(a_pass_reads_the_whole_list_of_system_chunks_forwards)
+{
+    test_begin(FORMAT_NUMBERED);
+    (void)erase_ids(NULL, 2 * FEW);
+    for (unsigned i = 0; i < MANY; i++) {
+        (void)append_event("/other", bytes_of_text("x"));
+    }
+    (void)erase_ids(NULL, 1);
+    counting_ops.iterator_previous = count_backward_step;
+    store_set_format(fixture.store, FORMAT_COMPACT);
+    sweep_all();
+    ck_assert_uint_eq(backward_steps, 0);
+    struct disk_iterator *list;
+    ck_assert_int_eq(disk_iterator_open(fixture.log, LOG_META, DISK_READ_POINT, &list), 0);
+    disk_iterator_seek(list, bytes_of_text(META_SYSTEM));
+    ck_assert_int_ne(memcmp(disk_iterator_key(list).data, META_SYSTEM, 2), 0);
+    disk_iterator_close(list);
     test_end();
 }
 END_TEST
@@ -639,6 +670,7 @@ int main(void)
     suite_add(suite, a_start_does_not_read_the_chunks_of_removals);
     suite_add(suite, the_count_of_events_stays_right_when_moved_removals_are_dropped);
     suite_add(suite, passes_over_the_system_chunks_get_rarer_as_removals_are_dropped);
+    suite_add(suite, a_pass_reads_the_whole_list_of_system_chunks_forwards);
     suite_add_loop(suite, a_notice_reads_only_the_removals_near_the_cursor, 0, 2);
     suite_add(suite, a_notice_passes_over_the_erasures_of_parked_copies);
     suite_add(suite, an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name);
