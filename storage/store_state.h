@@ -249,6 +249,9 @@ void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *heade
 // Takes the chunk off the list of system chunks, if it is there. Unless the caller is the sweep,
 // removal_chunks_forget must follow.
 void strand_unlist_system_chunk(struct disk_batch *batch, const struct chunk_place *place);
+// Deletes the chunk and its strand record.
+void strand_delete_place(struct disk_batch *batch, const struct chunk_place *place);
+void strand_delete_arrival(struct disk_batch *batch, uint64_t ordinal);
 // Deletes the chunk, its strand record and its arrival.
 void strand_delete_chunk(struct disk_batch *batch, const struct chunk_place *place);
 

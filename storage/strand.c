@@ -97,17 +97,27 @@ void strand_unlist_system_chunk(struct disk_batch *batch, const struct chunk_pla
     disk_batch_delete(batch, LOG_META, bytes_of(key, sizeof key));
 }
 
-void strand_delete_chunk(struct disk_batch *batch, const struct chunk_place *place)
+void strand_delete_place(struct disk_batch *batch, const struct chunk_place *place)
 {
     uint8_t key[EVENT_ID_KEY_LENGTH];
     uint8_t strand_key[STRAND_KEY_LENGTH];
-    uint8_t ordinal[ARRIVAL_KEY_LENGTH];
     event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor}, key);
     strand_key_encode(place->actor, place->first, strand_key);
-    store_be64(ordinal, place->record.ordinal);
     disk_batch_delete(batch, LOG_CHUNKS, bytes_of(key, sizeof key));
     disk_batch_delete(batch, LOG_STRANDS, bytes_of(strand_key, sizeof strand_key));
-    disk_batch_delete(batch, LOG_ARRIVALS, bytes_of(ordinal, sizeof ordinal));
+}
+
+void strand_delete_arrival(struct disk_batch *batch, uint64_t ordinal)
+{
+    uint8_t key[ARRIVAL_KEY_LENGTH];
+    store_be64(key, ordinal);
+    disk_batch_delete(batch, LOG_ARRIVALS, bytes_of(key, sizeof key));
+}
+
+void strand_delete_chunk(struct disk_batch *batch, const struct chunk_place *place)
+{
+    strand_delete_place(batch, place);
+    strand_delete_arrival(batch, place->record.ordinal);
 }
 
 int strand_find(struct disk_iterator *strands, uint16_t actor, uint64_t counter,

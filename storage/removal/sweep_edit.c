@@ -32,7 +32,7 @@ struct open_range {
     struct empty_range range;  // the actor is 0 if no range is open
     struct loaded_chunk first; // as it is on the disk; only the length of its bytes is valid
     struct strand_record last; // of its last chunk
-    bool is_changed;           // its first chunk is deleted in the batch
+    bool is_changed;           // its first chunk is retired, so range_put must write it
 };
 
 // A range that ends inside a produce can join the one before it only when it has reached that
@@ -57,6 +57,7 @@ int sweep_edit_begin(struct store *store)
     edit->ledger = sweep->ledger;
     edit->repairs = atomic_load(&sweep->repairs);
     edit->revisit_ms = UINT64_MAX;
+    edit->dropped_record = 0;
     edit->found = sweep->ranges;
     edit->written = (struct recent_ranges){0};
     version_vector_clear(&edit->damaged);
@@ -220,17 +221,18 @@ static void put_thin(struct sweep_edit *edit, const struct strand_record *record
 
 // --- Empty ranges --------------------------------------------------------------------------------
 
-static void delete_chunk(struct sweep_edit *edit, const struct loaded_chunk *chunk)
+// A range overwrites the keys of its first chunk and the arrival of its last one. range_join
+// deletes the other keys.
+static void retire_chunk(struct sweep_edit *edit, const struct loaded_chunk *chunk)
 {
     count_old(edit, chunk);
     edit->ledger.tombstones++;
-    strand_delete_chunk(edit->batch, &chunk->place);
     if (chunk->header.flags & CHUNK_HAS_SYSTEM) {
         strand_unlist_system_chunk(edit->batch, &chunk->place);
     }
 }
 
-// Returns the range of a chunk, and deletes the chunk unless it is an empty range already.
+// Returns the range of a chunk, and retires the chunk unless it is an empty range already.
 static struct open_range range_begin(struct sweep_edit *edit, const struct loaded_chunk *chunk)
 {
     struct open_range open = {.range = empty_range_of(&chunk->header, chunk->bytes),
@@ -238,7 +240,7 @@ static struct open_range range_begin(struct sweep_edit *edit, const struct loade
                               .last = chunk->place.record,
                               .is_changed = !chunk_is_empty(&chunk->header)};
     if (open.is_changed) {
-        delete_chunk(edit, chunk);
+        retire_chunk(edit, chunk);
     }
     return open;
 }
@@ -252,11 +254,13 @@ static void range_join(struct sweep_edit *edit, struct open_range *open,
                        const struct open_range *next)
 {
     if (!open->is_changed) {
-        delete_chunk(edit, &open->first);
+        retire_chunk(edit, &open->first);
     }
     if (!next->is_changed) {
-        delete_chunk(edit, &next->first);
+        retire_chunk(edit, &next->first);
     }
+    strand_delete_arrival(edit->batch, open->last.ordinal);
+    strand_delete_place(edit->batch, &next->first.place);
     empty_range_join(&open->range, &next->range);
     open->last = next->last;
     open->is_changed = true;

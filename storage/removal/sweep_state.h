@@ -109,6 +109,7 @@ struct sweep_edit {
     struct disk_iterator *strands;
     struct version_vector damaged; // the first damaged chunk that was met in each strand
     uint64_t revisit_ms;           // the earliest time that the batch adds to DUE_REVISIT
+    uint64_t dropped_record;       // a hash of the last name whose stub record the batch deletes
     struct recent_ranges found;    // on the disk
     struct recent_ranges written;  // in the batch
     struct row_reader rows;

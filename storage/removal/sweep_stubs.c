@@ -67,6 +67,10 @@ static int replace_record(struct judge *judge, struct bytes name, uint64_t numbe
     struct sweep_edit *edit = judge->edit;
     struct buffer old = {0};
     assert(name.length <= NAMESPACE_BYTES_MAX);
+    const uint64_t hash = hash64_keyed(name, judge->store->config.seed) | 1;
+    if (!is_last && hash == edit->dropped_record) {
+        return 0; // reads do not see the batch, so each chunk would delete the record again
+    }
     memcpy(room + PREFIX_LENGTH, name.data, name.length);
     struct bytes key = bytes_of(room, PREFIX_LENGTH + name.length);
     int result = disk_get(judge->store->log, LOG_META, key, &old);
@@ -74,6 +78,7 @@ static int replace_record(struct judge *judge, struct bytes name, uint64_t numbe
     if (recorded != 0 && recorded < number) {
         revisit_at(edit, 0, event_id_decode_key(old.data + 8));
         disk_batch_delete(edit->batch, LOG_META, key);
+        edit->dropped_record = hash;
     }
     buffer_deinit(&old);
     if (is_last && recorded != number) {

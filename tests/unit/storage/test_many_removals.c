@@ -664,6 +664,29 @@ START_TEST(a_search_does_not_seek_backwards_from_a_damaged_key)
 }
 END_TEST
 
+static unsigned deletes_count;
+
+static void count_delete(struct disk_batch *batch, unsigned family, struct bytes key)
+{
+    deletes_count += family != LOG_META;
+    memory_ops->batch_delete(batch, family, key);
+}
+
+START_TEST(the_sweep_does_not_delete_the_keys_that_an_empty_range_overwrites)
+{
+    enum { RANGES = 20, RANGE_CHUNKS = 2, CHUNK_KEYS = 3 };
+    uint64_t last = 0;
+    test_begin(FORMAT_COMPACT);
+    for (unsigned i = 0; i < RANGES * (RANGE_CHUNKS + 1); i++) {
+        last = append_event(i % (RANGE_CHUNKS + 1) ? "/queue" : "/other", bytes_of_text("x"));
+    }
+    counting_ops.batch_delete = count_delete;
+    erase_range("/queue", 1, last);
+    ck_assert_uint_eq(deletes_count, RANGES * (RANGE_CHUNKS - 1) * CHUNK_KEYS);
+    test_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("many_removals");
@@ -686,5 +709,6 @@ int main(void)
     suite_add(suite, a_notice_for_a_pattern_reads_only_the_stored_gaps_near_the_cursor);
     suite_add(suite, a_page_of_names_passes_over_the_patterns_of_other_folders);
     suite_add_loop(suite, a_search_does_not_seek_backwards_from_a_damaged_key, 0, 2);
+    suite_add(suite, the_sweep_does_not_delete_the_keys_that_an_empty_range_overwrites);
     return check_main(suite);
 }

@@ -431,6 +431,35 @@ START_TEST(every_load_returns_the_events_of_the_log)
 }
 END_TEST
 
+static unsigned record_deletes;
+
+static void count_record_delete(struct disk_batch *batch, unsigned family, struct bytes key)
+{
+    record_deletes += family == LOG_META && key.length > 5 && memcmp(key.data, "stub/", 5) == 0;
+    memory_ops->batch_delete(batch, family, key);
+}
+
+START_TEST(the_sweep_does_not_delete_a_stub_record_for_each_chunk)
+{
+    struct world world;
+    init_with_streams(&world, 1);
+    struct disk_ops ops = *world.log.log->ops;
+    ops.batch_delete = count_record_delete;
+    world.log.log->ops = &ops;
+    store_set_keeper_time(world.log.store, world.time_ms);
+    for (unsigned round = 0; round < 2; round++) {
+        for (unsigned i = 0; i < 20; i++) {
+            append(&world, 0, 1);
+        }
+        ck_assert_uint_gt(version_of(&world, true), 0); // waits for the rows
+        fixture_remove_held(&world.log, SPACE_NAMES[0]);
+        sweep_all(&world);
+    }
+    ck_assert_uint_eq(record_deletes, 2); // for the first chunk, and for the one with the new stub
+    world_deinit(&world);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("storage/read_stream");
@@ -445,5 +474,6 @@ int main(void)
     suite_add(suite, a_load_returns_the_numbers_that_a_later_series_uses_again);
     suite_add(suite, the_least_recently_used_stream_gives_way);
     suite_add(suite, every_load_returns_the_events_of_the_log);
+    suite_add(suite, the_sweep_does_not_delete_a_stub_record_for_each_chunk);
     return check_main(suite);
 }
