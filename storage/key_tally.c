@@ -1,6 +1,8 @@
-// The table holds a keyed hash of each key, with linear probing. Entries that are no longer needed
-// stay until the table is built anew. The tally stops following the changes when that costs more
-// than a listing would, so a node that nobody asks for a count pays nothing.
+// A key is normally one bit, at its name number in the index. A table of keyed hashes, with linear
+// probing, holds the names that need more: pinned and noted names, the subset with its lengths, and
+// keys whose numbers are beyond the bitmap's limit. Entries that are no longer needed stay until
+// the table is built anew. The tally stops following the changes when that costs more than a
+// listing would, so a node that nobody asks for a count pays nothing.
 
 #include "storage/key_tally.h"
 
@@ -15,6 +17,7 @@
 
 enum {
     CAPACITY_MIN = 64,
+    BITS_BYTES_MIN = 64,
     NOTED_NAMES_MIN = 1024,
     KEYS_PER_NOTED_NAME = 4, // a check costs as much as listing so many keys
     NOTED_EVENTS_MIN = 1 << 22,
@@ -24,8 +27,9 @@ enum {
 struct key_entry {
     uint64_t hash; // 0: the slot is free
     uint32_t length;
-    uint32_t pins : 29;
-    uint32_t noted : 2; // bit `parity`: the name is in that round
+    uint32_t pins : 28;
+    uint32_t may_have_bit : 1; // its bit is set, or the name has yet to be checked
+    uint32_t noted : 2;        // bit `parity`: the name is in that round
     uint32_t is_in_subset : 1;
 };
 
@@ -49,6 +53,7 @@ void key_tally_free(struct key_tally *tally)
     filter_unref(tally->subset);
     buffer_deinit(&tally->round.names);
     buffer_deinit(&tally->next.names);
+    free(tally->bits);
     free(tally->entries);
     pthread_mutex_destroy(&tally->step_lock);
     pthread_mutex_destroy(&tally->lock);
@@ -58,18 +63,64 @@ void key_tally_free(struct key_tally *tally)
 uint64_t key_tally_memory_bytes(struct key_tally *tally)
 {
     pthread_mutex_lock(&tally->lock);
-    uint64_t bytes = tally->capacity * sizeof *tally->entries + tally->next.names.capacity;
+    uint64_t bytes =
+        tally->bits_bytes + tally->capacity * sizeof *tally->entries + tally->next.names.capacity;
     pthread_mutex_unlock(&tally->lock);
     return bytes;
 }
 
+// --- The bitmap ----------------------------------------------------------------------------------
+
+static size_t bits_bytes_max(const struct key_tally *tally)
+{
+    return tally->bytes_max / 4;
+}
+
+static bool has_bit(const struct key_tally *tally, uint32_t number)
+{
+    return number / 8 < tally->bits_bytes && (tally->bits[number / 8] >> number % 8 & 1);
+}
+
+static int grow_bits(struct key_tally *tally, size_t bytes_min)
+{
+    assert(bytes_min > tally->bits_bytes && bytes_min <= bits_bytes_max(tally));
+    size_t bytes = BITS_BYTES_MIN + bytes_min + bytes_min / 2;
+    bytes = bytes < bits_bytes_max(tally) ? bytes : bits_bytes_max(tally);
+    uint8_t *bits = realloc(tally->bits, bytes);
+    if (!bits) {
+        return ERR_MEMORY;
+    }
+    memset(bits + tally->bits_bytes, 0, bytes - tally->bits_bytes);
+    tally->bits = bits;
+    tally->bits_bytes = bytes;
+    return 0;
+}
+
+static int set_bit(struct key_tally *tally, uint32_t number, bool is_key)
+{
+    if (has_bit(tally, number) == is_key) {
+        return 0;
+    }
+    if (number / 8 >= tally->bits_bytes && grow_bits(tally, (size_t)number / 8 + 1)) {
+        return ERR_MEMORY;
+    }
+    tally->bits[number / 8] ^= (uint8_t)(1U << number % 8);
+    tally->totals.keys += is_key ? 1 : UINT64_MAX;
+    return 0;
+}
+
 // --- The table -----------------------------------------------------------------------------------
+
+static size_t table_bytes_max(const struct key_tally *tally)
+{
+    return tally->bytes_max - bits_bytes_max(tally);
+}
 
 static struct key_entry *slot_of(struct key_entry *entries, size_t capacity, uint64_t hash)
 {
-    size_t at = (hash >> 1) & (capacity - 1);
+    size_t at = (size_t)((hash >> 32) * capacity >> 32);
     while (entries[at].hash != 0 && entries[at].hash != hash) {
-        at = (at + 1) & (capacity - 1);
+        at = at + 1 < capacity ? at + 1 : 0;
     }
     return &entries[at];
 }
@@ -102,7 +153,9 @@ static int rebuild_table(struct key_tally *tally, size_t bytes_max)
     while (capacity / 8 * 5 <= count) {
         capacity *= 2;
     }
-    if (capacity > bytes_max / sizeof *tally->entries) {
+    size_t capacity_max = bytes_max / sizeof *tally->entries;
+    capacity = capacity < capacity_max ? capacity : capacity_max;
+    if (capacity / 8 * 5 <= count) {
         return ERR_LIMIT;
     }
     struct key_entry *entries = calloc(capacity, sizeof *entries);
@@ -133,7 +186,7 @@ static int ensure_entry(struct key_tally *tally, uint64_t hash, size_t bytes_max
         return err;
     }
     *entry_out = slot_of(tally->entries, tally->capacity, hash);
-    (*entry_out)->hash = hash;
+    **entry_out = (struct key_entry){.hash = hash, .may_have_bit = true};
     tally->count++;
     return 0;
 }
@@ -141,29 +194,9 @@ static int ensure_entry(struct key_tally *tally, uint64_t hash, size_t bytes_max
 // `sign` is 1, or UINT64_MAX to take the entry out of the totals.
 static void count_entry(struct key_totals *totals, const struct key_entry *entry, uint64_t sign)
 {
-    totals->keys += sign * (entry->length > 0 || entry->pins > 0);
+    totals->keys += sign * (entry->length > 0 || (entry->pins > 0 && !entry->may_have_bit));
     totals->subset_keys += sign * (entry->is_in_subset && entry->length > 0);
     totals->subset_events += sign * (entry->is_in_subset ? entry->length : 0);
-}
-
-// The number of subscriptions bounds the pins.
-void store_pin_key(struct store *store, struct bytes name, bool is_pinned)
-{
-    struct key_tally *tally = store->keys;
-    struct key_entry *entry;
-    pthread_mutex_lock(&tally->lock);
-    tally->has_lost_pin |= ensure_entry(tally, hash_of(tally, name), SIZE_MAX, &entry) != 0;
-    if (!tally->has_lost_pin) {
-        assert(is_pinned || entry->pins > 0);
-        count_entry(&tally->totals, entry, UINT64_MAX);
-        if (is_pinned) {
-            entry->pins++;
-        } else {
-            entry->pins--;
-        }
-        count_entry(&tally->totals, entry, 1);
-    }
-    pthread_mutex_unlock(&tally->lock);
 }
 
 // --- Changes -------------------------------------------------------------------------------------
@@ -192,13 +225,23 @@ static struct bytes top_folder_of(struct bytes name)
     return end ? bytes_of(name.data, (size_t)(end - name.data)) : name;
 }
 
+static uint64_t folder_bit(const struct key_tally *tally, struct bytes name)
+{
+    return hash64_keyed(top_folder_of(name), tally->seed) % KEY_FOLDER_BITS;
+}
+
+static bool has_folder(const struct key_folders *set, uint64_t bit)
+{
+    return set->words[bit / 64] >> bit % 64 & 1;
+}
+
 // Adds the top folder of the name to `set`, and returns whether `other` may have it.
 static bool add_folder(const struct key_tally *tally, struct bytes name, struct key_folders *set,
                        const struct key_folders *other)
 {
-    uint64_t bit = hash64_keyed(top_folder_of(name), tally->seed) % KEY_FOLDER_BITS;
+    uint64_t bit = folder_bit(tally, name);
     set->words[bit / 64] |= UINT64_C(1) << bit % 64;
-    return other->words[bit / 64] >> bit % 64 & 1;
+    return has_folder(other, bit);
 }
 
 // A policy removes by pattern every second, but mostly in a folder that has no keys.
@@ -214,41 +257,97 @@ static void note_pattern(struct key_tally *tally, struct bytes pattern)
     }
 }
 
-// An append changes nothing for a key that exists, and a removal nothing for one that does not,
-// unless a running round is about to record an older state.
-static void note_name(struct key_tally *tally, struct bytes name, bool is_append)
+// Makes the next round check the name.
+static void note_name(struct key_tally *tally, struct bytes name, uint64_t hash)
 {
-    if (!atomic_load(&tally->is_following) || namespace_is_system(name)) {
-        return;
-    }
-    uint64_t hash = hash_of(tally, name);
     struct key_entry *entry = find_entry(tally, hash);
-    unsigned noted = entry ? entry->noted : 0;
-    bool exists = entry && entry->length > 0;
-    bool is_same = is_append ? exists && !entry->is_in_subset : !exists && !tally->is_listing;
-    if ((noted >> tally->parity & 1) || (noted == 0 && is_same)) {
+    if (!atomic_load(&tally->is_following) || (entry && (entry->noted >> tally->parity & 1))) {
         return;
     }
     struct buffer *names = &tally->next.names;
     if (++tally->noted_names > NOTED_NAMES_MIN + tally->totals.keys / KEYS_PER_NOTED_NAME ||
         names->length >= tally->bytes_max / 4 ||
-        ensure_entry(tally, hash, tally->bytes_max, &entry) || buffer_append(names, name) ||
+        ensure_entry(tally, hash, table_bytes_max(tally), &entry) || buffer_append(names, name) ||
         buffer_append(names, bytes_of("", 1))) {
         stop_following(tally);
         return;
     }
-    entry->noted = (noted | 1U << tally->parity) & 3;
+    entry->noted = (entry->noted | 1U << tally->parity) & 3;
     (void)add_folder(tally, name, &tally->folders, &tally->removed_folders);
+}
+
+// An append changes nothing for a key that exists, unless a running round is about to record an
+// older state.
+static void note_append(struct key_tally *tally, struct bytes name, uint32_t number)
+{
+    uint64_t hash = hash_of(tally, name);
+    const struct key_entry *entry = find_entry(tally, hash);
+    bool exists = has_bit(tally, number) || (entry && entry->length > 0);
+    if (!namespace_is_system(name) &&
+        (!exists || (entry && (entry->noted != 0 || entry->is_in_subset)))) {
+        note_name(tally, name, hash);
+    }
+}
+
+// Likewise, a removal changes nothing for a name that is not a key. The commit does not know the
+// name's number, so without an entry only the folder can rule a key out.
+static void note_removed_name(struct key_tally *tally, struct bytes name)
+{
+    uint64_t hash = hash_of(tally, name);
+    const struct key_entry *entry = find_entry(tally, hash);
+    bool may_exist = entry ? entry->length > 0 || entry->may_have_bit || entry->noted != 0
+                           : has_folder(&tally->folders, folder_bit(tally, name));
+    if (!namespace_is_system(name) && (may_exist || tally->is_listing)) {
+        note_name(tally, name, hash);
+    }
+}
+
+// The number of subscriptions bounds the pins. A pin counts only if the name has no bit, so the
+// first pin of a name may need a check.
+void store_pin_key(struct store *store, struct bytes name, bool is_pinned)
+{
+    struct key_tally *tally = store->keys;
+    struct key_entry *entry;
+    uint64_t hash = hash_of(tally, name);
+    pthread_mutex_lock(&tally->lock);
+    tally->has_lost_pin |= ensure_entry(tally, hash, SIZE_MAX, &entry) != 0;
+    if (!tally->has_lost_pin) {
+        assert(is_pinned || entry->pins > 0);
+        count_entry(&tally->totals, entry, UINT64_MAX);
+        if (is_pinned) {
+            entry->pins++;
+        } else {
+            entry->pins--;
+        }
+        count_entry(&tally->totals, entry, 1);
+        if (is_pinned && entry->pins == 1 && entry->may_have_bit) {
+            note_name(tally, name, hash);
+        }
+    }
+    pthread_mutex_unlock(&tally->lock);
+}
+
+static bool has_series(const struct position *position)
+{
+    for (uint32_t i = 0; i < position_spans_count(position); i++) {
+        if (position_span(position, i).actor >= SERIES_ACTOR_MIN) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void note_removal(struct key_tally *tally, const struct removal *removal)
 {
+    if (removal_has_list(removal) && !has_series(&removal->position)) {
+        return; // only plain events have expired
+    }
     if (removal->names.is_exact) {
-        note_name(tally, removal->names.text, false);
+        note_removed_name(tally, removal->names.text);
     } else if (removal_has_list(removal)) {
         struct detail detail;
         for (struct bytes rest = details_entries(removal->details); details_next(&rest, &detail);) {
-            note_name(tally, detail.name, false);
+            note_removed_name(tally, detail.name);
         }
     } else if (!namespace_is_system(removal->names.text)) {
         note_pattern(tally, removal->names.text);
@@ -273,7 +372,8 @@ void key_tally_note_removals(struct key_tally *tally, struct list_node *removals
 }
 
 void key_tally_note_chunk(struct key_tally *tally, uint64_t ordinal,
-                          const struct chunk_header *header, struct bytes body)
+                          const struct chunk_header *header, struct bytes body,
+                          const uint32_t *numbers)
 {
     if (header->actor < SERIES_ACTOR_MIN || !atomic_load(&tally->is_following)) {
         return;
@@ -288,7 +388,7 @@ void key_tally_note_chunk(struct key_tally *tally, uint64_t ordinal,
         struct event event;
         event_next_trusted(&body, &event);
         if (!(header->gone >> i & 1)) {
-            note_name(tally, event.name, true);
+            note_append(tally, event.name, *numbers++);
         }
     }
     pthread_mutex_unlock(&tally->lock);
@@ -304,6 +404,9 @@ static void keep_only_pins(struct key_tally *tally)
         *entry = (struct key_entry){.hash = entry->hash, .pins = entry->pins};
         count_entry(&tally->totals, entry, 1);
     }
+    free(tally->bits);
+    tally->bits = NULL;
+    tally->bits_bytes = 0;
     if (tally->capacity > CAPACITY_MIN) {
         (void)!rebuild_table(tally, SIZE_MAX); // without memory the table keeps its size
     }
@@ -328,23 +431,40 @@ void key_tally_begin_round(struct key_tally *tally)
     tally->rounds_begun++;
 }
 
-int key_tally_set(struct key_tally *tally, struct bytes name, uint64_t length)
+static int set_locked(struct key_tally *tally, struct bytes name, uint32_t number, uint64_t length,
+                      bool is_in_subset)
 {
+    uint64_t hash = hash_of(tally, name);
+    struct key_entry *entry = find_entry(tally, hash);
+    bool uses_bit = !is_in_subset && number != UINT32_MAX && number / 8 < bits_bytes_max(tally);
+    int err = 0;
+    if (uses_bit) {
+        err = set_bit(tally, number, length > 0);
+    } else if (length > 0) {
+        err = ensure_entry(tally, hash, table_bytes_max(tally), &entry);
+    }
+    if (err || !entry) {
+        return err;
+    }
+    count_entry(&tally->totals, entry, UINT64_MAX);
+    entry->length = uses_bit ? 0 : length < UINT32_MAX ? (uint32_t)length : UINT32_MAX;
+    entry->may_have_bit = uses_bit && length > 0;
+    entry->is_in_subset = is_in_subset;
+    entry->noted = entry->noted & 1U << tally->parity & 3;
+    count_entry(&tally->totals, entry, 1);
+    return 0;
+}
+
+int key_tally_set(struct key_tally *tally, struct bytes name, uint32_t name_number, uint64_t length)
+{
+    assert(length == 0 || name_number != UINT32_MAX);
     bool is_in_subset = tally->subset && filter_matches(tally->subset, name);
-    struct key_entry *entry;
     pthread_mutex_lock(&tally->lock);
     if (length > 0 && add_folder(tally, name, &tally->folders, &tally->removed_folders) &&
         tally->is_listing) {
         stop_following(tally); // the length may be older than that removal
     }
-    int err = ensure_entry(tally, hash_of(tally, name), tally->bytes_max, &entry);
-    if (err == 0) {
-        count_entry(&tally->totals, entry, UINT64_MAX);
-        entry->length = length < UINT32_MAX ? (uint32_t)length : UINT32_MAX;
-        entry->is_in_subset = is_in_subset;
-        entry->noted = entry->noted & 1U << tally->parity & 3;
-        count_entry(&tally->totals, entry, 1);
-    }
+    int err = set_locked(tally, name, name_number, length, is_in_subset);
     pthread_mutex_unlock(&tally->lock);
     return err;
 }

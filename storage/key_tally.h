@@ -43,8 +43,10 @@ struct key_tally {
     uint64_t rounds_ended;
     bool has_result; // of the last round that has ended
     struct key_totals result;
-    uint64_t seals;          // changes when a seal does
-    uint64_t names_too_many; // the index had so many names when the table was full; 0: never
+    uint64_t seals;           // changes when a seal does
+    uint32_t numbering;       // the index's, when the last listing began
+    uint64_t names_too_many;  // the index had so many names when the table was full; 0: never
+    bool is_subset_too_large; // the table was full while it held a subset
 
     pthread_mutex_t lock; // for the rest
     atomic_bool is_following;
@@ -58,8 +60,10 @@ struct key_tally {
     // Since the last listing began:
     struct key_folders folders;         // of the keys and the noted names
     struct key_folders removed_folders; // of the removals by pattern
+    uint8_t *bits; // by the index's name number: the name is a key, and the table lacks its length
+    size_t bits_bytes;
     struct key_entry *entries;
-    size_t capacity; // a power of two, or 0
+    size_t capacity;
     size_t count;
     size_t bytes_max;
     uint64_t seed;
@@ -70,11 +74,14 @@ struct key_tally *key_tally_new(size_t bytes_max, uint64_t seed); // NULL: no me
 void key_tally_free(struct key_tally *tally);                     // NULL is fine
 uint64_t key_tally_memory_bytes(struct key_tally *tally);
 
-// Call it before the removals take effect, and the next one before the chunk's rows are shown.
+// Call it before the removals take effect.
 void key_tally_note_removals(struct key_tally *tally, struct list_node *removals,
                              const struct gone_state *state);
+// Call it before the chunk's rows are shown. `numbers` has the index's name number for each event
+// that is not gone.
 void key_tally_note_chunk(struct key_tally *tally, uint64_t ordinal,
-                          const struct chunk_header *header, struct bytes body);
+                          const struct chunk_header *header, struct bytes body,
+                          const uint32_t *numbers);
 // Makes the next round list all names again.
 void key_tally_forget(struct key_tally *tally);
 
@@ -84,8 +91,10 @@ void key_tally_forget(struct key_tally *tally);
 void key_tally_begin_round(struct key_tally *tally);
 
 // Records how many numbered events a name has. Outside the subset, any number above 0 will do.
+// `name_number` is the index's, or UINT32_MAX if the index lacks the name.
 // ERR_LIMIT: the table is full; ERR_MEMORY.
-int key_tally_set(struct key_tally *tally, struct bytes name, uint64_t length) MUST_CHECK;
+int key_tally_set(struct key_tally *tally, struct bytes name, uint32_t name_number,
+                  uint64_t length) MUST_CHECK;
 
 // Sets `result`. A round that is not complete has none, and frees the table.
 void key_tally_end_round(struct key_tally *tally, bool is_complete);

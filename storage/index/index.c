@@ -93,6 +93,7 @@ static int begin_at_state(struct index *index)
     buffer_clear(&index->fresh_names);
     index->added.ordinal = index->state.ordinal;
     index->names_next = index->state.names;
+    index->numbering++;
     index->known_is_complete = index->state.names == 0;
     index->has_later_names = true;
     index->system_names = (struct system_names){.is_stale = true};

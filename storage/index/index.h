@@ -40,6 +40,9 @@ void index_close(struct index *index); // NULL is fine; what is in memory will b
 int index_add(struct index *index, uint64_t ordinal, const struct chunk_header *header,
               struct bytes body) MUST_CHECK;
 
+// Copies the name numbers of the last `count` events that were added. The indexing thread only.
+void index_last_numbers(const struct index *index, unsigned count, uint32_t *numbers_out);
+
 // Passes over the chunks up to this ordinal: one that cannot be read (its actor and last counter),
 // or none (actor 0). Readers find out otherwise that the index does not have it. ERR_MEMORY.
 int index_pass(struct index *index, uint64_t ordinal, uint16_t actor, uint64_t last) MUST_CHECK;

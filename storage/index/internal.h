@@ -215,6 +215,7 @@ struct index {
     struct name_table fresh;   // names that are not
     struct buffer fresh_names; // their texts in order of number: length (2), text
     uint32_t names_next;
+    uint32_t numbering;     // how often `names_next` was set back to the state
     bool known_is_complete; // every name is in one of the tables
     bool has_later_names;   // perhaps: names on the disk whose numbers a former run gave out
     struct buffer number_value;

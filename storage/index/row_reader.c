@@ -348,3 +348,33 @@ int row_reader_versions(struct row_reader *reader, struct name_version *names, s
     reader->is_ascending = false;
     return err;
 }
+
+static bool is_at_name(struct disk_iterator *iterator, struct bytes name)
+{
+    return disk_iterator_is_valid(iterator) && bytes_equal(disk_iterator_key(iterator), name);
+}
+
+int row_reader_name_numbers(struct row_reader *reader, const struct bytes *names, size_t count,
+                            uint32_t *numbers_out)
+{
+    struct disk_iterator *iterator;
+    int err = disk_iterator_open(reader->index->disk, INDEX_NAMESPACES, DISK_READ_POINT, &iterator);
+    if (err) {
+        return err;
+    }
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        if (i > 0 && disk_iterator_is_valid(iterator)) {
+            disk_iterator_next(iterator);
+        }
+        if (i == 0 || !is_at_name(iterator, names[i])) {
+            disk_iterator_seek(iterator, names[i]);
+        }
+        uint32_t number = NAME_NUMBER_NONE;
+        err = is_at_name(iterator, names[i])
+                  ? index_number_decode(disk_iterator_value(iterator), &number)
+                  : disk_iterator_status(iterator);
+        numbers_out[i] = number < reader->watermark.names ? number : NAME_NUMBER_NONE;
+    }
+    disk_iterator_close(iterator);
+    return err;
+}

@@ -229,6 +229,7 @@ static int publish(struct index *index, bool is_usable)
         show_tail(&index->rows);
         shown->ordinal = index->added.ordinal;
         shown->names = index->names_next;
+        shown->numbering = index->numbering;
         shown->is_usable = is_usable;
         index->rows.has_new = !is_usable;
     }
@@ -280,6 +281,14 @@ bool index_is_inside_slot(const struct index *index)
 struct event_id index_newest_row(const struct index *index)
 {
     return index->rows.newest;
+}
+
+uint32_t index_numbering(struct index *index)
+{
+    pthread_mutex_lock(&index->lock);
+    uint32_t numbering = index->rows.shown.numbering;
+    pthread_mutex_unlock(&index->lock);
+    return numbering;
 }
 
 bool index_rows_cover(struct index *index, uint64_t ordinal)

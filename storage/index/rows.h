@@ -26,12 +26,16 @@ struct event_id index_newest_row(const struct index *index);
 // Whether readers see the rows of every chunk up to this arrival ordinal.
 bool index_rows_cover(struct index *index, uint64_t ordinal);
 
+// The result changes whenever names may have got other numbers.
+uint32_t index_numbering(struct index *index);
+
 // The chunks whose rows readers see.
 struct row_watermark {
     bool is_usable; // false from a start until the end of a slot is known
     uint64_t ordinal;
     struct version_vector vector;
-    uint32_t names; // namespaces in these chunks
+    uint32_t names;     // namespaces in these chunks
+    uint32_t numbering; // see index_numbering
 };
 
 // Answers lookups as of one watermark. The index cannot be emptied while a reader is open.
@@ -82,3 +86,9 @@ struct name_version {
 };
 int row_reader_versions(struct row_reader *reader, struct name_version *names,
                         size_t count) MUST_CHECK;
+
+// Finds the index's number of each name, with few seeks if the names are in byte order. A name that
+// the watermark lacks gets NAME_NUMBER_NONE. The same errors.
+#define NAME_NUMBER_NONE UINT32_MAX
+int row_reader_name_numbers(struct row_reader *reader, const struct bytes *names, size_t count,
+                            uint32_t *numbers_out) MUST_CHECK;

@@ -153,6 +153,15 @@ int index_add(struct index *index, uint64_t ordinal, const struct chunk_header *
     return 0;
 }
 
+void index_last_numbers(const struct index *index, unsigned count, uint32_t *numbers_out)
+{
+    const struct accumulator *added = &index->added;
+    assert(count <= added->events_count);
+    for (unsigned i = 0; i < count; i++) {
+        numbers_out[i] = added->events[added->events_count - count + i].number;
+    }
+}
+
 // What sorting and showing the tail will take is counted with what there is.
 static uint64_t accumulated_bytes(const struct index *index)
 {

@@ -197,10 +197,12 @@ static int indexer_add_chunk(struct store *store, uint64_t ordinal,
     }
     int result = chunk_body(header, chunk, &store->indexer->scratch, &body);
     if (result == 0) {
-        key_tally_note_chunk(store->keys, ordinal, header, body);
         result = index_add(store->index, ordinal, header, body);
     }
     if (result == 0) {
+        uint32_t numbers[CHUNK_EVENTS_MAX];
+        index_last_numbers(store->index, chunk_events(header), numbers);
+        key_tally_note_chunk(store->keys, ordinal, header, body, numbers);
         store->indexer->unflushed_events += chunk_events(header);
     }
     return result;

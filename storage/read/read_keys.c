@@ -6,31 +6,46 @@
 
 #include "proto/model/namespace_row.h"
 #include "storage/index/rows.h"
+#include "storage/indexer/indexer.h"
 #include "storage/key_tally.h"
 #include "storage/read/steps.h"
 #include "storage/removal/gone.h"
 
 enum { STEP_NAMES = 256 };
 
-// Names whose lengths are looked up together.
+// The names of one step. Some have their lengths already, and the others are looked up together.
 struct length_checks {
     uint32_t count;
+    struct bytes names[STEP_NAMES];
+    uint32_t numbers[STEP_NAMES]; // the index's
+    uint64_t lengths[STEP_NAMES];
+    uint32_t lookups_count;
     struct row_lookup lookups[STEP_NAMES];
     struct trimmed trimmed[STEP_NAMES];
+    uint32_t places[STEP_NAMES]; // of the lookups, in `names`
 };
+
+static void add_known(struct length_checks *checks, struct bytes name, uint64_t length)
+{
+    assert(checks->count < STEP_NAMES);
+    checks->names[checks->count] = name;
+    checks->lengths[checks->count] = length;
+    checks->count++;
+}
 
 // The newest trim tells the length also before its rows are there, so the lookup need not wait.
 static void add_check(struct length_checks *checks, struct bytes name)
 {
-    assert(checks->count < STEP_NAMES);
-    checks->lookups[checks->count] = (struct row_lookup){
+    add_known(checks, name, 0);
+    checks->places[checks->lookups_count] = checks->count - 1;
+    checks->lookups[checks->lookups_count] = (struct row_lookup){
         .kind = ROW_VERSION,
         .name = name,
-        .trimmed = &checks->trimmed[checks->count],
+        .trimmed = &checks->trimmed[checks->lookups_count],
         .counts_removals = true,
         .has_waited = true,
     };
-    checks->count++;
+    checks->lookups_count++;
 }
 
 static void init_part(struct read *part, const struct read *read, enum read_kind kind)
@@ -40,22 +55,65 @@ static void init_part(struct read *part, const struct read *read, enum read_kind
     part->ordinal_end = read->ordinal_end;
 }
 
-static int run_checks(struct store *store, struct read *read, struct length_checks *checks)
+static int find_lengths(struct store *store, struct read *read, struct length_checks *checks)
 {
     struct read rows;
     init_part(&rows, read, READ_ROWS);
     rows.lookups = checks->lookups;
-    rows.lookups_count = checks->count;
-    int result = checks->count > 0 ? read_step_rows(store, &rows) : 0;
+    rows.lookups_count = checks->lookups_count;
+    int result = checks->lookups_count > 0 ? read_step_rows(store, &rows) : 0;
     read->reason = rows.reason;
     read_deinit(&rows);
-    for (uint32_t i = 0; i < checks->count; i++) {
+    for (uint32_t i = 0; i < checks->lookups_count; i++) {
         struct trimmed *trimmed = &checks->trimmed[i];
         if (result == 0) {
-            result = key_tally_set(store->keys, checks->lookups[i].name,
-                                   trimmed_length(trimmed, trimmed->version));
+            checks->lengths[checks->places[i]] = trimmed_length(trimmed, trimmed->version);
         }
         trimmed_deinit(trimmed);
+    }
+    return result;
+}
+
+static bool is_renumbered(const struct store *store)
+{
+    return index_numbering(store->index) != store->keys->numbering;
+}
+
+// A name with numbered events has a number, unless the index is damaged or was replaced meanwhile.
+static int find_numbers(struct store *store, struct length_checks *checks)
+{
+    struct row_reader reader;
+    int result = row_reader_open(&reader, store->index);
+    if (result == 0) {
+        result = store_has_index(store) ? row_reader_name_numbers(&reader, checks->names,
+                                                                  checks->count, checks->numbers)
+                                        : READ_AGAIN;
+    }
+    row_reader_close(&reader);
+    if (is_renumbered(store)) {
+        return READ_AGAIN;
+    }
+    for (uint32_t i = 0; result == 0 && i < checks->count; i++) {
+        if (checks->lengths[i] > 0 && checks->numbers[i] == NAME_NUMBER_NONE) {
+            result = ERR_CORRUPT;
+        }
+    }
+    if (result < 0 && result != ERR_MEMORY) {
+        store_lose_index(store, result);
+        return READ_AGAIN;
+    }
+    return result;
+}
+
+static int run_checks(struct store *store, struct read *read, struct length_checks *checks)
+{
+    int result = find_lengths(store, read, checks);
+    if (result == 0 && checks->count > 0) {
+        result = find_numbers(store, checks);
+    }
+    for (uint32_t i = 0; result == 0 && i < checks->count; i++) {
+        result =
+            key_tally_set(store->keys, checks->names[i], checks->numbers[i], checks->lengths[i]);
     }
     return result;
 }
@@ -95,14 +153,14 @@ static int copy_served(struct store *store, struct version_vector *served_out)
     return err;
 }
 
-static int take_rows(struct key_tally *tally, const struct read *page, struct length_checks *checks)
+static void take_rows(const struct key_tally *tally, const struct read *page,
+                      struct length_checks *checks)
 {
     struct bytes versions = buffer_bytes(&page->versions);
     struct bytes all_flags = buffer_bytes(&page->flags);
-    int err = 0;
-    for (struct bytes rows = buffer_bytes(&page->names); err == 0 && rows.length > 0;) {
+    for (struct bytes rows = buffer_bytes(&page->names); rows.length > 0;) {
         struct namespace_row row;
-        err = namespace_row_next(&rows, &row);
+        int err = namespace_row_next(&rows, &row);
         assert(err == 0);
         uint64_t version = namespace_version_next(&versions);
         uint8_t flags = namespace_flags_next(&all_flags);
@@ -112,12 +170,11 @@ static int take_rows(struct key_tally *tally, const struct read *page, struct le
         bool needs_length = tally->subset && filter_matches(tally->subset, row.name);
         if ((row.events == version && !(flags & NAMESPACE_AT_MOST)) ||
             ((flags & NAMESPACE_HAS_ENTRY) && !needs_length)) {
-            err = key_tally_set(tally, row.name, version);
+            add_known(checks, row.name, version);
         } else {
             add_check(checks, row.name);
         }
     }
-    return err;
 }
 
 static int list_page(struct store *store, struct read *read, struct length_checks *checks,
@@ -132,8 +189,11 @@ static int list_page(struct store *store, struct read *read, struct length_check
                       buffer_append(&page.after_name, buffer_bytes(&round->names));
     int result = has_failed ? ERR_MEMORY : read_step_namespaces(store, &page);
     read->reason = page.reason;
-    if (result == 0 && (result = take_rows(store->keys, &page, checks)) == 0 &&
-        (result = run_checks(store, read, checks)) == 0) {
+    if (result == 0) {
+        take_rows(store->keys, &page, checks);
+        result = run_checks(store, read, checks);
+    }
+    if (result == 0) {
         struct buffer before = round->names;
         round->names = page.after_name;
         page.after_name = before;
@@ -170,8 +230,10 @@ static void begin_round(struct store *store, const struct read *read)
     pthread_rwlock_rdlock(&store->gone->lock);
     uint64_t seals = store->gone->seals.count + atomic_load(&store->published.seals_version);
     pthread_rwlock_unlock(&store->gone->lock);
-    if (seals != tally->seals) {
+    uint32_t numbering = index_numbering(store->index);
+    if (seals != tally->seals || numbering != tally->numbering) {
         tally->seals = seals;
+        tally->numbering = numbering;
         key_tally_forget(tally);
     }
     if (!has_subset(tally, read->filter)) {
@@ -206,6 +268,9 @@ static int step_round(struct store *store, struct read *read)
     free(checks);
     if (result == ERR_LIMIT) {
         tally->names_too_many = live_names(store);
+        tally->is_subset_too_large = tally->subset != NULL;
+        filter_unref(tally->subset); // all keys may still fit without its lengths
+        tally->subset = NULL;
     }
     if (is_over || result == ERR_LIMIT) {
         key_tally_end_round(tally, is_over);
@@ -226,14 +291,23 @@ static int append_answer(const struct key_tally *tally, struct read *read)
     return namespace_row_append(&read->names, &row);
 }
 
+static bool is_too_large(const struct store *store, const struct read *read)
+{
+    const struct key_tally *tally = store->keys;
+    return tally->names_too_many != 0 && live_names(store) >= tally->names_too_many / 2 &&
+           !(tally->is_subset_too_large && filter_is_every_name(read->filter));
+}
+
 static int step_locked(struct store *store, struct read *read)
 {
     struct key_tally *tally = store->keys;
     if (read->ordinal == 0) {
         read->ordinal = tally->rounds_begun + 1;
     }
-    if (tally->rounds_ended == tally->rounds_begun && !has_answer(tally, read)) {
-        if (tally->names_too_many != 0 && live_names(store) >= tally->names_too_many / 2) {
+    // A round cannot continue with other name numbers, so a listing replaces it.
+    bool needs_round = tally->rounds_ended == tally->rounds_begun || is_renumbered(store);
+    if (needs_round && !has_answer(tally, read)) {
+        if (is_too_large(store, read)) {
             return ERR_LIMIT;
         }
         begin_round(store, read);

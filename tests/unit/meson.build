@@ -212,6 +212,7 @@ unit_tests += {
       'many_removals',
       'mend',
       'missing_removals',
+      'read_keys',
       'read_stream',
       'rows',
       'stamp',

@@ -521,7 +521,7 @@ START_TEST(a_count_lists_again_only_after_a_pattern_that_may_match_a_key)
     fixture_produce(&fixture, 1);
     struct key_tally *keys = fixture.store->keys;
     key_tally_begin_round(keys);
-    ck_assert_int_eq(key_tally_set(keys, bytes_of_text("/a/b"), 1), 0);
+    ck_assert_int_eq(key_tally_set(keys, bytes_of_text("/a/b"), 0, 1), 0);
     key_tally_end_round(keys, true);
     fixture_remove_held(&fixture, PATTERNS[_i]);
     bool is_following = atomic_load(&keys->is_following);
