@@ -79,7 +79,6 @@ static bool is_renumbered(const struct store *store)
     return index_numbering(store->index) != store->keys->numbering;
 }
 
-// A name with numbered events has a number, unless the index is damaged or was replaced meanwhile.
 static int find_numbers(struct store *store, struct length_checks *checks)
 {
     struct row_reader reader;
@@ -92,11 +91,6 @@ static int find_numbers(struct store *store, struct length_checks *checks)
     row_reader_close(&reader);
     if (is_renumbered(store)) {
         return READ_AGAIN;
-    }
-    for (uint32_t i = 0; result == 0 && i < checks->count; i++) {
-        if (checks->lengths[i] > 0 && checks->numbers[i] == NAME_NUMBER_NONE) {
-            result = ERR_CORRUPT;
-        }
     }
     if (result < 0 && result != ERR_MEMORY) {
         store_lose_index(store, result);
@@ -112,8 +106,9 @@ static int run_checks(struct store *store, struct read *read, struct length_chec
         result = find_numbers(store, checks);
     }
     for (uint32_t i = 0; result == 0 && i < checks->count; i++) {
-        result =
-            key_tally_set(store->keys, checks->names[i], checks->numbers[i], checks->lengths[i]);
+        // A stub gives a row but no name, and its removal may not have reached this node yet.
+        uint64_t length = checks->numbers[i] != NAME_NUMBER_NONE ? checks->lengths[i] : 0;
+        result = key_tally_set(store->keys, checks->names[i], checks->numbers[i], length);
     }
     return result;
 }
