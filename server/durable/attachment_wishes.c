@@ -125,7 +125,11 @@ enum wire_error check_request(const struct attachments *attachments, struct byte
     if (wrong || !durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
         return wrong; // 0 for an unknown subscription: the later lookup reports that
     }
-    wrong = check_rights(attachments, name, rights, durable_definition(durable, &known), reason);
+    if (rights.length == 0 && service_is_open(attachments->service)) {
+        return 0; // spares each request the decoding of the definition
+    }
+    subscription_fold_definition(durable->fold, &known);
+    wrong = check_rights(attachments, name, rights, &known, reason);
     if (wrong && definition) {
         reason_set(reason, 0,
                    "that name is taken by a subscription whose events this token has no right to "

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
+#include "proto/model/parked_event.h"
 #include "server/durable/groups_state.h"
 #include "server/durable/holders.h"
 
@@ -53,25 +54,42 @@ void host_keep_open(struct hosting *hosting)
 
 // --- Generations -------------------------------------------------------------------------------
 
-// Copies the definition by way of its bytes.
-static int copy_definition(struct hosting *hosting)
+void host_definition(const struct hosting *hosting, struct subscription_definition *definition_out)
 {
-    struct subscription_definition definition;
-    subscription_fold_definition(hosting->durable->fold, &definition);
-    buffer_clear(&hosting->definition_text);
-    int err = subscription_definition_encode(&definition, &hosting->definition_text);
     struct bytes rest = buffer_bytes(&hosting->definition_text);
-    return err ? err : subscription_definition_decode(&rest, &hosting->definition);
+    int err = subscription_definition_decode(&rest, definition_out);
+    assert(err == 0);
 }
 
-static int make_filter(struct hosting *hosting)
+// Copies the fold's definition by way of its bytes, and makes its filter.
+static int take_definition(struct hosting *hosting, struct subscription_definition *definition)
 {
-    const struct subscription_definition *definition = &hosting->definition;
     struct reason reason;
+    subscription_fold_definition(hosting->durable->fold, definition);
+    buffer_clear(&hosting->definition_text);
+    int err = subscription_definition_encode(definition, &hosting->definition_text);
+    if (err) {
+        return err;
+    }
+    host_definition(hosting, definition);
     filter_unref(hosting->filter);
     hosting->filter = NULL;
-    int err = filter_new(definition->entries, definition->entries_count, &hosting->filter, &reason);
-    return err;
+    err = filter_new(definition->entries, definition->entries_count, &hosting->filter, &reason);
+    if (err) {
+        return err;
+    }
+    hosting->definition = (struct short_definition){
+        .is_transient = definition->is_transient,
+        .is_numbered = definition->is_numbered,
+        .takes_retries =
+            subscription_takes_retries(durable_name(hosting->durable), definition, hosting->filter),
+        .concurrency = definition->concurrency,
+        .ack_wait_ms = definition->ack_wait_ms,
+        .key = definition->key,
+        .key_components = definition->key_components,
+        .key_attribute = definition->key_attribute,
+    };
+    return 0;
 }
 
 // A group of the generation that holds now, without consumers. ERR_MEMORY.
@@ -79,12 +97,12 @@ static int make_group(struct hosting *hosting)
 {
     const struct subscription_fold *fold = hosting->durable->fold;
     struct position done = {0};
+    struct subscription_definition definition;
     struct group *group = NULL;
     int err = subscription_fold_position(fold, &done);
-    err = err ? err : copy_definition(hosting);
-    err = err ? err : make_filter(hosting);
+    err = err ? err : take_definition(hosting, &definition);
     if (err == 0) {
-        struct group_config config = {.definition = &hosting->definition, .done = &done};
+        struct group_config config = {.definition = &definition, .done = &done};
         err = group_new(&config, &group);
     }
     position_deinit(&done);

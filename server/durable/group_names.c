@@ -32,14 +32,14 @@ struct durable *durable_find(struct groups *groups, struct bytes name)
     return is_there ? groups->durables[place] : NULL;
 }
 
-const struct subscription_definition *durable_definition(const struct durable *durable,
-                                                         struct subscription_definition *room)
+bool durable_is_numbered(const struct durable *durable)
 {
     const struct hosting *hosting = durable->hosting;
     if (hosting &&
         event_id_compare(hosting->generation, subscription_fold_generation(durable->fold)) == 0) {
-        return &hosting->definition;
+        return hosting->definition.is_numbered;
     }
-    subscription_fold_definition(durable->fold, room);
-    return room;
+    struct subscription_definition definition;
+    subscription_fold_definition(durable->fold, &definition);
+    return definition.is_numbered;
 }

@@ -43,7 +43,8 @@ void reader_note_done(struct hosting *hosting, const struct position *done)
 
 static int subscribe(struct hosting *hosting)
 {
-    const struct subscription_definition *definition = &hosting->definition;
+    struct subscription_definition definition;
+    host_definition(hosting, &definition);
     struct position position = {0};
     struct buffer cursor = {0};
     struct request request = {.kind = REQUEST_SUBSCRIBE, .id = READER_ID};
@@ -53,19 +54,19 @@ static int subscribe(struct hosting *hosting)
         request.subscribe.start = START_AT_CURSOR;
         request.subscribe.start_cursor = buffer_bytes(&cursor);
         request.subscribe.credit_bytes = READER_CREDIT_BYTES;
-        request.subscribe.is_stable_order = definition->is_stable_order;
-        request.subscribe.entries_count = definition->entries_count;
-        memcpy(request.subscribe.entries, definition->entries,
-               definition->entries_count * sizeof definition->entries[0]);
-        if (IS_PLANTED(PLANTED_OWN_CHECKPOINTS_SEEN) && definition->entries_count > 0) {
+        request.subscribe.is_stable_order = definition.is_stable_order;
+        request.subscribe.entries_count = definition.entries_count;
+        memcpy(request.subscribe.entries, definition.entries,
+               definition.entries_count * sizeof definition.entries[0]);
+        if (IS_PLANTED(PLANTED_OWN_CHECKPOINTS_SEEN) && definition.entries_count > 0) {
             request.subscribe.entries[request.subscribe.entries_count++] =
                 (struct filter_entry){.text = bytes_of_text(SUBSCRIPTIONS_NAMESPACE "*")};
         }
-        request.subscribe.attributes_count = definition->attributes_count;
-        memcpy(request.subscribe.attributes, definition->attributes,
-               definition->attributes_count * sizeof definition->attributes[0]);
-        request.subscribe.timestamp_min_ms = definition->timestamp_min_ms;
-        request.subscribe.number_min = definition->is_numbered ? 1 : 0;
+        request.subscribe.attributes_count = definition.attributes_count;
+        memcpy(request.subscribe.attributes, definition.attributes,
+               definition.attributes_count * sizeof definition.attributes[0]);
+        request.subscribe.timestamp_min_ms = definition.timestamp_min_ms;
+        request.subscribe.number_min = definition.is_numbered ? 1 : 0;
         err = session_submit(hosting->session, &request, hosting->groups->service->now);
     }
     if (err == 0) {
@@ -223,7 +224,7 @@ static int offer_events(struct hosting *hosting, const struct slice *slice, uint
         if (i < begin) {
             continue;
         }
-        uint64_t key = group_key_hash(&hosting->definition, event.name, event.attributes);
+        uint64_t key = host_key_hash(hosting, &event);
         struct event_number id = {0};
         bool is_new_time = hosting->definition.is_numbered && event_number_of(&event, &id) &&
                            (id.time_ms != run.id.time_ms || id.number != run.id.number + run.count);

@@ -49,7 +49,7 @@ static int take_copy(struct retries *retries, const struct slice *slice, struct 
         .actor = id.actor,
         .first = id.counter,
         .count = 1,
-        .key = group_key_hash(&hosting->definition, original.name, original.attributes),
+        .key = host_key_hash(hosting, &original),
         .bytes = SLICE_HEADER_LENGTH + original.encoded.length,
         .timestamp_ms = slice->timestamp_ms,
     };

@@ -57,8 +57,7 @@ static bool has_unread(const struct hosting *hosting)
     if (retries) {
         return retries->is_reading || retries->has_more || retries->arrivals != arrivals;
     }
-    return arrivals > 0 && subscription_takes_retries(durable_name(hosting->durable),
-                                                      &hosting->definition, hosting->filter);
+    return arrivals > 0 && hosting->definition.takes_retries;
 }
 
 // A group without consumers may have been given up for another coordinator's.

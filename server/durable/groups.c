@@ -57,10 +57,11 @@ static int make_room(struct groups *groups)
 
 static int durable_add(struct groups *groups, struct bytes name, struct durable **durable_out)
 {
+    assert(name.length <= SUBSCRIPTION_NAME_BYTES_MAX);
     if (make_room(groups)) {
         return ERR_MEMORY;
     }
-    struct durable *durable = calloc(1, sizeof *durable);
+    struct durable *durable = calloc(1, sizeof *durable + name.length);
     int err = durable ? subscription_fold_new(&durable->fold) : ERR_MEMORY;
     if (err) {
         free(durable);

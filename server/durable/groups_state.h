@@ -11,6 +11,7 @@
 
 #include "proto/base/list.h"
 #include "proto/base/tree.h"
+#include "proto/model/event.h"
 #include "proto/model/slice.h"
 #include "proto/model/subscription_fold.h"
 #include "proto/model/subscription_row.h"
@@ -135,7 +136,7 @@ struct durable {
     uint8_t prefix_length;
     uint8_t prefix[PREFIX_BYTES_MAX]; // of all namespaces that it wants
     uint32_t name_length;
-    char name[SUBSCRIPTION_NAME_BYTES_MAX];
+    char name[];
 };
 
 // A block that the reader has brought, while its events wait.
@@ -190,14 +191,26 @@ struct handover {
     uint64_t tails_count; // that this group has written
 };
 
+// The members of a definition that a group uses often. A whole definition takes 2 KB.
+struct short_definition {
+    bool is_transient;
+    bool is_numbered;
+    bool takes_retries; // see subscription_takes_retries
+    uint32_t concurrency;
+    uint32_t ack_wait_ms;
+    enum group_key_kind key;
+    uint32_t key_components;
+    struct bytes key_attribute;
+};
+
 struct hosting {
     struct list_node link;       // of the groups'
     struct list_node ready_link; // of those that have something to do in this turn
     struct groups *groups;
     struct durable *durable; // NULL: closed; freed when nothing is in flight
     struct event_id generation;
-    struct subscription_definition definition;
-    struct buffer definition_text; // what it points into
+    struct short_definition definition;
+    struct buffer definition_text; // the whole definition, encoded; `definition` points into it
     struct filter *filter;         // the definition's names, without its conditions
     struct group *group;
     struct list_node recipients;
@@ -349,15 +362,24 @@ static inline struct bytes durable_name(const struct durable *durable)
     return bytes_of(durable->name, durable->name_length);
 }
 
-// Returns the definition of a subscription that exists. It is decoded into `room` unless the group
-// is open on this node. Valid until the subscription changes.
-const struct subscription_definition *durable_definition(const struct durable *durable,
-                                                         struct subscription_definition *room);
+// The subscription must exist.
+bool durable_is_numbered(const struct durable *durable);
 
 // --- group_host.c ------------------------------------------------------------------------------
 
 // Opens the group of a subscription that there is. ERR_MEMORY.
 int host_open(struct durable *durable) MUST_CHECK;
+
+// Decodes the whole definition of the group. It is valid until the generation changes.
+void host_definition(const struct hosting *hosting, struct subscription_definition *definition_out);
+
+static inline uint64_t host_key_hash(const struct hosting *hosting, const struct event *event)
+{
+    const struct short_definition *definition = &hosting->definition;
+    const struct group_key key = {definition->key, definition->key_components,
+                                  definition->key_attribute};
+    return group_key_hash(key, event->name, event->attributes);
+}
 
 // The subscription's state has changed: another generation, or none; or what another coordinator
 // has done: `done`, else NULL.

@@ -183,8 +183,7 @@ static const struct durable *subscription_of(const struct lease_call *call)
 static bool lacks_numbers(const struct lease_call *call)
 {
     const struct durable *durable = is_for_named(call) ? subscription_of(call) : NULL;
-    struct subscription_definition room;
-    return durable && !durable_definition(durable, &room)->is_numbered;
+    return durable && !durable_is_numbered(durable);
 }
 
 static void call_place(struct lease_call *call)

@@ -253,8 +253,9 @@ void session_relieve(struct session *session)
 
 static int answers_grow(struct session *session)
 {
+    uint32_t first_capacity = session->is_inside ? 1 : ANSWERS_CAPACITY_MIN; // a group asks once
     uint32_t capacity =
-        session->answers_capacity > 0 ? 2 * session->answers_capacity : ANSWERS_CAPACITY_MIN;
+        session->answers_capacity > 0 ? 2 * session->answers_capacity : first_capacity;
     struct answer *answers = malloc(capacity * sizeof *answers);
     if (!answers) {
         return ERR_MEMORY;

@@ -46,6 +46,7 @@ void subscription_free(struct subscription *subscription)
     version_vector_deinit(&subscription->step.passed);
     read_deinit(&subscription->read);
     subscription_numbers_deinit(&subscription->numbers);
+    free(subscription->start_rows);
     latest_free(subscription->latest);
     kept_notice_deinit(&subscription->notice);
     accounted_deinit(&subscription->accounted);

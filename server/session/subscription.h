@@ -60,9 +60,9 @@ struct subscription {
     struct event_id start_id;
     uint64_t start_time_ms;
     uint64_t start_last;
-    uint64_t number_min; // 0: plain events too
-    bool skips_numbers;  // conditions, or `latest`, leave some numbered events out
-    struct number_lookup start_rows;
+    uint64_t number_min;              // 0: plain events too
+    bool skips_numbers;               // conditions, or `latest`, leave some numbered events out
+    struct number_lookup *start_rows; // NULL except while the start is looked up
     enum end_kind end;
     struct version_vector end_cursor;
     struct event_id before_id; // none: no bound

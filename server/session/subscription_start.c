@@ -3,6 +3,8 @@
 // that arrived next; so nothing is missed or repeated between the two, however long the search for
 // the start takes.
 
+#include <stdlib.h>
+
 #include "proto/base/planted.h"
 #include "server/session/session.h"
 #include "server/session/subscription.h"
@@ -58,17 +60,28 @@ static void find_number(struct subscription *subscription)
     struct bytes name;
     bool has_name = filter_only_name(subscription->filter->filter, &name);
     assert(has_name);
-    number_lookup_prepare(&subscription->start_rows, &subscription->read,
+    assert(!subscription->start_rows);
+    subscription->start_rows = calloc(1, sizeof *subscription->start_rows);
+    if (!subscription->start_rows) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+        return;
+    }
+    number_lookup_prepare(subscription->start_rows, &subscription->read,
                           subscription->session->service, name, subscription->number_min);
     subscription_launch(subscription);
 }
 
 static void number_found(struct subscription *subscription)
 {
-    struct event_id id = number_lookup_id(&subscription->start_rows);
+    const struct number_lookup rows = *subscription->start_rows;
+    free(subscription->start_rows);
+    subscription->start_rows = NULL;
+    subscription->read.lookups = NULL;
+    subscription->read.lookups_count = 0;
+    struct event_id id = number_lookup_id(&rows);
     if (subscription->read.result < 0) {
         subscription_begin_replay(subscription); // without rows, the filter reads all of the log
-    } else if (number_lookup_is_gone(&subscription->start_rows)) {
+    } else if (number_lookup_is_gone(&rows)) {
         subscription_begin_replay(subscription); // it must meet the removal, to tell of it
     } else if (!event_id_is_none(id)) {
         find(subscription, START_AT_ID, id);

@@ -83,8 +83,10 @@ static void check_bounds(const struct machine *machine, const struct hosting *ho
     }
     const struct held *offered = hosting->offering.held; // a block may be larger than all the room
     size_t held_bytes = hosting->held_bytes - (offered ? offered->bytes : 0);
+    struct subscription_definition definition;
+    host_definition(hosting, &definition);
     const char *what = NULL;
-    if (counts.waiting > hosting->definition.queue) {
+    if (counts.waiting > definition.queue) {
         what = "more events wait than its queue has room for";
     } else if (has_too_many || counts.in_flight > in_flight_max ||
                counts.in_flight > GROUP_OPEN_MAX) {

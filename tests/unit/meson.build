@@ -321,6 +321,7 @@ unit_tests += {
       'group_definition',
       'group_deleted',
       'group_gone',
+      'group_memory',
       'group_order',
       'groups',
       'leases',

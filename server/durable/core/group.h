@@ -102,9 +102,15 @@ int group_passed(struct group *group, const struct version_vector *cursor) MUST_
 // the others is of no use any more.
 bool group_has_waiting(struct group *group, uint16_t actor, uint64_t first, uint64_t last);
 
+// The members of a definition that choose an event's key.
+struct group_key {
+    enum group_key_kind kind;
+    uint32_t components;
+    struct bytes attribute;
+};
+
 // The key's hash of an event; 0 without a key. `attributes` as in event.h.
-uint64_t group_key_hash(const struct subscription_definition *definition, struct bytes space,
-                        struct bytes attributes);
+uint64_t group_key_hash(struct group_key key, struct bytes space, struct bytes attributes);
 
 // --- Retries -----------------------------------------------------------------------------------
 

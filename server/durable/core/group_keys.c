@@ -123,18 +123,17 @@ static struct bytes attribute_value(struct bytes attributes, struct bytes key)
     return (struct bytes){0};
 }
 
-uint64_t group_key_hash(const struct subscription_definition *definition, struct bytes space,
-                        struct bytes attributes)
+uint64_t group_key_hash(struct group_key key, struct bytes space, struct bytes attributes)
 {
-    switch (definition->key) {
+    switch (key.kind) {
     case GROUP_KEY_NONE:
         return 0;
     case GROUP_KEY_NAMESPACE:
         return hash64(space);
     case GROUP_KEY_COMPONENTS:
-        return hash64(components(space, definition->key_components));
+        return hash64(components(space, key.components));
     case GROUP_KEY_ATTRIBUTE:
-        return hash64(attribute_value(attributes, definition->key_attribute));
+        return hash64(attribute_value(attributes, key.attribute));
     }
     return 0;
 }

@@ -345,7 +345,7 @@ END_TEST
 
 START_TEST(keys_are_hashed)
 {
-    struct subscription_definition *definition = &fixture.definition;
+    struct group_key key = {.kind = GROUP_KEY_NONE};
     struct bytes none = {0};
     struct bytes deep = bytes_of_text("/a/b/c");
     struct bytes flat = bytes_of_text("/a/b");
@@ -356,23 +356,23 @@ START_TEST(keys_are_hashed)
     };
     struct buffer encoded = {0};
     ck_assert_int_eq(attributes_append(&encoded, attributes, 3, (struct event_id){0}), 0);
-    ck_assert_uint_eq(group_key_hash(definition, deep, none), 0);
-    definition->key = GROUP_KEY_NAMESPACE;
-    uint64_t hash = group_key_hash(definition, flat, none);
-    uint64_t empty = group_key_hash(definition, none, none);
-    ck_assert(group_key_hash(definition, deep, none) != hash);
-    definition->key = GROUP_KEY_COMPONENTS;
-    definition->key_components = 2;
-    ck_assert_uint_eq(group_key_hash(definition, deep, none), hash);
-    ck_assert_uint_eq(group_key_hash(definition, flat, none), hash);
-    ck_assert_uint_eq(group_key_hash(definition, bytes_of_text("/a/b/"), none), hash);
-    ck_assert(group_key_hash(definition, bytes_of_text("/a"), none) != hash);
-    definition->key = GROUP_KEY_ATTRIBUTE;
-    definition->key_attribute = bytes_of_text("y");
-    ck_assert_uint_eq(group_key_hash(definition, deep, buffer_bytes(&encoded)), hash);
-    ck_assert_uint_eq(group_key_hash(definition, deep, none), empty);
-    definition->key_attribute = bytes_of_text("z");
-    ck_assert_uint_eq(group_key_hash(definition, deep, buffer_bytes(&encoded)), empty);
+    ck_assert_uint_eq(group_key_hash(key, deep, none), 0);
+    key.kind = GROUP_KEY_NAMESPACE;
+    uint64_t hash = group_key_hash(key, flat, none);
+    uint64_t empty = group_key_hash(key, none, none);
+    ck_assert(group_key_hash(key, deep, none) != hash);
+    key.kind = GROUP_KEY_COMPONENTS;
+    key.components = 2;
+    ck_assert_uint_eq(group_key_hash(key, deep, none), hash);
+    ck_assert_uint_eq(group_key_hash(key, flat, none), hash);
+    ck_assert_uint_eq(group_key_hash(key, bytes_of_text("/a/b/"), none), hash);
+    ck_assert(group_key_hash(key, bytes_of_text("/a"), none) != hash);
+    key.kind = GROUP_KEY_ATTRIBUTE;
+    key.attribute = bytes_of_text("y");
+    ck_assert_uint_eq(group_key_hash(key, deep, buffer_bytes(&encoded)), hash);
+    ck_assert_uint_eq(group_key_hash(key, deep, none), empty);
+    key.attribute = bytes_of_text("z");
+    ck_assert_uint_eq(group_key_hash(key, deep, buffer_bytes(&encoded)), empty);
     buffer_deinit(&encoded);
 }
 END_TEST
