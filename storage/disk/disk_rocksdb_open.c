@@ -34,8 +34,9 @@ enum {
     CACHE_SHARD_BITS = 3,
     COMPACTION_THREADS = 2,  // for the log and the index
     FIRST_LEVEL_BUFFERS = 2, // they are several times as large as their compressed tables
-    LOG_LEVEL_NOTHING = 5,   // the highest, at which nothing is ever said
-    TABLE_FORMAT = 5,        // that every version since 6.6 reads, 7.8 among them
+    FIRST_LEVEL_TABLES = 4,
+    LOG_LEVEL_NOTHING = 5, // the highest, at which nothing is ever said
+    TABLE_FORMAT = 5,      // that every version since 6.6 reads, 7.8 among them
 };
 
 // --- Options
@@ -135,9 +136,12 @@ static uint64_t write_buffer_bytes(const struct disk_rocksdb_config *config, boo
 static uint64_t first_level_bytes(const struct disk_rocksdb_config *config, bool is_large)
 {
     uint64_t bytes = config->level_bytes > 0 ? config->level_bytes : LEVEL_BYTES;
-    uint64_t bytes_max = INDEX_LEVEL_BYTES_MAX;
-    if (config->has_write_log) {
-        bytes_max = is_large ? bytes : FIRST_LEVEL_BUFFERS * write_buffer_bytes(config, false);
+    if (config->has_write_log && is_large) {
+        return bytes;
+    }
+    uint64_t bytes_max = FIRST_LEVEL_BUFFERS * write_buffer_bytes(config, false);
+    if (!config->has_write_log && bytes_max > INDEX_LEVEL_BYTES_MAX) {
+        bytes_max = INDEX_LEVEL_BYTES_MAX;
     }
     return bytes < bytes_max ? bytes : bytes_max;
 }
@@ -159,6 +163,21 @@ static rocksdb_options_t *options_with_insert_hints(const struct disk_rocksdb_co
     return options;
 }
 
+// If the index's first level is small, it is cut into several tables. Each then overlaps only a
+// part of the next level, or none if new names come in order. Small tables double with each level,
+// so that a large index does not have too many.
+static void set_table_sizes(rocksdb_options_t *options, const struct disk_rocksdb_config *config)
+{
+    uint64_t bytes_max = config->table_bytes > 0 ? config->table_bytes : TABLE_BYTES;
+    uint64_t level_bytes = first_level_bytes(config, false);
+    uint64_t bytes = level_bytes / FIRST_LEVEL_TABLES;
+    if (config->has_write_log || level_bytes == INDEX_LEVEL_BYTES_MAX || bytes > bytes_max) {
+        bytes = bytes_max;
+    }
+    rocksdb_options_set_target_file_size_base(options, bytes);
+    rocksdb_options_set_target_file_size_multiplier(options, bytes <= bytes_max / 16 ? 2 : 1);
+}
+
 static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
                                       rocksdb_cache_t *cache, bool is_large)
 {
@@ -174,8 +193,7 @@ static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
     rocksdb_options_set_compaction_style(options, rocksdb_level_compaction);
     // tables_look expects the levels to fill from the top, which is not the default from 8.4 on.
     rocksdb_options_set_level_compaction_dynamic_level_bytes(options, false);
-    rocksdb_options_set_target_file_size_base(options, config->table_bytes > 0 ? config->table_bytes
-                                                                               : TABLE_BYTES);
+    set_table_sizes(options, config);
     rocksdb_options_set_max_bytes_for_level_base(options, first_level_bytes(config, is_large));
     if (config->has_write_log) {
         // A table of the sweep's deletions is small, but may span many tables of the next level.

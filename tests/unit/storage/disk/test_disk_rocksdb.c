@@ -599,6 +599,40 @@ START_TEST(the_index_goes_back_to_a_prefix_of_its_batches)
 }
 END_TEST
 
+static uint64_t bytes_written_by_process(void)
+{
+    char text[512] = "";
+    int fd = open("/proc/self/io", O_RDONLY | O_CLOEXEC);
+    ck_assert_int_ge(fd, 0);
+    ck_assert_int_gt(read(fd, text, sizeof text - 1), 0);
+    close(fd);
+    const char *line = strstr(text, "wchar: ");
+    ck_assert_ptr_nonnull(line);
+    return strtoull(line + strlen("wchar: "), NULL, 10);
+}
+
+// Each flushed table has the lowest and the highest key, as in the index, so it overlaps all
+// others. Merges that fall behind write less, so a busy machine cannot make this test fail.
+START_TEST(merges_of_the_index_do_not_keep_rewriting_old_keys)
+{
+    enum { NUMBERS = 12000 };
+    disk_fixture_init(&fixture, DISK_KIND_INDEX);
+    struct disk_batch *batch = disk_batch_new(fixture.disk);
+    uint64_t before = bytes_written_by_process();
+    for (uint32_t number = 1; number <= NUMBERS; number++) {
+        ck_assert_int_eq(write_number(fixture.disk, batch, number), 0);
+        disk_batch_clear(batch);
+        disk_batch_put(batch, 0, bytes_of("\0", 1), bytes_of_text("the lowest key"));
+        ck_assert_int_eq(disk_write(fixture.disk, batch), 0);
+    }
+    uint64_t times = (bytes_written_by_process() - before) / ((uint64_t)NUMBERS * VALUE_BYTES);
+    printf("# each byte was written %u times\n", (unsigned)times);
+    ck_assert_uint_le(times, 6);
+    disk_batch_free(batch);
+    disk_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(a_flush_that_fails_ends_writing_and_loses_nothing)
 {
     disk_fixture_init(&fixture, DISK_KIND_LOG);
@@ -697,6 +731,7 @@ int main(int argc, char **argv)
     suite_add(suite, the_index_is_durable_by_flushing);
     suite_add(suite, a_spare_replaces_the_index_or_leaves_nothing_behind);
     suite_add(suite, the_index_goes_back_to_a_prefix_of_its_batches);
+    suite_add(suite, merges_of_the_index_do_not_keep_rewriting_old_keys);
     suite_add(suite, a_flush_that_fails_ends_writing_and_loses_nothing);
     suite_add(suite, a_full_disk_ends_writing_and_loses_nothing_synced);
     suite_add_loop(suite, a_destroyed_database_is_gone, DISK_KIND_LOG, DISK_KINDS);
