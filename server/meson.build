@@ -235,6 +235,7 @@ node_sources = files(
   'session/session_requests.c',
   'session/session_take.c',
   'session/sleepers.c',
+  'session/start_read.c',
   'session/status.c',
   'session/stripping.c',
   'session/subscription.c',

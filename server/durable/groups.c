@@ -8,6 +8,7 @@
 #include "proto/model/event.h"
 #include "proto/model/subscription_row.h"
 #include "server/durable/groups_state.h"
+#include "server/session/start_read.h"
 #include "server/session/subscription.h"
 
 int groups_new(struct service *service, struct groups **groups_out)

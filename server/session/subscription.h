@@ -233,9 +233,6 @@ int subscribe_make_filter(const struct session *session, const struct request_su
                           struct reason *reason) MUST_CHECK;
 
 // start
-// Makes `read` one that finds what lies before an id or a time, as far as `upper` goes. ERR_MEMORY.
-int start_read(struct read *read, enum start_kind kind, struct event_id id, uint64_t time_ms,
-               const struct version_vector *upper) MUST_CHECK;
 void subscription_begin(struct subscription *subscription);   // once `after` is covered
 void subscription_started(struct subscription *subscription); // a read of the start is back
 
