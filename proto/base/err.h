@@ -52,4 +52,6 @@ void reason_clear(struct reason *reason);
 
 // Sets the text (cut at REASON_LENGTH_MAX, control characters replaced by '?') and returns `err`,
 // so that callers write `return reason_set(reason, ERR_INVALID, ...)`. `reason` may be NULL.
-int reason_set(struct reason *reason, int err, const char *format, ...) PRINTF_LIKE(3, 4);
+// `cold` makes the compiler move all such error paths out of the hot code.
+__attribute__((cold)) int reason_set(struct reason *reason, int err, const char *format, ...)
+    PRINTF_LIKE(3, 4);
