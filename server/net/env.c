@@ -29,7 +29,9 @@ static uint64_t env_wall_ms(void *context)
 static void env_wake(void *context)
 {
     struct loop *loop = context;
-    ev_async_send(loop->ev, &loop->woken);
+    if (!atomic_exchange(&loop->is_woken, true)) {
+        ev_async_send(loop->ev, &loop->woken);
+    }
 }
 
 static void env_connect(void *context, uint64_t dial, const char *address)

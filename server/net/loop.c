@@ -154,7 +154,7 @@ static void answer_call(struct loop *loop)
 // Whether it has nothing to do but to send; it does not sleep before that is so.
 static bool is_idle(const struct loop *loop)
 {
-    return !loop->turn_wanted && !ev_async_pending(&loop->woken);
+    return !loop->turn_wanted && !atomic_load(&loop->is_woken);
 }
 
 // Some of those that have something to send, the others after a look at what has come in: sending
@@ -234,6 +234,7 @@ static void look_for_the_end(struct loop *loop)
 static void turn_service(struct loop *loop)
 {
     loop->turn_wanted = false;
+    (void)atomic_exchange(&loop->is_woken, false); // this turn serves all earlier wake-ups
     if (ev_is_active(&loop->busy) || loop->is_shutting_down || loop->claim.service ||
         !standby_is_ready(&loop->standby)) {
         service_turn(loop->service, loop->now);
@@ -292,7 +293,8 @@ static void on_busy(struct ev_loop *ev, ev_idle *watcher, int events)
 
 static void on_woken(struct ev_loop *ev, ev_async *watcher, int events)
 {
-    container_of(watcher, struct loop, woken)->turn_wanted = true;
+    struct loop *loop = container_of(watcher, struct loop, woken);
+    loop->turn_wanted |= atomic_load(&loop->is_woken);
 }
 
 static void on_called(struct ev_loop *ev, ev_async *watcher, int events)

@@ -69,6 +69,7 @@ struct loop {
     bool is_stuck; // ended with something in flight
 
     // shared with other threads
+    atomic_bool is_woken; // since the beginning of the service's last turn
     atomic_uint connections_count;
     atomic_uint ping;
     atomic_uint pong;
