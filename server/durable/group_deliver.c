@@ -211,18 +211,27 @@ static void deliver_piece(struct hosting *hosting, struct recipient *recipient,
     hosting->piece = *piece;
 }
 
-// The events of a run out of a slice, as a block of one slice; NULL: no memory.
-static struct block *cut(const struct slice *slice, const struct group_run *run)
+// The events of a run out of the held slice, as a block of one slice; NULL: no memory. Workers that
+// take one event at a time need the next event, so a cut starts where the last one ended.
+static struct block *cut(struct held_run *held, const struct slice *slice,
+                         const struct group_run *run)
 {
-    struct bytes rest = slice->events;
+    if (run->first < slice->first + held->cut_events) {
+        held->cut_events = held->cut_bytes = 0;
+    }
+    assert(held->cut_bytes <= slice->events.length);
+    struct bytes rest =
+        bytes_of(slice->events.data + held->cut_bytes, slice->events.length - held->cut_bytes);
     struct event event;
-    for (uint64_t counter = slice->first; counter < run->first; counter++) {
+    for (uint64_t counter = slice->first + held->cut_events; counter < run->first; counter++) {
         event_next_trusted(&rest, &event);
     }
     const uint8_t *begin = rest.data;
     for (uint32_t i = 0; i < run->count; i++) {
         event_next_trusted(&rest, &event);
     }
+    held->cut_events = (uint32_t)(run->first + run->count - slice->first);
+    held->cut_bytes = (uint32_t)(slice->events.length - rest.length);
     struct slice part = {
         .actor = slice->actor,
         .count = (uint16_t)run->count,
@@ -245,8 +254,7 @@ static struct block *cut(const struct slice *slice, const struct group_run *run)
 }
 
 // The run by itself, with a reference to its block; NULL: no memory.
-static struct piece piece_of(const struct held_run *held, const struct group_run *run,
-                             bool takes_chunks)
+static struct piece piece_of(struct held_run *held, const struct group_run *run, bool takes_chunks)
 {
     struct piece piece = {.events = run->count, .attempt = 1};
     enum block_kind kind = held->block->kind;
@@ -260,7 +268,7 @@ static struct piece piece_of(const struct held_run *held, const struct group_run
     struct buffer scratch = {0};
     struct slice slice;
     int err = block_run_slice(kind, &held->run, &scratch, &slice);
-    piece.block = err ? NULL : cut(&slice, run);
+    piece.block = err ? NULL : cut(held, &slice, run);
     piece.length = piece.block ? piece.block->length : 0;
     buffer_deinit(&scratch);
     return piece;
@@ -611,7 +619,7 @@ void deliver_run(struct hosting *hosting, const struct group_action *action)
     }
     while (left.run.count > 0) {
         const struct event_id next = {.counter = left.run.first, .actor = left.run.actor};
-        const struct held_run *held = left.attempt > 1 ? NULL : reader_find(hosting, next);
+        struct held_run *held = left.attempt > 1 ? NULL : reader_find(hosting, next);
         if (!held) {
             deliver_from_log(hosting, recipient, &left);
             return;

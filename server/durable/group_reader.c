@@ -484,8 +484,7 @@ static bool find_in(struct hosting *hosting, struct held *held, size_t offset,
     }
     while (rest.length > 0) {
         hosting->find_held = held;
-        found->block = held->block;
-        found->offset = held->end - rest.length;
+        *found = (struct held_run){.block = held->block, .offset = held->end - rest.length};
         block_run_next(held->block->kind, &rest, &found->run);
         if (is_in(&found->run, event)) {
             return true;
@@ -495,7 +494,7 @@ static bool find_in(struct hosting *hosting, struct held *held, size_t offset,
 }
 
 // Runs go out mostly in the order in which they came in: the search begins where the last ended.
-const struct held_run *reader_find(struct hosting *hosting, struct event_id event)
+struct held_run *reader_find(struct hosting *hosting, struct event_id event)
 {
     struct held_run *found = &hosting->found;
     struct held *last = hosting->find_held;

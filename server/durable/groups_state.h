@@ -157,6 +157,8 @@ struct held_run {
     struct block *block;
     size_t offset; // of its header
     struct block_run run;
+    uint32_t cut_events; // the last cut ended after so many events,
+    uint32_t cut_bytes;  // which have so many plain bytes
 };
 
 // Slices or chunks, from `offset` in the block on, that are handed out together.
@@ -417,7 +419,7 @@ void reader_distrust_held(struct hosting *hosting, uint64_t first, uint64_t last
 void reader_drop_held(struct hosting *hosting);
 
 // The chunk or slice in which an event waits, until the next call; NULL: it is held no more.
-const struct held_run *reader_find(struct hosting *hosting, struct event_id event);
+struct held_run *reader_find(struct hosting *hosting, struct event_id event);
 
 // --- group_deliver.c ---------------------------------------------------------------------------
 
