@@ -164,18 +164,21 @@ static rocksdb_options_t *options_with_insert_hints(const struct disk_rocksdb_co
 }
 
 // If the index's first level is small, it is cut into several tables. Each then overlaps only a
-// part of the next level, or none if new names come in order. Small tables double with each level,
+// part of the next level, or none if new names come in order. These tables double with each level,
 // so that a large index does not have too many.
 static void set_table_sizes(rocksdb_options_t *options, const struct disk_rocksdb_config *config)
 {
-    uint64_t bytes_max = config->table_bytes > 0 ? config->table_bytes : TABLE_BYTES;
+    enum { DOUBLINGS = 4 }; // the fifth level has tables of at most the usual size
+    uint64_t usual = config->table_bytes > 0 ? config->table_bytes : TABLE_BYTES;
     uint64_t level_bytes = first_level_bytes(config, false);
-    uint64_t bytes = level_bytes / FIRST_LEVEL_TABLES;
-    if (config->has_write_log || level_bytes == INDEX_LEVEL_BYTES_MAX || bytes > bytes_max) {
-        bytes = bytes_max;
+    if (config->has_write_log || level_bytes == INDEX_LEVEL_BYTES_MAX) {
+        rocksdb_options_set_target_file_size_base(options, usual);
+        return;
     }
-    rocksdb_options_set_target_file_size_base(options, bytes);
-    rocksdb_options_set_target_file_size_multiplier(options, bytes <= bytes_max / 16 ? 2 : 1);
+    uint64_t bytes = level_bytes / FIRST_LEVEL_TABLES;
+    uint64_t bytes_max = usual >> DOUBLINGS;
+    rocksdb_options_set_target_file_size_base(options, bytes < bytes_max ? bytes : bytes_max);
+    rocksdb_options_set_target_file_size_multiplier(options, 2);
 }
 
 static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,

@@ -191,6 +191,7 @@ unit_tests += {
       'disk/disk',
       'disk/disk_memory',
       'disk/disk_rocksdb',
+      'disk/disk_rocksdb_options',
       'disk/disk_tables',
       'disk/write_log',
       'gone_notice',
