@@ -45,6 +45,7 @@ struct store_config {
     uint64_t latest_bytes_max; // of all `struct latest` and the cached streams; 0: 16 MiB
     uint64_t index_stale_min;  // fewer swept events cause no rebuild of the index; 0: the default
     uint64_t list_bytes_max;   // of the lists of expired namespaces in one folder; 0: the default
+    uint32_t chunk_batch_max;  // a read looks up so many chunks at once; 0: as many as a disk takes
     uint64_t reserve_bytes;    // free disk space below which produce is refused; read-only: twice
                                // what the index leaves free where it is
     struct data_dir *dir;      // produce is refused once it was removed; NULL if there is none

@@ -49,8 +49,8 @@ int disk_write_and_unlock(struct disk *disk, struct disk_batch *batch,
 int disk_get(struct disk *disk, unsigned family, struct bytes key, struct buffer *value) MUST_CHECK;
 
 // Looks up several keys at once, on a disk with a log of writes. It refills `room`, and sets
-// values_out[i] to a view of it. A view is empty if its value is missing, damaged or longer than
-// `length_max`; disk_get tells which. After ERR_IO or ERR_MEMORY all views are empty.
+// values_out[i] to a view of it. A view is empty if its value is missing, unreadable or longer than
+// `length_max`; disk_get tells which. After ERR_MEMORY all views are empty.
 int disk_get_many(struct disk *disk, unsigned family, const struct bytes *keys, size_t count,
                   size_t length_max, struct buffer *room, struct bytes *values_out) MUST_CHECK;
 

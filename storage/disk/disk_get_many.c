@@ -10,7 +10,7 @@ static int get_each(struct disk *disk, unsigned family, const struct bytes *keys
     for (size_t i = 0; i < count; i++) {
         const size_t before = room->length;
         int result = disk_get(disk, family, keys[i], room);
-        if (result < 0 && result != ERR_CORRUPT) {
+        if (result == ERR_MEMORY) {
             return result;
         }
         lengths_out[i] = room->length - before <= length_max ? room->length - before : 0;
@@ -29,7 +29,7 @@ int disk_get_many(struct disk *disk, unsigned family, const struct bytes *keys, 
     int err = disk->ops->get_many
                   ? disk->ops->get_many(disk, family, keys, count, length_max, room, lengths)
                   : get_each(disk, family, keys, count, length_max, room, lengths);
-    assert(err <= 0 && err != ERR_CORRUPT);
+    assert(err == 0 || err == ERR_MEMORY);
     for (size_t i = 0, at = 0; i < count; at += lengths[i++]) {
         values_out[i] =
             err || lengths[i] == 0 ? bytes_of(NULL, 0) : bytes_of(room->data + at, lengths[i]);

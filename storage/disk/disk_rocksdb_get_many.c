@@ -1,5 +1,5 @@
 // Looks up several keys with MultiGet, which fetches the filter and the index of a table once for
-// all of them. Damage is not noted here: the caller follows with disk_get for each missing value.
+// all of them. Errors are not noted here: the caller follows with disk_get for each missing value.
 
 #include <assert.h>
 
@@ -24,16 +24,16 @@ int disk_rocksdb_get_many(struct disk *base, unsigned family, const struct bytes
                                  messages, false);
     int err = 0;
     for (size_t i = 0; i < count; i++) {
-        int result = messages[i] ? rocksdb_error_of(messages[i]) : 0;
         rocksdb_free(messages[i]);
         if (found[i]) {
             size_t length;
             const char *data = rocksdb_pinnableslice_value(found[i], &length);
             lengths_out[i] = length <= length_max ? length : 0;
-            result = buffer_append(room, bytes_of(data, lengths_out[i]));
+            if (buffer_append(room, bytes_of(data, lengths_out[i]))) {
+                err = ERR_MEMORY;
+            }
             rocksdb_pinnableslice_destroy(found[i]);
         }
-        err = err || result == ERR_CORRUPT ? err : result;
     }
     return err;
 }

@@ -1,5 +1,5 @@
 // A batch is no longer than the streak of small chunks before it. So a read that ends early wastes
-// few lookups, and swept or large chunks are loaded one at a time.
+// few lookups, and a run of swept or large chunks is loaded one at a time after its first batch.
 
 #include "storage/read/hit_queue.h"
 
@@ -84,13 +84,15 @@ int hit_queue_load(struct hit_queue *queue, struct disk *log, struct index_curso
     return err;
 }
 
-void hit_queue_note(struct hit_queue *queue, const struct index_hit *hit, size_t chunk_bytes)
+void hit_queue_note(struct hit_queue *queue, const struct store *store, const struct index_hit *hit,
+                    size_t chunk_bytes)
 {
+    const uint32_t batch_max = store->config.chunk_batch_max;
     const uint64_t events = events_of(hit);
     queue->events_wanted -= events < queue->events_wanted ? events : queue->events_wanted;
     if (chunk_bytes == 0 || chunk_bytes > SMALL_CHUNK_BYTES_MAX) {
         queue->streak = 0;
-    } else if (queue->streak < DISK_GET_MANY_MAX) {
+    } else if (queue->streak < DISK_GET_MANY_MAX && (batch_max == 0 || queue->streak < batch_max)) {
         queue->streak++;
     }
 }

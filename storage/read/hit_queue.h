@@ -26,10 +26,11 @@ int hit_queue_next(struct hit_queue *queue, struct index_cursor *cursor,
                    struct index_hit *hit_out) MUST_CHECK;
 
 // Sets *chunk_out to the unchecked chunk of the hit that hit_queue_next gave last, or to no bytes.
-// The view holds until the next call. Chunks above `upper` are not read ahead. ERR_IO, ERR_MEMORY.
+// The view holds until the next call. Chunks above `upper` are not read ahead. ERR_MEMORY.
 int hit_queue_load(struct hit_queue *queue, struct disk *log, struct index_cursor *cursor,
                    const struct index_hit *hit, const struct version_vector *upper,
                    struct bytes *chunk_out) MUST_CHECK;
 
 // Tells the queue the length of a hit's chunk, or 0 if the sweep has taken the hit's events.
-void hit_queue_note(struct hit_queue *queue, const struct index_hit *hit, size_t chunk_bytes);
+void hit_queue_note(struct hit_queue *queue, const struct store *store, const struct index_hit *hit,
+                    size_t chunk_bytes);

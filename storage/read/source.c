@@ -683,7 +683,7 @@ static int hit_load(struct chunk_source *source, struct reason *reason)
     }
     bool is_swept = chunk_is_empty(header) || (hit->positions & ~header->gone) == 0;
     source->swept_hits_count += is_swept;
-    hit_queue_note(&source->queue, hit, is_swept ? 0 : chunk->length);
+    hit_queue_note(&source->queue, source->store, hit, is_swept ? 0 : chunk->length);
     return chunk_hidden(source->store, source->hides_by, header, *chunk, &source->scratch,
                         &source->hit_hidden, reason);
 }

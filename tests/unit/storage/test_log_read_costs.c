@@ -475,6 +475,55 @@ START_TEST(scattered_chunks_are_loaded_in_batches_up_to_the_limit)
 }
 END_TEST
 
+START_TEST(a_batch_has_at_most_the_configured_number_of_chunks)
+{
+    enum { HITS = 200, BATCH_MAX = 3 };
+    test_begin();
+    fixture.store->config.chunk_batch_max = BATCH_MAX;
+    (void)alternate(HITS, true);
+    show_in_index();
+    counting_ops.get_many = count_get_many;
+    struct read read;
+    begin_read(&read, READ_CANONICAL, "/hot");
+    ck_assert_uint_eq(finish_read(&read).count, HITS);
+    ck_assert(batches_count > 0 && batched_count <= batches_count * BATCH_MAX);
+    test_end();
+}
+END_TEST
+
+static uint64_t unreadable_counter;
+
+static int fail_one_get(struct disk *disk, unsigned family, struct bytes key, struct buffer *value)
+{
+    bool fails = family == LOG_CHUNKS && load_be64(key.data) == unreadable_counter;
+    return fails ? ERR_IO : memory_ops->get(disk, family, key, value);
+}
+
+START_TEST(an_unreadable_chunk_does_not_fail_a_step_that_ends_before_it)
+{
+    enum { BEFORE = 40 };
+    test_begin();
+    unreadable_counter = alternate(BEFORE + 1, true);
+    (void)alternate(BEFORE, true);
+    show_in_index();
+    counting_ops.get = fail_one_get;
+    struct read read;
+    begin_read(&read, READ_CANONICAL, "/hot");
+    read.bytes_max = 1;
+    uint32_t events = 0;
+    for (fixture_read(&fixture, &read); read.result == 0 && !read.done;
+         fixture_read(&fixture, &read)) {
+        events += read.block ? read.block->events : 0;
+        block_unref(read.block);
+        read.block = NULL;
+    }
+    ck_assert_int_eq(read.result, ERR_IO);
+    ck_assert_uint_ge(events, BEFORE - 1);
+    read_deinit(&read);
+    test_end();
+}
+END_TEST
+
 START_TEST(a_damaged_chunk_in_a_batch_is_reported_after_the_events_before_it)
 {
     enum { BEFORE = 40 };
@@ -526,6 +575,8 @@ int main(void)
                    3);
     suite_add(suite, selecting_one_name_takes_one_seek);
     suite_add(suite, scattered_chunks_are_loaded_in_batches_up_to_the_limit);
+    suite_add(suite, a_batch_has_at_most_the_configured_number_of_chunks);
+    suite_add(suite, an_unreadable_chunk_does_not_fail_a_step_that_ends_before_it);
     suite_add_loop(suite, a_damaged_chunk_in_a_batch_is_reported_after_the_events_before_it, 0, 2);
     return check_main(suite);
 }
