@@ -62,13 +62,18 @@ void groups_note_removed(struct groups *groups, struct bytes name, struct bytes 
         !instant_reached(metrics->removed_log_at, service->now)) {
         return;
     }
+    // --done-by refuses Redis groups. The subscription may have been deleted since the count.
+    bool is_deleted = event_id_is_none(subscription_fold_generation(durable->fold));
+    const char *remedy = is_deleted || durable_is_numbered(durable)
+                             ? "start more consumers, or raise the policy's limit"
+                             : "start more consumers, raise the policy's limit, or name this "
+                               "subscription in its --done-by";
     service->env.log(service->env.context, LOG_WARNING, "retention",
                      "retention has removed %s%" PRIu64 " event%s of %.*s that the subscription "
-                     "\"%.*s\" had not finished: start more consumers, raise the policy's limit, "
-                     "or name this subscription in its --done-by",
+                     "\"%.*s\" had not finished: %s",
                      is_at_least ? "at least " : "", metrics->removed_unlogged,
                      metrics->removed_unlogged == 1 ? "" : "s", (int)pattern.length,
-                     (const char *)pattern.data, (int)name.length, (const char *)name.data);
+                     (const char *)pattern.data, (int)name.length, (const char *)name.data, remedy);
     metrics->removed_unlogged = 0;
     metrics->removed_log_at = instant_add(service->now, duration_ms(REMOVED_LOG_MS));
 }

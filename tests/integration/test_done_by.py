@@ -8,6 +8,7 @@ from cluster import Cluster
 from http_requests import ask, post
 from metrics import scrape, wait_for
 from released import Programs, each_format_2_version
+from resp_client import Resp
 from weir_test import CLI, Server, expect, expect_equal, main, slow_test, test, wait_until
 
 USAGE = 2
@@ -119,6 +120,18 @@ def a_subscription_that_is_not_named_is_warned_of(folder):
     server.produce("/jobs/a", "1")
     finish(server, "z1", "1")
     server.process.stderr.wait_line("z2.*name this subscription in its --done-by")
+
+
+@test
+def the_warning_does_not_suggest_done_by_for_a_redis_group(folder):
+    server = Server(folder)
+    redis = Resp(server.port)
+    redis.call("XGROUP", "CREATE", "/jobs/a", "g", "$", "MKSTREAM")
+    for _ in range(2):
+        redis.call("XADD", "/jobs/a", "*", "f", "v")
+    set_policy(server, "--last", "1")
+    warning = server.process.stderr.wait_line("had not finished: .*").group(0)
+    expect("policy's limit" in warning and "--done-by" not in warning, "wrong advice", warning)
 
 
 @test
