@@ -127,6 +127,11 @@ cluster_tls: auto
 # the first start of one node of a new cluster; later it has no effect. [--bootstrap; WEIR_BOOTSTRAP]
 bootstrap: false
 
+# How long another member may be silent before this node ends their link: 2s to 20s. The waits for
+# leaders, voters and connections grow in proportion. Raise it on all members if machines or networks
+# are slow. [--cluster-timeout TIME; WEIR_CLUSTER_TIMEOUT]
+cluster_timeout: 2s
+
 # How long a starting node waits for members that do not answer before it accepts events, in
 # milliseconds: 0 to 3600000. It asks them which of its own events they have, because its disk may have
 # lost some. [--start-wait TIME, for example 5s; WEIR_START_WAIT_MS]

@@ -497,7 +497,7 @@ void admitting_tick(struct replica *replica)
         return;
     }
     struct instant forgotten =
-        instant_add(state->admission_heard, duration_ms(ADMISSION_FORGOTTEN_MS));
+        instant_add(state->admission_heard, replica_timeout(replica, ADMISSION_FORGOTTEN_MS));
     if (instant_reached(forgotten, replica->now) && !admission->is_written) {
         close_admission(replica);
         return;
@@ -514,7 +514,7 @@ void admitting_tick(struct replica *replica)
         admission_grant(replica);
         return;
     }
-    struct instant patience = instant_add(admission->round.since, duration_ms(ASK_MS));
+    struct instant patience = instant_add(admission->round.since, replica_timeout(replica, ASK_MS));
     if (instant_reached(patience, replica->now)) {
         say_for_whom(replica);
     }

@@ -44,8 +44,8 @@ static bool is_far_behind(const struct replica *replica, struct source *source)
         source->awaited = theirs;
         source->awaited_since = replica->now;
     }
-    return instant_reached(instant_add(source->awaited_since, duration_ms(FAR_BEHIND_MS)),
-                           replica->now);
+    return instant_reached(
+        instant_add(source->awaited_since, replica_timeout(replica, FAR_BEHIND_MS)), replica->now);
 }
 
 struct event_id replica_own_branch(const struct replica *replica)
@@ -73,7 +73,7 @@ void fitness_step(struct replica *replica)
         }
     }
     if (is_unfit) {
-        state->recovered_at = instant_add(replica->now, duration_ms(RECOVERY_MS));
+        state->recovered_at = instant_add(replica->now, replica_timeout(replica, RECOVERY_MS));
     }
     uint32_t flags = instant_reached(state->recovered_at, replica->now) ? 0 : NOTE_BEHIND;
     if (is_full) {

@@ -190,8 +190,8 @@ static void lose_peer(struct replica *replica, struct fork_search *search)
 static void search_on(struct replica *replica, struct fork_search *search)
 {
     bool is_waiting = search->token != 0 || search->look_up != 0;
-    bool is_late =
-        instant_reached(instant_add(search->asked, duration_ms(2 * ASK_MS)), replica->now);
+    bool is_late = instant_reached(instant_add(search->asked, replica_timeout(replica, 2 * ASK_MS)),
+                                   replica->now);
     if (is_waiting && !is_late) {
         return;
     }

@@ -467,7 +467,8 @@ static bool may_lack_retirement(const struct replica *replica)
         const struct link *link = &replica->links[i];
         if (link_speaks_for(link, link->actor) &&
             has_other_history(replica, link, replica->forking.rescue.actor) &&
-            instant_reached(instant_add(link->since, duration_ms(RESCUE_WAIT_MS)), replica->now)) {
+            instant_reached(instant_add(link->since, replica_timeout(replica, RESCUE_WAIT_MS)),
+                            replica->now)) {
             return true;
         }
     }

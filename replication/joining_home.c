@@ -110,7 +110,8 @@ bool home_fits(struct replica *replica, const struct link *link)
     if (replica->actor != 0 || uuid_is_zero(&replica->config.home)) {
         return true;
     }
-    bool is_late = instant_reached(instant_add(home->asked, duration_ms(ASK_MS)), replica->now);
+    bool is_late =
+        instant_reached(instant_add(home->asked, replica_timeout(replica, ASK_MS)), replica->now);
     bool is_waiting = (home->token != 0 || home->look_up != 0) && !is_late;
     if (home->is_other || is_waiting || !link->is_noted) {
         return false;

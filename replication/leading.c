@@ -69,7 +69,7 @@ void leading_end(struct replica *replica, const char *why)
 void leading_yield(struct replica *replica)
 {
     leading_end(replica, "it could not finish a round");
-    stand_after(replica, YIELD_MS + backoff_ms(replica));
+    stand_after(replica, replica_timeout_ms(replica, YIELD_MS) + backoff_ms(replica));
 }
 
 static void stand_again(struct replica *replica, const char *why)
@@ -332,9 +332,10 @@ static struct instant stalled_at(const struct replica *replica)
     size_t bytes = voting->value.length + proposal_bytes(&voting->appended).length;
     uint32_t quick_others = series_voters_available(replica, voters, VOTING_DISK_SLOW) -
                             !(series_own_flags(replica) & VOTING_DISK_SLOW);
-    int64_t ms = quick_others >= voters_majority(voters)
-                     ? STALL_MS
-                     : STALL_AMONG_SLOW_MS + two_writes_ms(voting->written_ms);
+    int64_t ms =
+        quick_others >= voters_majority(voters)
+            ? replica_timeout_ms(replica, STALL_MS)
+            : replica_timeout_ms(replica, STALL_AMONG_SLOW_MS) + two_writes_ms(voting->written_ms);
     return instant_add(voting->write_began, duration_ms(ms + transfer_ms(bytes)));
 }
 

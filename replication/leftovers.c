@@ -114,11 +114,12 @@ static bool await_members(struct replica *replica, bool is_tick)
         bool is_tried = !is_large || member->is_answered || links_gave_up(replica, &member->node);
         if (link && !link->is_copy) {
             member->away_ms = 0;
-        } else if (is_tick && member->away_ms < AWAY_MS) {
+        } else if (is_tick && member->away_ms < replica_timeout_ms(replica, AWAY_MS)) {
             member->away_ms += TICK_MS;
         }
         member->is_left_out = !has_given_way(replica, member, link);
-        is_over &= !member->is_left_out || (member->away_ms >= AWAY_MS && (is_tried || link));
+        bool is_away = member->away_ms >= replica_timeout_ms(replica, AWAY_MS);
+        is_over &= !member->is_left_out || (is_away && (is_tried || link));
     }
     if (is_large && has_room(replica)) {
         links_dial_awaited(replica, round);

@@ -404,7 +404,8 @@ void links_verdict(const struct replica *replica, const struct uuid *node,
         verdict_out->abilities = target->abilities;
     }
     if (!verdict || verdict->at.ns == 0 ||
-        instant_reached(instant_add(verdict->at, duration_ms(VERDICT_MS)), replica->now)) {
+        instant_reached(instant_add(verdict->at, replica_timeout(replica, VERDICT_MS)),
+                        replica->now)) {
         return;
     }
     verdict_out->verified = verdict->verified;
@@ -421,11 +422,18 @@ bool links_is_silent(const struct replica *replica, const struct link *link)
 
 // --- Time --------------------------------------------------------------------------------------
 
-static struct instant dead_at(const struct link *link)
+// A node that starts waits only for its own start_wait, and must learn before then whether it is a
+// copy or has lost events. So this node's cluster_timeout must not prolong a contest.
+static int64_t silence_limit_ms(const struct replica *replica, const struct link *link)
+{
+    return link->is_contested ? LINK_DEAD_MS : replica_timeout_ms(replica, LINK_DEAD_MS);
+}
+
+static struct instant dead_at(const struct replica *replica, const struct link *link)
 {
     return IS_PLANTED(PLANTED_HALF_OPEN_LIVES)
                ? INSTANT_NEVER
-               : instant_add(link->heard, duration_ms(LINK_DEAD_MS));
+               : instant_add(link->heard, duration_ms(silence_limit_ms(replica, link)));
 }
 
 // Other messages do not replace a heartbeat: the driver may hold them back until a sync ends.
@@ -485,13 +493,15 @@ static bool may_go(const struct replica *replica, const struct link *link)
         instant_reached(instant_add(link->said, duration_ms(HEARTBEAT_MS)), replica->now);
     return is_quiet && strand_limits_include(replica, &replica->held, &link->held) &&
            (version_vector_includes(&link->held, &replica->held) ||
-            instant_reached(instant_add(link->since, duration_ms(RETIRED_MS)), replica->now));
+            instant_reached(instant_add(link->since, replica_timeout(replica, RETIRED_MS)),
+                            replica->now));
 }
 
 static void link_tick(struct replica *replica, struct link *link)
 {
-    if (instant_reached(dead_at(link), replica->now)) {
-        push_drop(replica, link->id, 0, "nothing arrived for %d ms", LINK_DEAD_MS);
+    if (instant_reached(dead_at(replica, link), replica->now)) {
+        push_drop(replica, link->id, 0, "nothing arrived for %d ms",
+                  (int)silence_limit_ms(replica, link));
         return;
     }
     if (instant_reached(judged_at(link), replica->now)) {
@@ -540,7 +550,7 @@ struct instant links_deadline(const struct replica *replica)
         if (link->is_ended) {
             continue;
         }
-        due = instant_earlier(due, dead_at(link));
+        due = instant_earlier(due, dead_at(replica, link));
         due = instant_earlier(due, heartbeat_at(link));
         due = instant_earlier(due, judged_at(link));
         due = instant_earlier(due, link_announced_at(replica, link));

@@ -59,6 +59,7 @@ struct replica_config {
     bool bootstrap; // found a cluster without asking anybody
     bool was_clean; // the last stop
     struct duration start_wait;
+    uint32_t cluster_timeout_ms;      // 0: the default
     struct replica_address advertise; // empty: nowhere
     const struct replica_address *peers;
     uint32_t peers_count;

@@ -5,6 +5,7 @@
 // bounded; tables grow by the number of actors, members, links.
 #pragma once
 
+#include "proto/base/cluster_timeout.h"
 #include "proto/base/planted.h"
 #include "proto/base/random.h"
 #include "replication/forking_state.h"
@@ -16,10 +17,10 @@
 #include "replication/strand_limits.h"
 
 enum {
-    TICK_MS = 50,            // the pace of notes
-    NOTE_WHOLE_MS = 30000,   //
-    HEARTBEAT_MS = 500,      //
-    LINK_DEAD_MS = 2000,     //
+    TICK_MS = 50,          // the pace of notes
+    NOTE_WHOLE_MS = 30000, //
+    HEARTBEAT_MS = 500,    //
+    LINK_DEAD_MS = CLUSTER_TIMEOUT_MS_DEFAULT,
     LINK_REPLACED_MS = 1000, // an old connection of the same run gives way after this silence
     DIAL_MS = 1000,          // the pace of dials at random members in a large cluster
     DIAL_BACKOFF_MAX_MS = 1000,
@@ -48,6 +49,7 @@ struct link {
     bool is_copy;       // see starting.c: nothing of its own actor is taken from it
     bool wants_actor;   // it has asked to be admitted, which a copy does only in a rescue
     bool is_reverted;   // a copy whose run does not follow the remembered run
+    bool is_contested;  // a newer run of its node waits to take its place
     bool is_extra;      // above LINKS_WANTED: goes when both sides gain nothing from it
     bool stable_wanted; // the other side's note says so
     uint32_t abilities;
@@ -303,6 +305,17 @@ struct replica {
     struct verifying_state verifying;
     struct series_state series;
 };
+
+// A wait for a member, scaled by the setting cluster_timeout.
+static inline int64_t replica_timeout_ms(const struct replica *replica, int64_t default_ms)
+{
+    return cluster_timeout_scale_ms(replica->config.cluster_timeout_ms, default_ms);
+}
+
+static inline struct duration replica_timeout(const struct replica *replica, int64_t default_ms)
+{
+    return duration_ms(replica_timeout_ms(replica, default_ms));
+}
 
 // --- replica.c: for all ------------------------------------------------------------------------
 

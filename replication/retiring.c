@@ -603,7 +603,8 @@ static void answer_unreached(struct replica *replica)
 static void raise_fence(struct replica *replica, const struct strand_limit *fence)
 {
     const struct retirement *retirement = &replica->retiring.retirement;
-    struct instant due = instant_add(retirement->round.since, duration_ms(FENCE_RAISE_MS));
+    struct instant due =
+        instant_add(retirement->round.since, replica_timeout(replica, FENCE_RAISE_MS));
     if (fence && fence->counter < retirement->remaining_head &&
         !is_series(replica, retirement->actor) && instant_reached(due, replica->now)) {
         (void)!strand_limit_set(replica, retirement->actor, LIMIT_FENCED,
@@ -631,8 +632,8 @@ static void tick_retirement(struct replica *replica)
         retirement->round.optional = optional_actor(replica, retirement->actor);
     }
     int64_t wait_ms = retirement->is_forced ? RETIRE_FORCED_WAIT_MS : RETIRE_WAIT_MS;
-    bool is_over =
-        instant_reached(instant_add(retirement->round.since, duration_ms(wait_ms)), replica->now);
+    bool is_over = instant_reached(
+        instant_add(retirement->round.since, replica_timeout(replica, wait_ms)), replica->now);
     const struct strand_limit *fence = fence_of(replica, retirement->actor);
     if (fence && !is_settled(replica, fence)) {
         return; // what was on its way to this disk counts too

@@ -62,7 +62,7 @@ static bool try_answer(struct replica *replica, struct tail_wait *wait)
     wait->was_there |= link && link_speaks_for(link, wait->actor) &&
                        version_vector_get(&link->held, wait->actor) > fetched;
     struct instant until =
-        instant_add(wait->moved, duration_ms(wait->was_there ? STALLED_MS : AWAY_MS));
+        instant_add(wait->moved, replica_timeout(replica, wait->was_there ? STALLED_MS : AWAY_MS));
     if (wait->fetched < member->seal && !instant_reached(until, replica->now)) {
         return false;
     }

@@ -87,9 +87,9 @@ void series_take(struct replica *replica, const struct replica_event *event)
 
 // --- Who leads ---------------------------------------------------------------------------------
 
-static struct instant silent_at(const struct link *link)
+static struct instant silent_at(const struct replica *replica, const struct link *link)
 {
-    return instant_add(link->heard, duration_ms(LEADER_SILENT_MS));
+    return instant_add(link->heard, replica_timeout(replica, LEADER_SILENT_MS));
 }
 
 static struct link *find_leader(struct replica *replica)
@@ -98,7 +98,8 @@ static struct link *find_leader(struct replica *replica)
     for (uint32_t i = 0; replica->series.open != 0 && i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
         if (link->voter.series == replica->series.open && link->voter.ballot.round != 0 &&
-            link_speaks_for(link, link->actor) && !instant_reached(silent_at(link), replica->now) &&
+            link_speaks_for(link, link->actor) &&
+            !instant_reached(silent_at(replica, link), replica->now) &&
             (!leader || ballot_compare(link->voter.ballot, leader->voter.ballot) > 0)) {
             leader = link;
         }
@@ -116,7 +117,7 @@ static void follow_leader(struct replica *replica)
     }
     if (leader) {
         leading_end(replica, "another node was elected");
-        series->due = instant_earlier(series->due, silent_at(leader));
+        series->due = instant_earlier(series->due, silent_at(replica, leader));
     }
     if (leader || series->leading.phase == LEADING_SERVING) {
         series->leading.candidacies = 0;

@@ -59,7 +59,7 @@ static int64_t wait_ms(const struct replica *replica)
         }
         ms = member->actor < replica->actor ? OTHERS_MS : ms == 0 ? FIRST_MS : ms;
     }
-    return ms;
+    return replica_timeout_ms(replica, ms);
 }
 
 void series_sealing_step(struct replica *replica)
@@ -76,7 +76,8 @@ void series_sealing_step(struct replica *replica)
     bool is_catching_up =
         source && source->link != 0 &&
         source->claimed > version_vector_get(&replica->held, doomed) &&
-        !instant_reached(instant_add(source->arrived, duration_ms(OTHERS_MS)), replica->now);
+        !instant_reached(instant_add(source->arrived, replica_timeout(replica, OTHERS_MS)),
+                         replica->now);
     if (series->doomed_since.ns == INSTANT_NEVER.ns || is_catching_up) {
         series->doomed_since = replica->now;
     }

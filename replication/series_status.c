@@ -37,7 +37,8 @@ static bool has_slow_voters(const struct replica *replica)
 static bool is_round_blocked(const struct replica *replica)
 {
     const struct leading_state *leading = &replica->series.leading;
-    struct duration patience = duration_ms(BLOCKED_MS + 2 * voting_write_ms(replica));
+    struct duration patience =
+        duration_ms(replica_timeout_ms(replica, BLOCKED_MS) + 2 * voting_write_ms(replica));
     return leading->is_round_open &&
            instant_reached(instant_add(leading->round_began, patience), replica->now);
 }
@@ -123,9 +124,10 @@ static void say_why_absent(const struct replica *replica, struct reason *why)
     struct reason missing = {0};
     // Members that all wait for an absent one refuse each other, and begin anew. Neither those
     // refusals nor the members that have not answered a new round yet are the cause.
-    bool is_new = !admission->round.is_open ||
-                  !instant_reached(instant_add(admission->round.since, duration_ms(BLOCKED_MS)),
-                                   replica->now);
+    bool is_new =
+        !admission->round.is_open ||
+        !instant_reached(instant_add(admission->round.since, replica_timeout(replica, BLOCKED_MS)),
+                         replica->now);
     if (is_new && lacks_a_member(replica)) {
         (void)reason_set(why, 0,
                          "the first numbered produce needs every member, and one cannot be reached "

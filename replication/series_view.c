@@ -44,7 +44,8 @@ bool series_link_is_able(const struct replica *replica, const struct link *link)
 {
     return link && link->voter.series == replica->series.open &&
            (link->voter.flags & VOTING_ABLE) != 0 &&
-           !instant_reached(instant_add(link->heard, duration_ms(VOTER_SILENT_MS)), replica->now);
+           !instant_reached(instant_add(link->heard, replica_timeout(replica, VOTER_SILENT_MS)),
+                            replica->now);
 }
 
 bool series_is_voter(const struct replica *replica, const struct voters *voters)

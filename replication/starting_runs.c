@@ -195,10 +195,10 @@ static bool is_successor(const struct peer_hello *hello, struct run known)
 }
 
 // Another link of the same node over which an older run still speaks. A copy is no such run.
-static const struct link *predecessor_of(struct replica *replica, const struct link *link)
+static struct link *predecessor_of(struct replica *replica, const struct link *link)
 {
     for (uint32_t i = 0; i < replica->links_count; i++) {
-        const struct link *other = &replica->links[i];
+        struct link *other = &replica->links[i];
         bool is_same = other->id != link->id && uuid_equal(&other->node, &link->node);
         if (is_same && !other->is_ended && !other->is_copy &&
             other->run.random != link->run.random) {
@@ -333,11 +333,13 @@ bool starting_link_up(struct replica *replica, struct link *link, const struct p
         take_as_copy(replica, link);
         return true;
     }
-    if (predecessor_of(replica, link) && !IS_PLANTED(PLANTED_CLONE_PRODUCES)) {
+    struct link *predecessor = predecessor_of(replica, link);
+    if (predecessor && !IS_PLANTED(PLANTED_CLONE_PRODUCES)) {
         // its connection may just not know yet that it is dead: that shows within LINK_DEAD_MS
         const struct contest *contest = contest_of(replica, hello->actor, run.random);
         struct instant patience = instant_add(contest->since, duration_ms(LINK_DEAD_MS + ASK_MS));
-        if (!instant_reached(patience, replica->now)) {
+        predecessor->is_contested = !instant_reached(patience, replica->now);
+        if (predecessor->is_contested) {
             return false;
         }
         take_as_copy(replica, link);

@@ -22,7 +22,8 @@ void verifying_verify(struct replica *replica, const struct replica_command *com
     bool is_mesh = membership_active_count(&replica->members) <= LINKS_FULL_MESH;
     *verify = (struct verify){
         .command = command->token,
-        .until = instant_add(replica->now, duration_ms(is_mesh ? VERIFY_MS : VERIFY_LARGE_MS)),
+        .until = instant_add(replica->now,
+                             replica_timeout(replica, is_mesh ? VERIFY_MS : VERIFY_LARGE_MS)),
     };
     if (!is_mesh) {
         links_try_again(replica);

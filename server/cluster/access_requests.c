@@ -473,7 +473,7 @@ void cluster_access_appended(struct append *append)
                                      .actor = append->actor};
     if (change->cluster->is_over ||
         timer_set(&service->timers, &change->timer,
-                  instant_add(service->now, duration_ms(MEMBERS_WAIT_MS)))) {
+                  instant_add(service->now, node_timeout(service->node, MEMBERS_WAIT_MS)))) {
         change_done(change);
     }
 }

@@ -87,7 +87,8 @@ bool cluster_counts_begin(struct cluster *cluster)
         return false;
     }
     comparison->phase = COMPARISON_COUNTING;
-    comparison->until = instant_add(cluster->service->now, duration_ms(COUNTING_MS));
+    comparison->until =
+        instant_add(cluster->service->now, node_timeout(cluster->node, COUNTING_MS));
     return true;
 }
 
@@ -97,7 +98,8 @@ static void ask_members(struct cluster *cluster)
     struct replica_link links[LINKS_MAX];
     uint32_t count = replica_links(cluster->replica, links);
     comparison->token = ++cluster->token_next | TOKEN_OF_DRIVER;
-    comparison->until = instant_add(cluster->service->now, duration_ms(COUNTING_MS));
+    comparison->until =
+        instant_add(cluster->service->now, node_timeout(cluster->node, COUNTING_MS));
     for (uint32_t i = 0; i < count; i++) {
         if (has_same_heads(&links[i], &comparison->read.upper)) {
             comparison->members[comparison->members_count++] =

@@ -29,7 +29,7 @@ void cluster_publish_majority(struct cluster *cluster)
     struct instant now = cluster->service->now;
     atomic_bool *published = &cluster->node->view.has_majority;
     if (replica_series_has_majority(cluster->replica)) {
-        cluster->majority_until = instant_add(now, duration_ms(MAJORITY_GRACE_MS));
+        cluster->majority_until = instant_add(now, node_timeout(cluster->node, MAJORITY_GRACE_MS));
         atomic_store(published, true);
     } else if (instant_reached(cluster->majority_until, now)) {
         atomic_store(published, false);

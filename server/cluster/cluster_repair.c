@@ -85,7 +85,7 @@ static void ask_next(struct cluster *cluster)
                 .counter = repair->damage.first,
             },
     };
-    look_again(cluster, REPAIR_ANSWER_MS);
+    look_again(cluster, node_timeout_ms(cluster->node, REPAIR_ANSWER_MS));
     peer_send(peer, &message);
 }
 

@@ -107,7 +107,8 @@ enum wire_error cluster_upgrade_begin(struct cluster *cluster, bool *has_risen_o
         return error;
     }
     *has_risen_out = true;
-    cluster->upgrade_until = instant_add(cluster->service->now, duration_ms(MEMBERS_WAIT_MS));
+    cluster->upgrade_until =
+        instant_add(cluster->service->now, node_timeout(cluster->node, MEMBERS_WAIT_MS));
     return 0;
 }
 

@@ -645,7 +645,7 @@ int peer_open(struct service *service, void *owner, uint64_t dial, bool is_local
     peer->is_local = is_local;
     peer->has_tls = has_tls && cluster->config.secret.length > 0; // which proves who is there
     struct instant now = service->env.now(service->env.context); // service->now is of the last turn
-    struct instant late = instant_add(now, duration_ms(PEER_HANDSHAKE_MS));
+    struct instant late = instant_add(now, node_timeout(service->node, PEER_HANDSHAKE_MS));
     bool is_timed = timer_set(&service->timers, &peer->timer, late) == 0;
     if (is_timed && is_dialer(peer)) {
         send_hello(peer);

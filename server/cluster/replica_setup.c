@@ -29,6 +29,7 @@ static void fill_replica_config(const struct cluster *cluster, const struct clus
         .is_last = from->is_last,
         .has_lost = from->has_lost,
         .start_wait = duration_ms(from->start_wait_ms),
+        .cluster_timeout_ms = cluster->node->cluster_timeout_ms,
         .advertise = from->advertise,
         .peers = from->peers,
         .peers_count = from->peers_count,

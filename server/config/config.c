@@ -12,12 +12,14 @@
 #include <string.h>
 #include <strings.h>
 
+#include "proto/base/cluster_timeout.h"
 #include "proto/base/message.h"
 #include "server/config/memory_budget.h"
 
 enum kind {
     KIND_TEXT,
     KIND_NUMBER,
+    KIND_TIME, // written with a unit, kept in milliseconds
     KIND_CHOICE,
     KIND_ADDRESS,
     KIND_LIST,
@@ -199,6 +201,14 @@ static const struct setting SETTINGS[CONFIG_KEYS] = {
                           .choices = TRUTHS,
                           .initial = "false",
                           AT(bootstrap)},
+    [CONFIG_CLUSTER_TIMEOUT] = {.name = "cluster_timeout",
+                                .environment = "WEIR_CLUSTER_TIMEOUT",
+                                .flag = "--cluster-timeout",
+                                .kind = KIND_TIME,
+                                .initial = "2s",
+                                .min = CLUSTER_TIMEOUT_MS_DEFAULT,
+                                .max = CLUSTER_TIMEOUT_MS_MAX,
+                                AT(cluster_timeout_ms)},
     [CONFIG_START_WAIT_MS] = {.name = "start_wait_ms",
                               .environment = "WEIR_START_WAIT_MS",
                               .flag = "--start-wait",
@@ -304,6 +314,34 @@ static const struct setting SETTINGS[CONFIG_KEYS] = {
 static void *value_of(const struct config *config, enum config_key key)
 {
     return (char *)(uintptr_t)config + SETTINGS[key].offset;
+}
+
+int config_parse_time(const char *text, uint64_t *ms_out, struct reason *reason)
+{
+    size_t digits = strspn(text, "0123456789");
+    const char *name = text + digits;
+    uint64_t unit = strcmp(name, "ms") == 0  ? 1
+                    : strcmp(name, "s") == 0 ? 1000
+                    : strcmp(name, "m") == 0 ? 60000
+                                             : 0;
+    if (digits == 0 || digits > 9 || unit == 0) {
+        return reason_set(reason, ERR_INVALID,
+                          "'%.40s' is not a time; use for example 500ms, 5s or 2m", text);
+    }
+    *ms_out = strtoull(text, NULL, 10) * unit;
+    return 0;
+}
+
+static int parse_time(const struct setting *setting, const char *text, uint64_t *ms_out,
+                      struct reason *reason)
+{
+    if (config_parse_time(text, ms_out, NULL) != 0 || *ms_out < setting->min ||
+        *ms_out > setting->max) {
+        return reason_set(
+            reason, ERR_INVALID, "%s: '%.40s' is not a time from %us to %us, in whole s or ms",
+            setting->name, text, (unsigned)(setting->min / 1000), (unsigned)(setting->max / 1000));
+    }
+    return 0;
 }
 
 static int parse_number(const struct setting *setting, const char *text, uint64_t *number_out,
@@ -504,6 +542,9 @@ int config_set(struct config *config, enum config_key key, struct config_source 
     case KIND_NUMBER:
         err = parse_number(setting, text, &number, reason);
         break;
+    case KIND_TIME:
+        err = parse_time(setting, text, &number, reason);
+        break;
     case KIND_CHOICE:
         err = parse_choice(setting->name, setting->choices, text, &number, reason);
         break;
@@ -527,7 +568,8 @@ int config_set(struct config *config, enum config_key key, struct config_source 
         config->is_memory_auto = number == CONFIG_AUTO;
         number = config->is_memory_auto ? CONFIG_MEMORY_MB_AUTO : number;
     }
-    if (setting->kind == KIND_NUMBER || setting->kind == KIND_CHOICE) {
+    if (setting->kind == KIND_NUMBER || setting->kind == KIND_TIME ||
+        setting->kind == KIND_CHOICE) {
         *(uint64_t *)value_of(config, key) = number;
     }
     config->sources[key] = source;

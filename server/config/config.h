@@ -48,6 +48,7 @@ enum config_key {
     CONFIG_CLUSTER_SECRET_FILE,
     CONFIG_CLUSTER_TLS,
     CONFIG_BOOTSTRAP,
+    CONFIG_CLUSTER_TIMEOUT,
     CONFIG_START_WAIT_MS,
     CONFIG_STOP_DELAY_MS,
     CONFIG_MAX_MEMORY_MB,
@@ -122,6 +123,7 @@ struct config {
     char cluster_secret_file[CONFIG_PATH_BYTES_MAX + 1]; // empty: none
     uint64_t cluster_tls;                                // 1: links must be encrypted
     uint64_t bootstrap;                                  // 0 or 1
+    uint64_t cluster_timeout_ms;
     uint64_t start_wait_ms;
     uint64_t stop_delay_ms;
     uint64_t max_memory_mb;
@@ -195,6 +197,9 @@ int config_set(struct config *config, enum config_key key, struct config_source 
                const char *text, struct reason *reason) MUST_CHECK;
 // Makes a list empty, unless it has a higher origin.
 void config_clear_list(struct config *config, enum config_key key, struct config_source source);
+
+// Parses "500ms", "5s" or "2m". ERR_INVALID.
+int config_parse_time(const char *text, uint64_t *ms_out, struct reason *reason) MUST_CHECK;
 
 // A remark for the log ("max_memory_mb 16 is raised to 64"); beyond the maximum it is dropped.
 void config_warn(struct config *config, const char *format, ...) PRINTF_LIKE(2, 3);

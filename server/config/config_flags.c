@@ -18,6 +18,7 @@ enum {
     FLAG_PEER_ADDR,
     FLAG_ADVERTISE,
     FLAG_CLUSTER_NAME,
+    FLAG_CLUSTER_TIMEOUT,
     FLAG_BOOTSTRAP,
     FLAG_START_WAIT,
     FLAG_STOP_DELAY,
@@ -64,6 +65,17 @@ static const struct argp_option OPTIONS[] = {
      "one)",
      3},
     {"cluster-name", FLAG_CLUSTER_NAME, "NAME", 0, "Name for a new cluster (weir)", 3},
+    // Its abbreviations up to 1.0.0.
+    {"cl", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
+    {"clu", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
+    {"clus", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
+    {"clust", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
+    {"cluste", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
+    {"cluster", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
+    {"cluster-", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
+    {"cluster-timeout", FLAG_CLUSTER_TIMEOUT, "TIME", 0,
+     "How long a member may be silent, 2s to 20s; the other waits for members grow with it (2s)",
+     3},
     {"bootstrap", FLAG_BOOTSTRAP, NULL, 0, "Start a new cluster at once, without asking the peers",
      3},
     {"start-wait", FLAG_START_WAIT, "TIME", 0,
@@ -157,6 +169,8 @@ static enum config_key key_of(int flag, const char *text)
         return CONFIG_ADVERTISE;
     case FLAG_CLUSTER_NAME:
         return CONFIG_CLUSTER_NAME;
+    case FLAG_CLUSTER_TIMEOUT:
+        return CONFIG_CLUSTER_TIMEOUT;
     case FLAG_BOOTSTRAP:
         return CONFIG_BOOTSTRAP;
     case FLAG_START_WAIT:
@@ -172,8 +186,6 @@ static enum config_key key_of(int flag, const char *text)
 static int value_of_flag(enum config_key key, const char *text, char *out, size_t size,
                          struct reason *reason)
 {
-    unsigned long long unit = 0;
-    unsigned long long number = 0;
     if (key == CONFIG_BOOTSTRAP) {
         snprintf(out, size, "true");
         return 0;
@@ -182,18 +194,12 @@ static int value_of_flag(enum config_key key, const char *text, char *out, size_
         snprintf(out, size, "%s", text);
         return 0;
     }
-    size_t digits = strspn(text, "0123456789");
-    const char *name = text + digits;
-    unit = strcmp(name, "ms") == 0  ? 1
-           : strcmp(name, "s") == 0 ? 1000
-           : strcmp(name, "m") == 0 ? 60000
-                                    : 0;
-    if (digits == 0 || digits > 9 || unit == 0) {
-        return reason_set(reason, ERR_INVALID,
-                          "'%.40s' is not a time; use for example 500ms, 5s or 2m", text);
+    uint64_t ms = 0;
+    int err = config_parse_time(text, &ms, reason);
+    if (err != 0) {
+        return err;
     }
-    number = strtoull(text, NULL, 10) * unit;
-    snprintf(out, size, "%llu", number);
+    snprintf(out, size, "%llu", (unsigned long long)ms);
     return 0;
 }
 

@@ -166,7 +166,8 @@ void attachment_refused(struct attachment *attachment, enum wire_error error, co
     struct instant now = attachments->service->now;
     assert(attachment->place == PLACE_NOWHERE);
     if (attachment->retry_until.ns == INSTANT_NEVER.ns) {
-        attachment->retry_until = instant_add(now, duration_ms(ATTACHMENT_RETRIES_MS));
+        attachment->retry_until =
+            instant_add(now, node_timeout(attachments->service->node, ATTACHMENT_RETRIES_MS));
     }
     if (attachment->is_leaving) {
         attachment_leave(attachment);

@@ -58,7 +58,8 @@ static bool is_written(const struct hosting *hosting)
 static void enter_state(struct hosting *hosting, enum handover_state state)
 {
     hosting->handover.state = state;
-    hosting->handover.until = instant_add(now_of(hosting), duration_ms(HANDOVER_MS));
+    hosting->handover.until =
+        instant_add(now_of(hosting), node_timeout(hosting->groups->service->node, HANDOVER_MS));
     group_pause(hosting->group, state != HANDOVER_COORDINATING);
 }
 
@@ -85,7 +86,8 @@ static struct event_id find_rival_mark(const struct hosting *hosting)
 // previous coordinator may still be coming up.
 static bool may_be_alive(const struct groups *groups, uint16_t actor)
 {
-    struct instant linked_by = instant_add(groups->started_at, duration_ms(LINKING_MS));
+    struct instant linked_by =
+        instant_add(groups->started_at, node_timeout(groups->service->node, LINKING_MS));
     return coordinators_has_member(groups->coordinators, actor) ||
            (!instant_reached(linked_by, groups->service->now) &&
             version_vector_get(&groups->coordinators->lost, actor) == 0);

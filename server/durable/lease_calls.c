@@ -16,7 +16,6 @@
 enum {
     CALLS_BYTES_MAX = 128 * 1024 * 1024, // of the open calls of a node
     CALL_RETRY_MS = 20,
-    CALL_RETRIES_MAX = ATTACHMENT_RETRIES_MS / CALL_RETRY_MS,
     CALL_UNKNOWN_RETRIES_MAX = 25, // for a subscription that another node may just have created
 };
 
@@ -238,8 +237,9 @@ static void retry_expired(struct timer *timer)
 static bool should_retry(const struct lease_call *call)
 {
     enum wire_error error = call_error(call->job.call);
+    int64_t retries_ms = node_timeout_ms(call->attachments->service->node, ATTACHMENT_RETRIES_MS);
     if (is_show(call) || call->asker || call->cancel.code || call->attachments->is_closed ||
-        call->retries == CALL_RETRIES_MAX) {
+        call->retries == retries_ms / CALL_RETRY_MS) {
         return false;
     }
     if (error != WIRE_NOT_FOUND) {

@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "proto/base/cluster_timeout.h"
 #include "server/cluster/peer.h"
 #include "server/net/connection.h"
 #include "server/net/net_state.h"
@@ -96,6 +97,12 @@ static void finish_connect(struct dial *dial)
     try_next(dial);
 }
 
+static int timeout_ms(const struct dial *dial)
+{
+    const struct net_config *config = &dial->dialer->loop->net->config;
+    return (int)cluster_timeout_scale_ms(config->cluster_timeout_ms, DIAL_MS);
+}
+
 static void resolve(struct dial *dial, bool is_new)
 {
     struct dialer *dialer = dial->dialer;
@@ -108,7 +115,7 @@ static void resolve(struct dial *dial, bool is_new)
         reason_set(&dial->why, 0, "cannot resolve the name %.100s", dial->host);
         fail(dial);
     } else {
-        reason_set(&dial->why, 0, "no answer within %d ms", DIAL_MS);
+        reason_set(&dial->why, 0, "no answer within %d ms", timeout_ms(dial));
         try_next(dial);
     }
 }
@@ -133,7 +140,7 @@ static void begin(struct dial *dial)
         fail(dial);
         return;
     }
-    ev_timer_set(&dial->over, DIAL_MS / 1e3, 0.0);
+    ev_timer_set(&dial->over, timeout_ms(dial) / 1e3, 0.0);
     ev_timer_start(dial->dialer->loop->ev, &dial->over);
     resolve(dial, true);
 }

@@ -36,6 +36,7 @@ struct net_config {
     unsigned loops_count;            // 1 .. NET_LOOPS_MAX
     uint64_t connections_max;        // of clients; see enum connection_place
     uint64_t receive_bytes_max;      // frames that are not complete, over all loops
+    uint32_t cluster_timeout_ms;     // scales the timeout of a dial; 0: the default
     bool is_own_address_remote;      // see net_address_is_local
     bool has_administrators;         // who comes by a Unix socket: see net_address_is_owner
     void (*log)(void *context, enum log_level level, const char *part, const char *format,

@@ -181,7 +181,8 @@ static void begin_wait_for_head(struct router *router, const struct numbered_req
                                : router->answered_at;
     router->held = held_of(router, request);
     router->held_at =
-        instant_earlier(router->service->now, instant_add(start, duration_ms(ROUTER_GRACE_MS)));
+        instant_earlier(router->service->now,
+                        instant_add(start, node_timeout(router->service->node, ROUTER_GRACE_MS)));
 }
 
 static void take_verdict(struct router *router, struct numbered_request *request,
@@ -326,7 +327,7 @@ static struct instant timeout_start(const struct router *router,
                                     const struct numbered_request *request)
 {
     struct instant start = router->service->now;
-    start.ns -= duration_ms(ROUTER_TIMEOUT_MS - ROUTER_GRACE_MS).ns;
+    start.ns -= node_timeout(router->service->node, ROUTER_TIMEOUT_MS - ROUTER_GRACE_MS).ns;
     start = instant_reached(start, request->waiting_since) ? request->waiting_since : start;
     return instant_reached(start, router->verdict_at) ? router->verdict_at : start;
 }
@@ -458,15 +459,18 @@ bool router_hand_over(struct router *router, const struct router_view *view)
 // --- Heads and timeouts ------------------------------------------------------------------------
 
 // The extra time for a working leader, which may still be busy with `bytes` of events.
-static int64_t allowance_ms(const struct router_view *view, size_t bytes)
+static int64_t allowance_ms(const struct router *router, const struct router_view *view,
+                            size_t bytes)
 {
+    int64_t slow_ms = node_timeout_ms(router->service->node, ROUTER_SLOW_VOTERS_MS);
     return (int64_t)(bytes * ROUTER_MS_PER_MIB / MIB) +
-           (view->series->has_slow_voters ? ROUTER_SLOW_VOTERS_MS : 0);
+           (view->series->has_slow_voters ? slow_ms : 0);
 }
 
 static bool is_late(const struct router *router, struct instant progress_at, int64_t extra_ms)
 {
-    struct instant deadline = instant_add(progress_at, duration_ms(ROUTER_TIMEOUT_MS + extra_ms));
+    int64_t timeout_ms = node_timeout_ms(router->service->node, ROUTER_TIMEOUT_MS);
+    struct instant deadline = instant_add(progress_at, duration_ms(timeout_ms + extra_ms));
     return instant_reached(deadline, router->service->now);
 }
 
@@ -569,8 +573,9 @@ static void expire_handed(struct router_link *link, const struct router_view *vi
     bool is_current = link == leader_link(router, view);
     // A step has few bytes, but the leader may have to read its rows from the disk.
     int64_t steps_ms = (int64_t)(link->steps_count / STEPS_PER_SECOND_MIN) * 1000;
-    int64_t extra_ms = is_current ? allowance_ms(view, link->bytes) + steps_ms : 0;
-    struct instant grace_end = instant_add(link->progress_at, duration_ms(ROUTER_GRACE_MS));
+    int64_t extra_ms = is_current ? allowance_ms(router, view, link->bytes) + steps_ms : 0;
+    struct instant grace_end =
+        instant_add(link->progress_at, node_timeout(router->service->node, ROUTER_GRACE_MS));
     if (link->live_count == 0 || !instant_reached(grace_end, router->service->now)) {
         return;
     }
@@ -592,7 +597,8 @@ static void expire_handed(struct router_link *link, const struct router_view *vi
 
 static void apply_timeouts(struct router *router, const struct router_view *view)
 {
-    int64_t extra_ms = leader_link(router, view) ? allowance_ms(view, router->judged_bytes) : 0;
+    int64_t extra_ms =
+        leader_link(router, view) ? allowance_ms(router, view, router->judged_bytes) : 0;
     if (!list_is_empty(&router->judged) && is_late(router, router->held_at, extra_ms)) {
         give_up_on_heads(router,
                          "the leader has answered, but this node has not received the newest "

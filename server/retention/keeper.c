@@ -335,7 +335,7 @@ static void catch_up(struct retention *retention)
     uint64_t lag = find_lag(retention);
     if (lag < keeper->lag) {
         keeper->lag = lag;
-        keeper->due = instant_add(now, duration_ms(CATCH_UP_STALL_MS));
+        keeper->due = instant_add(now, node_timeout(retention->service->node, CATCH_UP_STALL_MS));
     }
     keeper->round_bytes = pacer_written_bytes(retention);
     if (instant_reached(instant_add(keeper->began, duration_ms(CATCH_UP_LONG_MS)), now)) {

@@ -220,7 +220,7 @@ static void removal_written(struct event_writer *writer, int err)
     parked_copies_note_erasure(retention);
     // Without memory for the timer, the answer does not wait for the members, and names them.
     (void)!timer_set(&service->timers, &removing->timer,
-                     instant_add(service->now, duration_ms(MEMBERS_WAIT_MS)));
+                     instant_add(service->now, node_timeout(service->node, MEMBERS_WAIT_MS)));
 }
 
 static int add_events(struct removing *removing)
@@ -564,9 +564,10 @@ static void count_when_caught_up(struct removing *removing)
                  !version_vector_includes(store_port_vector(service->port),
                                           &removing->removal.position.vector) &&
                  store_refusal(service->node->store, NULL) == 0;
-    if (waits && (timer_is_set(&removing->timer) ||
-                  timer_set(&service->timers, &removing->timer,
-                            instant_add(service->now, duration_ms(CATCH_UP_MS))) == 0)) {
+    if (waits &&
+        (timer_is_set(&removing->timer) ||
+         timer_set(&service->timers, &removing->timer,
+                   instant_add(service->now, node_timeout(service->node, CATCH_UP_MS))) == 0)) {
         removing->stage = REMOVE_CATCHING_UP;
         return;
     }
@@ -667,7 +668,7 @@ static void await_timestamps(struct removing *removing)
     struct service *service = removing->retention->service;
     if (find_held(removing->retention, &removing->awaited) ||
         timer_set(&service->timers, &removing->timer,
-                  instant_add(service->now, duration_ms(TIME_CATCH_UP_MS)))) {
+                  instant_add(service->now, node_timeout(service->node, TIME_CATCH_UP_MS)))) {
         refuse_without_memory(removing);
         return;
     }

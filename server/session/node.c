@@ -29,6 +29,7 @@ int node_new(const struct node_config *config, struct node **node_out)
     node->compress = config->compress;
     node->append_bytes_max = config->append_bytes_max > 0 ? config->append_bytes_max : UINT64_MAX;
     node->after_timeout_ms = config->after_timeout_ms;
+    node->cluster_timeout_ms = config->cluster_timeout_ms;
     node->seed = config->seed;
     node->started = config->started;
     node->services_max = config->services_max;

@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 
 #include "proto/base/bytes.h"
+#include "proto/base/cluster_timeout.h"
 #include "proto/base/instant.h"
 #include "proto/model/alarm.h"
 #include "server/session/cluster_view.h"
@@ -47,6 +48,7 @@ struct node {
     atomic_uint_fast64_t append_bytes[2];
     struct produce_pace pace;
     uint32_t after_timeout_ms;
+    uint32_t cluster_timeout_ms;
     uint64_t seed;
     struct instant started;
     struct cluster_view view;
@@ -75,6 +77,17 @@ static inline const struct identity *node_identity(const struct node *node)
 static inline uint16_t node_actor(const struct node *node)
 {
     return node_identity(node)->actor;
+}
+
+// A wait for a member, scaled by the setting cluster_timeout.
+static inline int64_t node_timeout_ms(const struct node *node, int64_t default_ms)
+{
+    return cluster_timeout_scale_ms(node->cluster_timeout_ms, default_ms);
+}
+
+static inline struct duration node_timeout(const struct node *node, int64_t default_ms)
+{
+    return duration_ms(node_timeout_ms(node, default_ms));
 }
 
 // Whether the node as a whole has as much of produces in memory as it may: those of all sessions.

@@ -36,6 +36,7 @@ struct node_config {
     uint64_t append_bytes_max;       // of each of node->append_bytes; 0: no limit
     bool compress;                   // bodies, with LZ4
     uint32_t after_timeout_ms;       // default of `after` and of waiting for a parent
+    uint32_t cluster_timeout_ms;     // 0: the default
     uint64_t seed;                   // for keyed hashes
     struct instant started;
     uint32_t services_max; // loops

@@ -4,6 +4,7 @@
 // after which they may try again, because nobody knows of a loss. A notice waits in the same way
 // until the client's cursor can account for it.
 
+#include "server/session/node.h"
 #include "server/session/session.h"
 #include "server/session/subscription.h"
 
@@ -38,11 +39,12 @@ static void read_on(struct subscription *subscription, enum read_holes holes)
 static void begin_waiting(struct subscription *subscription)
 {
     struct waiter *waiter = &subscription->holes_waiter;
-    struct instant now = subscription->session->service->now;
+    const struct service *service = subscription->session->service;
+    struct instant now = service->now;
     uint64_t lag = find_lag(subscription);
     if (lag < subscription->holes_lag) {
         subscription->holes_lag = lag;
-        subscription->holes_until = instant_add(now, duration_ms(PATIENCE_MS));
+        subscription->holes_until = instant_add(now, node_timeout(service->node, PATIENCE_MS));
     }
     waiter->deadline = instant_add(now, duration_ms(LOOK_MS));
     if (waiter_begin(waiter)) {
@@ -73,7 +75,8 @@ static void end_waiting(struct subscription *subscription)
         return;
     }
     if (subscription->successors_until.ns == 0) {
-        subscription->successors_until = instant_add(service->now, duration_ms(PATIENCE_MS));
+        subscription->successors_until =
+            instant_add(service->now, node_timeout(service->node, PATIENCE_MS));
     }
     if (instant_reached(subscription->successors_until, service->now)) {
         give_up(subscription); // the node may never get ahead of the replacements

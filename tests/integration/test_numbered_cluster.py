@@ -5,6 +5,8 @@ import itertools
 import json
 import os
 import shutil
+import signal
+import time
 
 import wire
 from cluster import Cluster, Member, wait_for_one_cluster
@@ -100,6 +102,25 @@ def any_node_accepts_and_shows_its_own_writes(folder):
         expect_equal(outcome_and_number(ask(node, b"x", key="at 3")), (REPEATED, 3), "a retry")
         expect_equal(outcome_and_number(ask(node, b"x", version=1))[0], CONFLICT, "outcome")
         expect_numbers(node, 4)
+
+
+@test
+def members_wait_for_a_silent_leader_as_long_as_their_cluster_timeout_says(folder):
+    leader, first, second = start_members(folder, 3, env={"WEIR_CLUSTER_TIMEOUT": "8s"})
+    second.start_with(leader, first, options=["--cluster-timeout=7s"])
+    append(second, 2)
+    leader = leader_of(leader, first, second)
+    follower = first if leader is second else second
+    began = time.monotonic()
+    leader.process.signal(signal.SIGSTOP)
+    try:
+        append(follower, 3)
+        expect(time.monotonic() - began > 3, "the leader was replaced too early")
+        timeout_ms = 7000 if follower is second else 8000
+        follower.process.stderr.wait_line(f"nothing arrived for {timeout_ms} ms")
+    finally:
+        leader.process.signal(signal.SIGCONT)
+    expect_numbers(leader, 3)
 
 
 @test

@@ -340,6 +340,24 @@ START_TEST(a_leader_names_the_full_voter_that_its_majority_needs)
 }
 END_TEST
 
+START_TEST(the_cluster_timeout_scales_the_waits_for_voters_and_the_disk)
+{
+    fixture_open();
+    fixture.replica->config.cluster_timeout_ms = 6000;
+    fixture_lead();
+    if (_i == 0) {
+        fixture.is_silent[2] = fixture.is_silent[3] = true;
+    } else {
+        propose(500); // the write never ends
+    }
+    fixture_run(3900);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADING);
+    fixture_run(800);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADERLESS);
+    fixture_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("leading");
@@ -360,5 +378,6 @@ int main(void)
     suite_add(suite, a_node_with_damage_in_the_series_does_not_stand);
     suite_add_loop(suite, a_leader_without_rows_makes_way_for_a_single_voter_that_has_them, 0, 3);
     suite_add(suite, a_leader_names_the_full_voter_that_its_majority_needs);
+    suite_add_loop(suite, the_cluster_timeout_scales_the_waits_for_voters_and_the_disk, 0, 2);
     return check_main(suite);
 }

@@ -392,6 +392,46 @@ START_TEST(a_large_cluster_that_was_parted_grows_together)
 }
 END_TEST
 
+START_TEST(each_member_ends_a_silent_link_after_its_own_timeout)
+{
+    struct network *network = network_new(3, test_seed(), true);
+    network_start_all(network);
+    network->nodes[0].replica->config.cluster_timeout_ms = CLUSTER_TIMEOUT_MS_MAX;
+    network_run(network, 3000);
+    uint32_t before = network->connections_count;
+    network_run(network, 30000);
+    ck_assert_uint_eq(network->connections_count, before);
+    network->nodes[2].is_frozen = true;
+    network_run(network, 2100);
+    ck_assert_int_eq(network_links(network, 1), 1);
+    network_run(network, 17000);
+    ck_assert_int_eq(network_links(network, 0), 2);
+    network_run(network, 1000);
+    ck_assert_int_eq(network_links(network, 0), 1);
+    network_free(network);
+}
+END_TEST
+
+START_TEST(a_long_timeout_does_not_keep_a_restarted_member_out)
+{
+    struct network *network = network_new(2, test_seed(), true);
+    network_start_all(network);
+    network->nodes[0].replica->config.cluster_timeout_ms = CLUSTER_TIMEOUT_MS_MAX;
+    network_run(network, 3000);
+    network_block(network, 0, 1, true); // a power failure closes no connection
+    network_run(network, HEARTBEAT_MS);
+    network_stop(network, 1);
+    network_run(network, 100);
+    network_block(network, 0, 1, false);
+    ck_assert_uint_eq(network->nodes[0].replica->links_count, 1);
+    network_start(network, 1);
+    network_run(network, 4000); // less than its start_wait
+    ck_assert(all_produce(network));
+    ck_assert_uint_eq(replica_alarms(network->nodes[0].replica)->count, 0);
+    network_free(network);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("links");
@@ -414,5 +454,7 @@ int main(void)
     suite_add(suite, a_large_cluster_keeps_few_links);
     suite_add(suite, members_of_a_large_cluster_know_what_each_other_can);
     suite_add(suite, a_large_cluster_that_was_parted_grows_together);
+    suite_add(suite, each_member_ends_a_silent_link_after_its_own_timeout);
+    suite_add(suite, a_long_timeout_does_not_keep_a_restarted_member_out);
     return check_main(suite);
 }

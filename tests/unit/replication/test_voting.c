@@ -411,6 +411,20 @@ START_TEST(an_impossibly_high_ballot_is_refused)
 }
 END_TEST
 
+START_TEST(a_silent_leader_gets_half_of_the_cluster_timeout)
+{
+    fixture_open();
+    fixture.replica->config.cluster_timeout_ms = 6000;
+    fixture_send_status(2, INCARNATION_2, LOW);
+    fixture.is_silent[2] = true;
+    fixture_run(2900);
+    ck_assert_int_eq(fixture_status().leader, 2);
+    fixture_run(200);
+    ck_assert_int_eq(fixture_status().phase, SERIES_LEADERLESS);
+    fixture_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("voting");
@@ -435,5 +449,6 @@ int main(void)
     suite_add(suite, a_node_whose_own_events_are_missing_becomes_another_voter_once);
     suite_add(suite, a_fenced_member_neither_votes_nor_appends);
     suite_add_loop(suite, an_impossibly_high_ballot_is_refused, 0, 4);
+    suite_add(suite, a_silent_leader_gets_half_of_the_cluster_timeout);
     return check_main(suite);
 }

@@ -148,6 +148,13 @@ static const struct sample {
      "bootstrap: true\n",
      "bootstrap: true\n",
      "bootstrap: true\n"},
+    {CONFIG_CLUSTER_TIMEOUT,
+     "cluster_timeout: 2500ms",
+     "WEIR_CLUSTER_TIMEOUT=6s",
+     {"--cluster-timeout", "20000ms"},
+     "cluster_timeout: 2500ms\n",
+     "cluster_timeout: 6s\n",
+     "cluster_timeout: 20s\n"},
     {CONFIG_START_WAIT_MS,
      "start_wait_ms: 0",
      "WEIR_START_WAIT_MS=2",
@@ -535,6 +542,20 @@ START_TEST(addresses_are_split)
 }
 END_TEST
 
+START_TEST(cluster_timeout_needs_a_unit_and_has_a_range)
+{
+    static const char *const BAD[] = {"", "6", "6000", "2.5s", "0s", "1999ms", "20001ms", "1m"};
+    struct config config;
+    struct reason reason = {0};
+    config_init(&config);
+    for (unsigned i = 0; i < sizeof BAD / sizeof BAD[0]; i++) {
+        ck_assert_int_eq(read_flags(&config, &reason, "--cluster-timeout", BAD[i]), ERR_INVALID);
+        ck_assert_ptr_nonnull(strstr(reason.text, "from 2s to 20s"));
+    }
+    ck_assert_uint_eq(config.cluster_timeout_ms, 2000);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("config");
@@ -552,5 +573,6 @@ int main(void)
     suite_add(suite, auto_follows_the_machine);
     suite_add(suite, auto_stays_within_the_bounds_of_a_value);
     suite_add(suite, addresses_are_split);
+    suite_add(suite, cluster_timeout_needs_a_unit_and_has_a_range);
     return check_main(suite);
 }

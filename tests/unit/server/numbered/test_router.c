@@ -728,6 +728,17 @@ START_TEST(too_many_forwarded_bytes_end_the_link)
 }
 END_TEST
 
+START_TEST(the_wait_for_a_leader_grows_with_the_cluster_timeout)
+{
+    hand.fixture.nodes[0].node->cluster_timeout_ms = 6000;
+    uint64_t id = routed_produce(1);
+    routed_pass_ms(7400);
+    assert_unanswered(id);
+    routed_pass_ms(A_LITTLE_MORE_MS);
+    assert_error(id, WIRE_NO_LEADER);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/routing/router");
@@ -778,6 +789,7 @@ int main(void)
     tcase_add_test(test_case, request_of_a_stranger_is_not_judged_nor_is_the_rest_of_its_chain);
     tcase_add_test(test_case, invalid_forwarded_events_end_the_link);
     tcase_add_test(test_case, too_many_forwarded_bytes_end_the_link);
+    tcase_add_test(test_case, the_wait_for_a_leader_grows_with_the_cluster_timeout);
     suite_add_tcase(suite, test_case);
     return check_main(suite);
 }
