@@ -1,5 +1,6 @@
 // Bugs that the simulator's build can plant in production code, to see that its checkers find them
 // (tests/simulation). In every other build IS_PLANTED is the constant false.
+// This list only shrinks: a new bug is a patch in tests/simulation/planted.
 #pragma once
 
 enum planted {
@@ -126,13 +127,10 @@ enum planted {
     PLANTED_DAMAGE_IS_HOLE,
     PLANTED_OWN_CLOCK_TRUSTED,
     PLANTED_FULL_NODE_WAITS,
-    PLANTED_ERASURE_UNFLUSHED,
     PLANTED_NUMBERS_RESTART,
     PLANTED_NEIGHBOUR_TOLD,
     PLANTED_UNKNOWN_AS_TRYAGAIN,
     PLANTED_XREAD_SKIPS,
-    PLANTED_ALWAYS_NOACK,
-    PLANTED_MAXLEN_ONE_SHORT,
     PLANTED_UNKNOWN_AS_503,
     PLANTED_LAST_EVENT_ID_IGNORED,
     PLANTED_GONE_LINE_DROPPED,

@@ -6,7 +6,6 @@
 // Nothing is swept while the job compacts. Each step shrinks the regions on the disk, so a job that
 // a crash has cut short does not repeat its work.
 
-#include "proto/base/planted.h"
 #include "storage/removal/sweep_state.h"
 
 #define GARBAGE_BYTES_MIN (4 * MIB) // less is compacted only at rest
@@ -84,9 +83,6 @@ static int job_begin(struct store *store, enum sweep_purpose purpose)
     sweep->job.ticket =
         sweep->job.serial >= sweep->wanted_serial ? sweep->last_ticket : sweep->erased_ticket;
     pthread_mutex_unlock(&sweep->lock);
-    if (IS_PLANTED(PLANTED_ERASURE_UNFLUSHED)) {
-        return 0;
-    }
     int err = disk_compact_begin(store->log, &sweep->job.compaction);
     if (err) {
         sweep->job.is_running = false;

@@ -13,7 +13,6 @@
 #include "tests/simulation/narration.h"
 #include "tests/simulation/plants.h"
 #include "tests/simulation/run.h"
-#include "tests/simulation/seeds.h"
 
 enum { LARGE_NODES = 16, REDUCED = 5 };
 
@@ -24,42 +23,36 @@ struct command {
     unsigned nodes;
     enum run_kind kind;
     bool counts_rare;
-    bool counts_finds;
     bool is_traced;
     bool is_apart;
     struct event_id event; // whose way is told; or none
-    const char *find;
 };
 
 static void usage(FILE *out)
 {
-    fputs(
-        "usage: simulation [--seed N | --seeds A..B] [--hours H] [--nodes N] [--trace] "
-        "[--trace-id ID]\n"
-        "                  [--plain | --numbered | --forgetting | --dialogue] [--rare]\n"
-        "                  [--plant NAME] [--find NAME] [--rates] [--list-plants]\n\n"
-        "Runs simulated clusters; the seed decides everything that happens.\n\n"
-        "  --seed N        one seed\n"
-        "  --seeds A..B    one after the other, up to the first violation\n"
-        "  --hours H       from the seed on, for so long\n"
-        "  --nodes N       so many machines, whatever the seed says, at most 1000; above 16\n"
-        "                  no faults but a parting in two: prints how fast they converge,\n"
-        "                  copies per event and what each node sends, beside the design's\n"
-        "                  figures\n"
-        "  --trace         print all that happens, up to a violation\n"
-        "  --trace-id ID   print the way of one event (ID: as 120.3), and what happened to the\n"
-        "                  cluster meanwhile; a single seed that fails does that by itself\n"
-        "  --plain         without numbered clients, which three seeds of four have otherwise\n"
-        "  --numbered      short runs with numbered clients, and faults that aim at the voters\n"
-        "  --forgetting    short runs that remove events; otherwise one seed of five does\n"
-        "  --dialogue      only the exact dialogue with a healthy cluster, which ends many runs\n"
-        "  --rare          print how many seeds reach each rare situation; fail below 1 %\n"
-        "  --plant NAME    with this bug planted\n"
-        "  --find NAME     from the seed on, search one that finds this planted bug\n"
-        "  --rates         print how many of the seeds find each planted bug of numbered events,\n"
-        "                  or of --forgetting, or that of --plant; fail if none does\n"
-        "  --list-plants   print the names of all bugs\n",
-        out);
+    fputs("usage: simulation [--seed N | --seeds A..B] [--hours H] [--nodes N] [--trace] "
+          "[--trace-id ID]\n"
+          "                  [--plain | --numbered | --forgetting | --dialogue] [--rare]\n"
+          "                  [--plant NAME] [--list-plants]\n\n"
+          "Runs simulated clusters; the seed decides everything that happens.\n\n"
+          "  --seed N        one seed\n"
+          "  --seeds A..B    one after the other, up to the first violation\n"
+          "  --hours H       from the seed on, for so long\n"
+          "  --nodes N       so many machines, whatever the seed says, at most 1000; above 16\n"
+          "                  no faults but a parting in two: prints how fast they converge,\n"
+          "                  copies per event and what each node sends, beside the design's\n"
+          "                  figures\n"
+          "  --trace         print all that happens, up to a violation\n"
+          "  --trace-id ID   print the way of one event (ID: as 120.3), and what happened to the\n"
+          "                  cluster meanwhile; a single seed that fails does that by itself\n"
+          "  --plain         without numbered clients, which three seeds of four have otherwise\n"
+          "  --numbered      short runs with numbered clients, and faults that aim at the voters\n"
+          "  --forgetting    short runs that remove events; otherwise one seed of five does\n"
+          "  --dialogue      only the exact dialogue with a healthy cluster, which ends many runs\n"
+          "  --rare          print how many seeds reach each rare situation; fail below 1 %\n"
+          "  --plant NAME    with this bug planted\n"
+          "  --list-plants   print the names that --plant takes; see also find_planted\n",
+          out);
 }
 
 static double seconds(clockid_t clock)
@@ -215,15 +208,14 @@ static int list_plants(void)
 }
 
 static const struct option OPTIONS[] = {
-    {"seed", required_argument, NULL, 's'},  {"seeds", required_argument, NULL, 'S'},
-    {"hours", required_argument, NULL, 'H'}, {"nodes", required_argument, NULL, 'n'},
-    {"trace", no_argument, NULL, 't'},       {"plant", required_argument, NULL, 'p'},
-    {"find", required_argument, NULL, 'f'},  {"list-plants", no_argument, NULL, 'l'},
-    {"help", no_argument, NULL, 'h'},        {"trace-id", required_argument, NULL, 'i'},
-    {"apart", no_argument, NULL, 'a'},       {"plain", no_argument, NULL, 'P'},
-    {"numbered", no_argument, NULL, 'N'},    {"rare", no_argument, NULL, 'r'},
-    {"rates", no_argument, NULL, 'R'},       {"forgetting", no_argument, NULL, 'F'},
-    {"dialogue", no_argument, NULL, 'D'},    {NULL, 0, NULL, 0},
+    {"seed", required_argument, NULL, 's'},     {"seeds", required_argument, NULL, 'S'},
+    {"hours", required_argument, NULL, 'H'},    {"nodes", required_argument, NULL, 'n'},
+    {"trace", no_argument, NULL, 't'},          {"plant", required_argument, NULL, 'p'},
+    {"list-plants", no_argument, NULL, 'l'},    {"help", no_argument, NULL, 'h'},
+    {"trace-id", required_argument, NULL, 'i'}, {"apart", no_argument, NULL, 'a'},
+    {"plain", no_argument, NULL, 'P'},          {"numbered", no_argument, NULL, 'N'},
+    {"rare", no_argument, NULL, 'r'},           {"forgetting", no_argument, NULL, 'F'},
+    {"dialogue", no_argument, NULL, 'D'},       {NULL, 0, NULL, 0},
 };
 
 static bool set_seeds(struct command *command, const char *text)
@@ -267,15 +259,9 @@ static bool take_option(struct command *command, int option, const char *argumen
     case 'r':
         command->counts_rare = true;
         return true;
-    case 'R':
-        command->counts_finds = true;
-        return true;
     case 'p':
         planted = plant_of_name(argument);
         return planted != PLANTED_NONE;
-    case 'f':
-        command->find = argument;
-        return plant_of_name(argument) != PLANTED_NONE;
     default:
         return false;
     }
@@ -303,12 +289,6 @@ int main(int argc, char **argv)
     signal(SIGSEGV, on_abort);
     if (getenv("WEIR_TEST_REDUCED") && command.last > command.first + REDUCED) {
         command.last = command.first + REDUCED;
-    }
-    if (command.find) {
-        return seeds_find(command.find, command.first, command.nodes);
-    }
-    if (command.counts_finds) {
-        return seeds_print_rates(command.first, command.last, command.nodes, command.kind);
     }
     return run_seeds(&command);
 }

@@ -2,6 +2,10 @@
 simulated_args = ['-DWEIR_PLANTED'] + (get_option('fuzzers') ? ['-fno-sanitize=fuzzer-no-link'] : [])
 simulated_args += ['-DFILTER_CACHE_SLOTS=16', '-DSERIES_ACTOR_MIN=25']
 
+# Under a sanitizer only a few seeds run, so optimising would cost more time than it saves.
+# find_planted replaces single object files, which a unity build lacks.
+simulated_options = ['unity=off', get_option('b_sanitize') == 'none' ? 'optimization=2' : 'optimization=0']
+
 # Production code once more, with the planted bugs of proto/base/planted.h, which a run can switch
 # on; they are in no other build.
 simulated_library = static_library(
@@ -20,6 +24,7 @@ simulated_library = static_library(
   intake_sources,
   client_core_sources,
   c_args: simulated_args,
+  override_options: simulated_options,
   include_directories: root_include,
   dependencies: [text, http_parser, zlib, xxhash, lz4, libcrypto, msgpack, rocksdb, threads],
   build_by_default: false,
@@ -115,7 +120,6 @@ simulation = executable(
     'scenario.c',
     'schedule.c',
     'sealed_off.c',
-    'seeds.c',
     'series_book.c',
     'socket.c',
     'stream.c',
@@ -130,6 +134,7 @@ simulation = executable(
     'world_run.c',
   ),
   c_args: simulated_args,
+  override_options: simulated_options,
   include_directories: root_include,
   link_with: simulated_library,
   dependencies: dependency('jansson'),
@@ -160,91 +165,25 @@ test(
   suite: 'simulation',
 )
 
-# The checkers can fail: many seeds find these bugs. tests/simulation/long searches for all others.
-test(
-  'planted',
-  files('find_planted'),
-  args: [simulation, 'SKIP_SYNC', 'DROP_LATE_LOW', 'PROMISE_WITHOUT_HEAD', 'CHECKPOINT_AHEAD', 'FLOOD'],
-  suite: ['simulation', 'planted'],
-  timeout: 900,
-)
-
-# The search begins anew in each run, so a change to the product cannot spoil a pinned seed. Each of
-# these bugs is found by at least one seed in 50, and a numbered seed takes about 30 ms.
-numbered_bugs = [
-  'VOTE_BEFORE_SYNC',
-  'ACCEPTED_IGNORED',
-  'LOWEST_BALLOT_TAKEN',
-  'LONGER_LOG_PROMISES',
-  'SHORTER_LOG_ACCEPTS',
-  'ACCEPT_KEEPS_PROMISE',
-  'HASH_NOT_COMPARED',
-  'OLD_SERIAL_COUNTS',
-  'CONFLICT_AT_ONCE',
-  'ANSWER_WHEN_CHOSEN',
-  'VOTERS_WITHOUT_PREPARE',
-  'TERM_SURVIVES_SLOT',
-  'INCARNATION_KEPT',
-  'IDS_BELOW_LEASE',
-  'PROMISE_PASSES_SLOT',
-  'PROMISE_PASSES_LEASE',
-  'JUDGE_BEFORE_INDEX',
-  'RETRY_IN_BATCH_MISSED',
-  'STORED_AFTER_FAILED_CHECK',
-  'CHECK_MISSES_SLOT',
-  'KEY_AFTER_CONDITIONS',
-  'FENCED_VOTES',
-]
-test(
-  'planted in numbered events',
-  files('find_planted'),
-  args: [simulation, numbered_bugs],
-  suite: ['simulation', 'planted'],
-  timeout: 900,
-)
-
-# One seed in 200 finds REISSUE_KEEPS_GONE, and one in 50 each other bug. A seed takes about 70 ms.
-removal_bugs = [
-  'REPAIR_IGNORES_MASK',
-  'SENDER_KEEPS_GONE',
-  'CACHE_KEEPS_GONE',
-  'REISSUE_KEEPS_GONE',
-  'PARKED_COPY_STAYS',
-  'DONE_BY_SKIPS_GAPS',
-  'RETRY_UNDELIVERED',
-  'SETTLED_AFTER_LOSS',
-  'SWEEP_TAKES_NEIGHBOUR',
-  'SWEEP_TAKES_CHECKPOINT',
-  'HOLE_UNMARKED',
-  'DAMAGE_IS_HOLE',
-  'OWN_CLOCK_TRUSTED',
-  'FULL_NODE_WAITS',
-  'ERASURE_UNFLUSHED',
-  'NUMBERS_RESTART',
-  'NEIGHBOUR_TOLD',
-  'UNKNOWN_AS_TRYAGAIN',
-  'XREAD_SKIPS',
-  'ALWAYS_NOACK',
-  'MAXLEN_ONE_SHORT',
-  'UNKNOWN_AS_503',
-  'LAST_EVENT_ID_IGNORED',
-  'GONE_LINE_DROPPED',
-  'NACK_ACKNOWLEDGES',
-  'LATEST_TRUSTS_INDEX',
-]
-test(
-  'planted in removals and front ends',
-  files('find_planted'),
-  args: [simulation, removal_bugs],
-  suite: ['simulation', 'planted'],
-  timeout: 900,
-)
-
-# Each commit searches a twentieth of all planted bugs, so that none goes unchecked for long.
-test(
-  'planted, chosen by the commit',
-  files('find_planted'),
-  args: [simulation, '--one-in', '20'],
-  suite: ['planted', 'slow'],
-  timeout: 900,
-)
+# The checkers can fail. Most changes to the server make seeds stale. A search for a cheap bug is
+# then short and sure to succeed. A search for a costly bug is neither, so it has a time limit.
+foreach part : ['1', '2']
+  test(
+    'planted, cheap ' + part,
+    files('find_planted'),
+    args: [simulation, '--cost', 'cheap', '--part', part, '2'],
+    protocol: 'tap',
+    suite: ['simulation', 'planted'],
+    timeout: 900,
+  )
+endforeach
+foreach part : ['1', '2', '3', '4']
+  test(
+    'planted, costly ' + part,
+    files('find_planted'),
+    args: [simulation, '--cost', 'costly', '--part', part, '4', '--seconds', '90'],
+    protocol: 'tap',
+    suite: ['slow', 'planted'],
+    timeout: 900,
+  )
+endforeach

@@ -48,6 +48,9 @@ SHELL_WAITS = re.compile(r"(?:^|[;&|(]|\bdo\b|\bthen\b)\s*sleep\s+[0-9$]", re.MU
 CALL = re.compile(r"(?<![\w.>])(" + "|".join(sorted(BANNED | dict.fromkeys(ENDING))) + r")\s*\(")
 NDEBUG = re.compile(r"\bNDEBUG\b")
 
+PLANTED_SWITCH = re.compile(r"\bPLANTED_(?!NONE\b|COUNT\b)\w+")
+PLANTED_SWITCHES_MAX = 131  # lower it when a switch becomes a patch; never raise it
+
 
 def is_declaration(text, position):
     """A function pointer or function of our own may bear such a name: `int (*system)(...)`."""
@@ -73,6 +76,9 @@ def check(root):
     found = []
     for path in tidy.files(root, ".c", ".h"):
         found += check_c(root, path)
+    for path in tidy.files(root, "planted.h"):
+        if len(PLANTED_SWITCH.findall(tidy.read(root, path))) > PLANTED_SWITCHES_MAX:
+            found.append(f"{path}: a new planted bug must be a patch in tests/simulation/planted")
     for path in tidy.files(root, "meson.build"):
         if re.search(r"b_ndebug\s*=\s*(true|if-release)|-DNDEBUG", tidy.read(root, path)):
             found.append(f"{path}: switches assertions off")
@@ -95,6 +101,7 @@ BAD = [
     ("sleep", {"tests/unit/a.c": "void f(void)\n{\n    sleep(1);\n}\n"}),
     ("abort in a library", {"storage/a.c": "void f(void)\n{\n    abort();\n}\n"}),
     ("assertions switched off", {"storage/a.c": "#define NDEBUG\n#include <assert.h>\n"}),
+    ("a new planted switch", {"planted.h": "PLANTED_A,\n" * (PLANTED_SWITCHES_MAX + 1)}),
     ("a sleeping script", {"tests/a": "#!/bin/sh\nwhile true; do sleep 1; done\n"}),
     ("a sleeping test", {"tests/a.py": "import time\ntime.sleep" + "(1)\n"}),
 ]

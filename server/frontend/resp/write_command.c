@@ -4,7 +4,6 @@
 
 #include <assert.h>
 
-#include "proto/base/planted.h"
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/fields.h"
@@ -210,9 +209,6 @@ bool write_command_parse(struct resp_call *call, struct write_command *command_o
         return false;
     }
     *command_out = options.command;
-    if (IS_PLANTED(PLANTED_MAXLEN_ONE_SHORT) && options.command.trim.kind == STEP_TRIM_LENGTH) {
-        command_out->trim.number--;
-    }
     return true;
 }
 

@@ -6,7 +6,6 @@
 
 #include <stdlib.h>
 
-#include "proto/base/planted.h"
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/budget.h"
 #include "server/frontend/resp/entry.h"
@@ -67,7 +66,6 @@ static int parse_arguments(struct resp_call *call, struct xreadgroup *state)
                          SESSION_TAKES_MAX);
     }
     assert(options->keys_count > 0);
-    state->options.is_noack |= IS_PLANTED(PLANTED_ALWAYS_NOACK);
     if (options->is_noack) {
         state->taken_ids = calloc(options->keys_count, sizeof *state->taken_ids);
         if (!state->taken_ids) {
