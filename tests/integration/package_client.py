@@ -20,6 +20,8 @@ PACKAGES = {
     "asyncio": [sys.executable, "-B", str(ADAPTERS / "adapter.py"), "asyncio"],
     "javascript": ["node", str(ADAPTERS / "adapter.mjs")],
 }
+# Only Debian's Python sees Debian's uvloop.
+COMMANDS = PACKAGES | {"uvloop": ["/usr/bin/python3", "-B", str(ADAPTERS / "adapter.py"), "uvloop"]}
 
 
 class Client:
@@ -29,7 +31,7 @@ class Client:
         self.package = package
         urls = [f"http://127.0.0.1:{node.port}" for node in nodes]
         env = {"ADAPTER_TIMEOUT": str(timeout), **({"WEIR_TOKEN": token} if token else {})}
-        self.process = Process([*PACKAGES[package], *urls], env=env, stdin=subprocess.PIPE)
+        self.process = Process([*COMMANDS[package], *urls], env=env, stdin=subprocess.PIPE)
         self.taken = 0
 
     def send(self, do, **arguments):
@@ -65,11 +67,11 @@ class Client:
 
 
 def scenario(function):
-    """Makes a test for each package. asyncio shares its logic with python, so it runs seldom."""
-    for package in PACKAGES:
+    """Makes a test for each package. AsyncWeir shares its logic with Weir, so it runs seldom."""
+    for package in COMMANDS:
         each = functools.partial(function, package=package)
         each.__name__ = f"{package}_{function.__name__}"
-        (slow_test if package == "asyncio" else test)(each)
+        (slow_test if package in ("asyncio", "uvloop") else test)(each)
 
 
 def texts(node, namespace):

@@ -7,12 +7,14 @@ test_package_scenarios.py has the failures of nodes.
 import asyncio
 import concurrent.futures
 import contextlib
+import inspect
 import io
 import math
 import os
 import pathlib
 import re
 import shutil
+import signal
 import socket
 import ssl
 import subprocess
@@ -23,16 +25,21 @@ from unittest import mock
 
 from certificates import Authority
 from weir_test import (
+    BUILD,
     ENVIRONMENT,
+    REDUCED,
     ROOT,
     SLOWNESS,
     Failure,
     Server,
     expect,
     expect_equal,
+    free_port,
     main,
     run_weir,
+    slow_test,
     test,
+    tests,
     wait_until,
 )
 
@@ -41,7 +48,7 @@ sys.path.insert(0, str(PACKAGE))
 
 import weir
 from weir._http import Exchange, Node, Request
-from weir._runtime import BlockingRuntime, run
+from weir._runtime import AsyncioRuntime, BlockingRuntime, run
 
 PYTHON = "/usr/bin/python3"  # Debian's, which sees Debian's pip, setuptools and wheel
 OFFLINE = ("--quiet", "--no-index", "--no-build-isolation", "--no-cache-dir")
@@ -414,16 +421,65 @@ def an_infinite_timeout_is_no_limit(folder):
     expect_equal(len(list(weir.Weir(url, timeout=math.inf).consume(follow=True, limit=4))), 4)
 
 
+def run_with_addresses(coroutine, *ports):
+    """Runs the coroutine on a loop that resolves every name to these ports of 127.0.0.1."""
+    found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port)) for port in ports]
+    with asyncio.Runner() as runner:
+        runner.get_loop().getaddrinfo = mock.AsyncMock(return_value=found)
+        return runner.run(coroutine)
+
+
 @test
-def asyncio_tries_the_second_address_of_a_name(folder):
-    node = Server(folder)
+def asyncio_tries_the_next_address_of_a_name(folder):
+    node, refusing = Server(folder), free_port()
     with socket.create_server(("127.0.0.1", 0), backlog=0) as full:
         with socket.create_connection(full.getsockname()):  # further connections get no answer
-            addresses = [full.getsockname(), ("127.0.0.1", node.port)]
-            found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", each) for each in addresses]
-            with mock.patch("socket.getaddrinfo", return_value=found):
-                client = weir.AsyncWeir(f"http://localhost:{node.port}", timeout=5 * SLOWNESS)
-                asyncio.run(client.produce("/a"))
+            client = weir.AsyncWeir(f"http://localhost:{refusing}", timeout=5 * SLOWNESS)
+            run_with_addresses(client.produce("/a"), full.getsockname()[1], refusing, node.port)
+
+
+@test
+def asyncio_checks_the_certificate_against_the_name_and_not_the_address(folder):
+    authority = Authority(os.path.join(folder, "authority"))
+    certificate, key = authority.sign("node", "DNS:localhost")
+    node = Server(folder, "--tls-certificate", certificate, "--tls-key", key)
+    tls = ssl.create_default_context(cafile=authority.file)
+    asyncio.run(weir.AsyncWeir(f"https://localhost:{node.port}", tls=tls).produce("/a"))
+    connecting = AsyncioRuntime().connect("other.localhost", node.port, tls, 10 * SLOWNESS)
+    raises(ssl.SSLCertVerificationError, run_with_addresses, connecting, free_port(), node.port)
+
+
+@test
+def a_lost_connection_is_not_reused_and_fails_with_a_connection_error(folder):
+    async def check(tls):
+        connection = await AsyncioRuntime().connect("127.0.0.1", node.start().port, tls, seconds)
+        node.process.signal(signal.SIGSTOP)
+        await connection.send(b"GET", seconds)  # unread data turns the close into a reset
+        await asyncio.to_thread(node.kill)  # uvloop sends only in its next turn
+        with contextlib.suppress(ConnectionError):
+            await connection.receive(seconds)
+        expect(not connection.is_reusable(), "the connection counts as reusable")
+        with contextlib.closing(connection):
+            await connection.send(bytes(2**25), seconds)
+
+    seconds = 10 * SLOWNESS
+    node = Server(folder, start=False)
+    raises(ConnectionError, asyncio.run, check(None))
+    authority = Authority(os.path.join(folder, "authority"))
+    certificate, key = authority.sign("node", "IP:127.0.0.1")
+    node.options += ["--tls-certificate", certificate, "--tls-key", key]
+    raises(ConnectionError, asyncio.run, check(ssl.create_default_context(cafile=authority.file)))
+
+
+@slow_test
+def the_tests_of_the_event_loop_pass_on_uvloop(_):
+    quick = [each for each in tests if not hasattr(each, "is_slow")]
+    names = [each.__name__ for each in quick if "asyncio" in inspect.getsource(each)]
+    path = pathlib.Path(__file__).resolve()
+    script = f"import uvloop; uvloop.install(); import {path.stem}"
+    settings = [f"WEIR_BUILD={BUILD}", f"WEIR_TEST_REDUCED={REDUCED or ''}"]
+    ended = call(path.parent, "env", *settings, PYTHON, "-B", "-c", script, *names)
+    expect("Traceback" not in ended.stderr, "uvloop has logged an error:\n" + ended.stderr)
 
 
 @test

@@ -6,6 +6,8 @@ instead of suspending, so `run` can complete them without an event loop.
 
 import asyncio
 import contextlib
+import ipaddress
+import itertools
 import select
 import socket
 import ssl
@@ -16,6 +18,7 @@ from typing import Any, Protocol, TypeVar
 
 T = TypeVar("T")
 Action = Callable[[], Coroutine[Any, Any, None]]
+Address = tuple[str, int]
 
 PIECE_BYTES = 256 * 1024
 NEXT_ADDRESS_SECONDS = 0.25  # as RFC 8305 recommends
@@ -132,6 +135,8 @@ class _AsyncioConnection:
 
     async def send(self, data: bytes, seconds: float) -> None:
         for offset in range(0, len(data), PIECE_BYTES):
+            if self._writer.is_closing():  # uvloop's write would raise RuntimeError
+                raise ConnectionResetError("the connection is closed")
             self._writer.write(data[offset : offset + PIECE_BYTES])
             async with asyncio.timeout(seconds):
                 await self._writer.drain()
@@ -154,15 +159,66 @@ class _AsyncioConnection:
     __del__ = close
 
 
+async def _resolve(host: str, port: int) -> list[Address]:
+    """Returns numeric addresses, alternating between IPv6 and IPv4."""
+    with contextlib.suppress(ValueError):
+        ipaddress.ip_address(host)
+        return [(host, port)]  # a lookup would wait for a free thread
+    families: dict[int, list[Address]] = {}
+    found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    for family, _, _, _, address in found:
+        # Unlike address[0], this includes the interface of a link-local address.
+        name, service = socket.getnameinfo(address, socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)
+        families.setdefault(family, []).append((name, int(service)))
+    return [each for row in itertools.zip_longest(*families.values()) for each in row if each]
+
+
+def _discard(attempt: asyncio.Task[Connection]) -> None:
+    if not attempt.cancelled() and not attempt.exception():
+        attempt.result().close()
+
+
+async def _connect_to_any(
+    addresses: list[Address], connect: Callable[[Address], Coroutine[Any, Any, Connection]]
+) -> Connection:
+    """Also tries the next address if an attempt is slow. uvloop lacks `happy_eyeballs_delay`."""
+    attempts: set[asyncio.Task[Connection]] = set()
+    errors: list[OSError] = []
+    try:
+        while addresses or attempts:
+            if addresses:
+                attempts.add(asyncio.create_task(connect(addresses.pop(0))))
+            delay = NEXT_ADDRESS_SECONDS if addresses else None
+            done, _ = await asyncio.wait(
+                attempts, timeout=delay, return_when=asyncio.FIRST_COMPLETED
+            )
+            for attempt in done:
+                attempts.remove(attempt)
+                try:
+                    return attempt.result()
+                except ssl.SSLError:
+                    raise  # another address's error must not hide an untrusted certificate
+                except OSError as error:
+                    errors.append(error)
+        raise errors[0] if len(errors) == 1 else OSError(", ".join(map(str, errors)))
+    finally:
+        for attempt in attempts:
+            attempt.cancel()
+            attempt.add_done_callback(_discard)
+
+
 class AsyncioRuntime:
     async def connect(
         self, host: str, port: int, tls: ssl.SSLContext | None, seconds: float
     ) -> Connection:
-        async with asyncio.timeout(seconds):
+        async def attempt(address: Address) -> Connection:
             streams = await asyncio.open_connection(
-                host, port, ssl=tls, limit=PIECE_BYTES, happy_eyeballs_delay=NEXT_ADDRESS_SECONDS
+                *address, ssl=tls, server_hostname=host if tls else None, limit=PIECE_BYTES
             )
-        return _AsyncioConnection(*streams)
+            return _AsyncioConnection(*streams)
+
+        async with asyncio.timeout(seconds):
+            return await _connect_to_any(await _resolve(host, port), attempt)
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)

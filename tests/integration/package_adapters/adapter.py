@@ -1,6 +1,6 @@
 """Runs the commands of package_client.py with the Python package.
 
-usage: adapter.py blocking|asyncio URL...
+usage: adapter.py blocking|asyncio|uvloop URL...
 """
 
 import asyncio
@@ -230,7 +230,7 @@ def place_of(error):
 
 
 async def main(kind, *urls):
-    client = {"blocking": weir.Weir, "asyncio": weir.AsyncWeir}[kind](
+    client = (weir.Weir if kind == "blocking" else weir.AsyncWeir)(
         *urls, token=os.environ.get("WEIR_TOKEN"), timeout=float(os.environ["ADAPTER_TIMEOUT"])
     )
     while line := sys.stdin.readline():
@@ -243,4 +243,8 @@ async def main(kind, *urls):
             say(error="Mistake", detail=str(error))
 
 
+if sys.argv[1] == "uvloop":
+    import uvloop
+
+    asyncio.set_event_loop_policy(uvloop.EventLoopPolicy())
 asyncio.run(main(*sys.argv[1:]))
