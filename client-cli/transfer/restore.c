@@ -117,6 +117,21 @@ static const char *find_server(char beside[PATH_MAX])
     return slash && access(beside, X_OK) == 0 ? beside : SERVER;
 }
 
+// In a build directory, weir is in client-cli/ and the server in server/. Elsewhere it returns
+// false, because a neighbouring folder may belong to another user.
+static bool find_built_server(char path[PATH_MAX])
+{
+    static const char OWN[] = "/client-cli/weir";
+    static const char BUILT[] = "/server/" SERVER;
+    ssize_t start =
+        readlink("/proc/self/exe", path, PATH_MAX - sizeof BUILT) - (ssize_t)strlen(OWN);
+    if (start < 0 || memcmp(path + start, OWN, strlen(OWN)) != 0) {
+        return false;
+    }
+    memcpy(path + start, BUILT, sizeof BUILT);
+    return access(path, X_OK) == 0;
+}
+
 // Starts it with a pipe as its standard input. 0 or an errno.
 static int start_server(const struct options *options, pid_t *pid_out, int *input_out)
 {
@@ -144,6 +159,10 @@ static int start_server(const struct options *options, pid_t *pid_out, int *inpu
     int error = variables ? posix_spawnp(pid_out, find_server(path), &actions, &attributes, words,
                                          variables)
                           : ENOMEM;
+    // EACCES: the PATH has a folder that this user cannot search.
+    if ((error == ENOENT || error == EACCES) && find_built_server(path)) {
+        error = posix_spawn(pid_out, path, &actions, &attributes, words, variables);
+    }
     free(variables);
     posix_spawnattr_destroy(&attributes);
     posix_spawn_file_actions_destroy(&actions);

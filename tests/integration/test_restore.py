@@ -304,4 +304,17 @@ def a_backup_with_another_history_does_not_harm_the_cluster(folder):
         one.produce("/a", "it goes on")
 
 
+@test
+def a_restore_finds_the_server_of_its_build_directory(folder):
+    restoring = ("restore", back_up(Server(folder), folder), "--data-dir")
+    env = {"PATH": os.path.dirname(CLI)}
+    run_weir(*restoring, folder + "/new", env=env)
+
+    os.mkdir(folder + "/bin")
+    os.symlink(os.path.dirname(SERVER), folder + "/server")
+    copy = shutil.copy(CLI, folder + "/bin")
+    ended = run_weir(*restoring, folder + "/other", env=env, program=copy, status=1)
+    expect("cannot start weir-server" in ended.stderr, "the error has another cause", ended)
+
+
 main()
