@@ -5,6 +5,7 @@
 #include "client-cli/bench/bench_loop.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -152,6 +153,21 @@ static int handle(struct bench_connection *connection, const struct bench_handle
     }
 }
 
+// epoll_pwait2 needs Linux 5.11, and old seccomp filters refuse it with EPERM. The fallback is as
+// precise, but takes two calls.
+static int wait_ready(int epoll_fd, struct epoll_event ready[READY_MAX],
+                      const struct timespec *wait)
+{
+#if __GLIBC_PREREQ(2, 35)
+    int count = epoll_pwait2(epoll_fd, ready, READY_MAX, wait, NULL);
+    if (count >= 0 || (errno != ENOSYS && errno != EPERM)) {
+        return count;
+    }
+#endif
+    int polled = ppoll(&(struct pollfd){.fd = epoll_fd, .events = POLLIN}, 1, wait, NULL);
+    return polled > 0 ? epoll_wait(epoll_fd, ready, READY_MAX, 0) : polled;
+}
+
 int bench_loop_turn(struct bench_loop *loop, struct instant until,
                     const struct bench_handler *handler)
 {
@@ -159,8 +175,7 @@ int bench_loop_turn(struct bench_loop *loop, struct instant until,
     int64_t left_ns = until.ns == INSTANT_NEVER.ns ? 0 : until.ns - clock_now().ns;
     left_ns = left_ns > 0 ? left_ns : 0;
     struct timespec wait = {.tv_sec = left_ns / 1000000000, .tv_nsec = left_ns % 1000000000};
-    int count = epoll_pwait2(loop->epoll_fd, ready, READY_MAX,
-                             until.ns == INSTANT_NEVER.ns ? NULL : &wait, NULL);
+    int count = wait_ready(loop->epoll_fd, ready, until.ns == INSTANT_NEVER.ns ? NULL : &wait);
     if (*loop->cli->signal) {
         return cli_status_of_signal(loop->cli);
     }

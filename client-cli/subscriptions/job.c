@@ -7,13 +7,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/pidfd.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -181,6 +182,67 @@ static int spawn(struct job *job, const struct ends *ends, char *const *argv)
     return error;
 }
 
+struct watcher {
+    pid_t pid;
+    int fd;
+};
+
+static void *close_at_exit(void *context)
+{
+    struct watcher watcher = *(struct watcher *)context;
+    siginfo_t info;
+    free(context);
+    while (waitid(P_PID, (id_t)watcher.pid, &info, WEXITED | WNOWAIT) < 0 && errno == EINTR) {
+    }
+    close(watcher.fd);
+    return NULL;
+}
+
+// Starts a thread that closes `fd` when the process ends. Returns 0 or an errno.
+static int start_watcher(pid_t pid, int fd)
+{
+    struct watcher *watcher = malloc(sizeof *watcher);
+    if (!watcher) {
+        return ENOMEM;
+    }
+    *watcher = (struct watcher){.pid = pid, .fd = fd};
+    pthread_t thread;
+    sigset_t all;
+    sigset_t before;
+    sigfillset(&all); // signals must interrupt the main thread
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    int error = pthread_create(&thread, NULL, close_at_exit, watcher);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (error != 0) {
+        free(watcher);
+        return error;
+    }
+    pthread_detach(thread);
+    return 0;
+}
+
+// Returns a descriptor that becomes ready when the process ends, or -1 with errno. pidfd_open needs
+// Linux 5.3, and old seccomp filters refuse it with EPERM.
+static int watch_process(pid_t pid)
+{
+    int fd = (int)syscall(SYS_pidfd_open, pid, 0);
+    if (fd >= 0 || (errno != ENOSYS && errno != EPERM)) {
+        return fd;
+    }
+    int ends[2];
+    if (pipe2(ends, O_CLOEXEC) < 0) {
+        return -1;
+    }
+    int error = start_watcher(pid, ends[1]);
+    if (error != 0) {
+        close(ends[0]);
+        close(ends[1]);
+        errno = error;
+        return -1;
+    }
+    return ends[0];
+}
+
 // Without a way to hear of its end there is no process.
 static int give_up(struct job *job, struct wakes *wakes, int error)
 {
@@ -211,7 +273,7 @@ int job_start(struct job *job, struct wakes *wakes, char *const *argv, uint64_t 
     close_end(&ends.output[1]);
     job->said_fd = ends.said[0];
     job->output_fd = ends.output[0];
-    job->pid_fd = pidfd_open(job->pid, 0);
+    job->pid_fd = watch_process(job->pid);
     if (job->pid_fd < 0 || wakes_add(wakes, job->pid_fd, false, job->tag + JOB_TAG_PROCESS) != 0 ||
         wakes_add(wakes, job->said_fd, false, job->tag + JOB_TAG_SAID) != 0 ||
         (job->reply_name &&

@@ -7,7 +7,9 @@ import signal
 import socket
 import stat
 import subprocess
+import sys
 
+import old_kernel
 from weir_test import (
     CLI,
     Process,
@@ -779,6 +781,21 @@ def wrong_use_is_named_before_anything_is_connected(_):
     run_weir("consume", "--subscription", "s", env=nowhere, status=NO_CONNECTION)
     run_weir("subscriptions", "list", env=nowhere, status=NO_CONNECTION)
     run_weir("exec", "--subscription", "s", "--", "true", env=nowhere, status=NO_CONNECTION)
+
+
+@test
+def exec_and_bench_work_without_the_system_calls_of_recent_kernels(folder):
+    def weir(*arguments):
+        return server.weir(old_kernel.__file__, CLI, *arguments, program=sys.executable)
+
+    server = Server(folder, prefix=(sys.executable, old_kernel.__file__))
+    server.produce("/a", "0", "3", "0")
+    command = script(folder, 'exit "$(cat)"\n')
+    run = weir("exec", "--subscription", "s", "-l", "3", "--attempts", "1", "--", command)
+    expect_equal(run.stderr.count("exit status 3"), 1, f"the number of failures in {run}")
+    wait_for(server, "s", "one parked", parked=1)
+    run = weir("bench", "latency", "--rate", "100", "--duration", "1")
+    expect(json.loads(run.stdout)["events"] > 0, "no events were measured", run)
 
 
 if __name__ == "__main__":
