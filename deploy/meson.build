@@ -117,7 +117,6 @@ foreach header, defines : version_defines
   endif
   versions += {header: '.'.join(numbers)}
 endforeach
-has_llhttp = dependency('libllhttp', required: false).found()
 contents = [
   ['curl', 'curl', curl.version()],
   ['jansson', 'MIT', dependency('jansson').version()],

@@ -369,8 +369,10 @@ frontend_sources = files(
   'frontend/resp/xtrim.c',
   'frontend/resp/zcount.c',
 )
-http_parser = dependency('libllhttp', required: false)
-if http_parser.found()
+http_parser = dependency('libllhttp', version: '>=9.2', required: false)
+has_llhttp = http_parser.found()
+summary('HTTP parser', has_llhttp ? 'llhttp ' + http_parser.version() : 'http-parser')
+if has_llhttp
   http_parser = declare_dependency(dependencies: http_parser, compile_args: '-DHAVE_LLHTTP')
 else # Debian 12 has its predecessor
   http_parser = compiler.find_library('http_parser', has_headers: 'http_parser.h')

@@ -96,6 +96,21 @@ def ambiguous_requests_are_refused(folder):
 
 
 @test
+def raw_utf8_and_bare_line_feeds_are_accepted(folder):
+    server = Server(folder)
+    server.produce("/Köln", "wanted", options=("--attr", "city=Köln"))
+    server.produce("/Köln", "other")
+    with server.connect() as connection:
+        connection.sendall(
+            "GET /events/Köln?attr=city=Köln HTTP/1.1\nHost: localhost\n"
+            "Accept: application/json\n\nGET /livez HTTP/1.0\n\n".encode()
+        )
+        received = read_to_end(connection).decode()
+    expect_equal(re.findall(r"HTTP/1.1 (\d+)", received), ["200", "200"], "statuses")
+    expect_equal(re.findall(r'"data":"(\w+)"', received), ["wanted"], "events")
+
+
+@test
 def bodies_that_are_too_large_are_refused(folder):
     server = Server(folder)
     large = b"x" * (80 * MIB)

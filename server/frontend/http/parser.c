@@ -1,4 +1,4 @@
-// llhttp where the system has it, else http-parser, its predecessor; they differ in a few names.
+// llhttp where the system has it, else http-parser, its predecessor, which is more lenient.
 // Both pause in a callback when they are told to, and say where. Both refuse a request that has
 // both Content-Length and Transfer-Encoding, which two programs could take for two different ones.
 
@@ -19,7 +19,14 @@ typedef http_parser_settings settings_t;
 enum { GO_ON = 0, PAUSE = 0, IS_COUNTED = F_CONTENTLENGTH };
 #endif
 
-static_assert(sizeof(parser_t) <= sizeof((struct http_receiver *)0)->state, "it fits");
+enum line_state { LINE_BEFORE, LINE_INSIDE, LINE_AFTER_CR, LINE_DONE };
+
+struct parser {
+    parser_t library;
+    enum line_state request_line; // only for llhttp
+};
+
+static_assert(sizeof(struct parser) <= sizeof((struct http_receiver *)0)->state, "it fits");
 
 static int pause_it(parser_t *parser)
 {
@@ -29,19 +36,32 @@ static int pause_it(parser_t *parser)
     return PAUSE;
 }
 
-static void parser_begin(parser_t *parser, const settings_t *settings, void *data)
+static void parser_begin(struct parser *parser, const settings_t *settings, void *data)
 {
 #ifdef HAVE_LLHTTP
-    llhttp_init(parser, HTTP_REQUEST, settings);
+    llhttp_init(&parser->library, HTTP_REQUEST, settings);
+    // http-parser accepts these too. framing.c refuses a bare LF after the head.
+    llhttp_set_lenient_optional_cr_before_lf(&parser->library, 1);
+    llhttp_set_lenient_spaces_after_chunk_size(&parser->library, 1);
+    llhttp_set_lenient_version(&parser->library, 1);
 #else
-    http_parser_init(parser, HTTP_REQUEST);
+    http_parser_init(&parser->library, HTTP_REQUEST);
 #endif
-    parser->data = data;
+    parser->library.data = data;
+    parser->request_line = LINE_BEFORE;
+}
+
+// Trailers are dropped, so a Content-Length among them does not conflict with the chunks.
+static void allow_length_in_trailers(parser_t *parser)
+{
+#ifdef HAVE_LLHTTP
+    llhttp_set_lenient_chunked_length(parser, (parser->flags & F_CHUNKED) != 0);
+#endif
 }
 
 // Returns how much was read. *why_out: NULL unless it is no HTTP.
-static size_t parser_execute(parser_t *parser, const settings_t *settings, struct bytes bytes,
-                             const char **why_out)
+static size_t library_execute(parser_t *parser, const settings_t *settings, struct bytes bytes,
+                              const char **why_out)
 {
     const char *text = (const char *)bytes.data;
     *why_out = NULL;
@@ -72,11 +92,60 @@ static size_t parser_execute(parser_t *parser, const settings_t *settings, struc
     return done;
 }
 
+#ifdef HAVE_LLHTTP
+// Gives llhttp a copy of the request line in ASCII and with CRLF, and returns how much was read.
+// No option makes llhttp accept UTF-8 in a target. With the options for a bare LF, version 9.2
+// takes "\n\n" here for a single line end, and would miss the end of the head.
+static size_t feed_request_line(struct parser *parser, const settings_t *settings,
+                                struct bytes bytes, const char **why_out)
+{
+    enum { PLACEHOLDER = '|' }; // valid in a path or query, but not in a method, host or version
+    enum line_state state = parser->request_line;
+    size_t done = 0;
+    while (state != LINE_DONE && done < bytes.length && *why_out == NULL) {
+        uint8_t copy[256];
+        size_t length = 0;
+        while (state != LINE_DONE && done < bytes.length && length + 2 <= sizeof copy) {
+            uint8_t byte = bytes.data[done++];
+            if (byte == '\n' && state == LINE_INSIDE) {
+                copy[length++] = '\r';
+            }
+            copy[length++] = byte < 0x80 ? byte : PLACEHOLDER;
+            if (byte != '\r' && byte != '\n') {
+                state = LINE_INSIDE;
+            } else if (state != LINE_BEFORE) {
+                state = byte == '\r' ? LINE_AFTER_CR : LINE_DONE;
+            }
+        }
+        (void)library_execute(&parser->library, settings, bytes_of(copy, length), why_out);
+    }
+    parser->request_line = state;
+    return done;
+}
+#endif
+
+// Like library_execute, but both libraries accept the same request lines.
+static size_t parser_execute(struct parser *parser, const settings_t *settings, struct bytes bytes,
+                             const char **why_out)
+{
+    size_t done = 0;
+    *why_out = NULL;
+#ifdef HAVE_LLHTTP
+    done = feed_request_line(parser, settings, bytes, why_out);
+    if (*why_out != NULL || done == bytes.length) {
+        return done;
+    }
+    bytes = bytes_of(bytes.data + done, bytes.length - done);
+#endif
+    return done + library_execute(&parser->library, settings, bytes, why_out);
+}
+
 // --- Where it ends -----------------------------------------------------------------------------
 
 static int on_head(parser_t *parser)
 {
     struct http_receiver *receiver = parser->data;
+    allow_length_in_trailers(parser);
     receiver->has_head = true;
     receiver->is_chunked = (parser->flags & F_CHUNKED) != 0;
     return GO_ON;
@@ -102,28 +171,40 @@ static size_t missing_bytes(const parser_t *parser)
     return parser->flags & F_CHUNKED ? length + CHUNK_END : length;
 }
 
+// Scans the new bytes of the message. Returns a description of the fault, or NULL.
+static const char *scan(struct http_receiver *receiver, struct parser *parser, struct bytes message)
+{
+    assert(receiver->scanned <= message.length);
+    const char *why;
+    struct bytes fresh =
+        bytes_of(message.data + receiver->scanned, message.length - receiver->scanned);
+    fresh.length = parser_execute(parser, &receiving, fresh, &why);
+    receiver->scanned += fresh.length;
+    return why != NULL ? why : http_framing_check(&receiver->framing, fresh, receiver->is_chunked);
+}
+
 int http_receive(struct http_receiver *receiver, struct bytes message, size_t *wanted_out,
                  struct reason *reason)
 {
-    parser_t parser;
+    struct parser parser;
     const char *why = NULL;
     if (receiver->scanned == 0) {
         parser_begin(&parser, &receiving, receiver);
     } else {
         memcpy(&parser, receiver->state, sizeof parser);
     }
-    assert(receiver->scanned <= message.length);
-    struct bytes fresh =
-        bytes_of(message.data + receiver->scanned, message.length - receiver->scanned);
-    fresh.length = parser_execute(&parser, &receiving, fresh, &why);
-    receiver->scanned += fresh.length;
-    if (why == NULL) {
-        why = http_framing_check(&receiver->framing, fresh, receiver->is_chunked);
+    // The head is scanned up to its limit only, because llhttp has no limit of its own.
+    if (!receiver->has_head) {
+        size_t length = message.length < HTTP_HEAD_BYTES_MAX ? message.length : HTTP_HEAD_BYTES_MAX;
+        why = scan(receiver, &parser, bytes_of(message.data, length));
+    }
+    if (why == NULL && receiver->has_head && !receiver->has_all) {
+        why = scan(receiver, &parser, message);
     }
     if (why != NULL) {
         return reason_set(reason, ERR_INVALID, "not HTTP/1.1: %s", why);
     }
-    if (!receiver->has_head && receiver->scanned > HTTP_HEAD_BYTES_MAX) {
+    if (!receiver->has_head && message.length > HTTP_HEAD_BYTES_MAX) {
         return reason_set(reason, ERR_LIMIT, "the head is longer than %d bytes",
                           HTTP_HEAD_BYTES_MAX);
     }
@@ -134,7 +215,7 @@ int http_receive(struct http_receiver *receiver, struct bytes message, size_t *w
     }
     // The library also takes a length from a Content-Length among the trailers.
     bool is_in_body = receiver->has_head && receiver->framing.state != FRAMING_TRAILERS;
-    *wanted_out = receiver->scanned + (is_in_body ? missing_bytes(&parser) : 1);
+    *wanted_out = receiver->scanned + (is_in_body ? missing_bytes(&parser.library) : 1);
     memcpy(receiver->state, &parser, sizeof parser);
     return 0;
 }
@@ -156,10 +237,24 @@ static int stop_at(struct collected *collected, int err)
     return -1;
 }
 
+// The target begins after the method and its spaces.
+static const uint8_t *target_start(struct bytes message)
+{
+    size_t at = 0;
+    while (at < message.length && message.data[at] != ' ') {
+        at++;
+    }
+    while (at < message.length && message.data[at] == ' ') {
+        at++;
+    }
+    return message.data + at;
+}
+
+// `at` may point into a copy of the request line.
 static int on_target(parser_t *parser, const char *at, size_t length)
 {
     struct collected *collected = parser->data;
-    collected->head->target = bytes_of(at, length);
+    collected->head->target.length += length;
     return GO_ON;
 }
 
@@ -211,6 +306,7 @@ static int on_head_end(parser_t *parser)
 {
     struct collected *collected = parser->data;
     struct http_head *head = collected->head;
+    allow_length_in_trailers(parser);
     collected->is_after_head = true;
     head->verb = verb_of(parser);
     head->is_1_0 = parser->http_major < 1 || (parser->http_major == 1 && parser->http_minor == 0);
@@ -253,8 +349,9 @@ int http_message_read(struct bytes message, struct http_head *head_out, struct b
         .on_message_complete = pause_it,
     };
     struct collected collected = {.head = head_out, .body = body_out, .joined = joined};
-    parser_t parser;
+    struct parser parser;
     const char *why;
+    head_out->target = bytes_of(target_start(message), 0);
     head_out->headers_count = 0;
     *body_out = (struct bytes){0};
     buffer_clear(joined);

@@ -190,6 +190,81 @@ START_TEST(refuses_malformed_chunks_however_the_bytes_come)
 }
 END_TEST
 
+// Checks that the request ends where it should at every split, though another request follows.
+static void expect_request(const char *request, const char *target, const char *data)
+{
+    char all[1024];
+    snprintf(all, sizeof all, "%s\n%s", request, PLAIN);
+    for (size_t split = 1; split < strlen(request); split++) {
+        struct http_receiver receiver = {0};
+        struct reason reason;
+        size_t wanted;
+        ck_assert_int_eq(http_receive(&receiver, bytes_of(all, split), &wanted, &reason), 0);
+        ck_assert_int_eq(http_receive(&receiver, bytes_of_text(all), &wanted, &reason),
+                         HTTP_ALL_HERE);
+        ck_assert_uint_eq(wanted, strlen(request));
+    }
+    struct http_head head;
+    struct bytes body = {0};
+    struct buffer joined = {0};
+    ck_assert_int_eq(http_message_read(bytes_of_text(request), &head, &body, &joined), 0);
+    expect_bytes(head.target, target);
+    ck_assert(bytes_equal(body, bytes_of_text(data)));
+    buffer_deinit(&joined);
+}
+
+START_TEST(takes_utf8_in_a_target_but_not_in_a_method_or_version)
+{
+    expect_request("GET /events?attr=city=Köln HTTP/1.1\r\n\r\n", "/events?attr=city=Köln", "");
+    expect_request("\r\nPUT  /東京 HTTP/1.1\r\nContent-Length: 2\r\n\r\nö", "/東京", "ö");
+    for (int digits = 230; digits < 260; digits++) { // llhttp gets the line in pieces
+        char target[300];
+        char request[400];
+        snprintf(target, sizeof target, "/%0*dö", digits, 0);
+        snprintf(request, sizeof request, "GET %s HTTP/1.1\n\n", target);
+        expect_request(request, target, "");
+    }
+    ck_assert_int_eq(outcome_of("GÖT / HTTP/1.1\r\n\r\n"), ERR_INVALID);
+    ck_assert_int_eq(outcome_of("GET / HTTP/1.1ö\r\n\r\n"), ERR_INVALID);
+    ck_assert_int_eq(outcome_of("GET /ö\x7f HTTP/1.1\r\n\r\n"), ERR_INVALID);
+}
+END_TEST
+
+START_TEST(a_bare_line_feed_ends_exactly_one_line_of_the_head)
+{
+    expect_request("GET /livez HTTP/1.0\n\n", "/livez", "");
+    expect_request("GET / HTTP/1.1\n\r\n", "/", "");
+    expect_request("GET / HTTP/1.1\r\n\n", "/", "");
+    expect_request("GET / HTTP/1.1\nA:\n\n", "/", "");
+    expect_request("PUT / HTTP/1.1\nA: b\nContent-Length: 2\n\n\n\n", "/", "\n\n");
+    expect_request("PUT / HTTP/1.1\nTransfer-Encoding: chunked\n\n1\r\n\n\r\n0\r\n\r\n", "/", "\n");
+    expect_request(ODD_CHUNKS, "/", "\r\r\n\n012345");
+
+    static const char *const wrong[] = {
+        "GET / HTTP/1.1\rA: b\n\n",
+        "GET / HTTP/1.1\nA: b\rC: d\n\n",
+        "GET / HTTP/1.1\nA: b\n c\n\n",
+        "PUT / HTTP/1.1\nTransfer-Encoding: chunked\nContent-Length: 5\n\n0\r\n\r\n",
+        "PUT / HTTP/1.1\nTransfer-Encoding: chunked\n\n1\n\na\r\n0\r\n\r\n",
+        "PUT / HTTP/1.1\nTransfer-Encoding: chunked\n\n1\r\na\n0\r\n\r\n",
+    };
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        ck_assert_msg(outcome_of(wrong[i]) == ERR_INVALID, "sample %zu", i);
+    }
+}
+END_TEST
+
+START_TEST(limits_a_head_that_comes_in_one_piece)
+{
+    static char request[HTTP_HEAD_BYTES_MAX + 2];
+    int digits = HTTP_HEAD_BYTES_MAX - (int)strlen("GET / HTTP/1.1\n\n");
+    snprintf(request, sizeof request, "GET /%0*d HTTP/1.1\n\n", digits, 0);
+    ck_assert_int_eq(outcome_of(request), HTTP_ALL_HERE);
+    snprintf(request, sizeof request, "GET /%0*d HTTP/1.1\n\n", digits + 1, 0);
+    ck_assert_int_eq(outcome_of(request), ERR_LIMIT);
+}
+END_TEST
+
 START_TEST(limits_heads)
 {
     struct buffer text = {0};
@@ -223,6 +298,9 @@ int main(void)
     suite_add(suite, reads_bodies);
     suite_add(suite, refuses_what_two_programs_could_read_differently);
     suite_add(suite, refuses_malformed_chunks_however_the_bytes_come);
+    suite_add(suite, takes_utf8_in_a_target_but_not_in_a_method_or_version);
+    suite_add(suite, a_bare_line_feed_ends_exactly_one_line_of_the_head);
+    suite_add(suite, limits_a_head_that_comes_in_one_piece);
     suite_add(suite, limits_heads);
     return check_main(suite);
 }
