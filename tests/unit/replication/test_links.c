@@ -403,11 +403,11 @@ START_TEST(each_member_ends_a_silent_link_after_its_own_timeout)
     ck_assert_uint_eq(network->connections_count, before);
     network->nodes[2].is_frozen = true;
     network_run(network, 2100);
-    ck_assert_int_eq(network_links(network, 1), 1);
+    ck_assert_uint_eq(network->nodes[1].replica->links_count, 1);
     network_run(network, 17000);
-    ck_assert_int_eq(network_links(network, 0), 2);
+    ck_assert_uint_eq(network->nodes[0].replica->links_count, 2);
     network_run(network, 1000);
-    ck_assert_int_eq(network_links(network, 0), 1);
+    ck_assert_uint_eq(network->nodes[0].replica->links_count, 1);
     network_free(network);
 }
 END_TEST
