@@ -10,7 +10,7 @@ import os
 import shutil
 
 import session
-from released import DATA, VERSIONS, Programs, each_version, extract
+from released import DATA, VERSIONS, Programs, each_recording, each_version, extract
 from weir_test import CLI, SERVER, Server, event_key, expect, expect_equal, main
 
 # Wrong results that were corrected since: (command, what differs): why.
@@ -80,17 +80,17 @@ def check_data(folder, version, name):
     check_events(server, expected + server.events("-n", "/new"))
 
 
-@each_version
+@each_recording
 def a_node_that_was_stopped_opens_whole(folder, version):
     check_data(folder, version, "clean")
 
 
-@each_version
+@each_recording
 def a_node_that_was_killed_opens_whole(folder, version):
     check_data(folder, version, "killed")
 
 
-@each_version
+@each_recording
 def a_subscription_goes_on_behind_what_was_done(folder, version):
     server, expected = open_data(folder, version, "clean")
     [before] = read_lines(os.path.join(folder, "clean.s1.json"))
@@ -125,7 +125,7 @@ def check_session(folder, version, weir, server):
     session.expect_same(recorded, now, CORRECTED[version])
 
 
-@each_version
+@each_recording
 def scripts_get_the_same_answers(folder, version):
     check_session(folder, version, CLI, SERVER)
 

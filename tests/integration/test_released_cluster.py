@@ -10,8 +10,8 @@ import subprocess
 import threading
 
 from cluster import Cluster, damage_tables, reads_all, secret_env
-from released import FORMAT_1_VERSIONS, Programs, each_format_2_version, each_version
-from released import extract, produce_of_everything
+from released import FORMAT_1_VERSIONS, FORMAT_2_VERSIONS, Programs, each_version
+from released import each_version_since_format_2, extract, produce_of_everything
 from weir_test import CLI, SERVER, Failure, Process
 from weir_test import expect, expect_equal, main, slow_test, wait_until
 
@@ -145,8 +145,12 @@ def use_format_of(version, cluster):
     """Restarts the cluster with the newest format that the version can read."""
     if version in FORMAT_1_VERSIONS:
         cluster.restart_with_first_format()
-    else:
+    elif version in FORMAT_2_VERSIONS:
         cluster.restart_with_second_format()
+    else:
+        for node in cluster.nodes.values():
+            node.stop()
+        cluster.start()
 
 
 def check_names(cluster):
@@ -410,7 +414,7 @@ def check_loss_is_told(node, weir, name, cursor):
     expect_equal(node.weir(*read, program=weir).lines, ["kept"], f"events of {name}")
 
 
-@each_format_2_version
+@each_version_since_format_2
 def old_and_new_nodes_obey_and_report_each_others_removals(folder, version):
     """Each command removes events at each node, and reads at each node."""
     programs = Programs(version)
@@ -436,7 +440,7 @@ def old_and_new_nodes_obey_and_report_each_others_removals(folder, version):
         expect_equal(len(cluster.check_same_events()), 4 * len(tops), "events after the swap")
 
 
-@each_format_2_version
+@each_version_since_format_2
 def numbers_and_keys_survive_an_upgrade_node_by_node(folder, version):
     """The leader is an old node at first and a new one in the end."""
     programs = Programs(version)

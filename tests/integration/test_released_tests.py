@@ -8,7 +8,8 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from released import FORMAT_1_VERSIONS, VERSIONS, Programs, each_format_2_version, each_version
+from released import FORMAT_1_VERSIONS, FORMAT_2_VERSIONS, VERSIONS, Programs
+from released import each_version, each_version_since_format_2
 from weir_test import BUILD, ROOT, expect, main
 from wire import ACCESS, NAMESPACE_VERSION, UNKNOWN_MESSAGE
 
@@ -65,8 +66,9 @@ def adapt_scripted_node(version, tests):
     added = VERSION_REQUEST if version in FORMAT_1_VERSIONS else IMPORT_RECORDS
     if added not in text:
         text = text.replace(place, added + place)
-    with open(path, "w", encoding="utf-8") as file:
+    with open(f"{path}.{os.getpid()}", "w", encoding="utf-8") as file:
         file.write(text)
+    os.replace(file.name, path)  # a run with another build may be reading it
 
 
 def failures(version, tests, name, build=BUILD):
@@ -88,14 +90,15 @@ def failures(version, tests, name, build=BUILD):
 @each_version
 def the_tests_of_that_day_pass(_, version):
     tests = os.path.join(Programs(version).source, "tests", "integration")
-    adapt_scripted_node(version, tests)
+    if version in FORMAT_1_VERSIONS + FORMAT_2_VERSIONS:
+        adapt_scripted_node(version, tests)
     with ThreadPoolExecutor(3) as pool:  # they mostly wait
         found = pool.map(lambda name: list(failures(version, tests, name)), FILES)
         what = "\n".join(failure for failed in found for failure in failed)
     expect(not what, f"if these correct a wrong result, CORRECTED names them:\n{what}")
 
 
-@each_format_2_version
+@each_version_since_format_2
 def old_packages_work_with_new_nodes_and_the_other_way_round(folder, version):
     """The version's scenarios use the packages in the folder clients/ of their own tree."""
     programs = Programs(version)
