@@ -13,6 +13,8 @@ the same if
 - "text" asks for less: "types": of each value only the type counts; "lines": the recorded lines
   are among those that are printed; "any": something is printed;
 - what is said on stderr is for people: it must be there where an error was explained.
+
+For links, $SITE_PORT is the port of a second cluster, which runs today's server.
 """
 
 import json
@@ -21,7 +23,7 @@ import os
 import re
 import subprocess
 
-from weir_test import ENVIRONMENT, SLOWNESS, expect
+from weir_test import ENVIRONMENT, SLOWNESS, Server, expect
 
 CURSOR = r"@\d+\.\d+(?:[,+]\d+\.\d+)*"
 HTTP_CURSOR = r'(?:(?<="cursor":")|(?<="up_to":")|(?<=^id: ))c[\w.-]+'
@@ -91,6 +93,9 @@ def play(steps, port, weir, server, folder):
         **ENVIRONMENT, "WEIR_HOST": "127.0.0.1", "WEIR_PORT": str(port), "LC_ALL": "C.UTF-8",
         "PATH": f"{programs}:{os.environ['PATH']}",
     }  # fmt: skip
+    if any("$SITE_PORT" in step["run"] for step in steps):
+        os.mkdir(os.path.join(folder, "site"))
+        env["SITE_PORT"] = str(Server(os.path.join(folder, "site")).port)
     names, answers = Names(), []
     for step in steps:
         ended = subprocess.run(
