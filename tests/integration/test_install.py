@@ -345,7 +345,8 @@ def other_projects_build_the_library_as_a_subproject(folder):
     write(os.path.join(shop, "shop.c"), program)
     build = os.path.join(shop, "build")
     env = {"PKG_CONFIG_LIBDIR": packages}
-    call("meson", "setup", "-Dbuildtype=plain", build, shop, env=env)
+    # Without CC, meson uses ccache.
+    call("env", "-u", "CC", "meson", "setup", "-Dbuildtype=plain", build, shop, env=env)
     call("ninja", "-C", build, "shop", env=env)
     version = call(CLI, "--version").split()[-1]
     expect_equal(call(os.path.join(build, "shop")), f"{version}\n", "what the program prints")
