@@ -189,8 +189,8 @@ static int walk_missing(struct walk *walk, const struct chunk_place *place)
 static int walk_bytes(struct walk *walk, const struct chunk_place *place, struct bytes *chunk_out)
 {
     uint8_t bytes[EVENT_ID_KEY_LENGTH];
-    struct bytes key = bytes_of(bytes, sizeof bytes);
     event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor}, bytes);
+    struct bytes key = bytes_of(bytes, sizeof bytes);
     if (disk_iterator_is_valid(walk->chunk_iterator)) {
         disk_iterator_previous(walk->chunk_iterator);
     }

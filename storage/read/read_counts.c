@@ -23,11 +23,11 @@ struct counting {
 static int is_listed(struct chunk_list *list, const struct chunk_place *place)
 {
     uint8_t bytes[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH];
-    struct bytes key = bytes_of(bytes, sizeof bytes);
     struct disk_iterator *iterator = list->iterator;
     memcpy(bytes, list->prefix, SYSTEM_PREFIX_LENGTH);
     event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor},
                         bytes + SYSTEM_PREFIX_LENGTH);
+    struct bytes key = bytes_of(bytes, sizeof bytes);
     if (!list->is_placed ||
         (disk_iterator_is_valid(iterator) && bytes_compare(disk_iterator_key(iterator), key) < 0)) {
         disk_iterator_seek(iterator, key);

@@ -281,8 +281,8 @@ static int strand_chunk(struct store *store, struct read *read, struct strand_re
                         const struct chunk_place *place, struct chunk_header *header_out)
 {
     uint8_t bytes[EVENT_ID_KEY_LENGTH];
-    struct bytes key = bytes_of(bytes, sizeof bytes);
     event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor}, bytes);
+    struct bytes key = bytes_of(bytes, sizeof bytes);
     if (disk_iterator_is_valid(strand->chunks)) {
         disk_iterator_next(strand->chunks);
     }
