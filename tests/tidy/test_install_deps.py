@@ -1,0 +1,56 @@
+#!/usr/bin/env python3
+"""deploy/install-deps on made-up systems, whose programs are one-line scripts."""
+
+import pathlib
+import shutil
+import subprocess
+import tempfile
+
+import tidy
+
+WITHOUT_APT = dict.fromkeys(("cc", "meson", "ninja", "pkg-config", "python3"), ":")
+DEBIAN = {
+    "id": "echo 0",
+    "dpkg-query": "echo installed redis-server",
+    "apt-cache": "echo 'Candidate: (none)'",
+    "apt-get": 'echo "noise of apt: $*"',
+}
+FAILING_DEBIAN = {**DEBIAN, "apt-get": DEBIAN["apt-get"] + "; exit 100"}
+CASES = [  # the system, the options, the exit status, a text that is printed, and one that is not
+    ("without apt, a complete system passes", WITHOUT_APT, [], 0, "", "install"),
+    (
+        "without apt, only the missing packages are named",
+        {**WITHOUT_APT, "pkg-config": 'test "$2" != liblz4'},
+        [], 1, "dnf install lz4-devel\n", "rocksdb",
+    ),
+    ("installing is quiet", DEBIAN, [], 0, "installing", "noise"),
+    ("a failure shows apt's output", FAILING_DEBIAN, [], 1, " libhttp-parser-dev ", "llhttp-dev "),
+    (
+        "llhttp is taken where it exists",
+        {**FAILING_DEBIAN, "apt-cache": "echo 'Candidate: 9.2'"},
+        [], 1, " libllhttp-dev ", " libhttp-parser-dev",
+    ),
+    ("the quick tests need no npm", DEBIAN, ["--quick-tests"], 0, "shellcheck", "npm"),
+]  # fmt: skip
+
+
+def install_deps(programs, options):
+    with tempfile.TemporaryDirectory() as folder:
+        for name in ("bash", "dirname", "env", "grep"):
+            pathlib.Path(folder, name).symlink_to(shutil.which(name))
+        for name, script in programs.items():
+            pathlib.Path(folder, name).write_text(f"#!/bin/sh\n{script}\n")
+            pathlib.Path(folder, name).chmod(0o700)
+        return subprocess.run(
+            [f"{tidy.ROOT}/deploy/install-deps", *options], env={"PATH": folder}, timeout=60,
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+        )  # fmt: skip
+
+
+if __name__ == "__main__":
+    report = tidy.Report()
+    for title, programs, options, status, present, absent in CASES:
+        ended = install_deps(programs, options)
+        is_said = present in ended.stdout and absent not in ended.stdout
+        report.result(ended.returncode == status and is_said, title, [ended])
+    report.finish()
