@@ -19,6 +19,7 @@ unique_subject = no
 [names]
 commonName = supplied
 """
+MAY_SIGN = ("-addext", "keyUsage=critical,keyCertSign")  # Python 3.13 demands it of an authority
 NEW_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
 
 
@@ -33,7 +34,7 @@ class Authority:
             with open(os.path.join(folder, name), "w", encoding="ascii") as file:
                 file.write(text)
         self.call("req", "-x509", *NEW_KEY, "-subj", f"/CN={name}", "-days", "2",
-                  "-keyout", "authority.key", "-out", self.file)  # fmt: skip
+                  *MAY_SIGN, "-keyout", "authority.key", "-out", self.file)  # fmt: skip
 
     def call(self, *arguments):
         subprocess.run(
@@ -45,7 +46,7 @@ class Authority:
         """An authority that this one has signed, valid until `end`."""
         below = Authority(folder)
         request = os.path.join(folder, "authority.csr")
-        below.call("req", "-new", "-key", "authority.key", "-subj", "/CN=intermediate",
+        below.call("req", "-new", "-key", "authority.key", "-subj", "/CN=intermediate", *MAY_SIGN,
                    "-addext", "basicConstraints=critical,CA:TRUE", "-out", request)  # fmt: skip
         self.call("ca", "-batch", "-notext", "-config", "configuration", "-cert", self.file,
                   "-keyfile", "authority.key", "-startdate", "20200101000000Z", "-enddate", end,
