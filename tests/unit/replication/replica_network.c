@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 
 #include "tests/unit/replication/replica_network_queue.h"
 
@@ -636,8 +637,10 @@ bool network_run_until(struct network *network, bool (*holds)(struct network *ne
 struct network *network_new(int count, uint64_t seed, bool are_members)
 {
     assert(count <= NETWORK_NODES_MAX);
-    struct network *network = calloc(1, sizeof *network);
-    assert(network);
+    // A test touches few of these pages. Under MALLOC_PERTURB_, calloc would write to all of them.
+    struct network *network =
+        mmap(NULL, sizeof *network, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    assert(network != MAP_FAILED);
     network->connections = calloc(NETWORK_CONNECTIONS_MAX, sizeof *network->connections);
     assert(network->connections);
     network->count = count;
@@ -689,7 +692,7 @@ void network_free(struct network *network)
     }
     free(network->queue);
     free(network->connections);
-    free(network);
+    munmap(network, sizeof *network);
 }
 
 struct replica_config network_config(struct network *network, int i,
