@@ -11,6 +11,9 @@ memory_disk_sources = files(
 memory_disk_library = static_library('weir-memory-disk', memory_disk_sources, dependencies: [storage])
 storage = declare_dependency(link_with: memory_disk_library, dependencies: [storage])
 
+# For tests/bench/buckets.
+split_backup = executable('split_backup', files('bench/split_backup.c'), dependencies: [cli])
+
 subdir('unit')
 subdir('simulation')
 subdir('tidy')
@@ -18,9 +21,3 @@ subdir('integration')
 if not get_option('fuzzers')
   subdir('fuzz')
 endif
-
-# For tests/bench/buckets.
-executable('split_backup', files('bench/split_backup.c'), dependencies: [cli])
-
-# What the suite 'threads' runs: a build with the thread sanitizer needs no more.
-alias_target('threaded', threaded_programs, server, weir, examples)

@@ -9,7 +9,7 @@ import socket
 import uuid as uuids
 
 from fault_proxy import FaultProxy
-from weir_test import Failure, Server, Skip, expect, wait_until
+from weir_test import Failure, Server, expect, wait_until
 
 
 def secret_env(folder):
@@ -35,7 +35,7 @@ def free_base():
                 return base
             except (OSError, OverflowError):
                 continue
-    raise Skip("no free ports")
+    raise Failure("no free ports")
 
 
 class Member(Server):

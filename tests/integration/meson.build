@@ -1,6 +1,5 @@
 # Real processes: a server and the command line against it. Each file speaks TAP; how many seconds
-# it may take on two busy cores stands beside it. Those in `sanitized` run also in the builds with
-# sanitizers, but bucket and cli_subscriptions not with the one for threads: they run single commands.
+# it may take on two busy cores stands beside it.
 integration_tests = {
   'access': 120,
   'access_cluster': 180,
@@ -76,6 +75,7 @@ integration_tests = {
   'link': 720,
   'link_needs': 480,
   'links': 240,
+  'llhttp': 300,
   'manifests': 240,
   'membership': 240,
   'metrics': 180,
@@ -102,8 +102,8 @@ integration_tests = {
   'redis_groups': 120,
   'redis_workers': 180,
   'release': 240,
-  'released': 240,
-  'released_cluster': 240,
+  'released': 400,
+  'released_cluster': 400,
   'released_library': 240,
   'released_members': 120,
   'patterns': 120,
@@ -124,7 +124,8 @@ integration_tests = {
   'redis_writes': 120,
   'refusals': 60,
   'released_removals': 120,
-  'released_tests': 500,
+  'released_sites': 240,
+  'released_tests': 900,
   'released_upgrade': 120,
   'removal_copies': 120,
   'removal_cli': 120,
@@ -143,7 +144,9 @@ integration_tests = {
   'run': 120,
   'senders': 240,
   'session': 60,
-  'sickness': 1200,
+  'sick_coordinator': 400,
+  'sick_leader': 400,
+  'sick_member': 400,
   'site': 180,
   'slow': 240,
   'sse_clients': 180,
@@ -165,17 +168,20 @@ integration_tests = {
   'wire': 30,
   'write_errors': 120,
 }
-sanitized = ['archive', 'archive_bucket', 'backup_bucket', 'backup_points', 'bad_input', 'blobs', 'boundary', 'bucket', 'cli_subscriptions', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'transactions', 'transactions_json', 'trimming']
-# What these test runs in one thread.
-without_threads = ['archive', 'archive_bucket', 'backup_bucket', 'backup_points', 'bucket', 'cli_subscriptions']
-# These run in a plain `tests/run`, which must end within ten minutes on two slow cores.
+# All files run with the address sanitizer too, except those about packaging and the manual's site,
+# and those whose released programs and tests cannot work with a sanitized build.
+unsanitized = ['install', 'llhttp', 'packages', 'release', 'released_library', 'released_tests', 'site']
+# These also run with the thread sanitizer.
+threaded = ['bad_input', 'blobs', 'boundary', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'links', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'replication', 'replies', 'restart', 'retention', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'tls', 'transactions', 'transactions_json', 'trimming']
+# These run in a plain `tests/run`, with only the packages of `deploy/install-deps --quick-tests`.
 smoke = ['access', 'backup', 'bank', 'cluster_cli', 'consistency', 'derived_tokens', 'example', 'filters', 'http_manage', 'http_produce', 'http_read', 'http_workers', 'lifecycle', 'numbered_http', 'patterns', 'policies', 'produce', 'python_workers', 'queue_restarts', 'redis_groups', 'redis_keys', 'removal_cli', 'restart', 'rolling_restart', 'subscriptions', 'tls_client']
+
+bucket_tool = executable('bucket_tool', files('bucket_tool.c'), dependencies: [cli])
 
 foreach name, seconds : integration_tests
   suites = name in smoke ? ['integration', 'smoke'] : ['integration']
-  if name in sanitized
-    suites += name in without_threads ? ['sanitize'] : ['sanitize', 'threads']
-  endif
+  suites += name in unsanitized ? [] : ['sanitize']
+  suites += name in threaded ? ['threads'] : []
   test(
     'integration-' + name,
     python,
@@ -183,9 +189,7 @@ foreach name, seconds : integration_tests
     env: {'WEIR_BUILD': meson.project_build_root()},
     protocol: 'tap',
     suite: suites,
-    priority: seconds, # long ones first, so that none is left alone at the end
+    depends: [server, weir, examples, bucket_tool, split_backup],
     timeout: seconds,
   )
 endforeach
-
-bucket_tool = executable('bucket_tool', files('bucket_tool.c'), dependencies: [cli])

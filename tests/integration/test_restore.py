@@ -11,7 +11,6 @@ from data_files import copy_data
 from small_disk import small_disk
 from weir_test import (
     CLI,
-    REDUCED,
     SERVER,
     Process,
     Server,
@@ -208,8 +207,8 @@ def owners_in(path):
 
 @test
 def root_gives_away_only_the_directory_that_it_restored_into(folder):
-    if os.getuid() != 0 or REDUCED or not shutil.which("cc"):
-        raise Skip("needs root, a compiler, and no sanitizer")
+    if os.getuid() != 0:
+        raise Skip("needs root")
     backup = back_up(Server(folder), folder)
     paths = {name: os.path.join(folder, name) for name in ("DATA", "MOVED", "OTHER", "LD_PRELOAD")}
     command = ["cc", "-w", "-shared", "-fPIC", "-o", paths["LD_PRELOAD"], "-x", "c", "-", "-ldl"]

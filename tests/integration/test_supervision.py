@@ -4,13 +4,12 @@
 import contextlib
 import ctypes
 import os
-import shutil
 import signal
 import socket
 import subprocess
 import sys
 
-from weir_test import REDUCED, ROOT, Process, Server, Skip, expect, expect_equal, main, test
+from weir_test import ROOT, Process, Server, Skip, expect, expect_equal, main, test
 from weir_test import wait_until
 
 PTRACE_DETACH = 17
@@ -136,8 +135,6 @@ int fsync(int fd)
 
 @test
 def a_start_does_not_wait_for_its_stamp(folder):
-    if REDUCED or not shutil.which("cc"):
-        raise Skip("needs a compiler, and no sanitizer")
     source, library = os.path.join(folder, "slow.c"), os.path.join(folder, "slow.so")
     with open(source, "w", encoding="ascii") as file:
         file.write(SLOW_SYNC)

@@ -10,10 +10,8 @@ import subprocess
 from weir_test import (
     CLI,
     ENVIRONMENT,
-    REDUCED,
     SERVER,
     Server,
-    Skip,
     expect,
     expect_equal,
     main,
@@ -95,8 +93,6 @@ EIO, EINVAL, EROFS, ENOLCK, ENOSYS = 5, 22, 30, 37, 38
 
 def failing_calls(folder):
     """Returns a function that gives the environment in which a call fails."""
-    if REDUCED or not shutil.which("cc"):
-        raise Skip("needs a compiler, and no sanitizer")
     library = os.path.join(folder, "failing.so")
     command = ["cc", "-w", "-shared", "-fPIC", "-o", library, "-x", "c", "-", "-ldl"]
     subprocess.run(command, input=FAILING_CALLS, text=True, timeout=60, check=True)

@@ -49,6 +49,8 @@ CLI = os.path.join(BUILD, "client-cli", "weir")
 
 # What processes inherit: nothing that would configure them behind a test's back.
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith(("WEIR_", "AWS_"))}
+if REDUCED:  # a sanitized node can be silent for longer than the default allows
+    ENVIRONMENT["WEIR_CLUSTER_TIMEOUT"] = "4s"
 
 # meson sets MALLOC_PERTURB_ for the programs under test. In Python it only costs time.
 M_PERTURB = -6

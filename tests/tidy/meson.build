@@ -3,10 +3,10 @@ tidy_tests = [
   'alarms',
   'calls',
   'circles',
-  'count',
   'format',
   'headers',
   'includes',
+  'install_deps',
   'javascript',
   'lengths',
   'limits',
@@ -15,6 +15,7 @@ tidy_tests = [
   'man',
   'names',
   'python',
+  'runner',
   'shell',
 ]
 
@@ -35,8 +36,19 @@ test(
   python,
   args: [files('test_purity.py'), meson.project_build_root()],
   protocol: 'tap',
+  depends: [server, weir, weir_shared],
   suite: 'purity',
   timeout: 120,
+)
+
+# tidy-format looks only at changed files.
+test(
+  'tidy-format-all',
+  python,
+  args: [files('test_format.py'), meson.project_source_root()],
+  protocol: 'tap',
+  suite: 'lint',
+  timeout: 300,
 )
 
 # Of the commands that this build compiles with.
@@ -45,6 +57,6 @@ test(
   python,
   args: [files('test_clang_tidy.py'), meson.project_build_root()],
   protocol: 'tap',
-  suite: 'lint',
+  suite: ['lint', 'background'],
   timeout: 600,
 )

@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""C files look as .clang-format says."""
+"""C files look as .clang-format says.
+
+usage: test_format.py [TREE]   (without TREE: only the files that differ from the remote's)
+"""
 
 import os
 import shutil
@@ -8,11 +11,20 @@ import sys
 
 import tidy
 
-CLANG_FORMAT = shutil.which("clang-format-14") or shutil.which("clang-format")
+CLANG_FORMAT = shutil.which("clang-format-14")  # other versions format differently
+
+
+def changed_files():
+    """The files that are new or differ from the remote's, or None if git cannot tell."""
+    script = "git diff --name-only --relative origin/HEAD -- && git ls-files -o --exclude-standard"
+    result = subprocess.run(script, shell=True, cwd=tidy.ROOT, capture_output=True, text=True)
+    return set(result.stdout.splitlines()) if result.returncode == 0 else None
 
 
 def check(root):
     paths = tidy.files(root, ".c", ".h")
+    if root == tidy.ROOT and len(sys.argv) == 1 and (changed := changed_files()) is not None:
+        paths = [path for path in paths if path in changed]
     style = os.path.join(tidy.ROOT, ".clang-format")
     found = []
     for i in range(0, len(paths), 50):
@@ -36,6 +48,6 @@ GOOD = [("our style", {"a.c": "int f(void)\n{\n    return 1;\n}\n"})]
 
 if __name__ == "__main__":
     if not CLANG_FORMAT:
-        print("1..0 # SKIP clang-format is not installed")
+        print("1..0 # SKIP clang-format-14 is not installed")
         sys.exit(0)
     tidy.run("format", check, BAD, GOOD)

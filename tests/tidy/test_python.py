@@ -30,6 +30,8 @@ def check(root):
     found = run_tool(root, "pyflakes3", *paths) if paths else []
     if typed:
         found += run_tool(root, *MYPY, *typed)
+    if runner := [path for path in paths if path.startswith("tests/runner/")]:
+        found += run_tool(root, *MYPY, *runner)
     return found
 
 

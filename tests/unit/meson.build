@@ -693,9 +693,8 @@ if json_dependency.found()
 endif
 
 fs = import('fs')
-threaded_programs = []
-# With sanitizers, clang takes three times as long where it optimises: the tests do not need that.
-unit_options = get_option('b_sanitize') == 'none' ? [] : ['optimization=0']
+# Optimising a test takes longer than running it. _FORTIFY_SOURCE needs optimisation.
+unoptimised = {'override_options': ['optimization=0'], 'c_args': '-U_FORTIFY_SOURCE'}
 foreach block, tests : unit_tests
   shared = []
   if 'sources' in tests
@@ -705,7 +704,7 @@ foreach block, tests : unit_tests
       dependencies: tests['dependencies'] + [check],
       include_directories: root_include,
       build_by_default: false,
-      override_options: unit_options,
+      kwargs: unoptimised,
     )
   endif
   foreach name : tests['names']
@@ -716,8 +715,7 @@ foreach block, tests : unit_tests
       dependencies: tests['dependencies'] + [check],
       include_directories: root_include,
       link_whole: shared,
-      override_options: ['optimization=0'], # optimising a test takes longer than running it
-      c_args: '-U_FORTIFY_SOURCE', # which needs optimisation
+      kwargs: unoptimised,
     )
     test(
       path,
@@ -726,8 +724,5 @@ foreach block, tests : unit_tests
       suite: ['unit'] + tests.get('suites', []),
       timeout: tests.get('timeout', 120),
     )
-    if 'threads' in tests.get('suites', [])
-      threaded_programs += program
-    endif
   endforeach
 endforeach

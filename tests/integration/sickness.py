@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One sick node harms no other: each sickness in each role, against all clients of the others.
 
 Each run prints how long the clients paused. With WEIR_TEST_TIMED=1, more than 5 s is a failure.
@@ -18,7 +17,7 @@ from sick_node import (
     FOREVER, adjustable_env, cluster_on_small_disks, fill_disk, set_clock_offset, set_sync_ms,
 )  # fmt: skip
 from steady_clients import KINDS, PATIENCE, coordinator_of, create_subscription, place_subscription
-from weir_test import expect, expect_equal, main, slow_test, wait_until
+from weir_test import expect, expect_equal, slow_test, wait_until
 
 IS_TIMED = bool(os.environ.get("WEIR_TEST_TIMED"))
 RECOVERY_SECONDS = 5
@@ -184,16 +183,12 @@ def run(folder, sickness, role):
         report(seconds)
 
 
-def add_test(name, role):
-    def function(folder):
-        run(folder, SICKNESSES[name], role)
+def add_tests(role):
+    """Adds a test for each sickness of the node that has this role."""
+    for name, sickness in SICKNESSES.items():
 
-    function.__name__ = f"{name}_at_the_{role}"
-    slow_test(function)
+        def function(folder, sickness=sickness):
+            run(folder, sickness, role)
 
-
-if __name__ == "__main__":
-    for sickness_name in SICKNESSES:
-        for sick_role in ROLES:
-            add_test(sickness_name, sick_role)
-    main()
+        function.__name__ = f"{name}_at_the_{role}"
+        slow_test(function)

@@ -1,0 +1,49 @@
+"""The recorded costs of jobs. They order the queue, and balance the shares of the rotation."""
+
+from __future__ import annotations
+
+import pathlib
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from jobs import Job, Result
+
+FILE = pathlib.Path(__file__).with_name("durations.tsv")
+HEADER = "# seconds, processor seconds, job. Written by tests/run --record; short jobs are omitted."
+SECONDS_MIN = 5
+CORES_MIN = 1 / 3  # a job that mostly waits still needs the processor in bursts
+
+
+class Duration(NamedTuple):
+    seconds: int
+    processor_seconds: int
+
+
+def load() -> dict[str, Duration]:
+    rows = (line.split("\t") for line in FILE.read_text().splitlines()[1:])
+    return {name: Duration(int(seconds), int(processor)) for seconds, processor, name in rows}
+
+
+def estimate(jobs: Iterable[Job]) -> None:
+    """Sets the expected time and cores of each job that has a record."""
+    table = load()
+    for job in jobs:
+        if duration := table.get(job.name):
+            job.expected_seconds = duration.seconds
+            job.cores = max(CORES_MIN, duration.processor_seconds / duration.seconds)
+
+
+def record(jobs: Iterable[Job], results: Iterable[Result]) -> None:
+    """Stores the costs of the results. `jobs` has whole parts, whose former jobs are dropped."""
+    known = {job.name: job for job in jobs}
+    parts = {job.part for job in known.values()}
+    table = {n: d for n, d in load().items() if n in known or n.partition("/")[0] not in parts}
+    for result in results:
+        seconds = result.processor_seconds if known[result.name].is_background else result.seconds
+        table[result.name] = Duration(round(seconds), round(result.processor_seconds))
+    rows = [
+        f"{seconds}\t{processor_seconds}\t{name}"
+        for name, (seconds, processor_seconds) in sorted(table.items())
+        if seconds >= SECONDS_MIN
+    ]
+    FILE.write_text("\n".join([HEADER, *rows, ""]))

@@ -1,0 +1,62 @@
+"""Divides the slow, sanitized and fuzz jobs into shares, of which each run of CI takes one.
+
+The machine remembers whose turn it is. So consecutive runs cover all shares, a share that has
+failed comes again, and a further commit does not change the choice that a developer has tried.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import os
+import pathlib
+import subprocess
+from collections.abc import Iterable
+
+from builds import ROOT
+from jobs import Job
+
+SHARES = range(1, 5)
+
+
+def group_of(job: Job) -> str:
+    """Jobs that need another compilation of the server stay together, so that one share pays."""
+    if job.part == "asan" and "tests/simulation/simulation" in job.targets:
+        return "the sanitized simulator"
+    return job.name
+
+
+def divide(jobs: Iterable[Job]) -> dict[int, list[Job]]:
+    """Gives the costliest remaining group to the cheapest share, until none remains."""
+
+    def cost(group: list[Job]) -> float:
+        return sum(max(job.expected_seconds, 1) * job.cores for job in group)
+
+    groups = collections.defaultdict(list)
+    for job in sorted(jobs, key=lambda job: job.name):
+        groups[group_of(job)].append(job)
+    shares: dict[int, list[Job]] = {share: [] for share in SHARES}
+    for group in sorted(groups.values(), key=cost, reverse=True):
+        min(shares.values(), key=cost).extend(group)
+    return shares
+
+
+def turn_file() -> pathlib.Path:
+    cache = os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache"
+    return pathlib.Path(cache, "weir", "ci-share")
+
+
+def set_current_share(number: int) -> int:
+    """Wraps the number around, and returns the share."""
+    share = SHARES[(number - 1) % len(SHARES)]
+    turn_file().parent.mkdir(parents=True, exist_ok=True)
+    turn_file().write_text(f"{share}\n")
+    return share
+
+
+def current_share() -> int:
+    """On a new machine the commit decides, so that machines which run only once differ too."""
+    with contextlib.suppress(FileNotFoundError, ValueError):
+        return set_current_share(int(turn_file().read_text()))
+    commit = subprocess.run(["git", "rev-parse", "HEAD"], cwd=ROOT, capture_output=True)
+    return set_current_share(int(commit.stdout, 16) if commit.returncode == 0 else 1)
