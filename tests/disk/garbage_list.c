@@ -11,8 +11,8 @@ void garbage_add(struct garbage_list *list, uint64_t number, struct bytes key, s
     assert(garbage);
     *garbage = (struct garbage){.next = list->newest,
                                 .number = number,
-                                .key = bytes_of(garbage->bytes, key.length),
-                                .value = bytes_of(garbage->bytes + key.length, value.length)};
+                                .key = {garbage->bytes, key.length},
+                                .value = {garbage->bytes + key.length, value.length}};
     memcpy(garbage->bytes, key.data, key.length);
     memcpy(garbage->bytes + key.length, value.data, value.length);
     list->newest = garbage;
