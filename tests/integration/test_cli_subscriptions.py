@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The weir command and durable subscriptions: consuming, acknowledging, running commands."""
 
+import functools
 import json
 import os
 import signal
@@ -785,13 +786,10 @@ def wrong_use_is_named_before_anything_is_connected(_):
 
 @test
 def exec_and_bench_work_without_the_system_calls_of_recent_kernels(folder):
-    def weir(*arguments):
-        return server.weir(old_kernel.__file__, CLI, *arguments, program=sys.executable)
-
     server = Server(folder, prefix=(sys.executable, old_kernel.__file__))
+    weir = functools.partial(server.weir, old_kernel.__file__, CLI, program=sys.executable)
     server.produce("/a", "0", "3", "0")
-    command = script(folder, 'exit "$(cat)"\n')
-    run = weir("exec", "--subscription", "s", "-l", "3", "--attempts", "1", "--", command)
+    run = weir("exec", "--subscription=s", "-l3", "--attempts=1", script(folder, "exit $(cat)"))
     expect_equal(run.stderr.count("exit status 3"), 1, f"the number of failures in {run}")
     wait_for(server, "s", "one parked", parked=1)
     run = weir("bench", "latency", "--rate", "100", "--duration", "1")
