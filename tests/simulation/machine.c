@@ -507,6 +507,7 @@ void machine_start(struct machine *machine)
         .data_bytes_max = DATA_BYTES_MAX,
         .compress = world->options.compress,
         .after_timeout_ms = 1000,
+        .cluster_timeout_ms = world_draw_timeout_ms(world),
         .seed = 11,
         .started = world->schedule.now,
         .services_max = 1,

@@ -224,6 +224,7 @@ static void choose_voting(struct options *options, uint64_t seed, unsigned nodes
     options->full_disks = chance(&random, 10);
     options->damage = options->nodes >= 2 && chance(&random, 12);
     options->long_fault = choose_long_fault(options, &random);
+    options->mixed_timeouts = options->long_fault == LONG_FAULT_NONE && chance(&random, 15);
 }
 
 // A node that is alone relies on its clock after a restore, and so does a new cluster.

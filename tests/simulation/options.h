@@ -64,6 +64,8 @@ static inline const char *run_kind_option(enum run_kind kind)
     return OPTIONS[kind];
 }
 
+enum { MIXED_TIMEOUT_MS_MAX = 6000 };
+
 struct options {
     uint64_t seed;
     unsigned nodes;
@@ -79,6 +81,7 @@ struct options {
     unsigned batch_max; // events
     unsigned event_bytes_max;
     unsigned stable_percent; // of consumers
+    bool mixed_timeouts;     // each start of a machine draws its cluster_timeout
     int64_t start_wait_ms;
     bool compress;
     bool has_secret;

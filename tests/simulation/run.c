@@ -483,6 +483,10 @@ static void run_course(struct world *world, struct run_result *result)
     restores_end(restores);
     faults_end(faults);
     world_trace(world, "healed", 0, 0, 0);
+    if (world->options.mixed_timeouts) { // the bounds that follow assume the default timeouts
+        world_pass(world, cluster_timeout_scale_ms(MIXED_TIMEOUT_MS_MAX, PEER_HANDSHAKE_MS) -
+                              PEER_HANDSHAKE_MS);
+    }
     world->is_calm = true;
     bool goes_on =
         !world->lone || (world_pass(world, CONVERGE_MS) && !check_is_without_member(world));

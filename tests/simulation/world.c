@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "proto/base/cluster_timeout.h"
 #include "tests/simulation/narration.h"
 
 static uint64_t mix(uint64_t hash, uint64_t value)
@@ -40,4 +41,12 @@ void world_violation(struct world *world, const char *check, const char *format,
                violation->text);
     }
     world->is_traced = world->options.story.is_told = false; // the rest is only tidied up
+}
+
+uint32_t world_draw_timeout_ms(struct world *world)
+{
+    if (!world->options.mixed_timeouts || world_chance(world, 30)) {
+        return CLUSTER_TIMEOUT_MS_DEFAULT;
+    }
+    return (uint32_t)world_between(world, CLUSTER_TIMEOUT_MS_DEFAULT, MIXED_TIMEOUT_MS_MAX);
 }

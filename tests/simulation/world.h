@@ -122,3 +122,6 @@ static inline bool world_chance(struct world *world, unsigned percent)
 {
     return random_below(&world->random, 100) < percent;
 }
+
+// The cluster_timeout of a machine that starts.
+uint32_t world_draw_timeout_ms(struct world *world);
