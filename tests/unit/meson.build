@@ -462,6 +462,7 @@ unit_tests += {
       'replication/replica_network.c',
       'replication/replica_network_checks.c',
       'replication/replica_network_queue.c',
+      'replication/replica_network_setup.c',
       'replication/replica_ranges.c',
     ),
   },
