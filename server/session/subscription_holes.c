@@ -4,13 +4,12 @@
 // after which they may try again, because nobody knows of a loss. A notice waits in the same way
 // until the client's cursor can account for it.
 
-#include "server/session/node.h"
 #include "server/session/session.h"
 #include "server/session/subscription.h"
 
 enum {
-    PATIENCE_MS = 5000, // without progress
-    LOOK_MS = 250,      // between the looks for progress, new seals and confirmed events
+    WAIT_MS = 5000, // without progress
+    LOOK_MS = 250,  // between the looks for progress, new seals and confirmed events
 };
 
 // Returns the sum of the counters by which the node is behind the awaited removals.
@@ -40,13 +39,12 @@ static void begin_waiting(struct subscription *subscription)
 {
     struct waiter *waiter = &subscription->holes_waiter;
     const struct service *service = subscription->session->service;
-    struct instant now = service->now;
     uint64_t lag = find_lag(subscription);
     if (lag < subscription->holes_lag) {
         subscription->holes_lag = lag;
-        subscription->holes_until = instant_add(now, node_timeout(service->node, PATIENCE_MS));
+        subscription->holes_until = instant_add(service->now, node_timeout(service->node, WAIT_MS));
     }
-    waiter->deadline = instant_add(now, duration_ms(LOOK_MS));
+    waiter->deadline = instant_add(service->now, duration_ms(LOOK_MS));
     if (waiter_begin(waiter)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     }
@@ -76,7 +74,7 @@ static void end_waiting(struct subscription *subscription)
     }
     if (subscription->successors_until.ns == 0) {
         subscription->successors_until =
-            instant_add(service->now, node_timeout(service->node, PATIENCE_MS));
+            instant_add(service->now, node_timeout(service->node, WAIT_MS));
     }
     if (instant_reached(subscription->successors_until, service->now)) {
         give_up(subscription); // the node may never get ahead of the replacements

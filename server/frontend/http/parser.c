@@ -21,12 +21,12 @@ enum { GO_ON = 0, PAUSE = 0, IS_COUNTED = F_CONTENTLENGTH };
 
 enum line_state { LINE_BEFORE, LINE_INSIDE, LINE_AFTER_CR, LINE_DONE };
 
-struct parser {
+struct request_parser {
     parser_t library;
     enum line_state request_line; // only for llhttp
 };
 
-static_assert(sizeof(struct parser) <= sizeof((struct http_receiver *)0)->state, "it fits");
+static_assert(sizeof(struct request_parser) <= sizeof((struct http_receiver *)0)->state, "it fits");
 
 static int pause_it(parser_t *parser)
 {
@@ -36,7 +36,7 @@ static int pause_it(parser_t *parser)
     return PAUSE;
 }
 
-static void parser_begin(struct parser *parser, const settings_t *settings, void *data)
+static void parser_begin(struct request_parser *parser, const settings_t *settings, void *data)
 {
 #ifdef HAVE_LLHTTP
     llhttp_init(&parser->library, HTTP_REQUEST, settings);
@@ -96,7 +96,7 @@ static size_t library_execute(parser_t *parser, const settings_t *settings, stru
 // Gives llhttp a copy of the request line in ASCII and with CRLF, and returns how much was read.
 // No option makes llhttp accept UTF-8 in a target. With the options for a bare LF, version 9.2
 // takes "\n\n" here for a single line end, and would miss the end of the head.
-static size_t feed_request_line(struct parser *parser, const settings_t *settings,
+static size_t feed_request_line(struct request_parser *parser, const settings_t *settings,
                                 struct bytes bytes, const char **why_out)
 {
     enum { PLACEHOLDER = '|' }; // valid in a path or query, but not in a method, host or version
@@ -125,8 +125,8 @@ static size_t feed_request_line(struct parser *parser, const settings_t *setting
 #endif
 
 // Like library_execute, but both libraries accept the same request lines.
-static size_t parser_execute(struct parser *parser, const settings_t *settings, struct bytes bytes,
-                             const char **why_out)
+static size_t parser_execute(struct request_parser *parser, const settings_t *settings,
+                             struct bytes bytes, const char **why_out)
 {
     size_t done = 0;
     *why_out = NULL;
@@ -172,7 +172,8 @@ static size_t missing_bytes(const parser_t *parser)
 }
 
 // Scans the new bytes of the message. Returns a description of the fault, or NULL.
-static const char *scan(struct http_receiver *receiver, struct parser *parser, struct bytes message)
+static const char *scan_message(struct http_receiver *receiver, struct request_parser *parser,
+                                struct bytes message)
 {
     assert(receiver->scanned <= message.length);
     const char *why;
@@ -186,7 +187,7 @@ static const char *scan(struct http_receiver *receiver, struct parser *parser, s
 int http_receive(struct http_receiver *receiver, struct bytes message, size_t *wanted_out,
                  struct reason *reason)
 {
-    struct parser parser;
+    struct request_parser parser;
     const char *why = NULL;
     if (receiver->scanned == 0) {
         parser_begin(&parser, &receiving, receiver);
@@ -196,10 +197,10 @@ int http_receive(struct http_receiver *receiver, struct bytes message, size_t *w
     // The head is scanned up to its limit only, because llhttp has no limit of its own.
     if (!receiver->has_head) {
         size_t length = message.length < HTTP_HEAD_BYTES_MAX ? message.length : HTTP_HEAD_BYTES_MAX;
-        why = scan(receiver, &parser, bytes_of(message.data, length));
+        why = scan_message(receiver, &parser, bytes_of(message.data, length));
     }
     if (why == NULL && receiver->has_head && !receiver->has_all) {
-        why = scan(receiver, &parser, message);
+        why = scan_message(receiver, &parser, message);
     }
     if (why != NULL) {
         return reason_set(reason, ERR_INVALID, "not HTTP/1.1: %s", why);
@@ -349,7 +350,7 @@ int http_message_read(struct bytes message, struct http_head *head_out, struct b
         .on_message_complete = pause_it,
     };
     struct collected collected = {.head = head_out, .body = body_out, .joined = joined};
-    struct parser parser;
+    struct request_parser parser;
     const char *why;
     head_out->target = bytes_of(target_start(message), 0);
     head_out->headers_count = 0;
