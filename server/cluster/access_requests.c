@@ -472,8 +472,7 @@ void cluster_access_appended(struct append *append)
     change->last = (struct event_id){.counter = append->first + change->events_count - 1,
                                      .actor = append->actor};
     if (change->cluster->is_over ||
-        timer_set(&service->timers, &change->timer,
-                  instant_add(service->now, node_timeout(service->node, MEMBERS_WAIT_MS)))) {
+        timer_set(&service->timers, &change->timer, service_timeout_at(service, MEMBERS_WAIT_MS))) {
         change_done(change);
     }
 }

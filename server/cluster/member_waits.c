@@ -97,7 +97,7 @@ void member_waits_take_call(struct member_waits *waits, struct call *call)
         return;
     }
     wait->call = call;
-    wait->deadline = instant_add(service->now, node_timeout(service->node, WAIT_MS));
+    wait->deadline = service_timeout_at(service, WAIT_MS);
     list_init(&wait->link);
     list_append(&waits->waits, &wait->link);
     waits->count++;

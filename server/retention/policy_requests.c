@@ -101,7 +101,7 @@ static void change_written(struct event_writer *writer, int err)
         refuse_request(request, WIRE_UNKNOWN_OUTCOME, text.text);
     } else if (request->retention->is_over ||
                timer_set(&service->timers, &request->timer,
-                         instant_add(service->now, node_timeout(service->node, MEMBERS_WAIT_MS)))) {
+                         service_timeout_at(service, MEMBERS_WAIT_MS))) {
         answer_change(request);
     }
 }

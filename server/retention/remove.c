@@ -220,7 +220,7 @@ static void removal_written(struct event_writer *writer, int err)
     parked_copies_note_erasure(retention);
     // Without memory for the timer, the answer does not wait for the members, and names them.
     (void)!timer_set(&service->timers, &removing->timer,
-                     instant_add(service->now, node_timeout(service->node, MEMBERS_WAIT_MS)));
+                     service_timeout_at(service, MEMBERS_WAIT_MS));
 }
 
 static int add_events(struct removing *removing)
@@ -564,10 +564,9 @@ static void count_when_caught_up(struct removing *removing)
                  !version_vector_includes(store_port_vector(service->port),
                                           &removing->removal.position.vector) &&
                  store_refusal(service->node->store, NULL) == 0;
-    if (waits &&
-        (timer_is_set(&removing->timer) ||
-         timer_set(&service->timers, &removing->timer,
-                   instant_add(service->now, node_timeout(service->node, CATCH_UP_MS))) == 0)) {
+    if (waits && (timer_is_set(&removing->timer) ||
+                  timer_set(&service->timers, &removing->timer,
+                            service_timeout_at(service, CATCH_UP_MS)) == 0)) {
         removing->stage = REMOVE_CATCHING_UP;
         return;
     }
@@ -668,7 +667,7 @@ static void await_timestamps(struct removing *removing)
     struct service *service = removing->retention->service;
     if (find_held(removing->retention, &removing->awaited) ||
         timer_set(&service->timers, &removing->timer,
-                  instant_add(service->now, node_timeout(service->node, TIME_CATCH_UP_MS)))) {
+                  service_timeout_at(service, TIME_CATCH_UP_MS))) {
         refuse_without_memory(removing);
         return;
     }

@@ -109,7 +109,7 @@ static void tell_held_by_all(struct retention *retention, struct version_vector 
     }
     (void)!store_set_held_by_all(service->node->store, &superseded->candidate);
     (void)!version_vector_copy(&superseded->candidate, held);
-    superseded->confirmed_at = instant_add(service->now, node_timeout(service->node, CONFIRM_MS));
+    superseded->confirmed_at = service_timeout_at(service, CONFIRM_MS);
 }
 
 void superseded_turn(struct retention *retention)

@@ -292,7 +292,7 @@ static void end_step(struct unparking *unparking)
     unparking->stage = UNPARK_SPREADING;
     if (unparking->count.events == 0 || retention->is_over ||
         timer_set(&service->timers, &unparking->timer,
-                  instant_add(service->now, node_timeout(service->node, MEMBERS_WAIT_MS)))) {
+                  service_timeout_at(service, MEMBERS_WAIT_MS))) {
         answer_request(unparking);
     }
 }

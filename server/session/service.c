@@ -208,3 +208,8 @@ void service_log(struct service *service, enum log_level level, const char *form
     va_end(arguments);
     service->env.log(service->env.context, level, "cluster", "%s", text.text);
 }
+
+struct instant service_timeout_at(const struct service *service, int64_t default_ms)
+{
+    return instant_add(service->now, node_timeout(service->node, default_ms));
+}

@@ -151,3 +151,6 @@ void service_append_events(struct service *service, struct append *append, struc
 // As the cluster's part of the node.
 void service_log(struct service *service, enum log_level level, const char *format, ...)
     PRINTF_LIKE(3, 4);
+
+// The end of a wait for a member that begins now, scaled by the setting cluster_timeout.
+struct instant service_timeout_at(const struct service *service, int64_t default_ms);

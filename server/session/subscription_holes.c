@@ -8,8 +8,8 @@
 #include "server/session/subscription.h"
 
 enum {
-    WAIT_MS = 5000, // without progress
-    LOOK_MS = 250,  // between the looks for progress, new seals and confirmed events
+    PATIENCE_MS = 5000, // without progress
+    LOOK_MS = 250,      // between the looks for progress, new seals and confirmed events
 };
 
 // Returns the sum of the counters by which the node is behind the awaited removals.
@@ -38,13 +38,13 @@ static void read_on(struct subscription *subscription, enum read_holes holes)
 static void begin_waiting(struct subscription *subscription)
 {
     struct waiter *waiter = &subscription->holes_waiter;
-    const struct service *service = subscription->session->service;
+    struct instant now = subscription->session->service->now;
     uint64_t lag = find_lag(subscription);
     if (lag < subscription->holes_lag) {
         subscription->holes_lag = lag;
-        subscription->holes_until = instant_add(service->now, node_timeout(service->node, WAIT_MS));
+        subscription->holes_until = service_timeout_at(subscription->session->service, PATIENCE_MS);
     }
-    waiter->deadline = instant_add(service->now, duration_ms(LOOK_MS));
+    waiter->deadline = instant_add(now, duration_ms(LOOK_MS));
     if (waiter_begin(waiter)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     }
@@ -73,8 +73,7 @@ static void end_waiting(struct subscription *subscription)
         return;
     }
     if (subscription->successors_until.ns == 0) {
-        subscription->successors_until =
-            instant_add(service->now, node_timeout(service->node, WAIT_MS));
+        subscription->successors_until = service_timeout_at(service, PATIENCE_MS);
     }
     if (instant_reached(subscription->successors_until, service->now)) {
         give_up(subscription); // the node may never get ahead of the replacements
