@@ -49,7 +49,9 @@ add_project_arguments(
 add_project_arguments('-D_GNU_SOURCE', '-DWEIR_VERSION="' + meson.project_version() + '"', language: 'c')
 
 if get_option('buildtype') != 'debug' and get_option('b_sanitize') == 'none'
-  add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=3', language: 'c')
+  # glibc warns of a level that the compiler cannot give.
+  fortify = compiler.has_function('__builtin_dynamic_object_size') ? '3' : '2'
+  add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=' + fortify, language: 'c')
   add_project_arguments(
     compiler.get_supported_arguments(
       '-fstack-protector-strong',
