@@ -189,7 +189,7 @@ foreach name, seconds : integration_tests
     env: {'WEIR_BUILD': meson.project_build_root()},
     protocol: 'tap',
     suite: suites,
-    depends: [server, weir, examples, bucket_tool, split_backup],
+    depends: [server, weir, examples, bucket_tool, split_backup, name == 'llhttp' ? http_unit_programs : []],
     timeout: seconds,
   )
 endforeach

@@ -696,6 +696,7 @@ endif
 fs = import('fs')
 # Optimising a test takes longer than running it. _FORTIFY_SOURCE needs optimisation.
 unoptimised = {'override_options': ['optimization=0'], 'c_args': '-U_FORTIFY_SOURCE'}
+http_unit_programs = [] # test_llhttp.py links them again
 foreach block, tests : unit_tests
   shared = []
   if 'sources' in tests
@@ -725,5 +726,6 @@ foreach block, tests : unit_tests
       suite: ['unit'] + tests.get('suites', []),
       timeout: tests.get('timeout', 120),
     )
+    http_unit_programs += block == 'server/frontend/http' ? [program] : []
   endforeach
 endforeach
