@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """C files look as .clang-format says.
 
-usage: test_format.py [TREE]   (without TREE: only the files that differ from the remote's)
+usage: test_format.py [TREE]   (without TREE: only the files that have changed in this clone)
 """
 
 import os
@@ -15,8 +15,9 @@ CLANG_FORMAT = shutil.which("clang-format-14")  # other versions format differen
 
 
 def changed_files():
-    """The files that are new or differ from the remote's, or None if git cannot tell."""
-    script = "git diff --name-only --relative origin/HEAD -- && git ls-files -o --exclude-standard"
+    """The files that differ from the remote's, or else from the last commit's; None without git."""
+    script = """base=$(git merge-base HEAD origin/HEAD || git rev-parse HEAD) &&
+        git diff --name-only --relative $base -- && git ls-files --others --exclude-standard"""
     result = subprocess.run(script, shell=True, cwd=tidy.ROOT, capture_output=True, text=True)
     return set(result.stdout.splitlines()) if result.returncode == 0 else None
 

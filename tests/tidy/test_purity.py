@@ -92,7 +92,7 @@ def variables(path):
 
 def find(build, name):
     for folder, folders, names in os.walk(build):
-        folders[:] = [inner for inner in folders if inner != "released"]  # an old version's build
+        folders[:] = [inner for inner in folders if inner != "tests" and inner[-2:] != ".p"]
         if name in names:
             return os.path.join(folder, name)
     return None

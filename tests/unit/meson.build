@@ -1,7 +1,7 @@
 # The folders mirror the source tree. A block has tests that link the same libraries. The test
 # 'sub/noun' of the block 'folder' is the one source <folder>/sub/test_<noun>.c, a Check suite behind
 # check_main.h. Optional: 'suites' (such as 'threads'), 'sources' that the block's tests share
-# (compiled once), and 'folder' if the block has another name.
+# (compiled once; 'optimised' if they run for long), and 'folder' if the block has another name.
 unit_tests = {}
 
 unit_tests += {
@@ -488,6 +488,7 @@ unit_tests += {
       'group_records',
     ],
     'sources': files('server/durable/core/group_fixture.c', 'server/durable/core/group_model.c'),
+    'optimised': true,
   },
   'server/durable/core/failing': {
     'dependencies': [
@@ -706,7 +707,7 @@ foreach block, tests : unit_tests
       dependencies: tests['dependencies'] + [check],
       include_directories: root_include,
       build_by_default: false,
-      kwargs: unoptimised,
+      kwargs: tests.get('optimised', false) ? {} : unoptimised,
     )
   endif
   foreach name : tests['names']
