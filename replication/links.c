@@ -426,7 +426,8 @@ bool links_is_silent(const struct replica *replica, const struct link *link)
 // copy or has lost events. So this node's cluster_timeout must not prolong a contest.
 static int64_t silence_limit_ms(const struct replica *replica, const struct link *link)
 {
-    return link->is_contested ? LINK_DEAD_MS : replica_timeout_ms(replica, LINK_DEAD_MS);
+    bool is_contested = !instant_reached(link->contested_until, link->heard);
+    return is_contested ? LINK_DEAD_MS : replica_timeout_ms(replica, LINK_DEAD_MS);
 }
 
 static struct instant dead_at(const struct replica *replica, const struct link *link)

@@ -49,10 +49,10 @@ struct link {
     bool is_copy;       // see starting.c: nothing of its own actor is taken from it
     bool wants_actor;   // it has asked to be admitted, which a copy does only in a rescue
     bool is_reverted;   // a copy whose run does not follow the remembered run
-    bool is_contested;  // a newer run of its node waits to take its place
     bool is_extra;      // above LINKS_WANTED: goes when both sides gain nothing from it
     bool stable_wanted; // the other side's note says so
     uint32_t abilities;
+    struct instant contested_until; // a newer run of its node waits so long to take its place
     char address[PEER_ADDRESS_BYTES_MAX + 1]; // as its hello said; for people
     char server_version[NAME_BYTES_MAX + 1];
     struct instant since;

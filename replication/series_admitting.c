@@ -13,7 +13,8 @@ enum { WANTED_MS = 4000, RETRY_MS_MIN = 30, RETRY_MS_SPREAD = 100 };
 
 void series_want(struct replica *replica)
 {
-    replica->series.admission.wanted_until = instant_add(replica->now, duration_ms(WANTED_MS));
+    replica->series.admission.wanted_until =
+        instant_add(replica->now, replica_timeout(replica, WANTED_MS));
 }
 
 // Returns the newest series that has events, or NULL if no series has any.
@@ -126,7 +127,8 @@ void series_ask_consent(struct replica *replica, struct link *link, const struct
         .counter = replica->series.voting.saved.incarnation,
     };
     if (!is_taken) {
-        replica->series.expected_until = instant_add(replica->now, duration_ms(WANTED_MS));
+        replica->series.expected_until =
+            instant_add(replica->now, replica_timeout(replica, WANTED_MS));
     }
     answer_send(replica, link, &answer);
 }

@@ -338,8 +338,8 @@ bool starting_link_up(struct replica *replica, struct link *link, const struct p
         // its connection may just not know yet that it is dead: that shows within LINK_DEAD_MS
         const struct contest *contest = contest_of(replica, hello->actor, run.random);
         struct instant patience = instant_add(contest->since, duration_ms(LINK_DEAD_MS + ASK_MS));
-        predecessor->is_contested = !instant_reached(patience, replica->now);
-        if (predecessor->is_contested) {
+        if (!instant_reached(patience, replica->now)) {
+            predecessor->contested_until = patience;
             return false;
         }
         take_as_copy(replica, link);

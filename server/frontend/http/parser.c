@@ -124,7 +124,7 @@ static size_t feed_request_line(struct request_parser *parser, const settings_t 
 }
 #endif
 
-// Like library_execute, but both libraries accept the same request lines.
+// Like library_execute, but both libraries accept UTF-8 and a bare LF in the request line.
 static size_t parser_execute(struct request_parser *parser, const settings_t *settings,
                              struct bytes bytes, const char **why_out)
 {
