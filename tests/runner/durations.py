@@ -1,4 +1,4 @@
-"""The recorded costs of jobs. They order the queue, and balance the shares of the rotation."""
+"""The recorded costs of jobs. They order the queue, and decide how many jobs run at once."""
 
 from __future__ import annotations
 

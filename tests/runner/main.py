@@ -20,7 +20,7 @@ import rotation
 from builds import CORES, PLAIN, ROOT
 from jobs import Job, Result, run_jobs
 from parts import PARTS, QUICK, REGULAR, ROTATING, jobs_of
-from summary import Verdict, has_verdict, summarize
+from summary import Verdict, has_verdict, outcomes_of, summarize
 
 ALLOWED_SKIPS = pathlib.Path(__file__).with_name("allowed_skips.txt")
 RESULTS = PLAIN.directory / "results.jsonl"
@@ -64,8 +64,7 @@ def parse_options() -> argparse.Namespace:
 
 
 def find_jobs(options: argparse.Namespace) -> list[Job]:
-    # A share is cut from all rotating parts, even if only some of them run.
-    names = [n for n in PARTS if n in options.parts or (options.share and n in ROTATING)]
+    names = [name for name in PARTS if name in options.parts]
     for build in dict.fromkeys([PLAIN, *(PARTS[name].build for name in names)]):
         build.configure()
     jobs = [job for name in names for job in jobs_of(name)]
@@ -78,12 +77,10 @@ def find_jobs(options: argparse.Namespace) -> list[Job]:
 def choose_jobs(jobs: list[Job], options: argparse.Namespace) -> list[Job]:
     if options.share:
         print(f"== share {options.share} of {len(rotation.SHARES)}")
-        shares = rotation.divide(job for job in jobs if job.part in ROTATING)
-        jobs = [job for job in jobs if job.part not in ROTATING] + shares[options.share]
     return [
         job
         for job in jobs
-        if job.part in options.parts
+        if (job.part not in ROTATING or options.share in (None, rotation.share_of(job)))
         and any(fnmatch.fnmatchcase(job.name, pattern) for pattern in options.only or ["*"])
     ]
 
@@ -98,11 +95,24 @@ def compile_for(jobs: list[Job]) -> None:
     subprocess.run(["sync", "-f", ROOT])  # or the nodes' first syncs wait for the new files
 
 
+def prepare_log(keeps_results: bool) -> None:
+    """Empties the log, unless its results are wanted and no file of the tree has changed since."""
+    stamp = RESULTS.with_suffix(".started")
+    if keeps_results and stamp.exists():
+        ignored = "( -path ./build* -o -name .git -o -name node_modules -o -name __pycache__ )"
+        command = ["find", ".", *ignored.split(), "-prune", "-o", "-type", "f"]
+        if not subprocess.check_output([*command, "-cnewer", str(stamp), "-print"], cwd=ROOT):
+            return
+        print("== files have changed since the last run, so its results are not kept")
+    RESULTS.write_text("")
+    stamp.touch()
+
+
 def passed_before(jobs: list[Job]) -> list[Result]:
-    lines = RESULTS.read_text().split("\n")[:-1] if RESULTS.exists() else []
+    lines = RESULTS.read_text().split("\n")[:-1]
     latest = {fields["name"]: Result(**fields) for fields in map(json.loads, lines)}
     results = [latest[job.name] for job in jobs if job.name in latest]
-    return [result for result in results if not has_verdict(result, Verdict.FAILED)]
+    return [r for r in results if all(each.verdict == Verdict.PASSED for each in outcomes_of(r))]
 
 
 def run_and_log(jobs: list[Job], stops_at_failure: bool) -> list[Result]:
@@ -123,13 +133,11 @@ def run_and_log(jobs: list[Job], stops_at_failure: bool) -> list[Result]:
 def run(options: argparse.Namespace) -> bool:
     """Returns whether the tests have passed. Raises CalledProcessError if they cannot start."""
     if not options.no_install:
-        is_quick = set(options.parts) <= set(QUICK) and not options.ci and not options.share
+        is_quick = set(options.parts) <= set(QUICK)
         level = "--quick-tests" if is_quick else "--tests"
         subprocess.run(["deploy/install-deps", level], check=True)
     if options.ci and not options.all:
         options.share = options.share or rotation.current_share()
-    if not options.resume and not options.list:
-        RESULTS.unlink(missing_ok=True)
     all_jobs = find_jobs(options)
     jobs = choose_jobs(all_jobs, options)
     if not jobs:
@@ -137,6 +145,7 @@ def run(options: argparse.Namespace) -> bool:
     if options.list:
         print("\n".join(job.name for job in jobs))
         return True
+    prepare_log(options.resume)
     results = passed_before(jobs)
     kept = {result.name for result in results}
     jobs = [job for job in jobs if job.name not in kept]

@@ -25,6 +25,10 @@ class Part:
     patience: int = 2  # multiplies the timeouts
     speed: str = ""  # chooses the quick or the slow tests of an integration file
 
+    def includes(self, suites: set[str]) -> bool:
+        words = self.suites.split()
+        return not suites.isdisjoint(words) and all(f"-{suite}" not in words for suite in suites)
+
 
 QUICK = {
     "tidy": Part("static checks", PLAIN, "tidy"),
@@ -87,7 +91,7 @@ def command_prefix(build: Build) -> list[str]:
 def jobs_of(name: str) -> Iterator[Job]:
     """The part's build must be configured."""
     part = PARTS[name]
-    build, wanted = part.build, part.suites.split()
+    build = part.build
     env = {"LC_ALL": "C.UTF-8", "CK_TIMEOUT_MULTIPLIER": str(part.patience)}
     env.update({"WEIR_TESTS": part.speed} if part.speed else {})
     env.update(sanitizer_environment() if build != PLAIN else {})
@@ -100,7 +104,8 @@ def jobs_of(name: str) -> Iterator[Job]:
     installed = [paths[t["id"]] for t in build.introspect("targets") if t["installed"]]
     for test in build.introspect("tests"):
         suites = {suite.partition(":")[2] for suite in test["suite"]}
-        if suites.isdisjoint(wanted) or any(f"-{suite}" in wanted for suite in suites):
+        assert any(p.includes(suites) for p in PARTS.values()), f"no part runs {test['name']}"
+        if not part.includes(suites):
             continue
         job = Job(
             name,

@@ -6,12 +6,11 @@ failed comes again, and a further commit does not change the choice that a devel
 
 from __future__ import annotations
 
-import collections
 import contextlib
+import hashlib
 import os
 import pathlib
 import subprocess
-from collections.abc import Iterable
 
 from builds import ROOT
 from jobs import Job
@@ -19,26 +18,11 @@ from jobs import Job
 SHARES = range(1, 5)
 
 
-def group_of(job: Job) -> str:
-    """Jobs that need another compilation of the server stay together, so that one share pays."""
+def share_of(job: Job) -> int:
+    """Depends on no other job, so that a new test cannot make an old one miss its turn."""
     if job.part == "asan" and "tests/simulation/simulation" in job.targets:
-        return "the sanitized simulator"
-    return job.name
-
-
-def divide(jobs: Iterable[Job]) -> dict[int, list[Job]]:
-    """Gives the costliest remaining group to the cheapest share, until none remains."""
-
-    def cost(group: list[Job]) -> float:
-        return sum(max(job.expected_seconds, 1) * job.cores for job in group)
-
-    groups = collections.defaultdict(list)
-    for job in sorted(jobs, key=lambda job: job.name):
-        groups[group_of(job)].append(job)
-    shares: dict[int, list[Job]] = {share: [] for share in SHARES}
-    for group in sorted(groups.values(), key=cost, reverse=True):
-        min(shares.values(), key=cost).extend(group)
-    return shares
+        return SHARES[0]  # only one share compiles the sanitized simulator
+    return SHARES[hashlib.sha256(job.name.encode()).digest()[0] % len(SHARES)]
 
 
 def turn_file() -> pathlib.Path:

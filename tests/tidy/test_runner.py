@@ -50,7 +50,7 @@ def run(jobs, *arguments):
     """The exit status of tests/run with these jobs, and the names of the jobs that it ran."""
     output = io.StringIO()
     fakes = {"find_jobs": lambda _: jobs, "compile_for": lambda _: None}
-    places = {"ROOT": pathlib.Path.cwd(), "RESULTS": pathlib.Path.cwd() / "results"}
+    places = {"ROOT": pathlib.Path.cwd(), "RESULTS": pathlib.Path.cwd() / "build-results"}
     with mock.patch.multiple(main, **fakes, **places), contextlib.redirect_stdout(output):
         with mock.patch.object(sys, "argv", ["run", "--no-install", *arguments]):
             status = main.main()
@@ -85,13 +85,18 @@ def continue_repeats_only_the_jobs_that_did_not_pass():
     return [run(jobs), run(jobs, "--continue"), run(jobs)] == [both, (1, {"unit/b"}), both]
 
 
+def continue_repeats_all_jobs_after_an_edit():
+    jobs = [shell("a", "until [ a.c -nt build-results.started ]; do touch a.c; done")]
+    return [run(jobs), run(jobs, "--continue")] == [(0, {"unit/a"})] * 2
+
+
 def only_ci_fails_for_a_skip():
     jobs = [shell("a", ":"), shell("b", "echo '1..0 # SKIP why'", prints_tap=True)]
     return [run(jobs)[0], run(jobs, "--ci")[0]] == [0, 1]
 
 
 def consecutive_runs_of_ci_take_each_rotating_job_once():
-    jobs = [shell(str(n), ":", "asan", expected_seconds=n) for n in range(9)]
+    jobs = [shell(str(n), ":", "asan") for n in range(9)]
     runs = [run([shell("a", ":"), *jobs], "--ci", "--rotate")[1] for _ in rotation.SHARES]
     expected = [job.name for job in jobs] + ["unit/a"] * len(runs)
     return sorted(name for names in runs for name in names) == expected
@@ -116,6 +121,7 @@ if __name__ == "__main__":
         a_job_that_hangs_or_is_missing_fails,
         an_interrupted_run_fails,
         continue_repeats_only_the_jobs_that_did_not_pass,
+        continue_repeats_all_jobs_after_an_edit,
         only_ci_fails_for_a_skip,
         consecutive_runs_of_ci_take_each_rotating_job_once,
         a_share_stays_until_ci_has_passed_it,
