@@ -9,6 +9,7 @@
 
 #include "client/core/events.h"
 #include "proto/model/transaction.h"
+#include "server/session/node.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -20,7 +21,7 @@ enum {
     REQUEST_ID_FIRST = 16,
     PRODUCER_NAMES = 2,
     RECENT_OPERATIONS = 12,
-    ANSWER_MS = 3500,                   // a node promises 3 s
+    ANSWER_MS = 3500,                   // a node promises 3 s at the default cluster_timeout
     SLOW_ANSWER_MS = ANSWER_MS + 15000, // if the votes depend on a slow disk
     PROBE_MS = 100,
 };
@@ -646,6 +647,7 @@ static void check_patience(struct numbered_client *client)
     const struct path *path = network_path(&world->network, machine->index, machine->index);
     struct instant since = client->waits_since;
     int ms = world->has_slow_syncs ? SLOW_ANSWER_MS : ANSWER_MS;
+    ms = machine->is_up ? (int)node_timeout_ms(machine->node, ms) : ms;
     if (client->outstanding_count == 0 ||
         !instant_reached(instant_add(since, duration_ms(ms)), world->schedule.now) ||
         has_moved_up(machine, since, ms)) {
