@@ -12,7 +12,7 @@ import sys
 import tarfile
 
 if __name__ != "__main__":  # weir_test needs a build of this tree, and the script does not
-    from weir_test import Skip, slow_test, test
+    from weir_test import REDUCED, Skip, slow_test, test
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 DATA = os.path.join(ROOT, "tests", "data", "released")
@@ -27,8 +27,11 @@ NOT_INHERITED = ("CC", "CC_LD", "CFLAGS", "CPPFLAGS", "LDFLAGS", "LANG", "LC_CTY
 
 
 def each_version(check, versions=VERSIONS, is_slow=True):
-    """Registers a test for each version. A test that uses Programs must be slow."""
-    for version in versions:
+    """Registers a test for each version. A test that uses Programs must be slow.
+
+    Under sanitizers, a slow test runs with only one of the versions.
+    """
+    for version in versions[-1:] if is_slow and REDUCED else versions:
 
         def one(folder, version=version):
             check(folder, version)

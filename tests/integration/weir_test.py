@@ -78,14 +78,15 @@ def deadline_in(seconds):
 
 def wait_until(condition, what, seconds=10):
     """Asks until it is true and returns the answer; Failure after the deadline."""
-    deadline = deadline_in(seconds)
+    began, deadline = time.monotonic(), deadline_in(seconds)
     while True:
         answer = condition()
         if answer:
             return answer
         if time.monotonic() >= deadline:
             raise Failure(f"waited {seconds} s in vain for: {what}")
-        select.select([], [], [], 0.02)
+        # Most conditions start a process, so a long wait asks less often.
+        select.select([], [], [], min(0.02 + (time.monotonic() - began) / 10, 0.2))
 
 
 class Output:
