@@ -332,7 +332,12 @@ def a_node_that_is_no_member_yet_sends_clients_elsewhere(folder):
         newcomer = cluster.add(4)
         newcomer.env = secret(folder)
         newcomer.start()
-        wait_until(lambda: newcomer.cursor() == cluster[1].cursor(), "the tokens arrive")
+
+        def has_tokens():  # its port begins to refuse clients at any moment
+            [status] = over(OwnSocket(newcomer).path, "status", "--output", "json").json_lines()
+            return status["cursor"] == cluster[1].cursor()
+
+        wait_until(has_tokens, "the tokens arrive")
         expect_equal(refusal(newcomer, token), BUSY, "error to a valid token")
         cluster[3].start()
         wait_until(lambda: may(newcomer, token), "it is a member")

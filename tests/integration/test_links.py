@@ -13,7 +13,7 @@ import time
 from certificates import Authority
 from cluster import Cluster, Node, secret_env
 from released import Programs
-from weir_test import SERVER, SLOWNESS, Server
+from weir_test import REDUCED, SERVER, SLOWNESS, Server
 from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 from wire import Closed, Connection, pack, unpack
 
@@ -227,7 +227,8 @@ def half_a_handshake_costs_little(folder):
                     while piece := stranger.socket.recv(1 << 16):
                         left += piece
                 expect(len(left) < 1024, "it goes on", left)
-        expect(first.rss_bytes() < before + 8 * MIB, "memory", before, first.rss_bytes())
+        growth_max = 8 * MIB * (4 if REDUCED else 1)  # a sanitizer keeps freed memory
+        expect(first.rss_bytes() < before + growth_max, "memory", before, first.rss_bytes())
         expect_equal(links(first), [True], "the link")
 
 

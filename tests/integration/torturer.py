@@ -26,8 +26,8 @@ from weir_test import REDUCED, Failure, deadline_in, event_key, expect, expect_e
 from weir_test import run_weir, wait_until
 
 MEMORY_BYTES_MAX = 256 << 20  # of a node; sanitizers take more
-PACE = 150  # events a second of one producer
-BURST = 3000  # events of a producer that keeps no pace
+PACE = 15 if REDUCED else 150  # events a second of one producer
+BURST = 300 if REDUCED else 3000  # events of a producer that keeps no pace
 PRODUCERS_PER_NODE = 2
 # Well, broken off or refused, cannot connect, fewer replicas, nothing heard of a frozen node.
 WRITER_STATUSES = (0, 1, 3, 4, 7)
@@ -263,6 +263,8 @@ class Torturer:
         return self.finish()
 
     def finish(self):
+        for writer in self.writers:  # or the others' backlogs grow while one writer ends
+            writer.stopping.set()
         for writer in list(self.writers):
             self.end_writer(writer)
         self.check_equal()
