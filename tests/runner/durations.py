@@ -11,7 +11,6 @@ from jobs import Job, Result
 FILE = pathlib.Path(__file__).with_name("durations.tsv")
 HEADER = "# seconds, processor seconds, job. Written by tests/run --record; short jobs are omitted."
 SECONDS_MIN = 5
-CORES_MIN = 1 / 3  # a job that mostly waits still needs the processor in bursts
 
 
 class Duration(NamedTuple):
@@ -30,7 +29,8 @@ def estimate(jobs: Iterable[Job]) -> None:
     for job in jobs:
         if duration := table.get(job.name):
             job.expected_seconds = duration.seconds
-            job.cores = max(CORES_MIN, duration.processor_seconds / duration.seconds)
+            # A record from a busy machine understates the demand, so it lowers no job far.
+            job.cores = max(min(job.cores, 1 / 2), duration.processor_seconds / duration.seconds)
 
 
 def record(jobs: Iterable[Job], results: Iterable[Result]) -> None:

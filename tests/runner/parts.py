@@ -121,7 +121,7 @@ def jobs_of(name: str) -> Iterator[Job]:
         if "integration" in suites:
             job.env.update(memory_disk)
             job.targets += installed
-            job.cores = 1 / 3  # it mostly waits
+            job.cores = 1 / 2 if name in ROTATING else 1 / 3  # it often waits
         elif suites & BACKGROUND_SUITES:
             job.is_background = True
             job.timeout_seconds += BACKGROUND_WAIT_SECONDS

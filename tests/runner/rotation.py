@@ -15,7 +15,7 @@ import subprocess
 from builds import ROOT
 from jobs import Job
 
-SHARES = range(1, 5)
+SHARES = range(1, 7)
 
 
 def share_of(job: Job) -> int:
