@@ -24,13 +24,15 @@ def load() -> dict[str, Duration]:
 
 
 def estimate(jobs: Iterable[Job]) -> None:
-    """Sets the expected time and cores of each job that has a record."""
+    """Sets the expected time and cores of each job, from its record, or its sanitized run's."""
     table = load()
     for job in jobs:
         if duration := table.get(job.name):
             job.expected_seconds = duration.seconds
             # A record from a busy machine understates the demand, so it lowers no job far.
             job.cores = max(min(job.cores, 1 / 2), duration.processor_seconds / duration.seconds)
+        elif sanitized := table.get(f"asan/{job.test}"):
+            job.expected_seconds = sanitized.seconds / 2
 
 
 def record(jobs: Iterable[Job], results: Iterable[Result]) -> None:
