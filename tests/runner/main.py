@@ -27,7 +27,7 @@ RESULTS = PLAIN.directory / "results.jsonl"
 
 
 def parse_options() -> argparse.Namespace:
-    groups = {"quick parts": QUICK, "CI adds": REGULAR, "and a share of": ROTATING}
+    groups = {"quick parts": QUICK, "CI adds": REGULAR, "rotating in CI": ROTATING}
     parser = argparse.ArgumentParser(
         prog="tests/run",
         usage="%(prog)s [OPTION...] [PART...]",
@@ -40,7 +40,7 @@ def parse_options() -> argparse.Namespace:
     )
     add = parser.add_argument
     add("parts", nargs="*", help=argparse.SUPPRESS)
-    add("--all", action="store_true", help="run all parts, whole")
+    add("--all", action="store_true", help="run every test of every part")
     add("--ci", action="store_true", help="run the tests that CI runs next on this machine")
     add("--share", type=int, choices=rotation.SHARES, help="take this share of the rotating parts")
     add("--rotate", action="store_true", help="if --ci passes, let the next run take another share")
