@@ -78,8 +78,10 @@ class Follower:
         """Ends the process and takes what it printed."""
         if not self.process:
             return
+        is_frozen = self.process.is_stopped()
         self.process.signal(signal.SIGTERM)
-        self.process.signal(signal.SIGCONT)
+        if is_frozen:  # LeakSanitizer hangs if SIGCONT arrives while it checks an ending process
+            self.process.signal(signal.SIGCONT)
         status = self.process.wait(20)
         lines = bytes(self.process.stdout.data).splitlines(keepends=True)
         self.legs[-1].update(
