@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/filter.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
 #include <poll.h>
@@ -43,10 +42,11 @@ static void wait_a_moment(void)
 
 START_TEST(a_machine_that_is_gone_is_noticed_although_data_is_on_its_way)
 {
-    struct sock_filter drop_all = {.code = BPF_RET | BPF_K};
-    struct sock_fprog filter = {.len = 1, .filter = &drop_all};
+    int low = 1;
+    int high = 255; // the receiver drops packets with a lower TTL; a socket filter may need root
     ck_assert(!socket_is_vanished(here, 0));
-    ck_assert_int_eq(setsockopt(there, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter), 0);
+    ck_assert_int_eq(setsockopt(here, IPPROTO_IP, IP_TTL, &low, sizeof low), 0);
+    ck_assert_int_eq(setsockopt(there, IPPROTO_IP, IP_MINTTL, &high, sizeof high), 0);
     ck_assert_int_eq(write(here, "x", 1), 1);
     while (!socket_is_vanished(here, 300)) {
         wait_a_moment();
