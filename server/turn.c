@@ -30,26 +30,8 @@
 #include "server/session/service.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 #include "server/session/waiter.h"
-
-// Each that waits looks once whether something of the new chunks is for it. It may go back into the
-// list, so the list is walked from a head of its own.
-static void wake_live(struct service *service)
-{
-    struct list_node waiting;
-    if (list_is_empty(&service->live)) {
-        return;
-    }
-    list_init(&waiting);
-    list_insert_before(&service->live, &waiting);
-    list_remove(&service->live); // the nodes are now in the ring of the local head
-    struct list_node *link;
-    while ((link = list_first(&waiting)) != NULL) {
-        list_remove(link);
-        subscription_advance(container_of(link, struct subscription, wait_link));
-    }
-}
 
 static void advance_all_subscriptions(struct service *service)
 {
@@ -62,39 +44,23 @@ static void advance_all_subscriptions(struct service *service)
     }
 }
 
-static void start_idle_readers(struct service *service)
-{
-    struct subscription *next;
-    while ((next = sleepers_take_next_reader(&service->sleepers)) != NULL) {
-        subscription_advance(next);
-    }
-}
-
 static void adopt_chunks(struct service *service)
 {
     uint64_t ordinal = store_port_ordinal(service->port);
     uint64_t tails_version = store_port_tails_version(service->port);
     bool has_new_tails = tails_version != service->tails_version;
-    if (ordinal == service->ordinal && !has_new_tails) {
-        frontier_wake(service, false);
-        return;
-    }
+    bool has_news = ordinal != service->ordinal || has_new_tails;
     service->ordinal = ordinal;
     service->tails_version = tails_version;
-    service->is_cursor_stale = true;
-    if (service->live_count > 0) {
-        live_blocks_update(&service->live_blocks, service->port, ordinal);
-    } else {
-        live_blocks_skip(&service->live_blocks, ordinal);
-    }
+    service->is_cursor_stale |= has_news;
+    frontier_adopt(service, has_news, has_new_tails);
     if (has_new_tails) {
-        sleepers_wake_all(service);
+        feed_restart(&service->feed);
         advance_all_subscriptions(service);
     }
-    sleepers_pass_blocks(service);
-    waiters_check(service);
-    wake_live(service);
-    frontier_wake(service, true);
+    if (has_news) {
+        waiters_check(service);
+    }
 }
 
 // Looks the session up in the node's access. What is no longer allowed ends at once.
@@ -155,13 +121,7 @@ static void adopt_stuck(struct service *service)
     if (was_stuck || !service->is_stuck) {
         return;
     }
-    LIST_FOR_EACH(&service->sessions, link)
-    {
-        struct session *session = container_of(link, struct session, link);
-        for (uint32_t i = 0; i < session->subscriptions_count; i++) {
-            subscription_advance(session->subscriptions[i]);
-        }
-    }
+    advance_all_subscriptions(service);
 }
 
 // Clients that wait for new events must move to another node. A rescue can end the retirement.
@@ -190,8 +150,10 @@ static void give_back_read(struct service *service, struct read *read)
         query_completed(read);
         break;
     case READ_OF_SUBSCRIPTION:
-        subscription_note_read_done(container_of(read, struct subscription, read));
         subscription_read_completed(read);
+        break;
+    case READ_OF_STABLE_BOUND:
+        stable_bound_read_completed(service);
         break;
     case READ_OF_REDELIVERY:
         groups_redelivery_read(read);
@@ -322,11 +284,8 @@ static void run_turn(struct service *service, struct instant now)
     } else if (service->numbered_count > 0) {
         mailbox_take_returned(service, &numbered);
     }
-    uint64_t gone_serial = store_port_gone_serial(service->port);
     store_port_refresh(service->port);
-    if (store_port_gone_serial(service->port) != gone_serial) {
-        live_blocks_mark_stale(&service->live_blocks, service->port);
-    }
+    read_places_begin_turn(&service->places);
     while ((append = store_port_take_append(service->port)) != NULL) {
         give_back_append(service, append);
     }
@@ -336,7 +295,8 @@ static void run_turn(struct service *service, struct instant now)
     while ((read = store_port_take_read(service->port)) != NULL) {
         give_back_read(service, read);
     }
-    start_idle_readers(service);
+    subscriptions_feed(service);
+    subscriptions_start_reads(service);
     adopt_retirement(service);
     letters_deliver(service);
     numbered_answer_all(&numbered);
@@ -490,9 +450,8 @@ void service_free(struct service *service)
     store_port_close(service->port);
     timer_clear(&service->timers, &service->congestion);
     timers_deinit(&service->timers);
-    live_blocks_clear(&service->live_blocks);
-    sleepers_deinit(&service->sleepers);
-    filter_table_deinit(&service->filters);
+    feed_deinit(&service->feed);
+    stable_bound_deinit(&service->bound);
     selection_scratch_deinit(&service->selection);
     version_vector_deinit(&service->parents);
     buffer_deinit(&service->cursor);

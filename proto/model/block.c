@@ -33,7 +33,19 @@ void block_unref(struct block *block)
     }
     unsigned before = atomic_fetch_sub_explicit(&block->references, 1, memory_order_acq_rel);
     assert(before > 0);
-    if (before == 1) {
-        free(block);
+    if (before > 1) {
+        return;
+    }
+    if (block->account) {
+        atomic_fetch_sub_explicit(block->account, block->capacity, memory_order_relaxed);
+    }
+    free(block);
+}
+
+void block_charge(struct block *block, atomic_size_t *account)
+{
+    if (!block->account && atomic_load_explicit(&block->references, memory_order_acquire) == 1) {
+        block->account = account;
+        atomic_fetch_add_explicit(account, block->capacity, memory_order_relaxed);
     }
 }

@@ -20,6 +20,7 @@ struct block {
     bool lacks_ttl;         // its maker knows that none of its events has a time to live
     uint64_t ordinal_first; // BLOCK_CHUNKS in arrival order: ordinal of the first chunk, the others
                             // follow by one; 0 when the block is not in arrival order
+    atomic_size_t *account; // see block_charge
     size_t length;
     size_t capacity;
     uint8_t data[];
@@ -29,6 +30,10 @@ struct block {
 struct block *block_new(enum block_kind kind, size_t capacity);
 struct block *block_ref(struct block *block);
 void block_unref(struct block *block); // NULL is fine; the last one frees
+
+// Adds the capacity to *account until the block is freed. The account must outlive the block. Does
+// nothing if the block is already shared or charged.
+void block_charge(struct block *block, atomic_size_t *account);
 
 static inline struct bytes block_bytes(const struct block *block)
 {

@@ -80,6 +80,16 @@ static inline uint64_t chunk_positions(const struct chunk_header *header)
     return UINT64_MAX >> (64 - header->count);
 }
 
+// Returns a bit for each event whose counter is at most `counter`.
+static inline uint64_t chunk_positions_up_to(const struct chunk_header *header, uint64_t counter)
+{
+    if (counter < header->first) {
+        return 0;
+    }
+    uint64_t last = counter - header->first;
+    return chunk_positions(header) & (last >= 63 ? UINT64_MAX : UINT64_MAX >> (63 - last));
+}
+
 static inline bool chunk_is_empty(const struct chunk_header *header)
 {
     return header->gone == chunk_positions(header) && header->stubs == 0;

@@ -442,6 +442,12 @@ const struct glob *filter_glob(const struct filter *filter, size_t i)
     return filter->globs[i];
 }
 
+const struct attribute_match *filter_attributes(const struct filter *filter, uint32_t *count_out)
+{
+    *count_out = filter->attributes_count;
+    return filter->attributes;
+}
+
 const struct rights_list *filter_within(const struct filter *filter)
 {
     return filter->rights ? &filter->rights->consume : NULL;
@@ -656,6 +662,13 @@ static bool number_matches(const struct filter *filter, const struct event *even
             found.number <= filter->number_max);
 }
 
+bool filter_accepts(const struct filter *filter, const struct event *event)
+{
+    return !filter->is_impossible && number_matches(filter, event) &&
+           attribute_matches_all(filter->attributes, filter->attributes_count, event->attributes) &&
+           (!filter->rights || rights_cover_event(&filter->rights->consume, event));
+}
+
 uint64_t filter_narrow(const struct filter *filter, struct bytes plain_body, uint16_t count,
                        uint64_t positions)
 {
@@ -669,11 +682,7 @@ uint64_t filter_narrow(const struct filter *filter, struct bytes plain_body, uin
         struct event event;
         uint64_t bit = (uint64_t)1 << i;
         event_next_trusted(&plain_body, &event);
-        if (positions & bit &&
-            (!number_matches(filter, &event) ||
-             !attribute_matches_all(filter->attributes, filter->attributes_count,
-                                    event.attributes) ||
-             (filter->rights && !rights_cover_event(&filter->rights->consume, &event)))) {
+        if (positions & bit && !filter_accepts(filter, &event)) {
             positions ^= bit;
         }
     }

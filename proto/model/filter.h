@@ -6,6 +6,7 @@
 #include "proto/model/attribute_match.h"
 #include "proto/model/glob.h"
 
+struct event;
 struct filter;
 struct rights_list;
 
@@ -39,6 +40,12 @@ void filter_unref(struct filter *filter);
 
 // The name alone, whatever the conditions.
 bool filter_matches(const struct filter *filter, struct bytes name);
+
+// Whether the event meets the conditions, except for the time. Its name is not matched.
+bool filter_accepts(const struct filter *filter, const struct event *event);
+
+// Returns the attributes that every matching event has. They live as long as the filter.
+const struct attribute_match *filter_attributes(const struct filter *filter, uint32_t *count_out);
 
 // Whether every name (but the system's) matches.
 bool filter_is_every_name(const struct filter *filter);

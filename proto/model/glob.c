@@ -588,6 +588,29 @@ struct bytes glob_prefix(const struct glob *glob, bool *is_exact_out)
     return bytes_of(glob->literals, glob->is_everything ? 0 : glob->prefix_length);
 }
 
+static struct bytes literal_of(const struct glob *glob, const struct token *token)
+{
+    return token->kind == TOKEN_LITERAL ? bytes_of(glob->literals + token->offset, token->length)
+                                        : (struct bytes){0};
+}
+
+bool glob_component_after_prefix(const struct glob *glob, size_t i,
+                                 struct glob_component *component_out)
+{
+    if (glob->is_exact || glob->prefix_component + i >= glob->components_count) {
+        return false;
+    }
+    const struct component *component = &glob->components[glob->prefix_component + i];
+    const struct token *tokens = glob->tokens + component->token_first;
+    *component_out = (struct glob_component){0};
+    if (component->tokens_count > 0) {
+        component_out->start = literal_of(glob, &tokens[0]);
+        component_out->end = literal_of(glob, &tokens[component->tokens_count - 1]);
+        component_out->is_literal = component->tokens_count == 1 && tokens->kind == TOKEN_LITERAL;
+    }
+    return true;
+}
+
 // --- Comparing patterns --------------------------------------------------------------------------
 
 static struct bytes prefix_of(const struct glob *glob)

@@ -33,6 +33,17 @@ bool glob_is_everything(const struct glob *glob);
 // wholly literal, so that the prefix is the only match. Valid as long as the glob.
 struct bytes glob_prefix(const struct glob *glob, bool *is_exact_out);
 
+// The literal bytes with which one component of every match begins and ends. Both may be empty.
+struct glob_component {
+    struct bytes start;
+    struct bytes end;
+    bool is_literal; // `start` and `end` are the whole component
+};
+
+// Describes the components from the first wildcard on. Returns false if there are at most `i`.
+bool glob_component_after_prefix(const struct glob *glob, size_t i,
+                                 struct glob_component *component_out);
+
 // Returns false if it is certain that no name matches both.
 bool glob_may_overlap(const struct glob *a, const struct glob *b);
 

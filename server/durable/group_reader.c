@@ -10,7 +10,7 @@
 #include "proto/model/slice.h"
 #include "server/durable/groups_state.h"
 #include "server/session/session.h"
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 
 enum {
     READER_ID = 1,
@@ -35,7 +35,7 @@ void reader_note_done(struct hosting *hosting, const struct position *done)
     for (uint32_t i = 0; subscription && i < position_spans_count(done); i++) {
         const struct done_range span = position_span(done, i);
         if (span.last > version_vector_get(&subscription->cursor, span.actor) &&
-            position_add(&subscription->finished, span.actor, span.first, span.last)) {
+            position_add(&subscription->removals.finished, span.actor, span.first, span.last)) {
             return;
         }
     }
@@ -109,7 +109,7 @@ static void reader_open(struct hosting *hosting)
     }
     struct subscription *subscription = session_subscription(hosting->session, READER_ID);
     if (subscription) {
-        subscription->gone_serial = hosting->durable->told_serial; // it has not read yet
+        subscription->removals.serial = hosting->durable->told_serial; // it has not read yet
     }
 }
 
@@ -306,7 +306,7 @@ static int note_cursor(struct hosting *hosting, uint64_t spent)
     if (spent > 0) {
         subscription_credit(subscription, spent);
     }
-    subscription_wake(subscription);
+    subscription_skip(subscription);
     return group_passed(hosting->group, &subscription->cursor);
 }
 
@@ -362,7 +362,7 @@ static void go_live(struct hosting *hosting)
 {
     struct subscription *subscription = session_subscription(hosting->session, READER_ID);
     if (subscription) {
-        subscription->slices_only = true;
+        subscription->options.slices_only = true;
     }
 }
 
@@ -371,8 +371,8 @@ static void take_gone(struct hosting *hosting, const struct gone_notice *notice)
 {
     const struct subscription *subscription = session_subscription(hosting->session, READER_ID);
     if (subscription) {
-        hosting->durable->told_serial = subscription->gone_serial < hosting->gone_serial
-                                            ? subscription->gone_serial
+        hosting->durable->told_serial = subscription->removals.serial < hosting->gone_serial
+                                            ? subscription->removals.serial
                                             : hosting->gone_serial;
     }
     host_tell_gone(hosting, notice);

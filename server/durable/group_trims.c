@@ -7,7 +7,7 @@
 
 #include "proto/model/numbered.h"
 #include "server/durable/groups_state.h"
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 
 // Events in flight stay open, as after any removal. They are checked by group_recheck.c.
 static void finish_waiting(struct hosting *hosting, struct done_range range)

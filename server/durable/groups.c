@@ -9,7 +9,7 @@
 #include "proto/model/subscription_row.h"
 #include "server/durable/groups_state.h"
 #include "server/session/start_read.h"
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 
 int groups_new(struct service *service, struct groups **groups_out)
 {

@@ -10,6 +10,8 @@
 #include "server/session/service.h"
 #include "storage/store.h"
 
+#define READER_BYTES_DEFAULT (64 * MIB)
+
 int node_new(const struct node_config *config, struct node **node_out)
 {
     assert(config->services_max > 0);
@@ -28,6 +30,8 @@ int node_new(const struct node_config *config, struct node **node_out)
     node->data_bytes_max = config->data_bytes_max;
     node->compress = config->compress;
     node->append_bytes_max = config->append_bytes_max > 0 ? config->append_bytes_max : UINT64_MAX;
+    node->step_budget.bytes_max =
+        config->reader_bytes_max > 0 ? config->reader_bytes_max : READER_BYTES_DEFAULT;
     node->after_timeout_ms = config->after_timeout_ms;
     node->cluster_timeout_ms = config->cluster_timeout_ms;
     node->seed = config->seed;

@@ -9,6 +9,7 @@
 #include "proto/base/cluster_timeout.h"
 #include "proto/base/instant.h"
 #include "proto/model/alarm.h"
+#include "server/delivery/step_budget.h"
 #include "server/session/cluster_view.h"
 #include "server/session/former_clusters.h"
 #include "server/session/metrics.h"
@@ -47,6 +48,7 @@ struct node {
     // other nodes, [true], have a budget of their own, so that they hold up no others.
     atomic_uint_fast64_t append_bytes[2];
     struct produce_pace pace;
+    struct step_budget step_budget;
     uint32_t after_timeout_ms;
     uint32_t cluster_timeout_ms;
     uint64_t seed;

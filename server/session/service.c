@@ -30,18 +30,23 @@ static void service_init(struct service *service, struct node *node, const struc
     list_init(&service->ready);
     list_init(&service->ready_inside);
     list_init(&service->patient);
-    list_init(&service->live);
-    list_init(&service->sleepers.behind);
     list_init(&service->congested);
     list_init(&service->peers_ready);
     list_init(&service->letters);
     list_init(&service->calls_outbox);
     list_init(&service->numbered_outbox);
     list_init(&service->numbered_returned);
-    list_init(&service->frontier_readers);
     list_init(&service->replica_waits);
-    filter_table_init(&service->filters, node->seed);
-    live_blocks_init(&service->live_blocks);
+}
+
+// The loops share the node's memory for readers equally.
+static void init_delivery(struct service *service)
+{
+    enum { PLACE_BYTES = 512 * 1024 }; // about what an open read holds
+    struct node *node = service->node;
+    size_t bytes = node->step_budget.bytes_max / node->services_max;
+    feed_init(&service->feed, service->port, &node->step_budget, bytes / 2, node->seed);
+    read_places_init(&service->places, (uint32_t)(bytes / PLACE_BYTES));
 }
 
 int service_new(struct node *node, const struct node_env *env, struct service **service_out)
@@ -70,6 +75,7 @@ int service_new(struct node *node, const struct node_env *env, struct service **
     }
     service->ordinal = store_port_ordinal(service->port);
     service->tails_version = store_port_tails_version(service->port);
+    init_delivery(service);
     access_unref(service_take_access(service));
     node_add_service(node, service);
     *service_out = service;

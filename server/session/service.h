@@ -34,6 +34,7 @@ struct node_config {
     struct store *store;             // outlives the node
     uint64_t data_bytes_max;         // per event
     uint64_t append_bytes_max;       // of each of node->append_bytes; 0: no limit
+    size_t reader_bytes_max;         // sizes all budgets of subscriptions; 0: the default
     bool compress;                   // bodies, with LZ4
     uint32_t after_timeout_ms;       // default of `after` and of waiting for a parent
     uint32_t cluster_timeout_ms;     // 0: the default

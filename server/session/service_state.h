@@ -3,11 +3,11 @@
 
 #include "proto/base/limits.h"
 #include "proto/base/list.h"
-#include "server/session/filter_table.h"
-#include "server/session/live_blocks.h"
+#include "server/delivery/feed.h"
+#include "server/delivery/read_places.h"
+#include "server/delivery/selection.h"
 #include "server/session/node_env.h"
-#include "server/session/selection.h"
-#include "server/session/sleepers.h"
+#include "server/session/stable_bound.h"
 #include "server/session/timer.h"
 #include "storage/store.h"
 
@@ -52,7 +52,6 @@ struct service {
     struct list_node ready;        // sessions, for service_take_ready
     struct list_node ready_inside; // those inside the node, for groups_turn
     struct list_node patient;      // sessions, the longest waiting first
-    struct list_node live;         // subscriptions that wait for the next chunk
     struct list_node congested;    // sessions whose produce waits for the node
     struct list_node peers_ready;
     struct cluster *cluster;              // the first loop's, else NULL
@@ -69,17 +68,14 @@ struct service {
     // the frontier as of the begin of the turn, before the port was refreshed: all that it speaks
     // of is in the port's vector
     uint64_t frontier;
-    struct known_seals seals;  // read with it
-    bool is_in_touch;          // likewise
-    uint64_t frontier_version; // counts changes
+    struct known_seals seals; // read with it
+    bool is_in_touch;         // likewise
     bool is_frontier_new;
-    struct list_node frontier_readers;
+    struct stable_bound bound;
 
     struct list_node replica_waits; // produces that wait for other nodes
-    struct filter_table filters;
-    struct live_blocks live_blocks;
-    struct sleepers sleepers;
-    uint32_t live_count; // subscriptions past their replay
+    struct feed feed;
+    struct read_places places;
 
     // scratch
     struct selection_scratch selection;
@@ -99,13 +95,11 @@ static inline void service_wake(struct service *service)
     service->env.wake(service->env.context);
 }
 
-// Lets those go on that wait for it, if it has moved.
-void frontier_wake(struct service *service, bool has_chunks);
-
 // The owner of a read or append, who gets its completion from service_turn (server/turn.c).
 enum read_owner {
     READ_OF_QUERY,
     READ_OF_SUBSCRIPTION,
+    READ_OF_STABLE_BOUND,
     READ_OF_REDELIVERY,
     READ_OF_PARKING,
     READ_OF_RETRIES,

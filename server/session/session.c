@@ -17,7 +17,7 @@
 #include "server/session/call.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 
 enum {
     ANSWERS_CAPACITY_MIN = 8,

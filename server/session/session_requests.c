@@ -16,7 +16,7 @@
 #include "server/session/refusals.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 
 static bool is_produce(const struct request *request)
 {

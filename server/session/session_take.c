@@ -12,7 +12,7 @@
 #include "server/session/session.h"
 #include "server/session/status.h"
 #include "server/session/stripping.h"
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 
 enum { ANSWERS_IN_ROW_MAX = 64 }; // then a subscription has its turn
 

@@ -505,6 +505,7 @@ void machine_start(struct machine *machine)
         .identity = &machine->identity,
         .store = machine->store,
         .data_bytes_max = DATA_BYTES_MAX,
+        .reader_bytes_max = world->options.reader_bytes,
         .compress = world->options.compress,
         .after_timeout_ms = 1000,
         .cluster_timeout_ms = world_draw_timeout_ms(world),

@@ -402,6 +402,7 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
     options->compress = chance(&random, 60);
     options->has_secret = chance(&random, 30);
     options->recent_bytes = chance(&random, 80) ? 1 * MIB : 4 * MIB;
+    options->reader_bytes = options->seed % 3 == 0 ? 32 * KIB : 0; // few places, and lost matches
     options->walk_bytes = 1 * MIB;
     options->start_wait_ms = 5000;
     if (options->is_large) {

@@ -93,6 +93,7 @@ struct options {
     bool has_dialogue;       // in another cluster, after the run (dialogue.h)
     bool is_dialogue;        // this is that cluster: nobody observes its disks and links
     uint64_t recent_bytes;
+    uint64_t reader_bytes; // see struct node_config
     uint64_t walk_bytes;
     enum scenario_kind scenario;
     enum long_fault long_fault;

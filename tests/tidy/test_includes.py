@@ -55,7 +55,9 @@ TABLE = {
     "server/config": BASE,
     "server/log": BASE + ["server/session/node_env.h"],  # it implements the seam's log
     "server/durable/core": MODEL,
-    "server/session": MODEL + ["storage/store.h", "storage/identity.h", "storage/row_lookup.h"],
+    "server/delivery": MODEL + ["storage/store.h"],
+    "server/session": MODEL
+    + ["storage/store.h", "storage/identity.h", "storage/row_lookup.h", "server/delivery/"],
     "server/durable": MODEL
     + ["storage/store.h", "server/durable/core/group.h", "server/session/"]
     + ["replication/replica.h", "replication/fitness.h"],  # for the links that the cluster passes

@@ -110,6 +110,7 @@ unit_tests += {
   'server': {
     'dependencies': [frontend, node, storage, wire, model, base],
     'names': [
+      'delivery/filter_table',
       'durable/channel_table',
       'durable/coordinators',
       'frontend/native',
@@ -119,11 +120,12 @@ unit_tests += {
       'session/service_conditions',
       'session/service_interleaving',
       'session/service_gone',
+      'session/service_live',
       'session/service_numbers',
+      'session/service_places',
       'session/service_produce',
       'session/service_query',
       'session/service_session',
-      'session/service_sleepers',
       'session/service_stable',
       'session/service_tails',
       'session/service_trims',

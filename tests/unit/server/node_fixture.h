@@ -16,6 +16,7 @@ struct node_fixture {
     struct node_env env;
     struct instant now;
     bool is_woken;
+    size_t reader_bytes_max; // see struct node_config
 };
 
 enum {

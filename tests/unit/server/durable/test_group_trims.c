@@ -1,6 +1,6 @@
 // A numbered group applies trims in memory. No trimmed event goes out, and no other is skipped.
 
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 #include "tests/unit/server/durable/named_fixture.h"
 
 int __real_group_offer(struct group *group, const struct group_run *run);

@@ -1,7 +1,7 @@
 // Named holders and PENDING through sessions. Most tests run twice: with the first worker at the
 // coordinator, and at the node that forwards to it.
 
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 #include "tests/unit/server/durable/named_fixture.h"
 
 START_TEST(a_named_holder_takes_further_events_and_skips_plain_ones)

@@ -3,7 +3,7 @@
 
 #include "proto/base/limits.h"
 #include "server/session/session.h"
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 

@@ -244,6 +244,7 @@ static void interleave(uint64_t seed, uint64_t recent_bytes_max)
     random_init(&run->random, seed);
     node_fixture_begin(&run->fixture, seed);
     run->fixture.log.config.recent_bytes_max = recent_bytes_max;
+    run->fixture.reader_bytes_max = seed % 2 ? 32 * KIB : 0;
     node_fixture_open(&run->fixture);
     for (size_t i = 0; i < CLIENTS; i++) {
         client_open(&run->clients[i], &run->fixture);

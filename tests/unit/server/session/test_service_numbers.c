@@ -6,7 +6,7 @@
 #include "proto/model/number_page.h"
 #include "server/session/block_run.h"
 #include "server/session/session.h"
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 
@@ -718,7 +718,7 @@ START_TEST(an_old_client_gets_no_system_attributes_except_in_strands)
             ck_assert_uint_eq(seen.ids[at].counter, id.counter + at - 3);
         }
         // The client grants what it has received, so nothing else may have been charged.
-        ck_assert_int_eq(session_subscription(session, ID)->credit,
+        ck_assert_int_eq(session_subscription(session, ID)->output.credit,
                          (int64_t)(SUBSCRIPTION_CREDIT_BYTES_DEFAULT - seen.bytes));
         end();
     }

@@ -6,7 +6,7 @@
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 

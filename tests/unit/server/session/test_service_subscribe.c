@@ -2,7 +2,7 @@
 
 #include "proto/base/limits.h"
 #include "server/session/session.h"
-#include "server/session/subscription.h"
+#include "server/session/subscription/subscription.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 
@@ -465,7 +465,7 @@ START_TEST(stalled_replay_holds_nothing_and_goes_on)
         node_pass_ms(&fixture, 1500);
         for (uint32_t i = 0; i < client.session->subscriptions_count; i++) {
             ck_assert_ptr_null(client.session->subscriptions[i]->step.block);
-            ck_assert(!client.session->subscriptions[i]->holds_place);
+            ck_assert(!client.session->subscriptions[i]->reading.share.is_held);
         }
     }
     client_run(&client);

@@ -1,0 +1,305 @@
+// Follows the log, one chunk at a time. Matching pauses while a reader that it has woken has not
+// skipped yet. So each reader is at its first match, or at a gap, before the feed can lose either,
+// and a reader that then has to read from the store does not begin far back.
+//
+// A block that the store does not have in memory, such as one with holes, makes a gap. The feed
+// then continues after the newest chunk, because all readers will read up to there anyway.
+
+#include "server/delivery/feed.h"
+
+#include <assert.h>
+
+#include "proto/model/numbered.h"
+#include "storage/store.h"
+
+enum {
+    CHUNK_WORK = 8,
+    BYTES_PER_WORK = 256,
+    // A mark costs about as much as storing a hundred events. So with many readers each one reports
+    // its progress less often.
+    EVENTS_PER_MARK_MIN = 1024,
+};
+
+void feed_init(struct feed *feed, struct store_port *port, struct step_budget *budget,
+               size_t bytes_max, uint64_t seed)
+{
+    uint64_t ordinal = store_port_ordinal(port) + 1;
+    *feed = (struct feed){
+        .port = port,
+        .budget = budget,
+        .bytes_max = bytes_max,
+        .head = {.first = ordinal, .ordinal = ordinal},
+    };
+    filter_table_init(&feed->table, seed);
+    list_init(&feed->backlog);
+    list_init(&feed->chunks.list);
+    list_init(&feed->idle);
+    list_init(&feed->watching);
+    list_init(&feed->bounded);
+    list_init(&feed->matched);
+    list_init(&feed->at_gap);
+    list_init(&feed->reminded);
+}
+
+void feed_deinit(struct feed *feed)
+{
+    assert(feed->readers_count == 0 && feed->chunks.bytes == 0);
+    filter_table_deinit(&feed->table);
+    block_unref(feed->current.source);
+    buffer_deinit(&feed->current.scratch);
+    buffer_deinit(&feed->chunks.body);
+    version_vector_deinit(&feed->head.passed);
+    version_vector_deinit(&feed->before_gap.passed);
+    selection_scratch_deinit(&feed->scratch);
+    version_vector_deinit(&feed->passed);
+    buffer_deinit(&feed->merged);
+}
+
+// --- Gaps --------------------------------------------------------------------------------------
+
+static void close_block(struct feed *feed)
+{
+    block_unref(feed->current.source);
+    feed->current.source = NULL;
+}
+
+static void leave_gap(struct feed *feed, uint64_t ordinal_next)
+{
+    assert(ordinal_next >= feed->head.ordinal);
+    struct version_vector reused = feed->before_gap.passed;
+    version_vector_clear(&reused);
+    feed->before_gap = feed->head;
+    feed->head = (struct arrival_point){ordinal_next, ordinal_next, reused};
+    feed->is_inside_slot = false;
+    feed->restart_ordinal = 0;
+    close_block(feed);
+    list_append_all(&feed->at_gap, &feed->idle);
+    list_append_all(&feed->at_gap, &feed->watching);
+    list_append_all(&feed->at_gap, &feed->reminded);
+}
+
+void feed_restart(struct feed *feed)
+{
+    feed->restart_ordinal = store_port_ordinal(feed->port) + 1;
+}
+
+// --- One chunk ---------------------------------------------------------------------------------
+
+static size_t encoded_length(const struct chunk_header *header)
+{
+    return CHUNK_HEADER_LENGTH + (size_t)header->encoded_length;
+}
+
+// Returns false if the store has no block that begins at the head.
+static bool open_block(struct feed *feed)
+{
+    struct feed_chunk *current = &feed->current;
+    struct block *cached = store_recent(feed->port, feed->head.ordinal);
+    current->source = cached ? cached : store_news(feed->port, feed->head.ordinal);
+    current->offset = 0;
+    current->is_stale = !cached;
+    current->gone_serial = store_port_gone_serial(feed->port);
+    return current->source && current->source->ordinal_first == feed->head.ordinal;
+}
+
+// Decodes the chunk at the head, and looks its events up. ERR_MEMORY, ERR_CORRUPT.
+static int begin_chunk(struct feed *feed, int64_t *work)
+{
+    struct feed_chunk *current = &feed->current;
+    const uint8_t *encoded = current->source->data + current->offset;
+    chunk_header_load(encoded, &current->header);
+    *work -= CHUNK_WORK;
+    if (filter_table_is_empty(&feed->table)) {
+        return 0;
+    }
+    feed->chunks.decodes_count++;
+    int err = chunk_body(&current->header, bytes_of(encoded, encoded_length(&current->header)),
+                         &current->scratch, &current->body);
+    if (err) {
+        return err;
+    }
+    struct bytes rest = current->body;
+    for (unsigned i = 0; i < current->header.count; i++) {
+        event_next_trusted(&rest, &current->events[i]);
+    }
+    *work -= (int64_t)(current->body.length / BYTES_PER_WORK);
+    filter_table_look_up(&feed->table, current->events, current->header.count,
+                         current->header.timestamp_ms, work);
+    return 0;
+}
+
+// Returns NULL without memory.
+static struct live_chunk *keep_chunk(struct feed *feed, bool needs_source)
+{
+    const struct feed_chunk *current = &feed->current;
+    struct live_chunk *chunk = live_chunk_new(&feed->chunks, &feed->head, &current->header);
+    if (!chunk) {
+        return NULL;
+    }
+    chunk->is_stale = current->is_stale;
+    chunk->gone_serial = current->gone_serial;
+    if (needs_source) {
+        live_chunk_keep_source(chunk, current->source, current->offset);
+    }
+    if (current->body.length > 0 && live_chunk_keep_body(chunk, current->body)) {
+        live_chunk_unref(chunk);
+        return NULL;
+    }
+    return chunk;
+}
+
+// Without memory, the readers are woken all the same, and read the match from the store.
+static void add_match(struct feed *feed, struct match_queue *queue, struct live_chunk *chunk,
+                      uint64_t positions)
+{
+    list_append_all(&feed->matched, &queue->waiting);
+    if (!chunk || match_queue_push(queue, chunk, positions)) {
+        match_queue_drop_before(queue, feed->head.ordinal);
+        queue->complete_from = feed->head.ordinal + 1;
+    } else if (list_is_empty(&queue->backlog_link)) {
+        list_append(&feed->backlog, &queue->backlog_link);
+    }
+}
+
+static void add_matches(struct feed *feed, int64_t *work)
+{
+    const struct chunk_header *header = &feed->current.header;
+    bool is_for_everything = feed->everything && !(header->flags & CHUNK_HAS_SYSTEM) &&
+                             feed->everything->complete_from <= feed->head.ordinal;
+    uint64_t positions;
+    struct table_filter *entry = filter_table_take_match(&feed->table, &positions);
+    if (!entry && !is_for_everything) {
+        return;
+    }
+    struct live_chunk *chunk = keep_chunk(feed, is_for_everything);
+    if (is_for_everything) {
+        add_match(feed, feed->everything, chunk, chunk_positions(header));
+    }
+    for (; entry; entry = filter_table_take_match(&feed->table, &positions)) {
+        add_match(feed, container_of(entry, struct match_queue, entry), chunk, positions);
+        *work -= 1;
+    }
+    live_chunk_unref(chunk);
+}
+
+// Moves the head past the chunk. ERR_MEMORY.
+static int end_chunk(struct feed *feed)
+{
+    struct feed_chunk *current = &feed->current;
+    const struct chunk_header *header = &current->header;
+    current->body = (struct bytes){0};
+    if (version_vector_raise(&feed->head.passed, header->actor, chunk_last(header))) {
+        return ERR_MEMORY;
+    }
+    feed->head.ordinal++;
+    feed->events_count += header->count;
+    if (header->actor >= SERIES_ACTOR_MIN) {
+        feed->is_inside_slot = header->open > 0;
+    }
+    current->offset += encoded_length(header);
+    if (current->offset == current->source->length) {
+        close_block(feed);
+    }
+    return 0;
+}
+
+// --- Advancing ---------------------------------------------------------------------------------
+
+// Gives up a quarter at once, because that visits every queue with matches.
+static void give_up_oldest(struct feed *feed, int64_t *work)
+{
+    size_t excess = feed->chunks.bytes - feed->bytes_max / 4 * 3;
+    uint64_t ordinal = 0;
+    LIST_FOR_EACH(&feed->chunks.list, link)
+    {
+        const struct live_chunk *chunk = container_of(link, struct live_chunk, link);
+        size_t bytes = chunk->bytes + (size_t)chunk->references * MATCH_BYTES;
+        ordinal = chunk->before.ordinal + 1;
+        if (bytes >= excess) {
+            break;
+        }
+        excess -= bytes;
+    }
+    LIST_FOR_EACH(&feed->backlog, link)
+    {
+        match_queue_drop_before(container_of(link, struct match_queue, backlog_link), ordinal);
+        *work -= 1;
+    }
+}
+
+static void remind_idle_readers(struct feed *feed)
+{
+    uint64_t period = (uint64_t)feed->readers_count * EVENTS_PER_MARK_MIN;
+    period = period > PROGRESS_EVENTS ? period : PROGRESS_EVENTS;
+    LIST_FOR_EACH(&feed->idle, link)
+    {
+        const struct feed_reader *reader = container_of(link, struct feed_reader, feed_link);
+        if (feed->events_count - reader->idle_since < period) {
+            return;
+        }
+        list_remove(link);
+        list_append(&feed->reminded, link);
+    }
+}
+
+// Returns false if the feed has caught up.
+static bool step(struct feed *feed, int64_t *work)
+{
+    uint64_t ordinal_end = store_port_ordinal(feed->port) + 1;
+    if (!feed_is_confirming(feed)) {
+        if (feed->restart_ordinal > 0) {
+            leave_gap(feed, feed->restart_ordinal);
+            return true;
+        }
+        if (feed->head.ordinal == ordinal_end) {
+            return false;
+        }
+        if (feed->chunks.bytes > feed->bytes_max) {
+            give_up_oldest(feed, work);
+        }
+        if (feed->readers_count == 0 || (!feed->current.source && !open_block(feed)) ||
+            begin_chunk(feed, work) != 0) {
+            leave_gap(feed, ordinal_end);
+            return true;
+        }
+    }
+    if (!filter_table_confirm(&feed->table, work)) {
+        return true;
+    }
+    add_matches(feed, work);
+    if (end_chunk(feed) != 0) {
+        leave_gap(feed, ordinal_end);
+    } else if (feed->head.ordinal == ordinal_end) {
+        feed_remind(feed, FEED_WAIT_CHUNKS);
+    }
+    remind_idle_readers(feed);
+    return true;
+}
+
+static struct feed_reader *wake(struct feed_reader *reader)
+{
+    feed_stop_waiting(reader);
+    return reader;
+}
+
+struct feed_reader *feed_advance(struct feed *feed, int64_t *work)
+{
+    while (*work > 0) {
+        if (!list_is_empty(&feed->matched)) {
+            return wake(container_of(feed->matched.next, struct feed_reader, queue_link));
+        }
+        if (!list_is_empty(&feed->at_gap)) {
+            return wake(container_of(feed->at_gap.next, struct feed_reader, feed_link));
+        }
+        if (!step(feed, work)) {
+            break;
+        }
+    }
+    return NULL;
+}
+
+struct feed_reader *feed_take_reminded(struct feed *feed)
+{
+    struct list_node *link = list_first(&feed->reminded);
+    return link ? wake(container_of(link, struct feed_reader, feed_link)) : NULL;
+}

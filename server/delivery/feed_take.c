@@ -1,0 +1,272 @@
+// Makes the blocks that go to readers. Published chunks and large decoded chunks are shared by
+// reference. Other matches are copied into one block, so a reader whose turn comes rarely gets one
+// message instead of many. The longer a round of all readers takes, the less each event costs.
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "proto/base/limits.h"
+#include "server/delivery/feed.h"
+#include "server/delivery/step_budget.h"
+#include "storage/store.h"
+
+enum {
+    JOINED_BYTES_MAX = 64 * 1024,
+    SMALL_BLOCK_BYTES_MAX = 1024,
+    SMALL_BLOCKS_MIN = 4, // so many are cheaper as joined slices than with a message each
+    MERGED_EVENTS_MAX = 1024,
+};
+
+static size_t joined_bytes_max(const struct feed *feed)
+{
+    size_t bytes = step_budget_bytes(feed->budget);
+    return bytes < JOINED_BYTES_MAX ? bytes : JOINED_BYTES_MAX;
+}
+
+// Returns a copy of the scratch's slices, or NULL without memory.
+static struct block *charged_block(struct feed *feed, uint32_t events)
+{
+    struct block *block = selection_scratch_block(&feed->scratch, events);
+    if (block) {
+        step_budget_charge(feed->budget, block);
+    }
+    return block;
+}
+
+// --- Slices ------------------------------------------------------------------------------------
+
+static bool is_whole(const struct match *match)
+{
+    return match->positions == chunk_positions(&match->chunk->header);
+}
+
+// Such a chunk has a single event, so a match always takes all of it.
+static bool is_large(const struct match *match)
+{
+    return is_whole(match) && match->chunk->header.plain_length > CHUNK_BODY_BYTES_CLOSE;
+}
+
+static int join(struct feed *feed, const struct match_queue *queue, uint64_t first,
+                struct joined_matches *joined_out)
+{
+    uint64_t ordinal = match_queue_at(queue, first)->chunk->before.ordinal;
+    size_t bytes_max = joined_bytes_max(feed);
+    uint32_t events = 0;
+    uint64_t end = first;
+    buffer_clear(&feed->scratch.slices);
+    for (; end < queue->end && feed->scratch.slices.length < bytes_max; end++) {
+        const struct match *match = match_queue_at(queue, end);
+        bool is_after_gap = match->chunk->before.first > ordinal;
+        if (end > first &&
+            (is_after_gap || is_large(match) || live_chunk_is_stale(match->chunk, feed->port))) {
+            break;
+        }
+        int err = live_chunk_append(match->chunk, match->positions, &feed->scratch.slices);
+        if (err) {
+            return err;
+        }
+        events += (uint32_t)__builtin_popcountll(match->positions);
+    }
+    struct block *block = charged_block(feed, events);
+    if (!block) {
+        return ERR_MEMORY;
+    }
+    *joined_out = (struct joined_matches){block, first, end, end < queue->end,
+                                          store_port_gone_serial(feed->port)};
+    return 0;
+}
+
+// The block of the result has a reference for the caller.
+static int select_matches(struct feed *feed, struct match_queue *queue, uint64_t first,
+                          struct joined_matches *joined_out)
+{
+    const struct match *match = match_queue_at(queue, first);
+    if (is_large(match) || (is_whole(match) && first + 1 == queue->end)) {
+        int err = live_chunk_decode(match->chunk);
+        if (err) {
+            return err;
+        }
+        *joined_out = (struct joined_matches){
+            .block = block_ref(match->chunk->slice), .first = first, .end = first + 1};
+        return 0;
+    }
+    struct joined_matches *kept = &queue->joined;
+    if (!kept->block || kept->first != first || (kept->end < queue->end && !kept->is_full) ||
+        kept->gone_serial != store_port_gone_serial(feed->port)) {
+        block_unref(kept->block);
+        kept->block = NULL;
+        int err = join(feed, queue, first, kept);
+        if (err) {
+            return err;
+        }
+    }
+    *joined_out = *kept;
+    block_ref(kept->block);
+    return 0;
+}
+
+int feed_take_slices(struct feed *feed, const struct feed_reader *reader,
+                     struct feed_item *item_out)
+{
+    struct match_queue *queue = reader->queue;
+    assert(match_queue_at(queue, reader->match)->chunk->before.ordinal == reader->ordinal);
+    struct joined_matches joined;
+    int err = select_matches(feed, queue, reader->match, &joined);
+    if (err) {
+        return err;
+    }
+    const struct live_chunk *last = match_queue_at(queue, joined.end - 1)->chunk;
+    if (version_vector_copy(&feed->passed, &last->before.passed) ||
+        version_vector_raise(&feed->passed, last->header.actor, chunk_last(&last->header))) {
+        block_unref(joined.block);
+        return ERR_MEMORY;
+    }
+    bool reaches_head = joined.end == queue->end && reader->ordinal >= feed->head.first;
+    *item_out = (struct feed_item){
+        .part = block_part_whole(joined.block),
+        .ends_slot = reaches_head && !feed->is_inside_slot,
+        .ordinal_next = last->before.ordinal + 1,
+        .passed = &feed->passed,
+    };
+    return 0;
+}
+
+// --- Chunks ------------------------------------------------------------------------------------
+
+// Takes over the reference. The item ends where chunks of users and of the system alternate, and
+// has no events if it covers the latter. ERR_MEMORY.
+static int take_published(struct feed *feed, struct block *block, uint64_t ordinal,
+                          struct feed_item *item_out)
+{
+    struct feed_item item = {.part.block = block, .ordinal_next = ordinal, .passed = &feed->passed};
+    bool is_system = false;
+    size_t offset = 0;
+    version_vector_clear(&feed->passed);
+    for (uint64_t at = block->ordinal_first; offset < block->length; at++) {
+        struct chunk_header header;
+        chunk_header_load(block->data + offset, &header);
+        if (at == ordinal) {
+            is_system = header.flags & CHUNK_HAS_SYSTEM;
+            item.part.offset = offset;
+        } else if (at > ordinal && is_system != (bool)(header.flags & CHUNK_HAS_SYSTEM)) {
+            break;
+        }
+        offset += CHUNK_HEADER_LENGTH + (size_t)header.encoded_length;
+        if (at < ordinal) {
+            continue;
+        }
+        if (version_vector_raise(&feed->passed, header.actor, chunk_last(&header))) {
+            block_unref(block);
+            return ERR_MEMORY;
+        }
+        item.part.events += header.count;
+        item.ordinal_next++;
+    }
+    assert(item.ordinal_next > ordinal);
+    item.part.length = offset - item.part.offset;
+    if (is_system) {
+        block_unref(block);
+        item.part = (struct block_part){0};
+    }
+    *item_out = item;
+    return 0;
+}
+
+int feed_take_chunks(struct feed *feed, const struct feed_reader *reader,
+                     struct feed_item *item_out)
+{
+    const struct match_queue *queue = reader->queue;
+    assert(queue == feed->everything);
+    struct live_chunk *next =
+        reader->match < queue->end ? match_queue_at(queue, reader->match)->chunk : NULL;
+    if (!next || next->before.ordinal != reader->ordinal || live_chunk_is_stale(next, feed->port)) {
+        struct block *cached = store_recent(feed->port, reader->ordinal);
+        return cached ? take_published(feed, cached, reader->ordinal, item_out) : FEED_NOT_CACHED;
+    }
+    if (next->source->length <= SMALL_BLOCK_BYTES_MAX &&
+        queue->end - reader->match >= SMALL_BLOCKS_MIN) {
+        return feed_take_slices(feed, reader, item_out);
+    }
+    return take_published(feed, block_ref(next->source), reader->ordinal, item_out);
+}
+
+// --- Canonical order ---------------------------------------------------------------------------
+
+struct merged_event {
+    struct event_id id;
+    struct live_chunk *chunk;
+};
+
+static int compare_merged(const void *a, const void *b)
+{
+    return event_id_compare(((const struct merged_event *)a)->id,
+                            ((const struct merged_event *)b)->id);
+}
+
+// Lists the events in feed->merged. Returns false as feed_merge does.
+static bool list_events(struct feed *feed, const struct feed_reader *reader,
+                        const struct version_vector *lower, const struct version_vector *upper)
+{
+    buffer_clear(&feed->merged);
+    for (uint64_t number = reader->match; number < reader->queue->end; number++) {
+        const struct match *match = match_queue_at(reader->queue, number);
+        const struct chunk_header *header = &match->chunk->header;
+        uint64_t positions =
+            match->positions &
+            chunk_positions_up_to(header, version_vector_get(upper, header->actor)) &
+            ~chunk_positions_up_to(header, version_vector_get(lower, header->actor));
+        if (positions != 0 && live_chunk_is_stale(match->chunk, feed->port)) {
+            return false;
+        }
+        for (; positions != 0; positions &= positions - 1) {
+            const struct merged_event event = {
+                .id = {.counter = header->first + (unsigned)__builtin_ctzll(positions),
+                       .actor = header->actor},
+                .chunk = match->chunk,
+            };
+            if (feed->merged.length == MERGED_EVENTS_MAX * sizeof event ||
+                buffer_append(&feed->merged, bytes_of(&event, sizeof event))) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+bool feed_merge(struct feed *feed, const struct feed_reader *reader,
+                const struct version_vector *lower, const struct version_vector *upper,
+                struct block **block_out)
+{
+    assert(feed_is_complete(feed, reader) && reader->match >= reader->queue->first);
+    if (!list_events(feed, reader, lower, upper)) {
+        return false;
+    }
+    struct merged_event *events = (void *)feed->merged.data;
+    uint32_t count = (uint32_t)(feed->merged.length / sizeof *events);
+    if (count == 0) {
+        *block_out = NULL;
+        return true;
+    }
+    struct live_chunk *first = events->chunk;
+    if (count == first->header.count && events[count - 1].chunk == first) {
+        *block_out = live_chunk_decode(first) ? NULL : block_ref(first->slice);
+        return *block_out != NULL;
+    }
+    qsort(events, count, sizeof *events, compare_merged);
+    buffer_clear(&feed->scratch.slices);
+    uint64_t positions = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct live_chunk *chunk = events[i].chunk;
+        positions |= (uint64_t)1 << (events[i].id.counter - chunk->header.first);
+        if (i + 1 < count && events[i + 1].chunk == chunk) {
+            continue;
+        }
+        if (live_chunk_append(chunk, positions, &feed->scratch.slices) ||
+            feed->scratch.slices.length > joined_bytes_max(feed)) {
+            return false;
+        }
+        positions = 0;
+    }
+    *block_out = charged_block(feed, count);
+    return *block_out != NULL;
+}

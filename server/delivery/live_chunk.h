@@ -1,0 +1,61 @@
+// A new chunk that some filters have matched. They share it until their readers have passed it.
+#pragma once
+
+#include "proto/base/list.h"
+#include "proto/model/block.h"
+#include "proto/model/chunk.h"
+#include "proto/model/version_vector.h"
+
+struct store_port;
+
+// A place in the order of arrival. A reader that has no match between `first` and `ordinal` can
+// skip to it from any ordinal in that range.
+struct arrival_point {
+    uint64_t first;               // every chunk from this ordinal on was matched
+    uint64_t ordinal;             // of the next chunk
+    struct version_vector passed; // the events of the chunks in between
+};
+
+// All live chunks of one loop.
+struct live_chunks {
+    struct list_node list; // oldest first
+    size_t bytes;
+    uint64_t decodes_count;
+    struct buffer body; // scratch
+};
+
+struct live_chunk {
+    struct live_chunks *owner;
+    struct list_node link;
+    uint32_t references;
+    size_t bytes;
+    struct arrival_point before; // its vector points into this allocation
+    struct chunk_header header;
+    uint64_t gone_serial; // it has no event that a removal up to this serial takes
+    bool is_stale;        // it may have removed events, so it only shows whom it concerns
+    struct block *source; // the published block; NULL unless it is needed
+    size_t source_offset;
+    struct block *slice; // all of its events as one slice; NULL until it is decoded
+    uint32_t *offsets;   // of each event in `slice`, and of the end
+};
+
+// Returns a chunk with one reference, or NULL without memory. The caller then gives it events.
+struct live_chunk *live_chunk_new(struct live_chunks *owner, const struct arrival_point *before,
+                                  const struct chunk_header *header);
+void live_chunk_unref(struct live_chunk *chunk); // NULL is fine
+
+// Keeps a reference to the published block, in which the chunk begins at `offset`.
+void live_chunk_keep_source(struct live_chunk *chunk, struct block *source, size_t offset);
+
+// Copies the decoded body. ERR_MEMORY.
+int live_chunk_keep_body(struct live_chunk *chunk, struct bytes body) MUST_CHECK;
+
+// Makes `slice` from the source, unless it exists. ERR_MEMORY, ERR_CORRUPT.
+int live_chunk_decode(struct live_chunk *chunk) MUST_CHECK;
+
+// Appends the events at these positions as slices. Errors as live_chunk_decode.
+int live_chunk_append(struct live_chunk *chunk, uint64_t positions,
+                      struct buffer *slices) MUST_CHECK;
+
+// Whether a removal may have taken some of its events. They must then be read from the store.
+bool live_chunk_is_stale(struct live_chunk *chunk, struct store_port *port);

@@ -1,0 +1,144 @@
+// Most reads end after a few steps, and must not wait for replays. So first steps have a pool of
+// their own. It serves its newest and its oldest ticket alternately: a small read overtakes a crowd
+// that has just reconnected, and the crowd still moves on. Longer reads take turns in the other
+// pool.
+
+#include "server/delivery/read_places.h"
+
+#include <assert.h>
+
+#include "storage/store.h"
+
+enum {
+    BRIEF_PLACES_MAX = 8, // a newcomer may wait for all of them to end their steps
+    BRIEF_STEPS_MAX = 4,
+    PLACE_STEPS_MAX = 16, // before a place is passed on, if others wait
+};
+
+static void pool_init(struct place_pool *pool, uint32_t count)
+{
+    pool->free_count = count > 0 ? count : 1;
+    list_init(&pool->waiting);
+    list_init(&pool->idle);
+}
+
+void read_places_init(struct read_places *places, uint32_t count)
+{
+    uint32_t brief = count / 2 < BRIEF_PLACES_MAX ? count / 2 : BRIEF_PLACES_MAX;
+    *places = (struct read_places){0};
+    pool_init(&places->brief, brief);
+    pool_init(&places->lasting, count - brief);
+}
+
+void place_ticket_init(struct place_ticket *ticket, struct read *read)
+{
+    *ticket = (struct place_ticket){.read = read};
+    list_init(&ticket->link);
+}
+
+void read_places_leave(struct place_ticket *ticket)
+{
+    assert(ticket->state != TICKET_READING);
+    if (ticket->state == TICKET_IDLE) {
+        ticket->pool->free_count++;
+    }
+    list_remove(&ticket->link);
+    ticket->state = TICKET_OUTSIDE;
+}
+
+static void begin_step(struct place_ticket *ticket)
+{
+    list_remove(&ticket->link);
+    ticket->state = TICKET_READING;
+    ticket->steps += ticket->steps < UINT32_MAX;
+    ticket->place_steps++;
+}
+
+static void take_place(struct place_pool *pool, struct place_ticket *ticket)
+{
+    assert(pool->free_count > 0);
+    pool->free_count--;
+    ticket->pool = pool;
+    ticket->place_steps = 0;
+    begin_step(ticket);
+}
+
+// A search backwards begins again when it is parked, so it would never end if it took turns.
+static bool must_pass_on(const struct place_ticket *ticket)
+{
+    bool can_resume = ticket->read->kind != READ_LAST && ticket->read->kind != READ_NEIGHBOR;
+    return can_resume && ticket->place_steps >= PLACE_STEPS_MAX &&
+           !list_is_empty(&ticket->pool->waiting);
+}
+
+bool read_places_request(struct read_places *places, struct place_ticket *ticket)
+{
+    assert(ticket->state == TICKET_OUTSIDE || ticket->state == TICKET_IDLE);
+    struct place_pool *pool = ticket->steps < BRIEF_STEPS_MAX ? &places->brief : &places->lasting;
+    if (ticket->state == TICKET_IDLE && ticket->pool == pool && !must_pass_on(ticket)) {
+        begin_step(ticket);
+        return true;
+    }
+    read_places_leave(ticket);
+    if (pool->free_count > 0 && list_is_empty(&pool->waiting)) {
+        take_place(pool, ticket);
+        return true;
+    }
+    read_park(ticket->read);
+    ticket->state = TICKET_WAITING;
+    list_append(&pool->waiting, &ticket->link);
+    return false;
+}
+
+// Whether the pool has a waiting ticket and a place for it. Takes an idle place back if need be.
+static bool can_grant(struct read_places *places, struct place_pool *pool)
+{
+    if (list_is_empty(&pool->waiting)) {
+        return false;
+    }
+    if (pool->free_count == 0 && !list_is_empty(&pool->idle)) {
+        struct place_ticket *idle = container_of(pool->idle.next, struct place_ticket, link);
+        if (idle->idle_turn != places->turn) {
+            read_park(idle->read);
+            read_places_leave(idle);
+        }
+    }
+    return pool->free_count > 0;
+}
+
+struct place_ticket *read_places_grant(struct read_places *places)
+{
+    struct place_pool *pool = &places->brief;
+    struct list_node *link;
+    if (can_grant(places, pool)) {
+        places->serves_newest = !places->serves_newest;
+        link = places->serves_newest ? list_last(&pool->waiting) : list_first(&pool->waiting);
+    } else if (can_grant(places, &places->lasting)) {
+        pool = &places->lasting;
+        link = list_first(&pool->waiting);
+    } else {
+        return NULL;
+    }
+    struct place_ticket *ticket = container_of(link, struct place_ticket, link);
+    take_place(pool, ticket);
+    return ticket;
+}
+
+void read_places_end_step(struct read_places *places, struct place_ticket *ticket)
+{
+    if (ticket->state == TICKET_READING) {
+        ticket->state = TICKET_IDLE;
+        ticket->idle_turn = places->turn;
+        list_append(&ticket->pool->idle, &ticket->link);
+    }
+}
+
+static bool pool_needs_turn(const struct place_pool *pool)
+{
+    return !list_is_empty(&pool->waiting) && !list_is_empty(&pool->idle);
+}
+
+bool read_places_need_turn(const struct read_places *places)
+{
+    return pool_needs_turn(&places->brief) || pool_needs_turn(&places->lasting);
+}

@@ -1,0 +1,46 @@
+// How far stable order may deliver: the events inside the frontier, without cutting a produce in
+// two. A loop asks the store once for each change of the frontier, for all of its subscriptions.
+#pragma once
+
+#include "proto/model/accounted.h"
+#include "storage/store.h"
+
+struct service;
+
+// What the loop knew when it asked.
+struct frontier_snapshot {
+    uint64_t version; // counts the changes, from 1
+    uint64_t counter;
+    struct known_seals seals;
+    uint64_t ordinal;
+    uint64_t tails_version;
+};
+
+// Zero-initialised has no bound yet.
+struct stable_bound {
+    uint32_t readers_count;
+    uint64_t version; // of the newest frontier
+
+    struct frontier_snapshot found; // its version is 0 before the first answer
+    struct version_vector upper;
+    int result;
+    struct reason reason;
+
+    struct frontier_snapshot asked; // a read is in the store while it is newer than `found`
+    struct read read;
+};
+
+void stable_bound_deinit(struct stable_bound *bound);
+
+// Returns the counter of the frontier, as of the beginning of this turn.
+uint64_t frontier_counter(const struct service *service);
+
+// Counts a subscription in stable order, and makes sure that a bound follows.
+void stable_bound_add_reader(struct service *service);
+void stable_bound_remove_reader(struct service *service);
+
+// Call it once a turn, after the new chunks are adopted. Wakes the subscriptions that wait for the
+// frontier if it has moved.
+void frontier_adopt(struct service *service, bool has_chunks, bool has_new_tails);
+
+void stable_bound_read_completed(struct service *service);

@@ -1,0 +1,236 @@
+// Every kind of start becomes one thing, the vector of what lies before it. What the node holds at
+// that moment is noted with it: the replay goes up to there, and the first live chunk is the one
+// that arrived next; so nothing is missed or repeated between the two, however long the search for
+// the start takes.
+
+#include <stdlib.h>
+
+#include "server/session/session.h"
+#include "server/session/start_read.h"
+#include "server/session/subscription/subscription.h"
+
+static void find(struct subscription *subscription, enum start_kind kind, struct event_id id)
+{
+    if (start_read(&subscription->read, kind, id, subscription->start.time_ms,
+                   &subscription->upper)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else {
+        subscription_launch(subscription);
+    }
+}
+
+static void find_last(struct subscription *subscription)
+{
+    struct read *read = &subscription->read;
+    read_deinit(read);
+    read_init(read, READ_LAST);
+    read->filter = filter_ref(subscription->filter);
+    read->events_max = subscription->start.last;
+    if (version_vector_copy(&read->upper, &subscription->upper)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else {
+        subscription_launch(subscription);
+    }
+}
+
+static void begin_at_end(struct subscription *subscription)
+{
+    if (version_vector_copy(&subscription->cursor, &subscription->upper)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+        return;
+    }
+    subscription_begin_replay(subscription);
+}
+
+// The filter selects the numbers. The rows only say how much of the log can be skipped.
+static void find_number(struct subscription *subscription)
+{
+    struct bytes name;
+    bool has_name = filter_only_name(subscription->filter, &name);
+    assert(has_name);
+    assert(!subscription->start.rows);
+    subscription->start.rows = calloc(1, sizeof *subscription->start.rows);
+    if (!subscription->start.rows) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+        return;
+    }
+    number_lookup_prepare(subscription->start.rows, &subscription->read,
+                          subscription->session->service, name, subscription->options.number_min);
+    subscription_launch(subscription);
+}
+
+static void number_found(struct subscription *subscription)
+{
+    const struct number_lookup rows = *subscription->start.rows;
+    free(subscription->start.rows);
+    subscription->start.rows = NULL;
+    subscription->read.lookups = NULL;
+    subscription->read.lookups_count = 0;
+    struct event_id id = number_lookup_id(&rows);
+    if (subscription->read.result < 0) {
+        subscription_begin_replay(subscription); // without rows, the filter reads all of the log
+    } else if (number_lookup_is_gone(&rows)) {
+        subscription_begin_replay(subscription); // it must meet the removal, to tell of it
+    } else if (!event_id_is_none(id)) {
+        find(subscription, START_AT_ID, id);
+    } else if (subscription_doubt_version(subscription)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else {
+        begin_at_end(subscription);
+    }
+}
+
+// Whether the start names no place that the client may have seen before.
+static bool is_fresh(const struct subscription *subscription)
+{
+    enum start_kind start = subscription->start.kind;
+    return start == START_END || start == START_AT_TIME || start == START_LAST ||
+           (start == START_BEGINNING && subscription->options.number_min == 0);
+}
+
+// Lowers the vector to the events before the id. ERR_MEMORY.
+static int cut_before(struct version_vector *vector, struct event_id id)
+{
+    int err = 0;
+    for (uint32_t i = vector->count; err == 0 && i > 0; i--) {
+        struct version_entry entry = vector->entries[i - 1];
+        uint64_t counter = id.counter - (entry.actor >= id.actor);
+        err = counter < entry.counter ? version_vector_set(vector, entry.actor, counter) : 0;
+    }
+    return err;
+}
+
+// Turns `before_id` into an end cursor. ERR_MEMORY.
+static int end_before_id(struct subscription *subscription)
+{
+    if (event_id_is_none(subscription->end.before_id)) {
+        return 0;
+    }
+    if (subscription->end.kind == END_NOW &&
+        version_vector_copy(&subscription->end.cursor, &subscription->upper)) {
+        return ERR_MEMORY;
+    }
+    subscription->end.kind = END_CURSOR;
+    int err = cut_before(&subscription->end.cursor, subscription->end.before_id);
+    return err ? err : subscription_bound_upper(subscription);
+}
+
+// The feed collects matches during the replay, so going live usually needs no read. ERR_MEMORY.
+static int follow_feed(struct subscription *subscription)
+{
+    struct service *service = subscription->session->service;
+    struct feed_reader *reader = &subscription->live.reader;
+    feed_move(reader, service->ordinal + 1);
+    if (reader->queue || subscription->end.kind == END_NOW) {
+        return 0;
+    }
+    return feed_follow(&service->feed, reader, subscription->filter);
+}
+
+static void find_start(struct subscription *subscription)
+{
+    struct service *service = subscription->session->service;
+    subscription->tails_version = service->tails_version;
+    store_port_cut_tails(service->port, &subscription->end.cursor);
+    if (version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
+        follow_feed(subscription) || end_before_id(subscription)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+        return;
+    }
+    switch (subscription->start.kind) {
+    case START_AT_NUMBER:
+        assert(false); // refused with the request
+        return;
+    case START_BEGINNING:
+        if (subscription->options.number_min > 1) {
+            find_number(subscription);
+            return;
+        }
+        subscription_begin_replay(subscription);
+        return;
+    case START_END:
+        begin_at_end(subscription);
+        return;
+    case START_AT_ID:
+    case START_AT_AFTER_ID:
+    case START_AT_TIME:
+        find(subscription, subscription->start.kind, subscription->start.id);
+        return;
+    case START_AT_CURSOR:
+        // Its entries need be no ids of their strands: what a directory held before it was restored
+        // is gone, and a position of a group ends in front of what is not done.
+        subscription_begin_replay(subscription);
+        return;
+    case START_LAST:
+        if (subscription->start.last == 0) {
+            begin_at_end(subscription);
+            return;
+        }
+        find_last(subscription);
+        return;
+    }
+}
+
+// A fresh start is not told of the removals so far, and the store may be ahead of this loop. The
+// replay would then lack the trimmed events, and also those that their slot has put in their place.
+static bool has_accounted_for_unseen_slot(const struct subscription *subscription)
+{
+    bool replays = subscription->start.kind != START_END &&
+                   (subscription->start.kind != START_LAST || subscription->start.last > 0);
+    return replays && is_fresh(subscription) &&
+           subscription->removals.serial > subscription->removals.began_serial;
+}
+
+void subscription_begin(struct subscription *subscription)
+{
+    subscription->state = SUBSCRIPTION_STARTING;
+    if (subscription_account_start(subscription, is_fresh(subscription))) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else if (has_accounted_for_unseen_slot(subscription)) {
+        // A read of nothing: when it is back, this loop has caught up with the store.
+        read_deinit(&subscription->read);
+        read_init(&subscription->read, READ_CANONICAL);
+        subscription_launch(subscription);
+    } else {
+        find_start(subscription);
+    }
+}
+
+void subscription_started(struct subscription *subscription)
+{
+    struct read *read = &subscription->read;
+    if (read->kind == READ_ROWS && !subscription->numbers.check) {
+        number_found(subscription);
+        return;
+    }
+    if (read->result < 0) {
+        subscription_fail(subscription, wire_error_of(read->result), read->reason.text);
+        return;
+    }
+    if (read->is_gone_check || subscription->numbers.check) {
+        if (!subscription_note_gone(subscription)) {
+            subscription_begin_replay(subscription);
+        }
+        return;
+    }
+    if (read->kind == READ_CANONICAL) {
+        find_start(subscription);
+        return;
+    }
+    if (read->kind == READ_LAST && !read->done) {
+        subscription_launch(subscription); // a long way without a match
+        return;
+    }
+    if (read->kind == READ_LAST) {
+        if (event_id_is_none(read->found)) {
+            subscription_begin_replay(subscription); // fewer than N: all of them
+        } else {
+            find(subscription, START_AT_ID, read->found);
+        }
+        return;
+    }
+    version_vector_deinit(&subscription->cursor);
+    subscription->cursor = read->vector;
+    read->vector = (struct version_vector){0};
+    subscription_begin_replay(subscription);
+}

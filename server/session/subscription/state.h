@@ -1,0 +1,215 @@
+// The parts of a subscription.
+#pragma once
+
+#include "proto/model/kept_notice.h"
+#include "proto/model/reply.h"
+#include "proto/model/request.h"
+#include "server/delivery/feed.h"
+#include "server/delivery/read_places.h"
+#include "server/session/number_lookup.h"
+#include "server/session/subscription/numbers.h"
+#include "server/session/waiter.h"
+
+enum subscription_state {
+    SUBSCRIPTION_WAITING,  // for `after`, or for the id of its start
+    SUBSCRIPTION_STARTING, // the store looks for the start
+    SUBSCRIPTION_REPLAY,   // canonical order, up to what was here at the start
+    SUBSCRIPTION_LIVE,     // order of arrival
+    SUBSCRIPTION_BOUNDING, // stable order: the store looks how far the next round goes
+    SUBSCRIPTION_AWAITING, // stable order: for the frontier, or for a match
+    SUBSCRIPTION_OVER,     // its last message is due
+};
+
+// What the client has asked for, besides the filter, the start and the end.
+struct subscription_options {
+    uint64_t number_min; // 0: plain events too
+    uint64_t limit;      // 0: none
+    bool is_everything;
+    bool names_nothing; // the request: it gets all that its session may read
+    bool slices_only;
+    bool skips_numbers; // conditions, or `latest`, leave some numbered events out
+    bool is_stable;
+    bool wants_marks; // of the frontier
+};
+
+struct subscription_start {
+    enum start_kind kind;
+    struct event_id id;
+    uint64_t time_ms;
+    uint64_t last;
+    struct number_lookup *rows; // NULL except while the start is looked up
+    uint32_t searches_repeated; // because of removals
+};
+
+struct subscription_end {
+    enum end_kind kind;
+    struct version_vector cursor;
+    struct event_id before_id; // none: no bound
+};
+
+// What one step of a read brought, until it is taken.
+struct subscription_step {
+    struct block *block;          // NULL if there is none; may be empty after a notice
+    struct version_vector passed; // the cursor rises by it
+    uint64_t ordinal_next;        // LIVE
+    uint64_t gone_serial;         // the block has no event that a removal up to this serial takes
+    struct instant since;         // when it came
+    struct timer idle;            // drops it when nobody takes it
+};
+
+enum reading_state {
+    READING_PAUSED,  // another step may follow
+    READING_PENDING, // a step is in the store, or waits for a place there
+    READING_DONE,
+};
+
+// Only a few subscriptions of one session have a step at the same time.
+struct session_share {
+    bool is_held;
+    uint32_t steps;
+    struct list_node link; // of the session's subscriptions that wait for a share
+};
+
+struct subscription_reading {
+    enum reading_state state;
+    struct session_share share;
+    struct place_ticket ticket;
+};
+
+struct subscription_replay {
+    bool has_caught_up;
+    bool must_repeat; // before it goes live, because the sealed tails have changed
+};
+
+enum live_state {
+    LIVE_IDLE,    // it waits for a match, or for credit to read
+    LIVE_READY,   // the next item can be taken from memory
+    LIVE_READING, // it reads chunks that are not in memory
+};
+
+struct subscription_live {
+    enum live_state state;
+    struct feed_reader reader; // stable order uses it too
+};
+
+enum frontier_role {
+    FRONTIER_UNUSED,
+    FRONTIER_MARKS,  // arrival order with marks
+    FRONTIER_ROUNDS, // stable order
+};
+
+struct subscription_frontier {
+    enum frontier_role role; // as the service counts it
+    uint64_t told;
+
+    // stable order
+    struct version_vector goal;   // the events that were here at the start
+    struct version_vector anchor; // the feed knows all matches that are not in this vector
+    uint64_t version_min;         // of the next round's bound
+    uint64_t round_counter;       // the frontier of the last round
+    struct known_seals seals;     // that the cursor may have passed
+    uint32_t seals_told;          // the digest that the client has
+    bool lacks_seals;             // the node may not know them, so no event is stable
+    uint16_t waits_told;
+    struct timer patience;
+};
+
+struct subscription_removals {
+    uint64_t serial;            // removals and losses up to this serial need no notice
+    uint64_t began_serial;      // the newest one when the subscription began
+    struct accounted accounted; // neither do these; the client gets them with its cursor
+    struct position finished;   // nor do these events, which a group has done already
+    uint64_t setbacks;          // reports and stale steps since the last delivery
+    bool had_setbacks;          // before the last delivery
+    struct kept_notice notice;  // the last MARK_GONE points into it
+};
+
+// The wait for removals that are on their way.
+struct subscription_holes {
+    struct waiter waiter;
+    uint64_t lag;                    // behind them, at the last look
+    struct instant until;            // the wait ends then, unless the lag shrinks
+    struct instant successors_until; // no further wait begins after this; 0 in the first wait
+    uint64_t successors_lag;         // at the start of that first wait
+};
+
+// Messages that are due. Several may be.
+enum due_message {
+    DUE_SUBSCRIBED = 1 << 0,
+    DUE_CAUGHT_UP = 1 << 1,
+    DUE_GONE = 1 << 2,  // the notice is in `read.gone`, and nothing is read until it is taken
+    DUE_ROUND = 1 << 3, // a mark with the end of the round must precede its events
+    DUE_FRONTIER = 1 << 4,
+    DUE_WAITING = 1 << 5,
+    DUE_PROGRESS = 1 << 6,
+    DUE_HEARTBEAT = 1 << 7,
+};
+
+struct subscription_output {
+    unsigned due; // enum due_message
+    int64_t credit;
+    uint64_t delivered;
+    uint64_t passed;
+    uint64_t passed_told;
+    struct instant last_sent;
+    struct duration heartbeat_every;
+    struct timer heartbeat;
+};
+
+// The last message.
+struct subscription_outcome {
+    uint32_t reason; // enum end_reason; 0: an error
+    enum wire_error error;
+    struct reason text;
+    bool is_closed; // the subscription is freed when its read comes back
+};
+
+struct subscription {
+    struct session *session;
+    uint64_t id;
+    enum subscription_state state;
+    struct list_node ready_link; // of the session's that have an item
+    struct waiter waiter;
+
+    struct filter *filter;
+    struct latest *latest; // NULL unless it skips superseded events
+    struct subscription_options options;
+    struct subscription_start start;
+    struct subscription_end end;
+
+    // The cursor falls behind while the subscription waits for a match: see subscription_skip.
+    struct version_vector cursor; // all in it is delivered, did not match, or is before the start
+    struct version_vector upper;  // REPLAY, and LIVE where it reads: up to here
+    struct version_vector ahead;  // a start beyond what is here: what it covers is not delivered
+    uint64_t tails_version;       // the service's, when `upper` and the ordinal were set
+
+    struct read read;
+    struct subscription_reading reading;
+    struct subscription_step step;
+    struct subscription_replay replay;
+    struct subscription_live live;
+    struct subscription_frontier frontier;
+    struct subscription_removals removals;
+    struct subscription_holes holes;
+    struct subscription_numbers numbers;
+    struct subscription_output output;
+    struct subscription_outcome outcome;
+};
+
+// Whether any of these messages is due.
+static inline bool subscription_is_due(const struct subscription *subscription, unsigned messages)
+{
+    return (subscription->output.due & messages) != 0;
+}
+
+static inline void subscription_set_due(struct subscription *subscription, unsigned messages,
+                                        bool is_due)
+{
+    unsigned *due = &subscription->output.due;
+    *due = is_due ? *due | messages : *due & ~messages;
+}
+
+static inline bool subscription_is_reading(const struct subscription *subscription)
+{
+    return subscription->reading.state == READING_PENDING;
+}
