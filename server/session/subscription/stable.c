@@ -13,7 +13,10 @@
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"
 
-enum { PATIENCE_MS = 1000 }; // before it is said for whom stable order waits
+enum {
+    PATIENCE_MS = 1000,     // before it is said for whom stable order waits
+    PATIENCE_GRID_MS = 100, // the timers of many subscriptions expire in the same turn
+};
 
 // --- Marks -------------------------------------------------------------------------------------
 
@@ -194,9 +197,10 @@ void subscription_await_round(struct subscription *subscription)
     feed_stop_waiting(&subscription->live.reader);
     feed_wait(&service->feed, &subscription->live.reader,
               is_idle ? FEED_WAIT_MATCH : FEED_WAIT_BOUND);
+    struct instant due = instant_add(service->now, duration_ms(PATIENCE_MS));
+    due.ns -= due.ns % duration_ms(PATIENCE_GRID_MS).ns;
     if (!timer_is_set(&frontier->patience) &&
-        timer_set(&service->timers, &frontier->patience,
-                  instant_add(service->now, duration_ms(PATIENCE_MS)))) {
+        timer_set(&service->timers, &frontier->patience, due)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     }
 }
