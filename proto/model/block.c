@@ -33,13 +33,18 @@ void block_unref(struct block *block)
     }
     unsigned before = atomic_fetch_sub_explicit(&block->references, 1, memory_order_acq_rel);
     assert(before > 0);
-    if (before > 1) {
-        return;
+    if (before == 1) {
+        block_discharge(block);
+        free(block);
     }
+}
+
+void block_discharge(struct block *block)
+{
     if (block->account) {
         atomic_fetch_sub_explicit(block->account, block->capacity, memory_order_relaxed);
+        block->account = NULL;
     }
-    free(block);
 }
 
 void block_charge(struct block *block, atomic_size_t *account)

@@ -35,6 +35,9 @@ void block_unref(struct block *block); // NULL is fine; the last one frees
 // nothing if the block is already shared or charged.
 void block_charge(struct block *block, atomic_size_t *account);
 
+// Ends the charge early. Only the thread that has charged the block may do so.
+void block_discharge(struct block *block);
+
 static inline struct bytes block_bytes(const struct block *block)
 {
     return bytes_of(block->data, block->length);

@@ -233,11 +233,10 @@ static bool list_events(struct feed *feed, const struct feed_reader *reader,
     return true;
 }
 
-bool feed_merge(struct feed *feed, const struct feed_reader *reader,
-                const struct version_vector *lower, const struct version_vector *upper,
-                struct block **block_out)
+static bool merge(struct feed *feed, const struct feed_reader *reader,
+                  const struct version_vector *lower, const struct version_vector *upper,
+                  struct block **block_out)
 {
-    assert(feed_is_complete(feed, reader) && reader->match >= reader->queue->first);
     if (!list_events(feed, reader, lower, upper)) {
         return false;
     }
@@ -269,4 +268,29 @@ bool feed_merge(struct feed *feed, const struct feed_reader *reader,
     }
     *block_out = charged_block(feed, count);
     return *block_out != NULL;
+}
+
+bool feed_merge(struct feed *feed, const struct feed_reader *reader,
+                const struct version_vector *lower, const struct version_vector *upper,
+                struct block **block_out)
+{
+    assert(feed_is_complete(feed, reader) && reader->match >= reader->queue->first);
+    struct merged_matches *kept = &reader->queue->merged;
+    uint64_t gone_serial = store_port_gone_serial(feed->port);
+    if (kept->block && kept->gone_serial == gone_serial &&
+        version_vector_equal(&kept->lower, lower) && version_vector_equal(&kept->upper, upper)) {
+        *block_out = block_ref(kept->block);
+        return true;
+    }
+    if (!merge(feed, reader, lower, upper, block_out)) {
+        return false;
+    }
+    if (*block_out && reader->queue->readers_count > 1) {
+        bool is_kept = version_vector_copy(&kept->lower, lower) == 0 &&
+                       version_vector_copy(&kept->upper, upper) == 0;
+        block_unref(kept->block);
+        kept->block = is_kept ? block_ref(*block_out) : NULL;
+        kept->gone_serial = gone_serial;
+    }
+    return true;
 }

@@ -38,7 +38,7 @@ struct live_chunk *live_chunk_new(struct live_chunks *owner, const struct arriva
     };
     list_init(&chunk->link);
     list_append(&owner->list, &chunk->link);
-    count_bytes(chunk, size);
+    count_bytes(chunk, size + header->plain_length); // a reader may decode it at any time
     return chunk;
 }
 
@@ -84,7 +84,6 @@ int live_chunk_keep_body(struct live_chunk *chunk, struct bytes body)
     }
     chunk->offsets[header->count] = (uint32_t)block->length;
     chunk->slice = block;
-    count_bytes(chunk, sizeof *block + block->length);
     return 0;
 }
 

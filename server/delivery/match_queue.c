@@ -58,6 +58,10 @@ static void drop_first(struct match_queue *queue)
         queue->joined.block = NULL;
     }
     if (queue->first == queue->end) {
+        block_unref(queue->merged.block);
+        version_vector_deinit(&queue->merged.lower);
+        version_vector_deinit(&queue->merged.upper);
+        queue->merged.block = NULL;
         list_remove(&queue->backlog_link);
         free(queue->ring);
         queue->ring = NULL;

@@ -23,6 +23,15 @@ struct joined_matches {
     uint64_t gone_serial;
 };
 
+// The matches above `lower` and inside `upper` in canonical order, for the next reader of that
+// round.
+struct merged_matches {
+    struct block *block; // NULL: there are none
+    struct version_vector lower;
+    struct version_vector upper;
+    uint64_t gone_serial;
+};
+
 struct match_queue {
     struct filter *filter;
     struct table_filter entry;
@@ -38,6 +47,7 @@ struct match_queue {
     uint64_t complete_from; // it lacks no match from this ordinal on
     struct list_node backlog_link;
     struct joined_matches joined;
+    struct merged_matches merged;
 };
 
 static inline struct match *match_queue_at(const struct match_queue *queue, uint64_t number)

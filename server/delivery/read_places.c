@@ -1,7 +1,8 @@
 // Most reads end after a few steps, and must not wait for replays. So first steps have a pool of
 // their own. It serves its newest and its oldest ticket alternately: a small read overtakes a crowd
-// that has just reconnected, and the crowd still moves on. Longer reads take turns in the other
-// pool.
+// that has just reconnected, and the crowd still moves on. Replays take turns in a second pool.
+// A search backwards begins again when it is parked, so it keeps its place until it ends. Such
+// searches have a third pool, where they hold up nobody else.
 
 #include "server/delivery/read_places.h"
 
@@ -25,9 +26,11 @@ static void pool_init(struct place_pool *pool, uint32_t count)
 void read_places_init(struct read_places *places, uint32_t count)
 {
     uint32_t brief = count / 2 < BRIEF_PLACES_MAX ? count / 2 : BRIEF_PLACES_MAX;
+    uint32_t searches = (count - brief) / 4;
     *places = (struct read_places){0};
-    pool_init(&places->brief, brief);
-    pool_init(&places->lasting, count - brief);
+    pool_init(&places->pools[POOL_BRIEF], brief);
+    pool_init(&places->pools[POOL_REPLAYS], count - brief - searches);
+    pool_init(&places->pools[POOL_SEARCHES], searches);
 }
 
 void place_ticket_init(struct place_ticket *ticket, struct read *read)
@@ -63,19 +66,23 @@ static void take_place(struct place_pool *pool, struct place_ticket *ticket)
     begin_step(ticket);
 }
 
-// A search backwards begins again when it is parked, so it would never end if it took turns.
-static bool must_pass_on(const struct place_ticket *ticket)
+static enum pool_kind pool_for(const struct place_ticket *ticket)
 {
-    bool can_resume = ticket->read->kind != READ_LAST && ticket->read->kind != READ_NEIGHBOR;
-    return can_resume && ticket->place_steps >= PLACE_STEPS_MAX &&
-           !list_is_empty(&ticket->pool->waiting);
+    if (ticket->steps < BRIEF_STEPS_MAX) {
+        return POOL_BRIEF;
+    }
+    bool is_search = ticket->read->kind == READ_LAST || ticket->read->kind == READ_NEIGHBOR;
+    return is_search ? POOL_SEARCHES : POOL_REPLAYS;
 }
 
 bool read_places_request(struct read_places *places, struct place_ticket *ticket)
 {
     assert(ticket->state == TICKET_OUTSIDE || ticket->state == TICKET_IDLE);
-    struct place_pool *pool = ticket->steps < BRIEF_STEPS_MAX ? &places->brief : &places->lasting;
-    if (ticket->state == TICKET_IDLE && ticket->pool == pool && !must_pass_on(ticket)) {
+    enum pool_kind kind = pool_for(ticket);
+    struct place_pool *pool = &places->pools[kind];
+    bool must_pass_on = kind == POOL_REPLAYS && ticket->place_steps >= PLACE_STEPS_MAX &&
+                        !list_is_empty(&pool->waiting);
+    if (ticket->state == TICKET_IDLE && ticket->pool == pool && !must_pass_on) {
         begin_step(ticket);
         return true;
     }
@@ -108,20 +115,21 @@ static bool can_grant(struct read_places *places, struct place_pool *pool)
 
 struct place_ticket *read_places_grant(struct read_places *places)
 {
-    struct place_pool *pool = &places->brief;
-    struct list_node *link;
-    if (can_grant(places, pool)) {
-        places->serves_newest = !places->serves_newest;
-        link = places->serves_newest ? list_last(&pool->waiting) : list_first(&pool->waiting);
-    } else if (can_grant(places, &places->lasting)) {
-        pool = &places->lasting;
-        link = list_first(&pool->waiting);
-    } else {
-        return NULL;
+    for (enum pool_kind kind = 0; kind < POOL_KINDS; kind++) {
+        struct place_pool *pool = &places->pools[kind];
+        if (!can_grant(places, pool)) {
+            continue;
+        }
+        struct list_node *link = list_first(&pool->waiting);
+        if (kind == POOL_BRIEF) {
+            places->serves_newest = !places->serves_newest;
+            link = places->serves_newest ? list_last(&pool->waiting) : link;
+        }
+        struct place_ticket *ticket = container_of(link, struct place_ticket, link);
+        take_place(pool, ticket);
+        return ticket;
     }
-    struct place_ticket *ticket = container_of(link, struct place_ticket, link);
-    take_place(pool, ticket);
-    return ticket;
+    return NULL;
 }
 
 void read_places_end_step(struct read_places *places, struct place_ticket *ticket)
@@ -133,12 +141,13 @@ void read_places_end_step(struct read_places *places, struct place_ticket *ticke
     }
 }
 
-static bool pool_needs_turn(const struct place_pool *pool)
-{
-    return !list_is_empty(&pool->waiting) && !list_is_empty(&pool->idle);
-}
-
 bool read_places_need_turn(const struct read_places *places)
 {
-    return pool_needs_turn(&places->brief) || pool_needs_turn(&places->lasting);
+    for (enum pool_kind kind = 0; kind < POOL_KINDS; kind++) {
+        const struct place_pool *pool = &places->pools[kind];
+        if (!list_is_empty(&pool->waiting) && !list_is_empty(&pool->idle)) {
+            return true;
+        }
+    }
+    return false;
 }

@@ -32,14 +32,20 @@ struct place_pool {
     struct list_node idle; // the longest first
 };
 
+enum pool_kind {
+    POOL_BRIEF,    // the first steps of each reader
+    POOL_REPLAYS,  // later steps
+    POOL_SEARCHES, // later steps of searches backwards
+    POOL_KINDS,
+};
+
 struct read_places {
-    struct place_pool brief;   // for the first steps of each reader
-    struct place_pool lasting; // for all later steps
+    struct place_pool pools[POOL_KINDS];
     bool serves_newest;
     uint64_t turn;
 };
 
-// Each of the two pools gets at least one of the places.
+// Each pool gets at least one of the places.
 void read_places_init(struct read_places *places, uint32_t count);
 
 void place_ticket_init(struct place_ticket *ticket, struct read *read);
@@ -50,8 +56,8 @@ static inline void place_ticket_renew(struct place_ticket *ticket)
     ticket->steps = 0;
 }
 
-// Asks to run the next step. Returns true if the ticket keeps its place, so that the step can start
-// now. Otherwise read_places_grant returns the ticket later.
+// Asks to run the next step. Returns true if it can start now. Otherwise read_places_grant returns
+// the ticket later.
 bool read_places_request(struct read_places *places, struct place_ticket *ticket);
 
 // Returns a waiting ticket whose step can start now, or NULL.

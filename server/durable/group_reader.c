@@ -286,6 +286,7 @@ static int hold(struct hosting *hosting, const struct session_item *item)
         .bytes = sizeof *held + sizeof *item->block + item->block->capacity,
         .first = UINT64_MAX,
     };
+    block_discharge(item->block); // a group keeps blocks for long, and has its own limit
     list_init(&held->link);
     list_append(&hosting->held, &held->link);
     hosting->held_bytes += held->bytes;
@@ -306,7 +307,7 @@ static int note_cursor(struct hosting *hosting, uint64_t spent)
     if (spent > 0) {
         subscription_credit(subscription, spent);
     }
-    subscription_skip(subscription);
+    subscription_update_cursor(subscription);
     return group_passed(hosting->group, &subscription->cursor);
 }
 

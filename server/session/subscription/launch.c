@@ -41,7 +41,10 @@ void subscription_launch(struct subscription *subscription)
     struct place_ticket *ticket = &subscription->reading.ticket;
     assert(!subscription_is_reading(subscription));
     subscription->reading.state = READING_PENDING;
-    if (needs_no_place(&subscription->read) || read_places_request(&service->places, ticket)) {
+    if (needs_no_place(&subscription->read)) {
+        read_places_leave(ticket);
+        start_step(subscription);
+    } else if (read_places_request(&service->places, ticket)) {
         start_step(subscription);
     }
     subscriptions_start_reads(service);

@@ -181,8 +181,11 @@ static bool continue_reading(struct subscription *subscription)
 static void wait_for_match(struct subscription *subscription)
 {
     struct service *service = subscription->session->service;
-    bool needs_every_chunk =
-        subscription->end.kind != END_NEVER || subscription->options.wants_marks;
+    if (service->is_stuck) {
+        feed_stop_waiting(&subscription->live.reader); // it must end when the feed has caught up
+    }
+    bool needs_every_chunk = service->is_stuck || subscription->end.kind != END_NEVER ||
+                             subscription->options.wants_marks;
     if (!IS_PLANTED(PLANTED_LIVE_FORGOTTEN)) {
         feed_wait(&service->feed, &subscription->live.reader,
                   needs_every_chunk ? FEED_WAIT_CHUNKS : FEED_WAIT_MATCH);

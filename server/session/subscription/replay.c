@@ -4,7 +4,7 @@
 // iterators back; what is read and not taken for a second is dropped, and read again when the
 // session asks: the position is all that a stalled client costs.
 //
-// A session has a few shares, and only a subscription with a share reads or holds a step. It passes
+// A session has a few shares, and only a subscription with a share reads from the store. It passes
 // the share on after some steps. Each step also needs a place of the loop (launch.c).
 
 #include <assert.h>

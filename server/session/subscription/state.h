@@ -63,7 +63,7 @@ enum reading_state {
     READING_DONE,
 };
 
-// Only a few subscriptions of one session have a step at the same time.
+// Only a few subscriptions of one session read at the same time.
 struct session_share {
     bool is_held;
     uint32_t steps;
@@ -177,7 +177,7 @@ struct subscription {
     struct subscription_start start;
     struct subscription_end end;
 
-    // The cursor falls behind while the subscription waits for a match: see subscription_skip.
+    // The cursor falls behind during a wait for a match: see subscription_update_cursor.
     struct version_vector cursor; // all in it is delivered, did not match, or is before the start
     struct version_vector upper;  // REPLAY, and LIVE where it reads: up to here
     struct version_vector ahead;  // a start beyond what is here: what it covers is not delivered

@@ -394,6 +394,15 @@ void subscription_advance(struct subscription *subscription)
     }
 }
 
+void subscription_update_cursor(struct subscription *subscription)
+{
+    if (subscription->state == SUBSCRIPTION_AWAITING) {
+        subscription_advance(subscription);
+    } else {
+        subscription_skip(subscription);
+    }
+}
+
 void subscriptions_feed(struct service *service)
 {
     int64_t work = TURN_WORK;

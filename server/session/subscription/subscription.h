@@ -35,8 +35,8 @@ void subscription_check_rights(struct subscription *subscription);
 // Puts itself back if there may be more. May free the subscription.
 bool subscription_take(struct subscription *subscription, struct session_item *item_out);
 
-// Brings the cursor of a live subscription up to date, as far as nothing matches.
-void subscription_skip(struct subscription *subscription);
+// Brings the cursor up to date, as far as nothing matches.
+void subscription_update_cursor(struct subscription *subscription);
 
 // --- For the turn ------------------------------------------------------------------------------
 
@@ -196,5 +196,6 @@ void subscription_patience_expired(struct timer *timer);
 
 // live
 void subscription_begin_live(struct subscription *subscription);
+void subscription_skip(struct subscription *subscription); // past the chunks without a match
 void subscription_live(struct subscription *subscription); // what LIVE can do now
 bool subscription_take_live(struct subscription *subscription, struct session_item *item_out);

@@ -333,9 +333,43 @@ START_TEST(stable_order_without_matches_waits_and_keeps_its_cursor_fresh)
         client_run(&client);
     }
     ck_assert_uint_eq(count_waiting_at(1), STREAMS);
+    struct subscription *asked = session_subscription(client.session, STREAMS);
+    subscription_update_cursor(asked);
+    ck_assert(version_vector_equal(&asked->cursor, store_port_vector(fixture.log.port)));
     node_pass_ms(&fixture, 1000);
     ck_assert(
         version_vector_equal(&subscription_at(0)->cursor, store_port_vector(fixture.log.port)));
+    end();
+}
+END_TEST
+
+START_TEST(stable_order_shares_a_round_among_equal_filters)
+{
+    begin();
+    for (unsigned i = 0; i < STREAMS; i++) {
+        struct request request = subscribe_request(i + 1, "/kind*/**");
+        request.subscribe.is_stable_order = true;
+        (void)client_subscribe(&client, &request);
+    }
+    client_run(&client);
+    (void)fixture_produce(&fixture.log, 100);
+    node_settle(&fixture);
+    ck_assert_ptr_nonnull(subscription_at(0)->step.block);
+    ck_assert_ptr_eq(subscription_at(0)->step.block, subscription_at(STREAMS - 1)->step.block);
+    client_run(&client);
+    stream_check(client_stream(&client, STREAMS), &fixture.log, "/kind*/**", NULL, 0);
+    end();
+}
+END_TEST
+
+START_TEST(tails_end_if_the_node_gets_stuck_in_the_turn_of_a_commit)
+{
+    begin();
+    subscribe_all("/other/", "");
+    (void)fixture_produce(&fixture.log, 1);
+    atomic_store(&fixture.node->view.is_stuck, true);
+    client_run(&client);
+    ck_assert_uint_eq(client_stream(&client, 1)->error, WIRE_BUSY);
     end();
 }
 END_TEST
@@ -354,5 +388,7 @@ int main(void)
     suite_add(suite, subscriptions_keep_waiting_when_a_new_event_of_another_name_is_removed);
     suite_add(suite, stable_order_asks_the_store_once_for_all_subscriptions);
     suite_add(suite, stable_order_without_matches_waits_and_keeps_its_cursor_fresh);
+    suite_add(suite, stable_order_shares_a_round_among_equal_filters);
+    suite_add(suite, tails_end_if_the_node_gets_stuck_in_the_turn_of_a_commit);
     return check_main(suite);
 }

@@ -111,26 +111,27 @@ START_TEST(clients_that_do_not_read_hold_no_place_and_little_memory)
 END_TEST
 
 // The search would begin again each time that it gave up its place.
-START_TEST(a_search_backwards_keeps_its_place)
+START_TEST(a_search_backwards_keeps_its_place_and_holds_up_no_replay)
 {
+    enum { SEARCH, NEXT_SEARCH, REPLAY, NEXT_REPLAY, COUNT };
     struct read_places places;
-    struct read reads[2];
-    struct place_ticket tickets[2];
+    struct read reads[COUNT];
+    struct place_ticket tickets[COUNT];
     read_places_init(&places, PLACES);
-    for (unsigned i = 0; i < 2; i++) {
-        read_init(&reads[i], i == 0 ? READ_LAST : READ_CANONICAL);
+    for (unsigned i = 0; i < COUNT; i++) {
+        read_init(&reads[i], i < REPLAY ? READ_LAST : READ_CANONICAL);
         place_ticket_init(&tickets[i], &reads[i]);
         tickets[i].steps = 100;
-        ck_assert(read_places_request(&places, &tickets[i]) == (i == 0));
+        ck_assert(read_places_request(&places, &tickets[i]) == (i == SEARCH || i == REPLAY));
     }
-    for (unsigned i = 0; i < 100; i++) {
-        read_places_end_step(&places, &tickets[0]);
-        ck_assert(read_places_request(&places, &tickets[0]));
+    for (unsigned i = 1; i <= 16; i++) {
+        read_places_end_step(&places, &tickets[SEARCH]);
+        ck_assert(read_places_request(&places, &tickets[SEARCH]));
+        read_places_end_step(&places, &tickets[REPLAY]);
+        ck_assert(read_places_request(&places, &tickets[REPLAY]) == (i < 16));
     }
-    reads[0].kind = READ_CANONICAL;
-    read_places_end_step(&places, &tickets[0]);
-    ck_assert(!read_places_request(&places, &tickets[0]));
-    ck_assert_ptr_eq(read_places_grant(&places), &tickets[1]);
+    ck_assert_ptr_eq(read_places_grant(&places), &tickets[NEXT_REPLAY]);
+    ck_assert_ptr_null(read_places_grant(&places));
 }
 END_TEST
 
@@ -140,6 +141,6 @@ int main(void)
     suite_add(suite, replays_take_turns_and_get_all_events);
     suite_add(suite, a_small_read_overtakes_the_crowd);
     suite_add(suite, clients_that_do_not_read_hold_no_place_and_little_memory);
-    suite_add(suite, a_search_backwards_keeps_its_place);
+    suite_add(suite, a_search_backwards_keeps_its_place_and_holds_up_no_replay);
     return check_main(suite);
 }
