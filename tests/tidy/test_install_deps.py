@@ -11,7 +11,7 @@ import tidy
 WITHOUT_APT = dict.fromkeys(("cc", "meson", "ninja", "pkg-config", "python3"), ":")
 DEBIAN = {
     "id": "echo 0",
-    "dpkg-query": "echo installed redis-server",
+    "dpkg-query": "echo installed redis-server 7.0",
     "apt-cache": "echo 'Candidate: (none)'",
     "apt-get": 'echo "noise of apt: $*"',
 }
@@ -30,13 +30,28 @@ CASES = [  # the system, the options, the exit status, a text that is printed, a
         {**FAILING_DEBIAN, "apt-cache": "echo 'Candidate: 9.2'"},
         [], 1, " libllhttp-dev ", " libhttp-parser-dev",
     ),
+    (
+        "an llhttp that is too old is not taken",
+        {**FAILING_DEBIAN, "apt-cache": "echo 'Candidate: 9.1.3-1'"},
+        [], 1, " libhttp-parser-dev ", " libllhttp-dev ",
+    ),
+    (
+        "an installed llhttp that is too old does not count",
+        {**FAILING_DEBIAN, "dpkg-query": "echo installed libllhttp-dev 9.1.3-1"},
+        [], 1, " libhttp-parser-dev ", " libllhttp-dev ",
+    ),
+    (
+        "an installed llhttp that is new enough counts",
+        {**FAILING_DEBIAN, "dpkg-query": "echo installed libllhttp-dev 9.10.0-1"},
+        [], 1, " libjansson-dev ", "http",
+    ),
     ("the quick tests need no npm", DEBIAN, ["--quick-tests"], 0, "shellcheck", "npm"),
 ]  # fmt: skip
 
 
 def install_deps(programs, options):
     with tempfile.TemporaryDirectory() as folder:
-        for name in ("bash", "dirname", "env", "grep"):
+        for name in ("bash", "dirname", "env", "grep", "sort"):
             pathlib.Path(folder, name).symlink_to(shutil.which(name))
         for name, script in programs.items():
             pathlib.Path(folder, name).write_text(f"#!/bin/sh\n{script}\n")
