@@ -92,7 +92,6 @@ subdir('docs/man')
 subdir('deploy')
 if get_option('tests')
   subdir('tests')
-endif
-if get_option('fuzzers')
+elif get_option('fuzzers')
   subdir('tests/fuzz')
 endif

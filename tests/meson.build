@@ -17,7 +17,5 @@ split_backup = executable('split_backup', files('bench/split_backup.c'), depende
 subdir('unit')
 subdir('simulation')
 subdir('tidy')
+subdir('fuzz')
 subdir('integration')
-if not get_option('fuzzers')
-  subdir('fuzz')
-endif

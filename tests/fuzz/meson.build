@@ -39,16 +39,17 @@ foreach name, dependencies : fuzz_targets
   source = files('fuzz_' + name + '.c')
   corpus = meson.current_source_dir() / 'corpus' / name
   if get_option('fuzzers')
+    program = executable(
+      'fuzz_' + name,
+      source,
+      dependencies: dependencies,
+      include_directories: root_include,
+      c_args: '-fsanitize=fuzzer',
+      link_args: '-fsanitize=fuzzer',
+    )
     test(
       'fuzz' / name,
-      executable(
-        'fuzz_' + name,
-        source,
-        dependencies: dependencies,
-        include_directories: root_include,
-        c_args: '-fsanitize=fuzzer',
-        link_args: '-fsanitize=fuzzer',
-      ),
+      program,
       args: [
         '-runs=20000',
         '-max_total_time=20',
@@ -65,17 +66,15 @@ foreach name, dependencies : fuzz_targets
       timeout: 60,
     )
   else
-    test(
-      'fuzz' / name,
-      executable(
-        'fuzz_' + name,
-        [source, files('fuzz_main.c')],
-        dependencies: dependencies,
-        include_directories: root_include,
-      ),
-      args: corpus,
-      protocol: 'tap',
-      suite: 'fuzz',
+    program = executable(
+      'fuzz_' + name,
+      [source, files('fuzz_main.c')],
+      dependencies: dependencies,
+      include_directories: root_include,
     )
+    test('fuzz' / name, program, args: corpus, protocol: 'tap', suite: 'fuzz')
+  endif
+  if name == 'http'
+    http_fuzzer = program # test_llhttp.py links it again
   endif
 endforeach

@@ -170,7 +170,7 @@ integration_tests = {
 }
 # All files run with the address sanitizer too, except those about packaging and the manual's site,
 # and those whose released programs and tests cannot work with a sanitized build.
-unsanitized = ['install', 'llhttp', 'packages', 'release', 'released_library', 'released_tests', 'site']
+unsanitized = ['install', 'packages', 'release', 'released_library', 'released_tests', 'site']
 # These also run with the thread sanitizer.
 threaded = ['bad_input', 'blobs', 'boundary', 'crowding', 'examples', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'links', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'replication', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'tls', 'transactions', 'transactions_json', 'trimming']
 # These run in a plain `tests/run`, with only the packages of `deploy/install-deps --quick-tests`.
@@ -189,7 +189,7 @@ foreach name, seconds : integration_tests
     env: {'WEIR_BUILD': meson.project_build_root()},
     protocol: 'tap',
     suite: suites,
-    depends: [server, weir, examples, bucket_tool, split_backup, name == 'llhttp' ? http_unit_programs : []],
+    depends: [server, weir, examples, bucket_tool, split_backup, name == 'llhttp' ? [http_unit_programs, http_fuzzer] : []],
     timeout: seconds,
   )
 endforeach

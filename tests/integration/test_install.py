@@ -225,13 +225,13 @@ def man_pages_are_installed(folder):
 
 
 def check_page(path):
-    """It has its sections, also when it is formatted, without warnings (where there is groff)."""
+    """It has its sections, also when it is formatted, without warnings."""
     sections = re.findall(r"^\.S[hH] (.*)$", read(path), re.MULTILINE)
     of_libraries = ("SYNOPSIS", "RETURN VALUES") if path.endswith(".3") else ()
     for section in ("NAME", "DESCRIPTION", *of_libraries):
         expect(section in sections, f"{path}: no section {section}")
     if not shutil.which("groff"):
-        return
+        raise Skip("groff is missing: run deploy/install-deps --tests")
     result = subprocess.run(
         ["groff", "-ww", "-mandoc", "-Tutf8", "-P-cbou", path], env=ENVIRONMENT,
         stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, check=False,

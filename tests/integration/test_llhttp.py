@@ -2,9 +2,10 @@
 """The HTTP tests pass with llhttp too, on a system whose build uses http-parser.
 
 Only parser.c sees the library. It is compiled against Debian 13's llhttp, and linked into copies of
-the server and the unit tests.
+the server, the unit tests and the fuzzer.
 """
 
+import fcntl
 import os
 import pathlib
 import shlex
@@ -12,18 +13,25 @@ import shutil
 import subprocess
 import sys
 
-from weir_test import BUILD, ENVIRONMENT, REDUCED, ROOT, Skip, expect, main, slow_test
+from weir_test import (
+    BUILD,
+    ENVIRONMENT,
+    REDUCED,
+    ROOT,
+    Skip,
+    expect,
+    expect_all_passed,
+    main,
+    slow_test,
+)
 
 PACKAGE = pathlib.Path(ROOT, "build-llhttp", "libllhttp-dev.deb")
 KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg"
 PARSER = "server/libweir-server-frontend.a.p/frontend_http_parser.c.o"
 UNIT_TESTS = ("parser", "http", "gate", "produce", "read")
-INTEGRATION_TESTS = {  # with words that select some tests of the file
-    "http_produce": (),
-    "http_read": (),
-    "http_gate": (),
-    "http_bad_days": ("refused", "pipelined", "random_bytes", "utf8"),
-}
+FUZZER = "tests/fuzz/fuzz_http"
+# Of a long file, only the tests with these words run.
+CHOSEN_TESTS = {"test_http_bad_days.py": ("refused", "pipelined", "random_bytes", "utf8")}
 
 
 def call(*command, cwd=BUILD, **env):
@@ -71,27 +79,45 @@ def rebuild(target, folder, *arguments):
     return output
 
 
-@slow_test
-def the_http_tests_pass_with_llhttp(folder):
-    if REDUCED:
-        raise Skip("llhttp is tested without sanitizers")
+def compile_parser(folder: pathlib.Path) -> list[pathlib.Path]:
+    """Returns the objects that replace http-parser in a program."""
     if "-DHAVE_LLHTTP" in command_of(PARSER):
         raise Skip("this build uses llhttp already")
-    folder = pathlib.Path(folder)
-    if not PACKAGE.exists():
-        download_package(folder / "apt")
+    with open(__file__, "rb") as lock:  # the tests of all builds share the package
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not PACKAGE.exists():
+            download_package(folder / "apt")
     call("dpkg-deb", "--extract", PACKAGE, folder)
     parser = rebuild(PARSER, folder, "-DHAVE_LLHTTP", f"-I{folder}/usr/include")
-    objects = parser, next(folder.glob("usr/lib/*/libllhttp.a"))
+    return [parser, next(folder.glob("usr/lib/*/libllhttp.a"))]
 
+
+@slow_test
+def the_unit_tests_and_the_corpus_pass_with_llhttp(path: str) -> None:
+    folder = pathlib.Path(path)
+    objects = compile_parser(folder)
     for name in UNIT_TESTS:
-        call(rebuild(f"tests/unit/test_server_frontend_http_{name}", folder, *objects), cwd=folder)
-    server = rebuild("server/weir-server", folder, *objects)
+        program = rebuild(f"tests/unit/test_server_frontend_http_{name}", folder, *objects)
+        expect_all_passed(call(program, cwd=folder), program.name)
+    fuzzer = rebuild(FUZZER, folder, *objects)
+    corpus = pathlib.Path(ROOT, "tests", "fuzz", "corpus", "http")
+    if "-fsanitize=fuzzer" in command_of(FUZZER):
+        call(fuzzer, *corpus.iterdir(), cwd=folder)  # libFuzzer runs each named file once
+    else:
+        expect_all_passed(call(fuzzer, corpus, cwd=folder), fuzzer.name)
+
+
+@slow_test
+def the_http_tests_pass_with_llhttp(path: str) -> None:
+    if REDUCED:
+        raise Skip("under sanitizers, only the unit tests and the corpus run with llhttp")
+    folder = pathlib.Path(path)
+    server = rebuild("server/weir-server", folder, *compile_parser(folder))
     expect(b"http_parser_execute" not in server.read_bytes(), "the server still uses http-parser")
     (folder / "client-cli").symlink_to(pathlib.Path(BUILD, "client-cli"))
-    for name, words in INTEGRATION_TESTS.items():
-        path = os.path.join(ROOT, "tests", "integration", f"test_{name}.py")
-        call(sys.executable, "-B", path, *words, WEIR_BUILD=str(folder), WEIR_TESTS="quick")
+    for file in sorted(pathlib.Path(ROOT, "tests", "integration").glob("test_http_*.py")):
+        command = sys.executable, "-B", file, *CHOSEN_TESTS.get(file.name, ())
+        expect_all_passed(call(*command, WEIR_BUILD=path, WEIR_TESTS="quick"), file.name)
 
 
 main()

@@ -33,6 +33,7 @@ from weir_test import (
     Failure,
     Server,
     expect,
+    expect_all_passed,
     expect_equal,
     free_port,
     main,
@@ -479,6 +480,7 @@ def the_tests_of_the_event_loop_pass_on_uvloop(_):
     script = f"import uvloop; uvloop.install(); import {path.stem}"
     settings = [f"WEIR_BUILD={BUILD}", f"WEIR_TEST_REDUCED={REDUCED or ''}"]
     ended = call(path.parent, "env", *settings, PYTHON, "-B", "-c", script, *names)
+    expect_all_passed(ended.stdout, "the run on uvloop")
     expect("Traceback" not in ended.stderr, "uvloop has logged an error:\n" + ended.stderr)
 
 

@@ -426,7 +426,7 @@ def test(function):
 
 
 def slow_test(function):
-    """Decorator: a test for `tests/run --all`: browsers, kill loops, released programs."""
+    """Decorator: a test that rotates in CI, as it needs a browser, kills or released programs."""
     function.is_slow = True
     return test(function)
 
@@ -439,6 +439,13 @@ def is_selected(function):
 
 class Skip(Exception):
     """The test cannot run here, and why."""
+
+
+def expect_all_passed(output: str, what: str) -> None:
+    """Fails unless the TAP output of a nested run has tests, and none was skipped or failed."""
+    passed = re.findall(r"(?m)^ok\b(?!.*# SKIP)", output)
+    is_whole = passed and f"1..{len(passed)}" in output.splitlines()
+    expect(is_whole, f"{what} has no tests, or has not passed them all:\n{output}")
 
 
 def describe(function):
