@@ -14,7 +14,7 @@ PACKAGES = ("minio-server", "duckdb-cli")
 
 
 def conda_program(name: str) -> str:
-    """Installs the packages into the tree on first use. Skip if that is not possible here."""
+    """Installs the packages into the tree on first use. Raises Skip without micromamba."""
     done = os.path.join(CONDA, ".installed")
     with open(__file__, "rb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -27,8 +27,7 @@ def conda_program(name: str) -> str:
             result = subprocess.run(
                 command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
             )
-            if result.returncode != 0:
-                raise Skip(f"micromamba cannot install {name}: {result.stderr.split()[-30:]}")
+            expect(result.returncode == 0, f"micromamba cannot install {name}:\n{result.stderr}")
             with open(done, "wb"):
                 pass
     return os.path.join(CONDA, "bin", name)

@@ -13,14 +13,10 @@ CLIENTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "sse_clients"
 BATCH = 200
 
 
-def start_clients(server):
-    """Returns a process for each library of npm, and for that of Debian."""
-    if int(subprocess.check_output(["node", "--print", "parseInt(process.versions.node)"])) < 20:
-        raise Skip("the libraries of npm need Node.js 20")
+def start_clients(server, names):
+    """Returns a process for each library."""
     is_installed = os.path.isdir(os.path.join(CLIENTS, "node_modules"))
     expect(is_installed, "the libraries of npm are missing: run deploy/install-deps --tests")
-    with open(os.path.join(CLIENTS, "package.json"), encoding="utf-8") as file:
-        names = [*json.load(file)["dependencies"], "node-eventsource"]
     url = f"http://127.0.0.1:{server.port}/events/a?follow&from=end&data=json"
     program = os.path.join(CLIENTS, "follow.mjs")
     env = {"NODE_PATH": "/usr/share/nodejs"}
@@ -47,10 +43,9 @@ def start_and_produce_unseen(server, clients, first):
         client.signal(signal.SIGCONT)
 
 
-@test
-def every_library_resumes_after_a_stop_and_after_a_crash(folder):
+def check_resuming(folder: str, names: set[str]) -> None:
     server = Server(folder)
-    clients = start_clients(server)
+    clients = start_clients(server, names)
     wait_for_all(clients, "caught-up")
     server.stop()  # before the first event
     wait_for_all(clients, "refused")
@@ -63,6 +58,20 @@ def every_library_resumes_after_a_stop_and_after_a_crash(folder):
     for name, client in clients.items():
         seen = [int(line[6:]) for line in client.stdout.lines() if line.startswith("event ")]
         expect_equal(seen, list(range(3 * BATCH)), f"the events of {name}")
+
+
+@test
+def the_libraries_resume_after_a_stop_and_after_a_crash(folder: str) -> None:
+    with open(os.path.join(CLIENTS, "package.json"), encoding="utf-8") as file:
+        names = {*json.load(file)["dependencies"], "node-eventsource"}  # the last is Debian's
+    check_resuming(folder, names - {"undici"})
+
+
+@test
+def undici_resumes_after_a_stop_and_after_a_crash(folder: str) -> None:
+    if int(subprocess.check_output(["node", "--print", "parseInt(process.versions.node)"])) < 20:
+        raise Skip("undici 7 needs Node.js 20")
+    check_resuming(folder, {"undici"})
 
 
 @test
