@@ -33,6 +33,8 @@ def estimate(jobs: Iterable[Job]) -> None:
             job.cores = max(min(job.cores, 1 / 2), duration.processor_seconds / duration.seconds)
         elif sanitized := table.get(f"asan/{job.test}"):
             job.expected_seconds = sanitized.seconds / 2
+        else:  # it may be long, and an early start of a short job costs little
+            job.expected_seconds = job.timeout_seconds
 
 
 def record(jobs: Iterable[Job], results: Iterable[Result]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import math
 import os
 import select
 import signal
@@ -62,7 +63,6 @@ class RunningJob:
     def __init__(self, job: Job) -> None:
         self.job = job
         self.started = time.monotonic()
-        self.deadline = self.started + job.timeout_seconds
         self.outputs = [tempfile.TemporaryFile(), tempfile.TemporaryFile()]
         self.process = subprocess.Popen(
             ["env", *job.command],  # a missing program is then a failure like any other
@@ -80,8 +80,13 @@ class RunningJob:
         """Becomes readable when the program has ended."""
         return self.pid_fd
 
+    def deadline(self, idle_since: float) -> float:
+        """A background job can starve, so its timeout counts from the end of the other jobs."""
+        return (idle_since if self.job.is_background else self.started) + self.job.timeout_seconds
+
     def finish(self) -> Result:
         """Ends the program if it still runs, and kills the processes that it has left."""
+        seconds = time.monotonic() - self.started
         has_ended = bool(select.select([self], [], [], 0)[0])
         if not has_ended:
             os.killpg(self.process.pid, signal.SIGINT)  # lets it remove its mounts and folders
@@ -100,9 +105,9 @@ class RunningJob:
             self.job.name,
             stdout=texts[0],
             stderr=texts[1],
-            error=error if has_ended else f"timed out after {self.job.timeout_seconds:.0f} s",
+            error=error if has_ended else f"timed out after {int(seconds)} s",
             prints_tap=self.job.prints_tap,
-            seconds=time.monotonic() - self.started,
+            seconds=seconds,
             processor_seconds=usage.ru_utime + usage.ru_stime,
         )
 
@@ -111,6 +116,7 @@ def run_jobs(jobs: Iterable[Job], cores: int) -> Generator[Result, None, None]:
     """Yields each result as its job ends. Closing the generator ends the running jobs."""
     waiting = sorted(jobs, key=lambda job: -job.expected_seconds)
     running: list[RunningJob] = []
+    idle_since = math.inf
     try:
         while waiting or running:
             for job in list(waiting):
@@ -118,10 +124,12 @@ def run_jobs(jobs: Iterable[Job], cores: int) -> Generator[Result, None, None]:
                 if sum(rival.cores for rival in rivals) < cores:
                     waiting.remove(job)
                     running.append(RunningJob(job))
-            seconds = min(run.deadline for run in running) - time.monotonic()
+            if all(run.job.is_background for run in running):
+                idle_since = min(idle_since, time.monotonic())
+            seconds = min(run.deadline(idle_since) for run in running) - time.monotonic()
             ended = select.select(running, [], [], max(seconds, 0))[0]
             for run in list(running):
-                if run in ended or run.deadline <= time.monotonic():
+                if run in ended or run.deadline(idle_since) <= time.monotonic():
                     running.remove(run)
                     yield run.finish()
     finally:

@@ -95,17 +95,23 @@ def compile_for(jobs: list[Job]) -> None:
     subprocess.run(["sync", "-f", ROOT])  # or the nodes' first syncs wait for the new files
 
 
+def list_tree() -> bytes:
+    """The path of each file, with the time of its last change."""
+    ignored = "( -path ./build* -o -name .git -o -name node_modules -o -name __pycache__ )"
+    command = ["find", ".", *ignored.split(), "-prune", "-o", "!", "-type", "d"]
+    listing = subprocess.check_output([*command, "-printf", r"%p %C@\n"], cwd=ROOT)
+    return b"\n".join(sorted(listing.splitlines()))
+
+
 def prepare_log(keeps_results: bool) -> None:
     """Empties the log, unless its results are wanted and no file of the tree has changed since."""
-    stamp = RESULTS.with_suffix(".started")
+    stamp, tree = RESULTS.with_suffix(".started"), list_tree()
     if keeps_results and stamp.exists():
-        ignored = "( -path ./build* -o -name .git -o -name node_modules -o -name __pycache__ )"
-        command = ["find", ".", *ignored.split(), "-prune", "-o", "-type", "f"]
-        if not subprocess.check_output([*command, "-cnewer", str(stamp), "-print"], cwd=ROOT):
+        if stamp.read_bytes() == tree:
             return
         print("== files have changed since the last run, so its results are not kept")
     RESULTS.write_text("")
-    stamp.touch()
+    stamp.write_bytes(tree)
 
 
 def passed_before(jobs: list[Job]) -> list[Result]:

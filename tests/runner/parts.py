@@ -13,7 +13,7 @@ from builds import ASAN, PLAIN, ROOT, TSAN, Build
 from jobs import Job
 
 BACKGROUND_SUITES = {"simulation", "planted", "background"}
-BACKGROUND_WAIT_SECONDS = 3600  # the other jobs can leave little idle time for so long
+BACKGROUND_TIMEOUT_SECONDS = 1800  # for all background jobs together, after the last other job
 MEMORY_DISK_BYTES_MIN = 6 << 30
 
 
@@ -124,5 +124,5 @@ def jobs_of(name: str) -> Iterator[Job]:
             job.cores = 1 / 2 if name in ROTATING else 1 / 3  # it often waits
         elif suites & BACKGROUND_SUITES:
             job.is_background = True
-            job.timeout_seconds += BACKGROUND_WAIT_SECONDS
+            job.timeout_seconds = BACKGROUND_TIMEOUT_SECONDS
         yield job

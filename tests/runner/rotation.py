@@ -16,13 +16,16 @@ from builds import ROOT
 from jobs import Job
 
 SHARES = range(1, 7)
+SIMULATOR_SHARE = SHARES[0]  # only one share compiles the sanitized simulator
+# That share gets a third as many of the other jobs as each other share.
+SHARES_BY_HASH = [SIMULATOR_SHARE, *SHARES[1:], *SHARES[1:], *SHARES[1:]]
 
 
 def share_of(job: Job) -> int:
     """Depends on no other job, so that a new test cannot make an old one miss its turn."""
     if job.part == "asan" and "tests/simulation/simulation" in job.targets:
-        return SHARES[0]  # only one share compiles the sanitized simulator
-    return SHARES[hashlib.sha256(job.name.encode()).digest()[0] % len(SHARES)]
+        return SIMULATOR_SHARE
+    return SHARES_BY_HASH[hashlib.sha256(job.name.encode()).digest()[0] % len(SHARES_BY_HASH)]
 
 
 def turn_file() -> pathlib.Path:

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """tests/run counts each test once, hides no failure or skip, and rotates through all jobs."""
 
+import collections
 import contextlib
 import io
 import os
@@ -13,6 +14,7 @@ import tidy
 
 sys.path.insert(0, os.path.join(tidy.ROOT, "tests", "runner"))
 
+import durations
 import main
 import rotation
 from jobs import Job, Result, run_jobs
@@ -62,6 +64,13 @@ def the_longest_job_starts_first():
     return [result.name for result in run_jobs(jobs, 1)] == ["unit/3", "unit/2", "unit/1"]
 
 
+def a_job_without_a_record_starts_early() -> bool:
+    jobs = [shell("recorded", ":"), shell("new", ":")]
+    with mock.patch.object(durations, "load", lambda: {"unit/recorded": durations.Duration(9, 9)}):
+        durations.estimate(jobs)
+    return [result.name for result in run_jobs(jobs, 1)] == ["unit/new", "unit/recorded"]
+
+
 def waiting_and_background_jobs_share_a_core():
     os.mkfifo("a")
     os.mkfifo("b")
@@ -73,6 +82,13 @@ def waiting_and_background_jobs_share_a_core():
 def a_job_that_hangs_or_is_missing_fails():
     jobs = [shell("a", "exec tail -f /dev/null", seconds=0), Job("unit", "b", ["./missing"], 60)]
     return [r.error for r in run_jobs(jobs, 1)] == ["timed out after 0 s", "exit status 127"]
+
+
+def background_jobs_time_out_only_after_the_other_jobs() -> bool:
+    os.mkfifo("a")
+    hanging = shell("b", "echo >a; exec tail -f /dev/null", seconds=0, is_background=True)
+    results = run_jobs([shell("a", "cat a", seconds=10), hanging], 1)
+    return [(r.name, r.error[:9]) for r in results] == [("unit/a", ""), ("unit/b", "timed out")]
 
 
 def an_interrupted_run_fails():
@@ -90,9 +106,29 @@ def continue_repeats_all_jobs_after_an_edit():
     return [run(jobs), run(jobs, "--continue")] == [(0, {"unit/a"})] * 2
 
 
+def continue_repeats_all_jobs_after_a_deletion() -> bool:
+    pathlib.Path("a.c").touch()
+    jobs = [shell("a", "rm a.c")]
+    return [run(jobs), run(jobs, "--continue")] == [(0, {"unit/a"}), (1, {"unit/a"})]
+
+
 def only_ci_fails_for_a_skip():
     jobs = [shell("a", ":"), shell("b", "echo '1..0 # SKIP why'", prints_tap=True)]
     return [run(jobs)[0], run(jobs, "--ci")[0]] == [0, 1]
+
+
+def ci_may_lack_micromamba_but_not_fail_to_download() -> bool:
+    allowed = main.ALLOWED_SKIPS.read_text().splitlines()
+    reasons = "micromamba is not installed, so there is no minio", "micromamba cannot install minio"
+    skips = [tap("slow/integration-minio", f"1..1\nok 1 x # SKIP {why}\n") for why in reasons]
+    return [summarize([GOOD, skip], allowed)[1] for skip in skips] == [True, False]
+
+
+def the_share_of_the_sanitized_simulator_has_fewer_other_jobs() -> bool:
+    simulator = shell("seeds", ":", "asan", targets=["tests/simulation/simulation"])
+    counts = collections.Counter(rotation.share_of(shell(str(n), ":", "asan")) for n in range(999))
+    beside_simulator = counts.pop(rotation.share_of(simulator))
+    return len(counts) == len(rotation.SHARES) - 1 and 2 * beside_simulator < min(counts.values())
 
 
 def consecutive_runs_of_ci_take_each_rotating_job_once():
@@ -117,12 +153,17 @@ if __name__ == "__main__":
         report.result(is_counted and has_passed == (passed and not failed), title, [repr(text)])
     for check in (
         the_longest_job_starts_first,
+        a_job_without_a_record_starts_early,
         waiting_and_background_jobs_share_a_core,
         a_job_that_hangs_or_is_missing_fails,
+        background_jobs_time_out_only_after_the_other_jobs,
         an_interrupted_run_fails,
         continue_repeats_only_the_jobs_that_did_not_pass,
         continue_repeats_all_jobs_after_an_edit,
+        continue_repeats_all_jobs_after_a_deletion,
         only_ci_fails_for_a_skip,
+        ci_may_lack_micromamba_but_not_fail_to_download,
+        the_share_of_the_sanitized_simulator_has_fewer_other_jobs,
         consecutive_runs_of_ci_take_each_rotating_job_once,
         a_share_stays_until_ci_has_passed_it,
     ):
