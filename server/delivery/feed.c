@@ -243,7 +243,7 @@ static void remind_idle_readers(struct feed *feed)
 }
 
 // Returns false if the feed has caught up.
-static bool step(struct feed *feed, int64_t *work)
+static bool match_chunk(struct feed *feed, int64_t *work)
 {
     uint64_t ordinal_end = store_port_ordinal(feed->port) + 1;
     if (!feed_is_confirming(feed)) {
@@ -276,7 +276,7 @@ static bool step(struct feed *feed, int64_t *work)
     return true;
 }
 
-static struct feed_reader *wake(struct feed_reader *reader)
+static struct feed_reader *end_wait(struct feed_reader *reader)
 {
     feed_stop_waiting(reader);
     return reader;
@@ -286,12 +286,12 @@ struct feed_reader *feed_advance(struct feed *feed, int64_t *work)
 {
     while (*work > 0) {
         if (!list_is_empty(&feed->matched)) {
-            return wake(container_of(feed->matched.next, struct feed_reader, queue_link));
+            return end_wait(container_of(feed->matched.next, struct feed_reader, queue_link));
         }
         if (!list_is_empty(&feed->at_gap)) {
-            return wake(container_of(feed->at_gap.next, struct feed_reader, feed_link));
+            return end_wait(container_of(feed->at_gap.next, struct feed_reader, feed_link));
         }
-        if (!step(feed, work)) {
+        if (!match_chunk(feed, work)) {
             break;
         }
     }
@@ -301,5 +301,5 @@ struct feed_reader *feed_advance(struct feed *feed, int64_t *work)
 struct feed_reader *feed_take_reminded(struct feed *feed)
 {
     struct list_node *link = list_first(&feed->reminded);
-    return link ? wake(container_of(link, struct feed_reader, feed_link)) : NULL;
+    return link ? end_wait(container_of(link, struct feed_reader, feed_link)) : NULL;
 }

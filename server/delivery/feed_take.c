@@ -46,8 +46,8 @@ static bool is_large(const struct match *match)
     return is_whole(match) && match->chunk->header.plain_length > CHUNK_BODY_BYTES_CLOSE;
 }
 
-static int join(struct feed *feed, const struct match_queue *queue, uint64_t first,
-                struct joined_matches *joined_out)
+static int join_matches(struct feed *feed, const struct match_queue *queue, uint64_t first,
+                        struct joined_matches *joined_out)
 {
     uint64_t ordinal = match_queue_at(queue, first)->chunk->before.ordinal;
     size_t bytes_max = joined_bytes_max(feed);
@@ -95,7 +95,7 @@ static int select_matches(struct feed *feed, struct match_queue *queue, uint64_t
         kept->gone_serial != store_port_gone_serial(feed->port)) {
         block_unref(kept->block);
         kept->block = NULL;
-        int err = join(feed, queue, first, kept);
+        int err = join_matches(feed, queue, first, kept);
         if (err) {
             return err;
         }
@@ -233,9 +233,9 @@ static bool list_events(struct feed *feed, const struct feed_reader *reader,
     return true;
 }
 
-static bool merge(struct feed *feed, const struct feed_reader *reader,
-                  const struct version_vector *lower, const struct version_vector *upper,
-                  struct block **block_out)
+static bool merge_matches(struct feed *feed, const struct feed_reader *reader,
+                          const struct version_vector *lower, const struct version_vector *upper,
+                          struct block **block_out)
 {
     if (!list_events(feed, reader, lower, upper)) {
         return false;
@@ -282,7 +282,7 @@ bool feed_merge(struct feed *feed, const struct feed_reader *reader,
         *block_out = block_ref(kept->block);
         return true;
     }
-    if (!merge(feed, reader, lower, upper, block_out)) {
+    if (!merge_matches(feed, reader, lower, upper, block_out)) {
         return false;
     }
     if (*block_out && reader->queue->readers_count > 1) {

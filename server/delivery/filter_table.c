@@ -165,8 +165,8 @@ static void remove_key(struct filter_table *table, struct lookup_key *key)
 // --- Choosing a key ----------------------------------------------------------------------------
 
 // Of equally rare literals the later one wins, because names usually end with their specific parts.
-static void consider(const struct filter_table *table, enum lookup_kind kind, size_t size,
-                     uint64_t hash, struct key_choice *best)
+static void consider_key(const struct filter_table *table, enum lookup_kind kind, size_t size,
+                         uint64_t hash, struct key_choice *best)
 {
     const struct lookup_key *key = find_key(table, hash);
     uint32_t count = key ? key->patterns_count : 0;
@@ -187,7 +187,7 @@ static void consider_folder(const struct filter_table *table, struct bytes prefi
         }
     }
     if (folder.length > 1) {
-        consider(table, LOOKUP_FOLDER, slashes, hash_text(table, LOOKUP_FOLDER, folder), best);
+        consider_key(table, LOOKUP_FOLDER, slashes, hash_text(table, LOOKUP_FOLDER, folder), best);
     }
 }
 
@@ -195,20 +195,21 @@ static void consider_component(const struct filter_table *table,
                                const struct glob_component *component, struct key_choice *best)
 {
     if (component->is_literal) {
-        consider(table, LOOKUP_COMPONENT, 0, hash_text(table, LOOKUP_COMPONENT, component->start),
-                 best);
+        consider_key(table, LOOKUP_COMPONENT, 0,
+                     hash_text(table, LOOKUP_COMPONENT, component->start), best);
         return;
     }
     size_t size = component->end.length < LOOKUP_SIZES ? component->end.length : LOOKUP_SIZES - 1;
     if (size > 0) {
-        consider(table, LOOKUP_COMPONENT_END, size,
-                 hash_text(table, LOOKUP_COMPONENT_END, last_bytes(component->end, size)), best);
+        consider_key(table, LOOKUP_COMPONENT_END, size,
+                     hash_text(table, LOOKUP_COMPONENT_END, last_bytes(component->end, size)),
+                     best);
     }
     size = component->start.length < LOOKUP_SIZES ? component->start.length : LOOKUP_SIZES - 1;
     if (size > 0) {
-        consider(table, LOOKUP_COMPONENT_START, size,
-                 hash_text(table, LOOKUP_COMPONENT_START, bytes_of(component->start.data, size)),
-                 best);
+        consider_key(
+            table, LOOKUP_COMPONENT_START, size,
+            hash_text(table, LOOKUP_COMPONENT_START, bytes_of(component->start.data, size)), best);
     }
 }
 
@@ -219,7 +220,7 @@ static struct key_choice choose_key(const struct filter_table *table, const stru
     bool is_exact;
     struct bytes prefix = glob_prefix(glob, &is_exact);
     if (is_exact) {
-        consider(table, LOOKUP_NAME, 0, hash_text(table, LOOKUP_NAME, prefix), &best);
+        consider_key(table, LOOKUP_NAME, 0, hash_text(table, LOOKUP_NAME, prefix), &best);
     } else {
         consider_folder(table, prefix, &best);
     }
@@ -230,8 +231,8 @@ static struct key_choice choose_key(const struct filter_table *table, const stru
     uint32_t count;
     const struct attribute_match *attributes = filter_attributes(filter, &count);
     for (uint32_t i = 0; i < count; i++) {
-        consider(table, LOOKUP_ATTRIBUTE, 0,
-                 hash_attribute(table, attributes[i].name, attributes[i].value), &best);
+        consider_key(table, LOOKUP_ATTRIBUTE, 0,
+                     hash_attribute(table, attributes[i].name, attributes[i].value), &best);
     }
     return best;
 }
@@ -388,7 +389,8 @@ void filter_table_look_up(struct filter_table *table, const struct event *events
 
 // --- Confirming --------------------------------------------------------------------------------
 
-static void confirm(struct filter_table *table, const struct table_pattern *pattern, int64_t *work)
+static void confirm_pattern(struct filter_table *table, const struct table_pattern *pattern,
+                            int64_t *work)
 {
     struct table_filter *entry = pattern->entry;
     *work -= 1;
@@ -428,7 +430,7 @@ bool filter_table_confirm(struct filter_table *table, int64_t *work)
             }
             list_remove(link);
             list_append(&key->patterns, link);
-            confirm(table, container_of(link, struct table_pattern, link), work);
+            confirm_pattern(table, container_of(link, struct table_pattern, link), work);
         }
         key->positions = 0;
         list_remove(found);

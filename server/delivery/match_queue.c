@@ -14,7 +14,7 @@ static uint32_t *readers_at(struct match_queue *queue, uint64_t number)
                                 : &match_queue_at(queue, number)->readers_count;
 }
 
-static int grow(struct match_queue *queue)
+static int grow_ring(struct match_queue *queue)
 {
     uint32_t capacity = queue->capacity > 0 ? 2 * queue->capacity : CAPACITY_FIRST;
     struct match *ring = malloc(capacity * sizeof *ring);
@@ -33,7 +33,7 @@ static int grow(struct match_queue *queue)
 int match_queue_push(struct match_queue *queue, struct live_chunk *chunk, uint64_t positions)
 {
     assert(positions != 0 && chunk->before.ordinal >= queue->complete_from);
-    if (queue->end - queue->first == queue->capacity && grow(queue)) {
+    if (queue->end - queue->first == queue->capacity && grow_ring(queue)) {
         return ERR_MEMORY;
     }
     queue->end++;

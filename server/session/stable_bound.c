@@ -22,7 +22,7 @@ uint64_t frontier_counter(const struct service *service)
                : version_vector_highest(store_port_vector(service->port));
 }
 
-static void publish(struct service *service, int result, const char *text)
+static void publish_bound(struct service *service, int result, const char *text)
 {
     struct stable_bound *bound = &service->bound;
     bound->found = bound->asked;
@@ -33,7 +33,7 @@ static void publish(struct service *service, int result, const char *text)
     feed_remind(&service->feed, FEED_WAIT_BOUND);
 }
 
-static void ask(struct service *service)
+static void ask_store(struct service *service)
 {
     struct stable_bound *bound = &service->bound;
     if (bound->readers_count == 0 || bound->asked.version != bound->found.version ||
@@ -53,7 +53,7 @@ static void ask(struct service *service)
     read->start = START_STABLE;
     read->position = (struct event_id){.counter = bound->asked.counter, .actor = ACTORS_MAX};
     if (version_vector_copy(&read->upper, store_port_served(service->port))) {
-        publish(service, ERR_MEMORY, "out of memory");
+        publish_bound(service, ERR_MEMORY, "out of memory");
     } else {
         service_read(service, read, READ_OF_STABLE_BOUND);
     }
@@ -65,7 +65,7 @@ void stable_bound_add_reader(struct service *service)
     if (bound->readers_count++ == 0 || bound->result < 0) {
         bound->version++; // a failed read is repeated for each new subscription
     }
-    ask(service);
+    ask_store(service);
 }
 
 void stable_bound_remove_reader(struct service *service)
@@ -83,7 +83,7 @@ void frontier_adopt(struct service *service, bool has_chunks, bool has_new_tails
     service->is_frontier_new = false;
     service->bound.version++;
     feed_remind(&service->feed, FEED_WAIT_CHUNKS);
-    ask(service);
+    ask_store(service);
 }
 
 void stable_bound_read_completed(struct service *service)
@@ -92,6 +92,6 @@ void stable_bound_read_completed(struct service *service)
     version_vector_deinit(&bound->upper);
     bound->upper = bound->read.vector;
     bound->read.vector = (struct version_vector){0};
-    publish(service, bound->read.result, bound->read.reason.text);
-    ask(service);
+    publish_bound(service, bound->read.result, bound->read.reason.text);
+    ask_store(service);
 }

@@ -28,7 +28,7 @@ static bool takes_chunks(const struct subscription *subscription)
            !subscription_must_cut(subscription, 0);
 }
 
-static void pass(struct subscription *subscription, const struct version_vector *passed)
+static void pass_events(struct subscription *subscription, const struct version_vector *passed)
 {
     subscription_pass(subscription, passed);
     if (subscription->state == SUBSCRIPTION_LIVE && subscription_has_end(subscription)) {
@@ -54,7 +54,7 @@ static enum feed_outlook look_ahead(struct subscription *subscription)
     const struct version_vector *passed;
     enum feed_outlook outlook =
         feed_skip(feed_of(subscription), &subscription->live.reader, &passed);
-    pass(subscription, passed ? passed : &nothing);
+    pass_events(subscription, passed ? passed : &nothing);
     if (subscription->state != SUBSCRIPTION_LIVE) {
         return FEED_NOTHING;
     }
@@ -74,8 +74,8 @@ static bool is_low(const struct subscription *subscription, const struct feed_it
 }
 
 // Takes over the item's reference. Returns false if none of its events goes out.
-static bool deliver(struct subscription *subscription, struct feed_item *item,
-                    struct session_item *item_out)
+static bool deliver_item(struct subscription *subscription, struct feed_item *item,
+                         struct session_item *item_out)
 {
     struct block_part *part = &item->part;
     if (IS_PLANTED(PLANTED_DROP_LATE_LOW) && part->block && is_low(subscription, item)) {
@@ -95,7 +95,7 @@ static bool deliver(struct subscription *subscription, struct feed_item *item,
     if (is_limited && is_cut) {
         subscription_pass_slices(subscription, part->block);
     } else {
-        pass(subscription, item->passed);
+        pass_events(subscription, item->passed);
     }
     if (is_limited) {
         subscription_finish(subscription, END_REACHED);
@@ -128,7 +128,7 @@ bool subscription_take_live(struct subscription *subscription, struct session_it
         if (!make_item(subscription, &item)) {
             return false;
         }
-        if (deliver(subscription, &item, item_out)) {
+        if (deliver_item(subscription, &item, item_out)) {
             return true;
         }
     }

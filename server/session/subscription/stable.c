@@ -48,7 +48,7 @@ void subscription_leave_frontier(struct subscription *subscription)
     }
 }
 
-static void reach(struct subscription *subscription, uint64_t frontier)
+static void reach_frontier(struct subscription *subscription, uint64_t frontier)
 {
     if (subscription->options.wants_marks && frontier > subscription->frontier.told) {
         subscription->frontier.told = frontier;
@@ -59,7 +59,7 @@ static void reach(struct subscription *subscription, uint64_t frontier)
 void subscription_note_frontier(struct subscription *subscription)
 {
     if (subscription->options.wants_marks) {
-        reach(subscription, frontier_counter(subscription->session->service));
+        reach_frontier(subscription, frontier_counter(subscription->session->service));
     }
 }
 
@@ -217,7 +217,7 @@ void subscription_round_done(struct subscription *subscription)
         subscription->replay.has_caught_up = true;
         subscription->output.due |= DUE_CAUGHT_UP;
     }
-    reach(subscription, subscription->frontier.round_counter);
+    reach_frontier(subscription, subscription->frontier.round_counter);
     subscription_await_round(subscription);
 }
 
