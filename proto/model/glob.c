@@ -554,6 +554,19 @@ static inline __attribute__((always_inline)) bool components_match(const struct 
     return states.words[end / 64] >> end % 64 & 1;
 }
 
+// Compares the literal at the end of the pattern, if it has one. This rejects most names at once.
+static bool end_may_match(const struct glob *glob, struct bytes name)
+{
+    const struct component *last = &glob->components[glob->components_count - 1];
+    if (last->tokens_count == 0) {
+        return true;
+    }
+    const struct token *token = &glob->tokens[last->token_first + last->tokens_count - 1];
+    return token->kind != TOKEN_LITERAL ||
+           (token->length <= name.length &&
+            token_take(glob, token, name, name.length - token->length) > 0);
+}
+
 bool glob_matches(const struct glob *glob, struct bytes name)
 {
     if (namespace_is_system(name) &&
@@ -572,6 +585,9 @@ bool glob_matches(const struct glob *glob, struct bytes name)
     }
     if (glob->includes_dots) {
         return true;
+    }
+    if (!end_may_match(glob, name)) {
+        return false;
     }
     return glob->components_count < 64 ? components_match(glob, name, 1)
                                        : components_match(glob, name, STATE_WORDS);
@@ -705,5 +721,74 @@ bool glob_covers(const struct glob *outer, const struct glob *inner)
             return false; // "**" does not match a component with a leading dot
         }
     }
+    return true;
+}
+
+// --- Skipping names ------------------------------------------------------------------------------
+
+// The first text after all names that begin with the first `length` bytes, which end with a slash.
+static struct glob_candidate after_subtree(struct bytes name, size_t length)
+{
+    assert(length > 0 && name.data[length - 1] == '/');
+    static_assert('/' + 1 == '0', "ASCII");
+    return (struct glob_candidate){.head = bytes_of(name.data, length - 1),
+                                   .end = bytes_of_text("0")};
+}
+
+// Compares the name, from `at` on, with a literal component and the slash after it, if it has one.
+// Returns false if they agree.
+static bool literal_skips(const struct glob *glob, size_t i, struct bytes name, size_t at,
+                          struct glob_candidate *candidate_out)
+{
+    const struct component *component = &glob->components[i];
+    bool is_last = i + 1 == glob->components_count;
+    size_t length = glob->tokens[component->token_first].length + !is_last;
+    struct bytes literal = bytes_of(glob->literals + component->literal_offset, length);
+    struct bytes rest = bytes_of(name.data + at, name.length - at);
+    if (is_last ? bytes_equal(rest, literal) : begins_with(rest, literal)) {
+        return false;
+    }
+    *candidate_out = bytes_compare(rest, literal) < 0
+                         ? (struct glob_candidate){.head = bytes_of(name.data, at), .tail = literal}
+                         : after_subtree(name, at);
+    return true;
+}
+
+// Up to the first "**", the components of the pattern and of the name pair up. The first pair that
+// does not match says what can be skipped.
+static struct glob_candidate candidate_inside_prefix(const struct glob *glob, struct bytes name)
+{
+    struct glob_candidate candidate = {.head = name};
+    size_t at = glob->components[glob->prefix_component].literal_offset;
+    for (size_t i = glob->prefix_component; !glob->components[i].is_double_star; i++) {
+        const struct component *component = &glob->components[i];
+        bool is_literal = component->tokens_count == 1 &&
+                          glob->tokens[component->token_first].kind == TOKEN_LITERAL;
+        if (is_literal && literal_skips(glob, i, name, at, &candidate)) {
+            break;
+        }
+        const uint8_t *slash = memchr(name.data + at, '/', name.length - at);
+        if (!slash) {
+            break;
+        }
+        struct bytes text = bytes_of(name.data + at, (size_t)(slash - name.data) - at);
+        at += text.length + 1;
+        if (i + 1 == glob->components_count || !component_matches(glob, component, text)) {
+            return after_subtree(name, at);
+        }
+    }
+    return candidate;
+}
+
+bool glob_next_candidate(const struct glob *glob, struct bytes name,
+                         struct glob_candidate *candidate_out)
+{
+    struct bytes prefix = prefix_of(glob);
+    if (glob->is_exact || !begins_with(name, prefix)) {
+        *candidate_out = (struct glob_candidate){.tail = prefix};
+        return bytes_compare(name, prefix) <= 0;
+    }
+    *candidate_out = glob->is_everything ? (struct glob_candidate){.head = name}
+                                         : candidate_inside_prefix(glob, name);
     return true;
 }

@@ -44,6 +44,19 @@ struct glob_component {
 bool glob_component_after_prefix(const struct glob *glob, size_t i,
                                  struct glob_component *component_out);
 
+// The text `head` + `tail` + `end`, whose parts are views of a name and of a glob.
+struct glob_candidate {
+    struct bytes head;
+    struct bytes tail;
+    struct bytes end;
+};
+
+// For a search through names in byte order: finds a text such that no name between `name`,
+// inclusive, and that text matches. It is `name` itself if nothing can be skipped. Returns false if
+// neither `name` nor any later name matches.
+bool glob_next_candidate(const struct glob *glob, struct bytes name,
+                         struct glob_candidate *candidate_out);
+
 // Returns false if it is certain that no name matches both.
 bool glob_may_overlap(const struct glob *a, const struct glob *b);
 

@@ -456,6 +456,76 @@ START_TEST(matches_as_a_slow_and_simple_matcher_does)
 }
 END_TEST
 
+// Returns false if nothing from `name` on can match.
+static bool next_candidate(const struct glob *glob, const char *name, char text[256])
+{
+    struct glob_candidate parts;
+    if (!glob_next_candidate(glob, bytes_of_text(name), &parts)) {
+        return false;
+    }
+    const struct bytes all[] = {parts.head, parts.tail, parts.end};
+    text[0] = '\0';
+    for (size_t i = 0; i < 3; i++) {
+        strncat(text, all[i].length > 0 ? (const char *)all[i].data : "", all[i].length);
+    }
+    return true;
+}
+
+START_TEST(a_search_skips_the_subtrees_that_cannot_match)
+{
+    static const char *const cases[][3] = {
+        {"/shop/*/order/7", "/a", "/shop/"},
+        {"/shop/*/order/7", "/shop/1/cart/9", "/shop/1/order/"},
+        {"/shop/*/order/7", "/shop/1/order/1", "/shop/1/order/7"},
+        {"/shop/*/order/7", "/shop/1/order/70", "/shop/1/order0"},
+        {"/shop/*/order/7", "/shop/1/user/1", "/shop/10"},
+        {"/shop/?/**", "/shop/12/order/1", "/shop/120"},
+        {"/shop/*", "/shop/1/order/1", "/shop/10"},
+        {"/**/7", "/shop/1/order/1", "/shop/1/order/1"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        char candidate[256];
+        struct glob *glob = compile(bytes_of_text(cases[i][0]));
+        ck_assert(next_candidate(glob, cases[i][1], candidate));
+        ck_assert_str_eq(candidate, cases[i][2]);
+        glob_free(glob);
+    }
+}
+END_TEST
+
+static int compare_texts(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+START_TEST(a_search_skips_no_name_that_matches)
+{
+    enum { NAMES = 2000 };
+    static char names[NAMES][128];
+    struct random random;
+    random_init(&random, test_seed());
+    for (size_t i = 0; i < NAMES; i++) {
+        random_name(&random, names[i]);
+    }
+    qsort(names, NAMES, sizeof *names, compare_texts);
+    for (unsigned round = 0; round < test_rounds(1000); round++) {
+        char pattern[128];
+        random_pattern(&random, pattern);
+        struct glob *glob = compile(bytes_of_text(pattern));
+        const char *next_match = NULL;
+        for (size_t i = NAMES; i-- > 0;) {
+            char candidate[256];
+            next_match = glob_matches(glob, bytes_of_text(names[i])) ? names[i] : next_match;
+            if (next_match &&
+                (!next_candidate(glob, names[i], candidate) || strcmp(candidate, next_match) > 0)) {
+                ck_abort_msg("%s skips %s from %s", pattern, next_match, names[i]);
+            }
+        }
+        glob_free(glob);
+    }
+}
+END_TEST
+
 START_TEST(patterns_are_compared_without_names)
 {
     static const struct {
@@ -560,6 +630,8 @@ int main(void)
     suite_add(suite, prefix_is_what_stands_before_the_first_wildcard);
     suite_add(suite, a_name_as_a_glob_matches_itself_alone);
     suite_add(suite, matches_as_a_slow_and_simple_matcher_does);
+    suite_add(suite, a_search_skips_the_subtrees_that_cannot_match);
+    suite_add(suite, a_search_skips_no_name_that_matches);
     suite_add(suite, patterns_are_compared_without_names);
     suite_add(suite, no_name_contradicts_a_comparison);
     suite_add(suite, no_pattern_is_slow);
