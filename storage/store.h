@@ -408,12 +408,14 @@ enum read_holes {
 // the memory and leaves it alone from store_read until store_port_take_read returns it. Results
 // are the submitter's to release; read_deinit releases everything.
 struct read {
-    struct read *next;       // the store's
-    struct store_port *port; // the store's
-    void *state;             // the store's: open iterators; see read_park
-    uint64_t hides_by;       // the store's: the step hides by removals up to this serial
-    uint64_t gone_checked;   // the store's: with tells_gone, serials up to it were looked at
-    uint64_t sweep_writes;   // the store's: the number of them when the last step ran
+    struct read *next;         // the store's
+    struct store_port *port;   // the store's
+    void *state;               // the store's: open iterators; see read_park
+    struct waypoint *waypoint; // the store's: what outlasts read_park
+    uint32_t steps_count;      // the store's: since read_init or the last step that was done
+    uint64_t hides_by;         // the store's: the step hides by removals up to this serial
+    uint64_t gone_checked;     // the store's: with tells_gone, serials up to it were looked at
+    uint64_t sweep_writes;     // the store's: the number of them when the last step ran
     enum read_kind kind;
     uint32_t owner; // the submitter's: whose it is
 
@@ -536,7 +538,8 @@ struct read *store_port_take_read(struct store_port *port);
 // above this counter of its actor. The block of that step may then have removed events.
 bool store_read_is_stale(const struct store_port *port, const struct read *read, uint64_t above);
 
-// Gives back iterators between steps of a read that waits (no credit). The next step reopens.
+// Gives back iterators between steps of a read that waits (no credit). The next step reopens them
+// where they were.
 void read_park(struct read *read);
 
 // Applies newer trims to the read's last step, without reading the disk. `block` has the slices of
@@ -555,13 +558,21 @@ bool store_port_update_step(struct store_port *port, struct read *read,
     "narrower "                                                                                    \
     "pattern, run fewer such reads at once, or raise max_memory_mb"
 
+// A step of READ_LATEST may end with the result STORE_LATEST_WAITS: other such reads have the
+// memory that it needs. It has read nothing and holds nothing. Submit it again after
+// LATEST_WAIT_MS, and let the others go on meanwhile. It fails with TEXT_LATEST_FULL after
+// LATEST_WAITS_MAX such steps, or at once if it does not fit beside the tables that have had
+// latest_end_reading.
+enum { STORE_LATEST_WAITS = 6, LATEST_WAIT_MS = 50, LATEST_WAITS_MAX = 60000 / LATEST_WAIT_MS };
+
 struct latest *latest_new(struct store *store); // returns NULL if there is no memory
 void latest_free(struct latest *latest);
 
 // Empties the table for another read.
 void latest_reset(struct latest *latest);
 
-// Frees the memory that only the read needs. No further step may follow.
+// Frees the memory that only the read needs, and keeps the table for a tail. No further step may
+// follow. If no tail follows either, use latest_reset.
 void latest_end_reading(struct latest *latest);
 
 // Records the id. LATEST_SUPERSEDED: the namespace has this id or a higher id already. ERR_LIMIT:

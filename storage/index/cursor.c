@@ -1,7 +1,8 @@
-// A cursor selects the namespaces that its filter matches, once, and merges their sources in a
-// heap by chunk key. It is opened only when that promises to be cheaper than scanning the log:
-// estimates say how many chunks would be fetched, and the groups how many blocks looked at. A
-// short scan also limits the walk through the names.
+// A cursor has a source for each group of the namespaces that its filter matches. It reads one
+// window of all sources at a time and sorts those hits, so it reads nothing far ahead. It is opened
+// only when that promises to be cheaper than scanning the log: estimates say how many chunks would
+// be fetched, and the groups how many blocks looked at. The cost of the scan also limits the walk
+// through the names.
 
 #include "storage/index/internal.h"
 
@@ -9,16 +10,15 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
+#include "proto/base/planted.h"
 
 enum {
     SELECTED_MAX = 4096,
     EXAMINED_MIN = 65536, // names; beyond it as many as a scan of the log is worth
-    EXAMINED_EVENTS = 64,
+    EXAMINED_EVENTS = 64, // for each name, if the walk cannot pause and is repeated at each opening
     EXAMINED_PER_SELECTED = 8, // so many names that do not match cost as much as one that does
     SAMPLED_MAX = 64,          // namespaces whose hits are estimated
-    HITS_AHEAD_MAX = 65536,    // over all sources
-    HITS_AHEAD_EACH_MAX = 1024,
-    HITS_AHEAD_EACH_MIN = 16,
+    PLACES_PER_STEP = IS_CHECKED ? 1 : 256,
 };
 
 // Nanoseconds, measured roughly; only their ratios matter.
@@ -26,81 +26,72 @@ enum { COST_SCAN_EVENT = 50, COST_SCAN_CHUNK = 300, COST_HIT = 8000, COST_BLOCK 
 enum { COST_NAME = 2000 }; // with its share of the estimate, the source and the first seek
 enum { COST_DECODED_HIT = 100 };
 
+// Sorted hits, which are taken from one end.
+struct hit_range {
+    const struct index_hit *begin;
+    const struct index_hit *end;
+};
+
 struct index_cursor {
     struct index *index;
     uint32_t generation;
     struct index_view *view;
+    struct version_vector watermark; // of the selection; the view may be newer
     struct source_read read;
     struct index_source *sources;
-    struct index_source **heap;
     uint32_t sources_count;
-    uint32_t heap_count;
+    struct buffer tail_hits; // struct index_hit: those that are not on the disk, sorted
+    struct hit_range tail;   // of them, in the windows that are not read yet
+    struct hit_range window; // of read.hits, not taken yet
+    uint64_t first;          // of the last seek
+    uint32_t windows_count;  // that were read since then
+    bool may_pause;
     bool is_placed;
     int failed;
 };
 
-struct index_selection {
-    uint32_t *numbers; // ascending
+// The selected namespaces, and what a sample tells of them.
+struct selected {
+    const uint32_t *numbers; // ascending
     uint32_t count;
     uint64_t hits;                            // estimated
     struct index_extent extents[SAMPLED_MAX]; // of all numbers, if they are not more
 };
 
-static int compare_numbers(const void *left, const void *right)
-{
-    uint32_t a = *(const uint32_t *)left;
-    uint32_t b = *(const uint32_t *)right;
-    return a < b ? -1 : a > b;
-}
+// --- Opening -------------------------------------------------------------------------------------
 
 static uint64_t whole_scan_cost(const struct index_state *state, struct index_scan scan)
 {
     return state->events * COST_SCAN_EVENT + state->chunks * (COST_SCAN_CHUNK + scan.chunk_ns);
 }
 
-// Returns how many names cost as much as a scan of a part of the log, or UINT64_MAX.
-static uint64_t affordable_names(const struct index_state *state, struct index_scan scan)
+// The search for names may cost about as much as the scan that it is meant to save.
+static struct selection_limits limits_of(const struct index_state *state, struct index_scan scan)
 {
+    uint64_t examined = scan.selection
+                            ? whole_scan_cost(state, scan) / COST_NAME * EXAMINED_PER_SELECTED
+                            : state->events / EXAMINED_EVENTS;
+    struct selection_limits limits = {
+        .selected_max = SELECTED_MAX,
+        .examined_max = examined > EXAMINED_MIN ? examined : EXAMINED_MIN,
+        .may_pause = scan.selection != NULL,
+    };
     if (scan.is_ruled_out || scan.counters == 0 || scan.counters >= state->events) {
-        return UINT64_MAX;
+        return limits;
     }
     uint64_t names = whole_scan_cost(state, scan) / state->events * scan.counters / COST_NAME;
-    return names > PATTERNS_MAX ? names : PATTERNS_MAX;
-}
-
-// The numbers of all names that match. INDEX_SCAN: too many of them, or too many to look at.
-static int select_names(struct index *index, const struct index_view *view,
-                        const struct filter *filter, struct index_scan scan,
-                        struct index_selection *selection)
-{
-    struct name_walk walk;
-    uint64_t affordable = affordable_names(&view->state, scan);
-    uint64_t examined_max = view->state.events / EXAMINED_EVENTS;
-    examined_max = examined_max < EXAMINED_MIN ? EXAMINED_MIN : examined_max;
-    if (affordable < examined_max / EXAMINED_PER_SELECTED) {
-        examined_max = affordable * EXAMINED_PER_SELECTED;
+    names = names > PATTERNS_MAX ? names : PATTERNS_MAX;
+    if (names < limits.selected_max) {
+        limits.selected_max = names;
     }
-    int result = name_walk_open(&walk, index, filter, view->state.names, examined_max);
-    if (result) {
-        return result;
+    if (names < limits.examined_max / EXAMINED_PER_SELECTED) {
+        limits.examined_max = names * EXAMINED_PER_SELECTED;
     }
-    name_walk_seek(&walk, bytes_of("", 0));
-    struct bytes name;
-    uint32_t number;
-    while ((result = name_walk_next(&walk, &name, &number)) == 0) {
-        if (selection->count == SELECTED_MAX || selection->count == affordable) {
-            result = NAME_WALK_PAUSE;
-            break;
-        }
-        selection->numbers[selection->count++] = number;
-    }
-    name_walk_close(&walk);
-    qsort(selection->numbers, selection->count, sizeof *selection->numbers, compare_numbers);
-    return result < 0 ? result : result == NAME_WALK_PAUSE ? INDEX_SCAN : 0;
+    return limits;
 }
 
 // The end of the run of numbers in one group that begins at `from`.
-static uint32_t group_end(const struct index_selection *selection, uint32_t from,
+static uint32_t group_end(const struct selected *selection, uint32_t from,
                           uint64_t members_out[GROUP_BITMAP_WORDS])
 {
     uint32_t group = selection->numbers[from] / GROUP_MEMBERS;
@@ -112,7 +103,7 @@ static uint32_t group_end(const struct index_selection *selection, uint32_t from
     return end;
 }
 
-static uint32_t groups_count(const struct index_selection *selection)
+static uint32_t groups_count(const struct selected *selection)
 {
     uint64_t members[GROUP_BITMAP_WORDS];
     uint32_t groups = 0;
@@ -124,7 +115,7 @@ static uint32_t groups_count(const struct index_selection *selection)
 
 // Finds the extents of a sample of the namespaces. If `counts_hits`, it also estimates how many
 // chunks hold matching events.
-static int estimate_selection(const struct index_cursor *cursor, struct index_selection *selection,
+static int estimate_selection(const struct index_cursor *cursor, struct selected *selection,
                               bool counts_hits)
 {
     uint32_t count = selection->count;
@@ -152,7 +143,7 @@ static int estimate_selection(const struct index_cursor *cursor, struct index_se
 }
 
 // Bounds shorten both ways alike, so this compares them for the whole log.
-static int decide(const struct index_cursor *cursor, const struct index_selection *selection,
+static int decide(const struct index_cursor *cursor, const struct selected *selection,
                   struct index_scan scan)
 {
     const struct index_state *state = &cursor->view->state;
@@ -167,25 +158,20 @@ static int decide(const struct index_cursor *cursor, const struct index_selectio
     return merge > whole_scan_cost(state, scan) ? INDEX_SCAN : 0;
 }
 
-static int add_tail_source(struct index_cursor *cursor, const struct index_selection *selection)
+static int add_tail_hits(struct index_cursor *cursor, const struct selected *selection)
 {
-    struct index_source *source = &cursor->sources[cursor->sources_count];
-    source->is_memory = true;
-    source->is_exhausted = true;
     for (uint32_t i = 0; i < selection->count; i++) {
-        int err = index_tail_hits(cursor->view, selection->numbers[i], &source->hits);
+        int err = index_tail_hits(cursor->view, selection->numbers[i], &cursor->tail_hits);
         if (err) {
-            index_source_deinit(source);
             return err;
         }
     }
-    index_hits_sort(&source->hits, 0);
-    cursor->sources_count++;
+    index_hits_sort(&cursor->tail_hits);
     return 0;
 }
 
 // What holds for all of several namespaces.
-static struct index_extent group_extent(const struct index_selection *selection, uint32_t from,
+static struct index_extent group_extent(const struct selected *selection, uint32_t from,
                                         uint32_t end)
 {
     struct index_extent extent = {0};
@@ -209,13 +195,13 @@ static struct index_extent group_extent(const struct index_selection *selection,
     return extent;
 }
 
-// For each group one source, and one over the tail.
-static int add_sources(struct index_cursor *cursor, const struct index_selection *selection)
+static int add_sources(struct index_cursor *cursor, const struct selected *selection)
 {
-    size_t count_max = (size_t)selection->count + 1;
-    cursor->sources = calloc(count_max, sizeof *cursor->sources);
-    cursor->heap = calloc(count_max, sizeof(struct index_source *));
-    if (!cursor->sources || !cursor->heap) {
+    if (selection->count == 0) {
+        return 0;
+    }
+    cursor->sources = calloc(groups_count(selection), sizeof *cursor->sources);
+    if (!cursor->sources) {
         return ERR_MEMORY;
     }
     uint32_t end;
@@ -225,34 +211,29 @@ static int add_sources(struct index_cursor *cursor, const struct index_selection
         end = group_end(selection, i, source->members);
         source->extent = group_extent(selection, i, end);
     }
-    size_t ahead = HITS_AHEAD_MAX / (cursor->sources_count + 1);
-    ahead = ahead > HITS_AHEAD_EACH_MAX ? HITS_AHEAD_EACH_MAX : ahead;
-    cursor->read.hits_wanted_max = ahead < HITS_AHEAD_EACH_MIN ? HITS_AHEAD_EACH_MIN : ahead;
-    return add_tail_source(cursor, selection);
+    return add_tail_hits(cursor, selection);
 }
 
 static int cursor_build(struct index_cursor *cursor, const struct filter *filter,
-                        struct index_scan scan)
+                        struct index_scan scan, struct index_selection *names)
 {
-    struct index *index = cursor->index;
-    struct index_selection selection = {
-        .numbers = malloc(SELECTED_MAX * sizeof *selection.numbers),
+    const struct selection_limits limits = limits_of(&cursor->view->state, scan);
+    int result = index_select(cursor->index, cursor->view, filter, limits, names);
+    if (result != 0) {
+        return result;
+    }
+    struct selected selection = {
+        .numbers = (const uint32_t *)(const void *)names->numbers.data,
+        .count = (uint32_t)(names->numbers.length / sizeof *selection.numbers),
     };
-    if (!selection.numbers) {
-        return ERR_MEMORY;
-    }
-    int result = select_names(index, cursor->view, filter, scan, &selection);
-    if (result == 0) {
-        result = estimate_selection(cursor, &selection, !scan.is_ruled_out);
-    }
+    result = estimate_selection(cursor, &selection, !scan.is_ruled_out);
     if (result == 0 && !scan.is_ruled_out) {
         result = decide(cursor, &selection, scan);
     }
     if (result == 0) {
         result = add_sources(cursor, &selection);
     }
-    free(selection.numbers);
-    return result;
+    return result != 0 ? result : version_vector_copy(&cursor->watermark, &names->watermark);
 }
 
 static int cursor_open(struct index *index, const struct filter *filter, struct index_scan scan,
@@ -267,10 +248,13 @@ static int cursor_open(struct index *index, const struct filter *filter, struct 
     cursor->view = index_view_take(index);
     cursor->read.disk = index->disk;
     cursor->read.view = cursor->view;
-    int result = cursor_build(cursor, filter, scan);
+    cursor->may_pause = scan.selection != NULL;
+    struct index_selection own = {0};
+    int result = cursor_build(cursor, filter, scan, scan.selection ? scan.selection : &own);
     index_read_end(index);
+    index_selection_deinit(&own);
     if (result == 0) {
-        result = version_vector_copy(watermark_out, &cursor->view->state.vector);
+        result = version_vector_copy(watermark_out, &cursor->watermark);
     }
     if (result) {
         index_cursor_close(cursor);
@@ -306,63 +290,62 @@ void index_cursor_close(struct index_cursor *cursor)
         index_source_deinit(&cursor->sources[i]);
     }
     free(cursor->sources);
-    free(cursor->heap);
+    version_vector_deinit(&cursor->watermark);
+    buffer_deinit(&cursor->tail_hits);
+    buffer_deinit(&cursor->read.hits);
     buffer_deinit(&cursor->read.value);
     index_view_release(cursor->index, cursor->view);
     free(cursor);
 }
 
-// Whether a's hit is read before b's.
-static bool is_before(const struct index_cursor *cursor, const struct index_source *a,
-                      const struct index_source *b)
+// --- Moving --------------------------------------------------------------------------------------
+
+static struct hit_range range_of(const struct buffer *hits)
 {
-    int order = index_hit_compare(index_source_hit(a), index_source_hit(b));
-    return cursor->read.direction == INDEX_FORWARD ? order < 0 : order > 0;
+    const struct index_hit *begin = (const struct index_hit *)(const void *)hits->data;
+    return (struct hit_range){begin, begin ? begin + hits->length / sizeof *begin : NULL};
 }
 
-static void sift_down(struct index_cursor *cursor, uint32_t at)
+// Returns NULL if the range is empty.
+static const struct index_hit *range_peek(struct hit_range range, enum index_direction direction)
 {
-    struct index_source **heap = cursor->heap;
-    for (;;) {
-        uint32_t next = 2 * at + 1;
-        if (next >= cursor->heap_count) {
-            return;
-        }
-        if (next + 1 < cursor->heap_count && is_before(cursor, heap[next + 1], heap[next])) {
-            next++;
-        }
-        if (!is_before(cursor, heap[next], heap[at])) {
-            return;
-        }
-        struct index_source *source = heap[at];
-        heap[at] = heap[next];
-        heap[next] = source;
-        at = next;
+    if (range.begin == range.end) {
+        return NULL;
     }
+    return direction == INDEX_FORWARD ? range.begin : range.end - 1;
+}
+
+static const struct index_hit *range_take(struct hit_range *range, enum index_direction direction)
+{
+    if (range->begin == range->end) {
+        return NULL;
+    }
+    return direction == INDEX_FORWARD ? range->begin++ : --range->end;
+}
+
+static bool is_before(enum index_direction direction, uint64_t a, uint64_t b)
+{
+    return direction == INDEX_FORWARD ? a < b : a > b;
 }
 
 static int cursor_seek(struct index_cursor *cursor, uint64_t first, enum index_direction direction)
 {
-    cursor->read.first = first;
+    cursor->first = first;
     cursor->read.direction = direction;
-    cursor->heap_count = 0;
+    cursor->windows_count = 0;
+    cursor->window = (struct hit_range){0};
+    cursor->tail = range_of(&cursor->tail_hits);
     cursor->is_placed = true;
     cursor->failed = 0;
-    for (uint32_t i = 0; i < cursor->sources_count; i++) {
-        struct index_source *source = &cursor->sources[i];
-        int err = index_source_rewind(source, &cursor->read);
-        if (err) {
-            cursor->failed = err;
-            return err;
-        }
-        if (index_source_hit(source)) {
-            cursor->heap[cursor->heap_count++] = source;
-        }
+    const struct index_hit *hit;
+    while ((hit = range_peek(cursor->tail, direction)) && is_before(direction, hit->first, first)) {
+        (void)range_take(&cursor->tail, direction);
     }
-    for (uint32_t i = cursor->heap_count / 2; i-- > 0;) {
-        sift_down(cursor, i);
+    for (uint32_t i = 0; !cursor->failed && i < cursor->sources_count; i++) {
+        cursor->failed =
+            index_source_seek(&cursor->sources[i], &cursor->read, first >> POSTING_WINDOW_BITS);
     }
-    return 0;
+    return cursor->failed;
 }
 
 static int cursor_seek_locked(struct index_cursor *cursor, uint64_t first,
@@ -386,47 +369,85 @@ int index_cursor_seek_backward(struct index_cursor *cursor, uint64_t first)
     return cursor_seek_locked(cursor, first, INDEX_BACKWARD);
 }
 
-static int advance_top(struct index_cursor *cursor)
+// Finds the nearest window in which the tail or a source may have hits. False if there is none.
+static bool find_window(const struct index_cursor *cursor, uint64_t *window_out)
 {
-    struct index_source *top = cursor->heap[0];
-    int err = index_source_advance(top, &cursor->read);
+    const enum index_direction direction = cursor->read.direction;
+    const struct index_hit *hit = range_peek(cursor->tail, direction);
+    bool is_found = hit != NULL;
+    *window_out = hit ? hit->first >> POSTING_WINDOW_BITS : 0;
+    for (uint32_t i = 0; i < cursor->sources_count; i++) {
+        uint64_t window;
+        if (index_source_window(&cursor->sources[i], direction, &window) &&
+            (!is_found || is_before(direction, window, *window_out))) {
+            *window_out = window;
+            is_found = true;
+        }
+    }
+    return is_found;
+}
+
+// After an error the window has no hits, because a part of them must not pass for the whole.
+static int read_window(struct index_cursor *cursor, uint64_t window)
+{
+    struct source_read *read = &cursor->read;
+    int err = 0;
+    cursor->window = (struct hit_range){0};
+    buffer_clear(&read->hits);
+    for (uint32_t i = 0; !err && i < cursor->sources_count; i++) {
+        uint64_t next;
+        if (index_source_window(&cursor->sources[i], read->direction, &next) && next == window) {
+            err = index_source_read(&cursor->sources[i], read);
+        }
+    }
+    const struct index_hit *hit;
+    while (!err && (hit = range_peek(cursor->tail, read->direction)) &&
+           hit->first >> POSTING_WINDOW_BITS == window) {
+        err = buffer_append(&read->hits, bytes_of(hit, sizeof *hit));
+        (void)range_take(&cursor->tail, read->direction);
+    }
     if (err) {
-        cursor->failed = err;
         return err;
     }
-    if (!index_source_hit(top)) {
-        cursor->heap[0] = cursor->heap[--cursor->heap_count];
-    }
-    sift_down(cursor, 0);
+    index_hits_sort(&read->hits);
+    cursor->window = range_of(&read->hits);
+    cursor->windows_count++;
     return 0;
 }
 
-// An error in the middle of a chunk's hits must not show a part of them as the whole.
+// A caller may seek again after each pause, back to a chunk that began in the previous window. Two
+// windows after each seek ensure that it gets further.
+static bool must_pause(const struct index_cursor *cursor)
+{
+    return cursor->may_pause && cursor->windows_count >= 2 &&
+           cursor->read.places_count >= PLACES_PER_STEP;
+}
+
 static int cursor_take(struct index_cursor *cursor, struct index_hit *hit_out)
 {
-    if (cursor->failed) {
-        return cursor->failed;
-    }
-    if (cursor->heap_count == 0) {
-        return INDEX_END;
-    }
-    struct index_hit hit = *index_source_hit(cursor->heap[0]);
-    for (;;) {
-        int err = advance_top(cursor);
-        if (err) {
-            return err;
+    const enum index_direction direction = cursor->read.direction;
+    while (!cursor->failed) {
+        const struct index_hit *hit;
+        while ((hit = range_take(&cursor->window, direction))) {
+            if (!is_before(direction, hit->first, cursor->first) &&
+                hit->first <= version_vector_get(&cursor->watermark, hit->actor)) {
+                *hit_out = *hit;
+                return 0;
+            }
         }
-        if (cursor->heap_count == 0) {
-            break;
+        uint64_t window;
+        if (!find_window(cursor, &window)) {
+            return INDEX_END;
         }
-        const struct index_hit *next = index_source_hit(cursor->heap[0]);
-        if (index_hit_compare(next, &hit) != 0) {
-            break;
+        if (must_pause(cursor)) {
+            uint64_t first = window << POSTING_WINDOW_BITS;
+            uint64_t last = first | (((uint64_t)1 << POSTING_WINDOW_BITS) - 1);
+            *hit_out = (struct index_hit){.first = direction == INDEX_FORWARD ? first : last};
+            return INDEX_PAUSE;
         }
-        hit.positions |= next->positions;
+        cursor->failed = read_window(cursor, window);
     }
-    *hit_out = hit;
-    return 0;
+    return cursor->failed;
 }
 
 static int cursor_move(struct index_cursor *cursor, uint64_t begin, enum index_direction direction,
@@ -453,4 +474,9 @@ int index_cursor_next(struct index_cursor *cursor, struct index_hit *hit_out)
 int index_cursor_previous(struct index_cursor *cursor, struct index_hit *hit_out)
 {
     return cursor_move(cursor, UINT64_MAX, INDEX_BACKWARD, hit_out);
+}
+
+void index_cursor_continue(struct index_cursor *cursor)
+{
+    cursor->read.places_count = 0;
 }

@@ -109,7 +109,28 @@ struct index_hit {
 enum {
     INDEX_END = 1,  // no further hit
     INDEX_SCAN = 2, // scanning the log and filtering is cheaper than merging what matches
+    // The work for one step is done, and the call must be repeated. Only a caller that gives a
+    // selection gets this outcome.
+    INDEX_PAUSE = 3,
 };
+
+enum selection_state { SELECTION_NEW, SELECTION_WALKING, SELECTION_COMPLETE, SELECTION_TOO_COSTLY };
+
+// The names that one filter matches, or the progress of the search for them. It holds nothing of
+// the index open, so it can be kept from one cursor to the next. Zero-initialise it; the members
+// are the index's.
+struct index_selection {
+    enum selection_state state;
+    uint32_t generation;
+    uint32_t revision;
+    uint32_t names_count;            // in the index when the search began
+    struct version_vector watermark; // likewise; its cursors see no other events
+    uint64_t examined;
+    struct buffer after_name;
+    struct buffer numbers; // uint32_t, ascending once it is complete
+};
+
+void index_selection_deinit(struct index_selection *selection);
 
 // The scan that the caller would do without a cursor.
 struct index_scan {
@@ -117,11 +138,13 @@ struct index_scan {
     uint64_t chunk_ns;  // what each of its chunks costs beyond reading small events
     uint32_t step_hits; // the caller opens its cursor again after so many; 0: never
     bool is_ruled_out;  // the caller has chosen the index before, so costs are not compared
+    struct index_selection *selection; // of a caller that works in short steps, or NULL
 };
 
 // Opens a cursor over the hits of a filter, in order of chunk keys (first, actor).
 // *watermark_out: exactly the events that this cursor can see. 0, INDEX_SCAN (many namespaces
-// match, or most events do, or the scan is short, or the filter is "everything"), ERR_*.
+// match, or most events do, or the scan is short, or the filter is "everything"), INDEX_PAUSE,
+// ERR_*.
 int index_cursor_open(struct index *index, const struct filter *filter, struct index_scan scan,
                       struct index_cursor **cursor_out,
                       struct version_vector *watermark_out) MUST_CHECK;
@@ -133,9 +156,11 @@ int index_cursor_seek_backward(struct index_cursor *cursor,
                                uint64_t first) MUST_CHECK; // then previous
 
 // The hit at the cursor, which moves on; hits of one chunk by several namespaces come as one.
-// 0, INDEX_END, ERR_*.
+// 0, INDEX_END, ERR_*. INDEX_PAUSE is repeated until index_cursor_continue; it sets `first` to the
+// counter that the cursor has reached, which no further hit precedes in its direction.
 int index_cursor_next(struct index_cursor *cursor, struct index_hit *hit_out) MUST_CHECK;
 int index_cursor_previous(struct index_cursor *cursor, struct index_hit *hit_out) MUST_CHECK;
+void index_cursor_continue(struct index_cursor *cursor);
 
 // Copies the watermark, as a set of events and as an ordinal. ERR_MEMORY.
 int index_watermark(struct index *index, struct version_vector *vector_out,

@@ -122,6 +122,7 @@ struct sheet;
 // What readers see. In `state`, ordinal, names, events, chunks and vector include the tail.
 struct index_view {
     uint32_t references; // under the index's lock
+    uint32_t revision;   // changes when older events may have got other names or numbers
     uint32_t segments_count;
     struct index_state state;
     struct sheet *sheet;                              // the last one
@@ -216,6 +217,7 @@ struct index {
     struct buffer fresh_names; // their texts in order of number: length (2), text
     uint32_t names_next;
     uint32_t numbering;     // how often `names_next` was set back to the state
+    uint32_t late_count;    // chunks of index_add_late
     bool known_is_complete; // every name is in one of the tables
     bool has_later_names;   // perhaps: names on the disk whose numbers a former run gave out
     struct buffer number_value;
@@ -320,6 +322,20 @@ void name_walk_seek(struct name_walk *walk, struct bytes name);
 // 0, a positive outcome, or ERR_*. *name_out is a view until the next call; PAUSE sets it too.
 int name_walk_next(struct name_walk *walk, struct bytes *name_out, uint32_t *number_out) MUST_CHECK;
 
+// --- Selections (selection.c) ------------------------------------------------------------
+
+struct selection_limits {
+    uint64_t selected_max; // names that match
+    uint64_t examined_max; // names that do not
+    bool may_pause;
+};
+
+// Goes on with the search, or begins it again if the view has outdated it. The caller is between
+// index_read_begin and index_read_end. 0: it is complete. INDEX_SCAN: it has exceeded a limit.
+// INDEX_PAUSE, ERR_*.
+int index_select(struct index *index, const struct index_view *view, const struct filter *filter,
+                 struct selection_limits limits, struct index_selection *selection) MUST_CHECK;
+
 // --- Places (places.c) -------------------------------------------------------------------
 
 enum { SHEET_PLACES = 64 };
@@ -413,18 +429,13 @@ int index_group_estimate(struct disk *disk, const struct index_view *view, const
 
 // --- Sources (source.c) ------------------------------------------------------------------
 
-// The hits of some members of one group, read ahead in batches; or hits given from memory.
-// Zero-initialise, then set group, members and extent.
+// The windows in which some members of one group may have hits. Zero-initialise, then set group,
+// members and extent.
 struct index_source {
     uint32_t group;
-    bool is_memory;       // hits are all there is, ascending
-    bool is_exhausted;    // nothing further behind the hits
     uint64_t window_next; // where to look for further places
     struct index_extent extent;
     uint64_t members[GROUP_BITMAP_WORDS];
-    struct buffer hits;   // struct index_hit, in the order in which they are read
-    size_t at;            // the next of them
-    size_t hits_wanted;   // in the next batch
     struct buffer places; // struct block_place, the next to read, in order of windows
     size_t places_from;   // what is left of them
     size_t places_to;
@@ -434,24 +445,24 @@ struct index_source {
 struct source_read {
     struct disk *disk;
     const struct index_view *view;
-    struct buffer value; // scratch
-    size_t hits_wanted_max;
-    uint64_t first; // no hit before it (forward) or behind it (backward)
+    struct buffer value;   // scratch
+    struct buffer hits;    // struct index_hit
+    uint64_t places_count; // that were read
     enum index_direction direction;
 };
 
-// Puts the source before its first hit.
-int index_source_rewind(struct index_source *source, struct source_read *read) MUST_CHECK;
-// The hit the source stands at; NULL: none any more.
-const struct index_hit *index_source_hit(const struct index_source *source);
-// Moves to the next.
-int index_source_advance(struct index_source *source, struct source_read *read) MUST_CHECK;
+// Puts the source at its first window from this one on, in the direction of the read.
+int index_source_seek(struct index_source *source, struct source_read *read,
+                      uint64_t window) MUST_CHECK;
+// The window at which the source stands. False if it has none left.
+bool index_source_window(const struct index_source *source, enum index_direction direction,
+                         uint64_t *window_out);
+// Appends the hits of that window to the read's, in no order, and moves to the next window.
+int index_source_read(struct index_source *source, struct source_read *read) MUST_CHECK;
 void index_source_deinit(struct index_source *source);
 
-// By chunk key.
-int index_hit_compare(const struct index_hit *a, const struct index_hit *b);
-// Sorts `hits` (struct index_hit) from `from` on by chunk key, one hit for each chunk.
-void index_hits_sort(struct buffer *hits, size_t from);
+// Sorts `hits` (struct index_hit) by chunk key, and leaves one hit for each chunk.
+void index_hits_sort(struct buffer *hits);
 
 static inline bool bitmap_has(const uint64_t *bitmap, unsigned bit)
 {

@@ -1,17 +1,27 @@
-// Names are in byte order on the disk, so a pattern's literal beginning is a range of them. A walk
-// goes through the union of the ranges of a filter's patterns: from a name that is in none of them
-// it jumps to where the nearest one begins. So names that no pattern can match cost nothing. Behind
-// all names stands a key that is none: a walk that ends without having met it, or a name behind its
-// ranges, was cut short by damage.
+// Names are in byte order on the disk, so a pattern's literal beginning is a range of them, and so
+// is each subtree. From a name that does not match, a walk jumps to the nearest text at which a
+// pattern may match again. So `/shop/*/order/7` costs two jumps for each shop, however many orders
+// there are. The last key is not a name: a walk that ends without having met it, or a name after
+// all its ranges, was cut short by damage.
 
 #include "storage/index/internal.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
 #include "proto/model/namespace.h"
 
-enum { PAGE_EXAMINED_MAX = 16384 };
+enum {
+    PAGE_EXAMINED_MAX = 16384,
+    NAMES_PER_SEEK = 8, // stepping over so many costs as much as a seek
+    CANDIDATE_BYTES_MAX = NAMESPACE_BYTES_MAX + PATTERN_BYTES_MAX + 1,
+};
+
+struct candidate {
+    size_t length;
+    uint8_t text[CANDIDATE_BYTES_MAX];
+};
 
 const struct bytes INDEX_NAMES_END = {.data = (const uint8_t *)"\xff", .length = 1};
 
@@ -31,53 +41,51 @@ void name_walk_close(struct name_walk *walk)
     walk->iterator = NULL;
 }
 
-static bool has_prefix(struct bytes name, struct bytes prefix)
+static struct bytes candidate_bytes(const struct candidate *candidate)
 {
-    return name.length >= prefix.length && bytes_equal(bytes_of(name.data, prefix.length), prefix);
+    return bytes_of(candidate->text, candidate->length);
 }
 
-enum range_place { RANGE_INSIDE, RANGE_AHEAD, RANGE_BEHIND };
-
-static enum range_place place_in_range(struct bytes name, struct bytes prefix, bool is_exact)
+static void candidate_append(struct candidate *candidate, struct bytes part)
 {
-    if (is_exact ? bytes_equal(name, prefix) : has_prefix(name, prefix)) {
-        return RANGE_INSIDE;
+    assert(part.length <= sizeof candidate->text - candidate->length);
+    if (part.length > 0) {
+        memcpy(candidate->text + candidate->length, part.data, part.length);
+        candidate->length += part.length;
     }
-    return bytes_compare(name, prefix) < 0 ? RANGE_AHEAD : RANGE_BEHIND;
 }
 
-// Whether the name lies in a range; if not, where the nearest one ahead begins.
-static enum range_place place_in_ranges(const struct filter *filter, struct bytes name,
-                                        struct bytes *begin_out)
+// Finds the lowest text from `name` on at which the filter may match. False if there is none.
+static bool find_candidate(const struct filter *filter, struct bytes name,
+                           struct candidate *candidate_out)
 {
-    if (!filter || filter_is_every_name(filter)) {
-        return RANGE_INSIDE;
-    }
-    enum range_place place = RANGE_BEHIND;
+    bool is_found = false;
     for (size_t i = 0; i < filter_globs_count(filter); i++) {
-        bool is_exact;
-        struct bytes prefix = glob_prefix(filter_glob(filter, i), &is_exact);
-        switch (place_in_range(name, prefix, is_exact)) {
-        case RANGE_INSIDE:
-            return RANGE_INSIDE;
-        case RANGE_AHEAD:
-            if (place == RANGE_BEHIND || bytes_compare(prefix, *begin_out) < 0) {
-                *begin_out = prefix;
-            }
-            place = RANGE_AHEAD;
-            break;
-        case RANGE_BEHIND:
-            break;
+        struct glob_candidate parts;
+        if (!glob_next_candidate(filter_glob(filter, i), name, &parts)) {
+            continue;
         }
+        struct candidate next;
+        next.length = 0;
+        candidate_append(&next, parts.head);
+        candidate_append(&next, parts.tail);
+        candidate_append(&next, parts.end);
+        if (!is_found ||
+            bytes_compare(candidate_bytes(&next), candidate_bytes(candidate_out)) < 0) {
+            candidate_out->length = 0;
+            candidate_append(candidate_out, candidate_bytes(&next));
+        }
+        is_found = true;
     }
-    return place;
+    return is_found;
 }
 
 void name_walk_seek(struct name_walk *walk, struct bytes name)
 {
-    struct bytes begin = {0};
-    bool is_ahead = name.length == 0 && place_in_ranges(walk->filter, name, &begin) == RANGE_AHEAD;
-    struct bytes from = is_ahead ? begin : name;
+    struct candidate first;
+    bool is_ahead =
+        name.length == 0 && walk->filter && find_candidate(walk->filter, bytes_of("", 0), &first);
+    struct bytes from = is_ahead ? candidate_bytes(&first) : name;
     // A client may send any bytes. A walk that began behind the last key would report damage.
     bool is_behind_all = bytes_compare(from, INDEX_NAMES_END) >= 0;
     disk_iterator_seek(walk->iterator, is_behind_all ? INDEX_NAMES_END : from);
@@ -91,16 +99,39 @@ void name_walk_seek(struct name_walk *walk, struct bytes name)
 static int name_check(const struct name_walk *walk, struct bytes name, bool *is_match_out,
                       uint32_t *number_out)
 {
-    uint32_t number;
-    int err = index_number_decode(disk_iterator_value(walk->iterator), &number);
-    if (err) {
-        return err;
+    *is_match_out = walk->filter ? filter_matches(walk->filter, name) : !namespace_is_system(name);
+    if (!*is_match_out) {
+        return 0;
     }
-    *is_match_out =
-        number < walk->names && !(walk->emptied && emptied_has(walk->emptied, number)) &&
-        (walk->filter ? filter_matches(walk->filter, name) : !namespace_is_system(name));
-    *number_out = number;
-    return 0;
+    int err = index_number_decode(disk_iterator_value(walk->iterator), number_out);
+    *is_match_out = !err && *number_out < walk->names &&
+                    !(walk->emptied && emptied_has(walk->emptied, *number_out));
+    return err;
+}
+
+// Moves from a name that does not match to the next that may. Returns false if there is none.
+static bool skip_names(struct name_walk *walk, struct bytes name)
+{
+    struct disk_iterator *iterator = walk->iterator;
+    struct candidate candidate;
+    if (!walk->filter || name.length > NAMESPACE_BYTES_MAX) {
+        disk_iterator_next(iterator);
+        return true;
+    }
+    if (!find_candidate(walk->filter, name, &candidate)) {
+        return false;
+    }
+    for (unsigned i = 0; i < NAMES_PER_SEEK; i++) {
+        disk_iterator_next(iterator);
+        if (!disk_iterator_is_valid(iterator) ||
+            bytes_compare(disk_iterator_key(iterator), candidate_bytes(&candidate)) >= 0) {
+            return true;
+        }
+        walk->examined++;
+    }
+    disk_iterator_seek(iterator, candidate_bytes(&candidate));
+    walk->examined += NAMES_PER_SEEK;
+    return true;
 }
 
 int name_walk_next(struct name_walk *walk, struct bytes *name_out, uint32_t *number_out)
@@ -117,16 +148,6 @@ int name_walk_next(struct name_walk *walk, struct bytes *name_out, uint32_t *num
             (walk->last_name.length > 0 && bytes_compare(name, walk->last_name) > 0)) {
             return NAME_WALK_END;
         }
-        struct bytes begin = {0};
-        switch (place_in_ranges(walk->filter, name, &begin)) {
-        case RANGE_BEHIND:
-            return NAME_WALK_END;
-        case RANGE_AHEAD:
-            disk_iterator_seek(iterator, begin);
-            continue;
-        case RANGE_INSIDE:
-            break;
-        }
         bool is_match;
         *name_out = name;
         int err = name_check(walk, name, &is_match, number_out);
@@ -136,7 +157,9 @@ int name_walk_next(struct name_walk *walk, struct bytes *name_out, uint32_t *num
         if (++walk->examined >= walk->examined_max) {
             return NAME_WALK_PAUSE;
         }
-        disk_iterator_next(iterator);
+        if (!skip_names(walk, name)) {
+            return NAME_WALK_END;
+        }
     }
     int err = disk_iterator_status(iterator);
     return err ? err : ERR_CORRUPT;

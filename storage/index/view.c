@@ -48,6 +48,7 @@ int index_view_new(const struct index *index, const struct index_view *old, uint
         return ERR_MEMORY;
     }
     view->references = 1;
+    view->revision = index->numbering + index->late_count;
     view->sheet = sheet_ref(index->sheet);
     int err = index_state_copy(&view->state, &index->state);
     err = err ? err : version_vector_copy(&view->state.vector, &added->vector);

@@ -128,6 +128,7 @@ int index_add_late(struct index *index, const struct chunk_header *header, struc
     err = err ? err : index_rows_write(index); // readers must not take the late rows for the newest
     err = err ? err : append_chunk(index, header, body);
     index->rows.is_inside_slot = was_inside_slot;
+    index->late_count++;
     index->rows.has_new = true; // also a plain chunk may bring names
     if (!err) {
         index->scratch.note = &note;

@@ -1,5 +1,8 @@
 // The table uses linear probing and keeps 112 bits of each name's keyed hash instead of the name.
-// All tables of a store share one budget of memory.
+//
+// All tables of a store share one budget of memory. A search that exceeds it gives back all that it
+// has, so two searches never wait for each other. It begins again when it can reserve what it asked
+// for last. That amount grows with each attempt, so the search ends or is found not to fit.
 
 #include "storage/read/latest.h"
 
@@ -17,29 +20,71 @@ struct latest_slot {
     uint8_t hash[14];
 };
 
-static void budget_refund(struct store *store, size_t bytes)
+static uint64_t charged_bytes(struct latest_memory memory)
 {
-    atomic_fetch_sub(&store->readers->latest_bytes, bytes);
+    return memory.used > memory.reserved ? memory.used : memory.reserved;
+}
+
+static uint64_t lasting_bytes(struct latest_memory memory)
+{
+    return memory.is_lasting ? memory.used : 0;
+}
+
+// Changes the table's share of the budget. Returns false if a larger share does not fit.
+static bool budget_change(struct latest *latest, struct latest_memory memory)
+{
+    struct readers *readers = latest->store->readers;
+    const uint64_t before = charged_bytes(latest->memory);
+    const uint64_t after = charged_bytes(memory);
+    uint64_t total = atomic_load(&readers->latest_bytes);
+    do {
+        if (after > before && total - before + after > readers_bytes_max(latest->store)) {
+            return false;
+        }
+    } while (!atomic_compare_exchange_weak(&readers->latest_bytes, &total, total - before + after));
+    atomic_fetch_add(&readers->lasting_bytes,
+                     lasting_bytes(memory) - lasting_bytes(latest->memory));
+    latest->memory = memory;
+    if (after > before) {
+        readers_fit_streams(latest->store);
+    }
+    return true;
+}
+
+static void budget_lower(struct latest *latest, struct latest_memory memory)
+{
+    assert(charged_bytes(memory) <= charged_bytes(latest->memory));
+    (void)budget_change(latest, memory);
+}
+
+static void budget_refund(struct latest *latest, size_t bytes)
+{
+    struct latest_memory memory = latest->memory;
+    assert(bytes <= memory.used);
+    memory.used -= bytes;
+    budget_lower(latest, memory);
 }
 
 // Allocates zeroed memory from the budget. ERR_LIMIT, ERR_MEMORY.
-static int budget_allocate(struct store *store, size_t bytes, void **memory_out)
+static int budget_allocate(struct latest *latest, size_t bytes, void **memory_out)
 {
-    uint64_t budget = readers_bytes_max(store);
-    bool fits = atomic_fetch_add(&store->readers->latest_bytes, bytes) + bytes <= budget;
-    void *memory = fits ? calloc(1, bytes) : NULL;
-    if (memory == NULL) {
-        budget_refund(store, bytes);
-        return fits ? ERR_MEMORY : ERR_LIMIT;
+    struct latest_memory memory = latest->memory;
+    memory.used += bytes;
+    if (!budget_change(latest, memory)) {
+        latest->wanted_bytes = memory.used;
+        return ERR_LIMIT;
     }
-    readers_fit_streams(store);
-    *memory_out = memory;
+    *memory_out = calloc(1, bytes);
+    if (*memory_out == NULL) {
+        budget_refund(latest, bytes);
+        return ERR_MEMORY;
+    }
     return 0;
 }
 
 static void free_slots(struct latest *latest)
 {
-    budget_refund(latest->store, latest->slots_count * sizeof *latest->slots);
+    budget_refund(latest, latest->slots_count * sizeof *latest->slots);
     free(latest->slots);
 }
 
@@ -52,22 +97,60 @@ struct latest *latest_new(struct store *store)
     return latest;
 }
 
-void latest_end_reading(struct latest *latest)
+static void free_ids(struct latest *latest)
 {
-    budget_refund(latest->store, latest->ids_count * sizeof *latest->ids);
+    budget_refund(latest, latest->ids_count * sizeof *latest->ids);
     free(latest->ids);
     latest->ids = NULL;
     latest->ids_count = 0;
     latest->removed_count = 0;
 }
 
-void latest_reset(struct latest *latest)
+void latest_end_reading(struct latest *latest)
 {
-    latest_end_reading(latest);
+    free_ids(latest);
+    budget_lower(latest, (struct latest_memory){.used = latest->memory.used, .is_lasting = true});
+}
+
+void latest_restart(struct latest *latest)
+{
+    free_ids(latest);
     free_slots(latest);
     buffer_deinit(&latest->after_name);
     version_vector_deinit(&latest->scanned);
+    *latest = (struct latest){
+        .store = latest->store,
+        .memory = latest->memory,
+        .wanted_bytes = latest->wanted_bytes,
+        .waits_count = latest->waits_count,
+    };
+}
+
+void latest_reset(struct latest *latest)
+{
+    latest_restart(latest);
+    budget_lower(latest, (struct latest_memory){0});
     *latest = (struct latest){.store = latest->store};
+}
+
+int latest_wait(struct latest *latest)
+{
+    latest_restart(latest);
+    budget_lower(latest, (struct latest_memory){0});
+    latest->phase = LATEST_WAITING;
+    uint64_t lasting = atomic_load(&latest->store->readers->lasting_bytes);
+    bool can_fit = lasting + latest->wanted_bytes <= readers_bytes_max(latest->store);
+    return can_fit && ++latest->waits_count <= LATEST_WAITS_MAX ? STORE_LATEST_WAITS : ERR_LIMIT;
+}
+
+int latest_reserve(struct latest *latest)
+{
+    assert(latest->phase == LATEST_WAITING && latest->memory.used == 0);
+    if (!budget_change(latest, (struct latest_memory){.reserved = latest->wanted_bytes})) {
+        return ERR_LIMIT;
+    }
+    latest->phase = LATEST_NEW;
+    return 0;
 }
 
 void latest_free(struct latest *latest)
@@ -92,7 +175,7 @@ static int grow_table(struct latest *latest)
 {
     size_t count = latest->slots_count > 0 ? 2 * latest->slots_count : SLOTS_MIN;
     void *slots;
-    int err = budget_allocate(latest->store, count * sizeof *latest->slots, &slots);
+    int err = budget_allocate(latest, count * sizeof *latest->slots, &slots);
     if (err) {
         return err;
     }
@@ -153,12 +236,12 @@ bool latest_is_removed(const struct latest *latest, struct event_id id)
 
 int latest_sort(struct latest *latest)
 {
-    latest_end_reading(latest);
+    free_ids(latest);
     if (latest->names_count == 0) {
         return 0;
     }
     void *ids;
-    int err = budget_allocate(latest->store, latest->names_count * sizeof *latest->ids, &ids);
+    int err = budget_allocate(latest, latest->names_count * sizeof *latest->ids, &ids);
     if (err) {
         return err;
     }

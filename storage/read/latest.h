@@ -5,16 +5,27 @@
 
 enum latest_phase {
     LATEST_NEW,
-    LATEST_NAMES,  // takes the last ids from the index
-    LATEST_VERIFY, // checks that none of these events is removed
-    LATEST_SCAN,   // reads the matching events that the index has not answered for
+    LATEST_WAITING, // for memory; it has none
+    LATEST_NAMES,   // takes the last ids from the index
+    LATEST_VERIFY,  // checks that none of these events is removed
+    LATEST_SCAN,    // reads the matching events that the index has not answered for
     LATEST_FOUND,
 };
 
 struct latest_slot;
 
+// A table's share of the store's budget is the larger of the two amounts.
+struct latest_memory {
+    uint64_t used;
+    uint64_t reserved;
+    bool is_lasting; // its read has ended, so other reads do not wait for this memory
+};
+
 struct latest {
     struct store *store;
+    struct latest_memory memory;
+    uint64_t wanted_bytes; // the share that the budget refused last
+    uint32_t waits_count;
     struct latest_slot *slots;
     size_t slots_count; // 0 or a power of two
     size_t names_count;
@@ -31,6 +42,16 @@ struct latest {
     bool is_second_pass;           // NAMES and VERIFY run again, because some ids were removed
     struct version_vector scanned; // the table accounts for its events inside the read's bound
 };
+
+// Empties the table and forgets the progress of the search, but keeps the reservation.
+void latest_restart(struct latest *latest);
+
+// After ERR_LIMIT: gives back all memory, and enters LATEST_WAITING. Returns STORE_LATEST_WAITS, or
+// ERR_LIMIT if the memory cannot become free, or the read has waited too often.
+int latest_wait(struct latest *latest) MUST_CHECK;
+
+// Leaves LATEST_WAITING with the memory that was refused, or returns ERR_LIMIT.
+int latest_reserve(struct latest *latest) MUST_CHECK;
 
 // Empties the table, but keeps `ids` and the progress of the search.
 void latest_clear_names(struct latest *latest);

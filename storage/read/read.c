@@ -3,6 +3,7 @@
 #include "proto/base/limits.h"
 #include "storage/indexer/indexer.h"
 #include "storage/read/steps.h"
+#include "storage/read/waypoint.h"
 #include "storage/store_state.h"
 
 void read_init(struct read *read, enum read_kind kind)
@@ -22,6 +23,7 @@ void read_park(struct read *read)
 void read_deinit(struct read *read)
 {
     read_park(read);
+    waypoint_free(read->waypoint);
     filter_unref(read->filter);
     version_vector_deinit(&read->lower);
     version_vector_deinit(&read->upper);

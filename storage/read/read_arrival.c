@@ -12,6 +12,7 @@
 enum {
     CHUNKS_PER_STEP_MAX = 2048,
     WALKED_CHUNKS_MAX = 8, // walking so few costs less than asking the index
+    PROBE_STEPS_MAX = 4,
 };
 
 struct arrival_step {
@@ -29,6 +30,7 @@ struct arrival_step {
     enum block_kind kind;
     uint32_t events;
     uint32_t chunks;
+    uint64_t work;
     uint64_t ordinal_first;
 };
 
@@ -47,6 +49,7 @@ static int arrival_add(struct arrival_step *step, const struct chunk_header *hea
         step->chunks++;
         return buffer_append(&step->out, chunk);
     }
+    step->work += chunk_work(header);
     int result = chunk_body(header, chunk, &step->scratch, &body);
     if (result != 0) {
         return result;
@@ -158,7 +161,7 @@ static int arrival_run(struct arrival_step *step)
     store_be64(key, read->ordinal);
     disk_iterator_seek(step->arrivals, bytes_of(key, sizeof key));
     for (unsigned moves = 0; result == 0 && !read->done && moves < CHUNKS_PER_STEP_MAX &&
-                             step->out.length < read->bytes_max;
+                             step->work < STEP_WORK_MAX && step->out.length < read->bytes_max;
          moves++) {
         result = arrival_move(step);
     }
@@ -215,7 +218,7 @@ static int arrival_walk(struct store *store, struct read *read)
     return result;
 }
 
-// Whether one step of a canonical read shows that no event inside the bounds matches. After an
+// Whether a few steps of a canonical read show that no event inside the bounds matches. After an
 // error it returns false, and the walk meets and reports any damage that concerns it.
 static bool has_no_match(struct store *store, const struct read *read)
 {
@@ -226,8 +229,11 @@ static bool has_no_match(struct store *store, const struct read *read)
     probe.events_max = 1;
     probe.slices_only = true;
     bool has_none = version_vector_copy(&probe.lower, &read->lower) == 0 &&
-                    version_vector_copy(&probe.upper, &read->upper) == 0 &&
-                    read_step_canonical(store, &probe) == 0 && probe.done && probe.block == NULL;
+                    version_vector_copy(&probe.upper, &read->upper) == 0;
+    for (unsigned steps = 0; has_none && !probe.done; steps++) {
+        has_none = steps < PROBE_STEPS_MAX && read_step_canonical(store, &probe) == 0 &&
+                   probe.block == NULL;
+    }
     read_deinit(&probe);
     return has_none;
 }

@@ -40,6 +40,7 @@ struct canonical {
     struct buffer encoded; // a whole chunk taken back out of a block
     uint32_t slices_events;
     unsigned looked_at; // chunks in this step
+    uint64_t work;      // of this step, see chunk_work
     bool has_reopened;  // in this step, which therefore must not end before it has made progress
     // A read of a whole namespace notes where its events begin. This is the first counter of the
     // first chunk that may have one, UINT64_MAX before that chunk, and 0 if nothing is to be noted.
@@ -64,12 +65,6 @@ static void canonical_free(struct read_state *state)
     free(canonical);
 }
 
-// Without a filter the source does not use the index, and brings every chunk inside the bounds.
-static const struct filter *index_filter(const struct read *read)
-{
-    return read->skips_index ? NULL : read->filter;
-}
-
 static bool reads_whole_namespace(const struct read *read, struct bytes *name_out)
 {
     const struct filter *filter = read->filter;
@@ -92,8 +87,7 @@ static int canonical_open(struct store *store, struct read *read)
         result = canonical->cache == NULL ? ERR_MEMORY : 0;
     }
     if (result == 0) {
-        result = source_open(store, index_filter(read), &read->lower, &read->upper, read->hides_by,
-                             &canonical->source);
+        result = source_open_read(store, read, &read->lower, &canonical->source);
     }
     if (result != 0) {
         canonical_free(&canonical->base);
@@ -278,6 +272,7 @@ static int canonical_open_chunk(struct store *store, struct read *read,
     }
     open->header = chunk->header;
     open->positions = chunk->positions;
+    canonical->work += chunk->is_exact_match ? 0 : chunk_work(&chunk->header);
     int result = chunk->is_exact_match
                      ? open_chunk_take_matches(open, chunk->chunk, read->filter)
                      : chunk_body_prefix(&open->header, chunk->chunk, open->header.count,
@@ -515,6 +510,29 @@ static int canonical_take_back(struct store *store, struct read *read, struct so
 // --- The step
 // --------------------------------------------------------------------------------------
 
+static bool step_is_full(const struct canonical *canonical, const struct read *read)
+{
+    size_t length = canonical->slices.length + (read->block != NULL ? read->block->length : 0);
+    return read->done || length >= read->bytes_max || canonical->looked_at >= CHUNKS_PER_STEP_MAX ||
+           canonical->work >= STEP_WORK_MAX;
+}
+
+// Ends the step with the open events that no further chunk can precede. If they stayed open, a read
+// that is parked would go back to them.
+static int canonical_pause(struct read *read)
+{
+    struct canonical *canonical = read->state;
+    const struct event_id reached = {.counter = source_reached(canonical->source)};
+    while (canonical->open_count > 0 && read->block == NULL && !step_is_full(canonical, read) &&
+           open_chunk_next(canonical->heap[0]).counter < reached.counter) {
+        int err = canonical_emit_first(read, heap_bound(canonical, &reached));
+        if (err) {
+            return err;
+        }
+    }
+    return 1;
+}
+
 // One move: a chunk goes out whole, is opened, or events of open ones go out. Positive: this step
 // is over (full, paused, done).
 static int canonical_move(struct store *store, struct read *read)
@@ -526,7 +544,7 @@ static int canonical_move(struct store *store, struct read *read)
         return result;
     }
     if (result == SOURCE_PAUSE) {
-        return canonical->has_reopened ? 0 : 1;
+        return canonical->has_reopened ? 0 : canonical_pause(read);
     }
     bool has_chunk = result == 0;
     struct event_id key = {.counter = chunk.header.first, .actor = chunk.header.actor};
@@ -562,12 +580,6 @@ static int canonical_move(struct store *store, struct read *read)
                  ? canonical_take_back(store, read, &chunk)
                  : chunk_passed_whole(read, &chunk.header);
     return result != 0 ? result : next < 0 ? next : 0;
-}
-
-static bool step_is_full(const struct canonical *canonical, const struct read *read)
-{
-    size_t length = canonical->slices.length + (read->block != NULL ? read->block->length : 0);
-    return read->done || length >= read->bytes_max || canonical->looked_at >= CHUNKS_PER_STEP_MAX;
 }
 
 // A strand without matching events does not move by itself when the index answers. A read that
@@ -619,40 +631,57 @@ static int canonical_finish(struct read *read)
     return version_vector_copy(&read->vector, &read->lower);
 }
 
+// Returns a counter such that the read has finished with all chunks that begin below it.
+static uint64_t canonical_reached(const struct canonical *canonical)
+{
+    uint64_t reached = source_reached(canonical->source);
+    for (size_t i = 0; i < canonical->open_count; i++) {
+        uint64_t first = canonical->heap[i]->header.first;
+        reached = first < reached ? first : reached;
+    }
+    return reached;
+}
+
 // Open chunks may hold events that are removed by now, so they are read again.
 static int canonical_reopen(struct read *read)
 {
     struct canonical *canonical = read->state;
-    uint64_t first_min = source_reached(canonical->source);
+    uint64_t first_min = canonical_reached(canonical);
     while (canonical->open_count > 0) {
-        struct open_chunk *open = canonical->heap[--canonical->open_count];
-        first_min = open->header.first < first_min ? open->header.first : first_min;
-        open_chunk_release(canonical, open);
+        open_chunk_release(canonical, canonical->heap[--canonical->open_count]);
     }
     canonical->base.is_stale = false;
-    return source_reopen(&canonical->source, index_filter(read), &read->lower, read->hides_by,
-                         first_min);
+    return source_reopen(&canonical->source, &read->lower, read->hides_by, first_min);
+}
+
+// 0, ERR_*, or SOURCE_PAUSE if the step has only searched for the filter's names.
+static int canonical_begin_step(struct store *store, struct read *read)
+{
+    struct canonical *canonical = read->state;
+    if (canonical == NULL) {
+        return canonical_open(store, read);
+    }
+    buffer_clear(&canonical->slices);
+    canonical->slices_events = 0;
+    canonical->looked_at = 0;
+    canonical->work = 0;
+    canonical->has_reopened = canonical->base.is_stale;
+    return canonical->base.is_stale ? canonical_reopen(read) : 0;
 }
 
 int read_step_canonical(struct store *store, struct read *read)
 {
     read->done = false;
     assert(read->block == NULL && read->bytes_max > 0);
-    if (read->state == NULL) {
-        int result = canonical_open(store, read);
-        if (result != 0) {
-            return result;
-        }
+    int result = canonical_begin_step(store, read);
+    if (result == SOURCE_PAUSE) {
+        read_park(read);
+        return version_vector_copy(&read->vector, &read->lower);
     }
-    struct canonical *canonical = read->state;
-    buffer_clear(&canonical->slices);
-    canonical->slices_events = 0;
-    canonical->looked_at = 0;
-    canonical->has_reopened = canonical->base.is_stale;
-    int result = canonical->base.is_stale ? canonical_reopen(read) : 0;
     if (result != 0) {
         return result;
     }
+    struct canonical *canonical = read->state;
     source_expect(canonical->source, read->events_max > 0 ? read->events_max : UINT64_MAX);
     while (result == 0 && !step_is_full(canonical, read)) {
         result = canonical_move(store, read);
@@ -665,6 +694,7 @@ int read_step_canonical(struct store *store, struct read *read)
     }
     if (result == 0 && !is_cut) {
         canonical_note_empty_prefix(store, read);
+        result = source_mark(canonical->source, &read->lower, canonical_reached(canonical));
     }
     if (result == 0 && !is_cut && read->tells_gone && read->hides_by > 0) {
         result = canonical_pass_all_strands(read);

@@ -13,6 +13,7 @@
 
 #include "proto/base/limits.h"
 #include "storage/indexer/indexer.h"
+#include "storage/read/index_choice.h"
 #include "storage/read/passage.h"
 #include "storage/read/source.h"
 #include "storage/read/steps.h"
@@ -61,10 +62,12 @@ struct backward {
     struct chunk_source *tail;
     struct version_vector tail_passed;
     struct version_vector emptied; // HITS: the first counters of the empty ranges met last
+    struct index_selection selection;
     struct index_cursor *cursor;
     struct version_vector watermark; // of the index
     size_t passed_at;                // the next of `passed` to look at
     unsigned looked_at;              // chunks in this step
+    uint64_t work;                   // of this step, see chunk_work
     uint64_t misses_count;           // chunks without a matching event
     struct version_vector swept;     // no matching event is left in this prefix
     uint64_t swept_counter;          // nor up to this counter of any actor
@@ -115,7 +118,7 @@ static void ids_add(struct backward *backward, struct event_id id)
 // Counts a chunk; true: there were enough for this step.
 static bool backward_pauses(struct backward *backward)
 {
-    if (backward->looked_at == CHUNKS_PER_STEP_MAX) {
+    if (backward->looked_at == CHUNKS_PER_STEP_MAX || backward->work >= STEP_WORK_MAX) {
         return true;
     }
     backward->looked_at++;
@@ -174,6 +177,7 @@ static int backward_match(struct backward *backward, const struct chunk_header *
     if (!is_system && backward->wants_all) {
         return 0;
     }
+    backward->work += chunk_work(header);
     int result = chunk_body(header, chunk, &backward->scratch, &body);
     if (result == 0) {
         *positions_out = filter_positions(backward->cache, body, header->count);
@@ -245,11 +249,12 @@ static int backward_verify(struct backward *backward, struct event_id id)
                                    &backward->read->reason);
 }
 
-// Returns 0, INDEX_SCAN or ERR_*.
+// Returns 0, INDEX_SCAN, INDEX_PAUSE or ERR_*.
 static int backward_open_index(struct backward *backward, struct index_scan scan)
 {
     struct store *store = backward->store;
     const struct read *read = backward->read;
+    scan.selection = &backward->selection;
     int result = index_open_with_passed(store, read->filter, scan, &backward->cursor,
                                         &backward->watermark, &backward->passed);
     if (result != 0) {
@@ -295,15 +300,18 @@ static bool backward_is_fruitless(const struct backward *backward, uint64_t chun
            (TRIAL_MISSES_MAX + backward->ids_count) * chunks_per_hit;
 }
 
-// Returns BACKWARD_RESTARTED, 0 if the scan must go on, or ERR_*. The trial first reads all that
-// the index lacks, so it waits until the scan has cost as much.
+// Returns BACKWARD_RESTARTED, BACKWARD_PAUSE, 0 if the scan must go on, or ERR_*. The trial first
+// reads all that the index lacks, so it waits until the scan has cost as much.
 static int backward_try_index(struct backward *backward)
 {
     if (atomic_load(&backward->store->index_behind) / CHUNK_EVENTS_MAX > backward->misses_count) {
         return 0;
     }
-    backward->may_try_index = false;
     int result = backward_open_index(backward, (struct index_scan){.is_ruled_out = true});
+    if (result == INDEX_PAUSE) {
+        return BACKWARD_PAUSE;
+    }
+    backward->may_try_index = false;
     if (result != 0) {
         return result == INDEX_SCAN ? 0 : result;
     }
@@ -320,18 +328,21 @@ static int backward_scan(struct backward *backward)
             return ERR_CORRUPT;
         }
         struct event_id id = event_id_decode_key(at.data);
-        if (backward_pauses(backward)) {
-            int result = backward_verify(backward, id);
-            backward->scan_from = id;
-            return result == 0 ? BACKWARD_PAUSE : result;
-        }
         if (backward_is_complete(backward, id.counter)) {
             return backward_verify(backward, id);
         }
-        int result = backward_scan_chunk(backward, id);
+        int result = backward_pauses(backward) ? BACKWARD_PAUSE : 0;
         if (result == 0 && backward->may_try_index &&
             backward_is_fruitless(backward, CHUNKS_PER_HIT)) {
             result = backward_try_index(backward);
+        }
+        if (result == BACKWARD_PAUSE) {
+            backward->scan_from = id;
+            result = backward_verify(backward, id);
+            return result == 0 ? BACKWARD_PAUSE : result;
+        }
+        if (result == 0) {
+            result = backward_scan_chunk(backward, id);
         }
         if (result != 0) {
             return result;
@@ -462,8 +473,12 @@ static int backward_hits(struct backward *backward)
             store_lose_index(backward->store, result);
             return backward_leave_index(backward);
         }
-        if (result == INDEX_END || (result == 0 && backward_is_complete(backward, hit.first))) {
+        if (result == INDEX_END || (result >= 0 && backward_is_complete(backward, hit.first))) {
             return 0;
+        }
+        if (result == INDEX_PAUSE) {
+            index_cursor_continue(backward->cursor);
+            return BACKWARD_PAUSE;
         }
         if (result == 0 && !is_passed(backward, &hit)) {
             result = backward_add_hit(backward, &hit);
@@ -514,6 +529,7 @@ static void backward_free(struct read_state *state)
     version_vector_deinit(&backward->emptied);
     version_vector_deinit(&backward->swept);
     index_cursor_close(backward->cursor);
+    index_selection_deinit(&backward->selection);
     version_vector_deinit(&backward->watermark);
     free(backward->ids);
     filter_cache_free(backward->cache);
@@ -523,14 +539,14 @@ static void backward_free(struct read_state *state)
     free(backward);
 }
 
-// By the index, if it is of use.
+// By the index, if it is of use. If the search for the names is long, the scan has the first try.
 static int backward_open_ways(struct backward *backward)
 {
     if (backward->cache == NULL || backward->store->index == NULL) {
         return backward_open_scan(backward);
     }
     int result = backward_open_index(backward, (struct index_scan){0});
-    if (result != INDEX_SCAN) {
+    if (result != INDEX_SCAN && result != INDEX_PAUSE) {
         return result;
     }
     backward->may_try_index = backward->cursor == NULL; // otherwise the index has failed
@@ -571,8 +587,7 @@ static int backward_reopen(struct backward *backward)
 {
     backward->base.is_stale = false;
     if (backward->phase == BACKWARD_TAIL) {
-        return source_reopen(&backward->tail, NULL, &backward->tail_passed,
-                             backward->read->hides_by, 0);
+        return source_reopen(&backward->tail, &backward->tail_passed, backward->read->hides_by, 0);
     }
     return backward->phase == BACKWARD_SCAN ? backward_open_scan(backward) : 0;
 }
@@ -605,6 +620,7 @@ static int backward_find(struct store *store, struct read *read, struct event_id
     struct backward *backward = (struct backward *)read->state;
     if (result == 0) {
         backward->looked_at = 0;
+        backward->work = 0;
         result = backward->base.is_stale ? backward_reopen(backward) : 0;
     }
     while (result == 0 && backward->phase != BACKWARD_DONE) {

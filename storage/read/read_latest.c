@@ -49,6 +49,7 @@ struct latest_step {
     struct latest *latest;
     unsigned chunks;
     uint64_t chunk_bytes;
+    uint64_t work; // see chunk_work
     struct disk_iterator *strands;
     struct kept_chunk loaded[LOADED_CHUNKS_MAX];
     struct buffer scratch;
@@ -76,7 +77,7 @@ static void step_count(struct latest_step *step, struct bytes chunk)
 static bool step_is_full(const struct latest_step *step)
 {
     return step->chunks >= CHUNKS_PER_STEP_MAX || step->chunk_bytes >= CHUNK_BYTES_PER_STEP_MAX ||
-           step->slices.length >= step->read->bytes_max;
+           step->work >= STEP_WORK_MAX || step->slices.length >= step->read->bytes_max;
 }
 
 // Raises `vector` to all events of `upper` that come before `id`. ERR_MEMORY.
@@ -160,7 +161,7 @@ static int decode_body(struct latest_step *step, const struct chunk_header *head
 
 static void scan_all(struct latest *latest)
 {
-    latest_reset(latest);
+    latest_restart(latest);
     latest->phase = LATEST_SCAN;
 }
 
@@ -403,6 +404,7 @@ static int scan_chunk(struct latest_step *step, struct filter_cache *cache,
     if (chunk->positions == 0 || filter_excludes_time(step->read->filter, header->timestamp_ms)) {
         return 0;
     }
+    step->work += chunk->is_exact_match ? 0 : chunk_work(header);
     struct bytes body;
     int result = decode_body(step, header, chunk->chunk, &step->scratch, &body);
     if (result != 0) {
@@ -459,15 +461,14 @@ static int scan_log(struct latest_step *step)
     if (cache == NULL) {
         return ERR_MEMORY;
     }
-    int result = source_open(step->store, read->filter, &step->latest->scanned, &read->upper,
-                             read->hides_by, &source);
+    int result = source_open_read(step->store, read, &step->latest->scanned, &source);
     if (result == 0) {
         result = scan_chunks(step, source, cache);
     }
     source_close(source);
     filter_cache_free(cache);
     if (result != SOURCE_END) {
-        return result;
+        return result == SOURCE_PAUSE ? 0 : result;
     }
     step->latest->phase = LATEST_FOUND;
     return latest_sort(step->latest);
@@ -556,6 +557,8 @@ static int run_phase(struct latest_step *step)
     switch (step->latest->phase) {
     case LATEST_NEW:
         return begin_search(step);
+    case LATEST_WAITING:
+        return latest_reserve(step->latest);
     case LATEST_NAMES:
         return search_names(step);
     case LATEST_VERIFY:
@@ -580,8 +583,12 @@ int read_step_latest(struct store *store, struct read *read)
     }
     err = run_phase(&step);
     step_deinit(&step);
-    if (err == ERR_LIMIT) {
-        return reason_set(&read->reason, err, TEXT_LATEST_FULL);
+    int result = err == ERR_LIMIT ? latest_wait(read->latest) : err;
+    if (result == ERR_LIMIT) {
+        return reason_set(&read->reason, result, TEXT_LATEST_FULL);
     }
-    return err ? err : version_vector_copy(&read->vector, &read->lower);
+    if (result < 0) {
+        return result;
+    }
+    return version_vector_copy(&read->vector, &read->lower) ? ERR_MEMORY : result;
 }

@@ -173,6 +173,7 @@ static void run_step(struct store *store, struct read *read)
             explain(store, read);
         }
     }
+    read->steps_count = read->done ? 0 : read->steps_count + 1;
     store_complete_read(store, read);
 }
 

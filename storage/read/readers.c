@@ -2,6 +2,11 @@
 
 #include <stdlib.h>
 
+enum { FIRST_STEPS = 4 }; // a small read may need some, for example to report removals
+
+static const unsigned TURN_STEPS_MAX[LANES_COUNT] = {
+    [LANE_LOOKUP] = 256, [LANE_DIRECT] = 16, [LANE_SEARCH] = 1, [LANE_LONG] = 1};
+
 struct readers *readers_new(uint64_t seed)
 {
     struct readers *readers = calloc(1, sizeof *readers);
@@ -19,7 +24,9 @@ struct readers *readers_new(uint64_t seed)
     readers->streams = streams;
     pthread_mutex_init(&readers->lock, NULL);
     store_condition_init(&readers->changed);
-    read_list_init(&readers->waiting);
+    for (unsigned i = 0; i < LANES_COUNT; i++) {
+        read_list_init(&readers->lanes[i]);
+    }
     return readers;
 }
 
@@ -49,18 +56,69 @@ void readers_fit_streams(struct store *store)
     stream_cache_shrink(store->readers->streams, taken < bytes_max ? bytes_max - taken : 0);
 }
 
+// Whether a step may look at many events or names that it does not return.
+static bool may_search(const struct filter *filter)
+{
+    if (filter == NULL || filter_is_everything(filter)) {
+        return false;
+    }
+    struct bytes name;
+    uint64_t min;
+    uint64_t max;
+    return !filter_only_name(filter, &name) ||
+           (filter_has_conditions(filter) && !filter_only_numbers(filter, &min, &max));
+}
+
+static enum read_lane lane_of(const struct read *read)
+{
+    if (read->kind == READ_EVENT || read->kind == READ_CHUNK || read->kind == READ_ROWS ||
+        read->kind == READ_START || read->is_gone_check) {
+        return LANE_LOOKUP;
+    }
+    if (read->kind == READ_STRAND) {
+        return LANE_DIRECT;
+    }
+    if (read->steps_count >= FIRST_STEPS) {
+        return LANE_LONG;
+    }
+    return may_search(read->filter) ? LANE_SEARCH : LANE_DIRECT;
+}
+
 void readers_add(struct readers *readers, struct read *read)
 {
+    enum read_lane lane = lane_of(read);
     pthread_mutex_lock(&readers->lock);
-    read_list_add(&readers->waiting, read);
+    read_list_add(&readers->lanes[lane], read);
     pthread_mutex_unlock(&readers->lock);
     pthread_cond_signal(&readers->changed);
+}
+
+// Returns the lane of the next step, which is empty only if all lanes are.
+static enum read_lane next_lane(const struct readers *readers)
+{
+    bool is_turn_over = readers->turn_steps == TURN_STEPS_MAX[readers->lane];
+    unsigned lane = (readers->lane + is_turn_over) % LANES_COUNT;
+    for (unsigned i = 1; i < LANES_COUNT && readers->lanes[lane].first == NULL; i++) {
+        lane = (lane + 1) % LANES_COUNT;
+    }
+    return lane;
+}
+
+struct read *readers_first(const struct readers *readers)
+{
+    return readers->lanes[next_lane(readers)].first;
 }
 
 struct read *readers_take(struct readers *readers)
 {
     pthread_mutex_lock(&readers->lock);
-    struct read *read = read_list_take(&readers->waiting);
+    enum read_lane lane = next_lane(readers);
+    struct read *read = read_list_take(&readers->lanes[lane]);
+    if (read != NULL) {
+        bool continues = lane == readers->lane && readers->turn_steps < TURN_STEPS_MAX[lane];
+        readers->turn_steps = continues ? readers->turn_steps + 1 : 1;
+        readers->lane = lane;
+    }
     pthread_mutex_unlock(&readers->lock);
     return read;
 }
@@ -77,7 +135,7 @@ void store_wait_read(struct store *store)
 {
     struct readers *readers = store->readers;
     pthread_mutex_lock(&readers->lock);
-    while (readers->waiting.first == NULL && !readers->interrupted) {
+    while (readers_first(readers) == NULL && !readers->interrupted) {
         pthread_cond_wait(&readers->changed, &readers->lock);
     }
     pthread_mutex_unlock(&readers->lock);

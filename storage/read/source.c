@@ -17,29 +17,27 @@
 #include "storage/indexer/indexer.h"
 #include "storage/read/first_hit.h"
 #include "storage/read/hit_queue.h"
+#include "storage/read/index_choice.h"
 #include "storage/read/passage.h"
 #include "storage/read/readers.h"
-#include "storage/read/steps.h"
 #include "storage/read/swept_prefix.h"
+#include "storage/read/waypoint.h"
 #include "storage/removal/hidden.h"
 
 enum {
-    SMALL_EVENT_BYTES = 256,
-    SCAN_BYTES_PER_NS = 2,
     SKIPS_BEFORE_SEEK = 64,
     PASSES_BEFORE_PAUSE = 4096,
     LONG_RANGE_COUNTERS = IS_CHECKED ? 8 : 512,
     LONG_SCAN_COUNTERS = IS_CHECKED ? 8 : 1024,
-    COUNTERS_PER_HIT = IS_CHECKED ? 2 : 128, // a scan of so many costs as much as one hit
-    FEW_HITS_MAX = 4096,
     LONG_TAIL_COUNTERS = 256,
 };
 
 struct chunk_source {
     struct store *store;
     const struct filter *filter;
+    struct waypoint *waypoint; // the read's, or NULL
     uint64_t hides_by;
-    uint64_t first_min;   // see source_reopen
+    uint64_t first_min;   // no chunk that begins below it is wanted any more
     bool is_resumed_scan; // it replaces a scan that found no swept prefix above its bound
     struct buffer scratch;
     struct version_vector lower;      // what the log is scanned above
@@ -203,71 +201,6 @@ static int index_hit_order(const struct index_hit *a, const struct index_hit *b)
                             (struct event_id){.counter = b->first, .actor = b->actor});
 }
 
-int index_open_with_passed(struct store *store, const struct filter *filter, struct index_scan scan,
-                           struct index_cursor **cursor_out, struct version_vector *watermark_out,
-                           struct buffer *passed_out)
-{
-    // What is passed over or added late between the two looks would be missing in both.
-    for (;;) {
-        uint64_t before;
-        uint64_t after;
-        if (!store_has_index(store)) {
-            return INDEX_SCAN;
-        }
-        int result = damage_unindexed(&store->damage, passed_out, &before);
-        if (result == 0) {
-            result = index_cursor_open(store->index, filter, scan, cursor_out, watermark_out);
-        }
-        if (result < 0 && result != ERR_MEMORY) {
-            store_lose_index(store, result);
-            return INDEX_SCAN;
-        }
-        if (result != 0) {
-            return result;
-        }
-        result = damage_unindexed(&store->damage, passed_out, &after);
-        if (result == 0 && before == after) {
-            return 0;
-        }
-        index_cursor_close(*cursor_out);
-        *cursor_out = NULL;
-        if (result != 0) {
-            return result;
-        }
-    }
-}
-
-static struct index_scan describe_scan(const struct chunk_source *source)
-{
-    pthread_mutex_lock(&source->store->published.lock);
-    const struct totals totals = source->store->published.totals;
-    pthread_mutex_unlock(&source->store->published.lock);
-    uint64_t small_bytes = totals.events * SMALL_EVENT_BYTES;
-    uint64_t more_bytes = totals.bytes > small_bytes ? totals.bytes - small_bytes : 0;
-    return (struct index_scan){
-        .counters = version_vector_distance(&source->lower, &source->upper) + 1,
-        .chunk_ns = more_bytes / (totals.chunks + 1) / SCAN_BYTES_PER_NS,
-    };
-}
-
-// Estimates whether the hits above `hits_lower` cost less than a scan, from the newest down.
-static bool has_few_hits(struct chunk_source *source)
-{
-    uint64_t affordable =
-        version_vector_distance(&source->hits_lower, &source->upper) / COUNTERS_PER_HIT;
-    for (uint64_t count = 0; count < affordable && count < FEW_HITS_MAX; count++) {
-        struct index_hit hit;
-        int result = index_cursor_previous(source->cursor, &hit);
-        if (result != 0) {
-            return result == INDEX_END;
-        }
-        if (hit.first <= version_vector_get(&source->hits_lower, hit.actor)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 // The index prefers a scan, but its estimate includes swept events. 0, INDEX_SCAN, ERR_*.
 static int source_reconsider_scan(struct chunk_source *source)
 {
@@ -287,7 +220,7 @@ static int source_reconsider_scan(struct chunk_source *source)
     const struct index_scan never = {.is_ruled_out = true};
     int result = index_open_with_passed(source->store, source->filter, never, &source->cursor,
                                         &source->watermark, &source->passed);
-    if (result == 0 && !has_few_hits(source)) {
+    if (result == 0 && !index_has_few_hits(source->cursor, &source->hits_lower, &source->upper)) {
         index_cursor_close(source->cursor);
         return INDEX_SCAN;
     }
@@ -305,8 +238,10 @@ static int source_open_iterators(struct chunk_source *source, const struct filte
         result = disk_iterator_open(store->log, LOG_CHUNKS, DISK_READ_SCAN, &source->chunks);
     }
     if (result == 0 && filter != NULL && !filter_is_every_name(filter) && store->index != NULL) {
-        result = index_open_with_passed(store, filter, describe_scan(source), &source->cursor,
-                                        &source->watermark, &source->passed);
+        struct index_scan scan = index_scan_between(store, &source->lower, &source->upper);
+        scan.selection = source->waypoint ? &source->waypoint->selection : NULL;
+        result = index_open_with_passed(store, filter, scan, &source->cursor, &source->watermark,
+                                        &source->passed);
         if (result == INDEX_SCAN) {
             result = source_reconsider_scan(source);
         }
@@ -316,7 +251,7 @@ static int source_open_iterators(struct chunk_source *source, const struct filte
             result = 0;
         }
     }
-    return result;
+    return result == INDEX_PAUSE ? SOURCE_PAUSE : result;
 }
 
 // The index gave an error: what it has told so far holds, and from there on the log is scanned. 0,
@@ -382,21 +317,16 @@ static int source_start(struct chunk_source *source)
     return result == SOURCE_END ? 0 : result;
 }
 
-static int source_open_from(struct store *store, const struct filter *filter,
-                            const struct version_vector *lower, const struct version_vector *upper,
-                            uint64_t hides_by, uint64_t first_min, bool is_resumed_scan,
-                            struct chunk_source **source_out)
+// `begun` has the members that are not derived from the bounds.
+static int source_open_from(const struct chunk_source *begun, const struct version_vector *lower,
+                            const struct version_vector *upper, struct chunk_source **source_out)
 {
-    struct chunk_source *source = calloc(1, sizeof *source);
+    struct chunk_source *source = malloc(sizeof *source);
     if (source == NULL) {
         return ERR_MEMORY;
     }
-    source->store = store;
-    source->filter = filter;
-    source->hides_by = hides_by;
-    source->first_min = first_min;
+    *source = *begun;
     source->upper_highest = version_vector_highest(upper);
-    source->is_resumed_scan = is_resumed_scan;
     int result = version_vector_copy(&source->lower, lower);
     if (result == 0) {
         result = version_vector_copy(&source->hits_lower, lower);
@@ -405,7 +335,7 @@ static int source_open_from(struct store *store, const struct filter *filter,
         result = version_vector_copy(&source->upper, upper);
     }
     if (result == 0) {
-        result = source_open_iterators(source, filter);
+        result = source_open_iterators(source, source->filter);
     }
     if (result == 0) {
         result = source_start(source);
@@ -422,15 +352,42 @@ int source_open(struct store *store, const struct filter *filter,
                 const struct version_vector *lower, const struct version_vector *upper,
                 uint64_t hides_by, struct chunk_source **source_out)
 {
-    return source_open_from(store, filter, lower, upper, hides_by, 0, false, source_out);
+    const struct chunk_source begun = {.store = store, .filter = filter, .hides_by = hides_by};
+    return source_open_from(&begun, lower, upper, source_out);
 }
 
-int source_reopen(struct chunk_source **source, const struct filter *filter,
-                  const struct version_vector *lower, uint64_t hides_by, uint64_t first_min)
+int source_open_read(struct store *store, struct read *read, const struct version_vector *lower,
+                     struct chunk_source **source_out)
+{
+    if (read->filter == NULL || filter_is_every_name(read->filter) || read->skips_index) {
+        return source_open(store, NULL, lower, &read->upper, read->hides_by, source_out);
+    }
+    if (waypoint_prepare(read)) {
+        return ERR_MEMORY;
+    }
+    const struct chunk_source begun = {
+        .store = store,
+        .filter = read->filter,
+        .waypoint = read->waypoint,
+        .hides_by = read->hides_by,
+        .first_min = waypoint_reached(read->waypoint, lower),
+    };
+    return source_open_from(&begun, lower, &read->upper, source_out);
+}
+
+int source_reopen(struct chunk_source **source, const struct version_vector *lower,
+                  uint64_t hides_by, uint64_t first_min)
 {
     struct chunk_source *old = *source;
-    int result = source_open_from(old->store, filter, lower, &old->upper, hides_by, first_min,
-                                  old->cursor == NULL && !old->knows_prefix, source);
+    const struct chunk_source begun = {
+        .store = old->store,
+        .filter = old->filter,
+        .waypoint = old->waypoint,
+        .hides_by = hides_by,
+        .first_min = first_min,
+        .is_resumed_scan = old->cursor == NULL && !old->knows_prefix,
+    };
+    int result = source_open_from(&begun, lower, &old->upper, source);
     if (result == 0) {
         source_close(old);
     }
@@ -445,6 +402,12 @@ void source_expect(struct chunk_source *source, uint64_t events)
 uint64_t source_reached(const struct chunk_source *source)
 {
     return source->next.counter > source->first_min ? source->next.counter : source->first_min;
+}
+
+int source_mark(struct chunk_source *source, const struct version_vector *lower, uint64_t first_min)
+{
+    bool can_mark = source->waypoint != NULL && source_holds_upper(source);
+    return can_mark ? waypoint_move(source->waypoint, lower, first_min) : 0;
 }
 
 bool source_holds_upper(const struct chunk_source *source)
@@ -629,7 +592,7 @@ static int cursor_skip_swept(struct chunk_source *source)
 }
 
 // Moves the index's cursor to its next hit inside the bounds. 0 (there is one, or they have ended),
-// SOURCE_PAUSE, ERR_*.
+// ERR_*, or SOURCE_PAUSE: no further hit begins below `cursor_hit`.
 static int cursor_settle(struct chunk_source *source)
 {
     if (source->swept_hits_count >= SWEPT_PREFIX_MISSES && !source->knows_prefix &&
@@ -641,9 +604,14 @@ static int cursor_settle(struct chunk_source *source)
     }
     for (unsigned passed = 0; !source->cursor_ready && !source->hits_ended; passed++) {
         int result = hit_queue_next(&source->queue, source->cursor, &source->cursor_hit);
-        if (result == INDEX_END) {
+        if (result == INDEX_END ||
+            (result >= 0 && source->cursor_hit.first > source->upper_highest)) {
             source->hits_ended = true;
             return 0;
+        }
+        if (result == INDEX_PAUSE) {
+            index_cursor_continue(source->cursor);
+            return SOURCE_PAUSE;
         }
         if (result != 0) {
             return source_leave_index(source, result);
@@ -697,6 +665,9 @@ static int hits_settle(struct chunk_source *source, struct reason *reason)
         return 0;
     }
     int result = cursor_settle(source);
+    while (result == SOURCE_PAUSE && passed_next(source, &passed)) {
+        result = cursor_settle(source); // a pause would claim that no chunk is left before it
+    }
     if (result != 0 || source->cursor == NULL) {
         return result;
     }
@@ -736,11 +707,17 @@ int source_current(struct chunk_source *source, struct source_chunk *chunk_out,
                    struct reason *reason)
 {
     int result = hits_settle(source, reason);
-    if (result == 0) {
+    bool hits_pause = result == SOURCE_PAUSE;
+    if (result == 0 || hits_pause) {
         result = scan_settle(source, reason);
     }
     if (result != 0) {
         return result;
+    }
+    uint64_t reached = source->cursor_hit.first;
+    if (hits_pause && (!source->scan_ready || source->scan_header.first >= reached)) {
+        source->first_min = reached > source->first_min ? reached : source->first_min;
+        return SOURCE_PAUSE;
     }
     if (!source->hit_ready && !source->scan_ready) {
         result = source_verify(source, reason);

@@ -8,6 +8,7 @@
 #include "proto/model/version_vector.h"
 
 struct chunk_source;
+struct read;
 struct store;
 
 struct source_chunk {
@@ -22,7 +23,7 @@ struct source_chunk {
 // Positive outcomes.
 enum {
     SOURCE_END = 1,
-    SOURCE_PAUSE = 2, // many chunks were passed without one that is wanted: call again
+    SOURCE_PAUSE = 2, // a step's work is done, and has found no further chunk: call again
 };
 
 // `lower` is exclusive, `upper` inclusive; both are copied. `filter` may be NULL, and must live
@@ -34,12 +35,18 @@ enum {
 int source_open(struct store *store, const struct filter *filter,
                 const struct version_vector *lower, const struct version_vector *upper,
                 uint64_t hides_by, struct chunk_source **source_out) MUST_CHECK;
+// As source_open, with the read's filter, upper bound and serial. It continues at the read's
+// waypoint, and may return SOURCE_PAUSE, without a source, while it searches for the names.
+int source_open_read(struct store *store, struct read *read, const struct version_vector *lower,
+                     struct chunk_source **source_out) MUST_CHECK;
 // Replaces a source after a removal or a sweep. The caller has finished with all chunks whose first
 // counter is below `first_min`, so their hits need not be passed again. A failure leaves the old
-// source.
-int source_reopen(struct chunk_source **source, const struct filter *filter,
-                  const struct version_vector *lower, uint64_t hides_by,
-                  uint64_t first_min) MUST_CHECK;
+// source, and so does SOURCE_PAUSE, which only a source of source_open_read gives.
+int source_reopen(struct chunk_source **source, const struct version_vector *lower,
+                  uint64_t hides_by, uint64_t first_min) MUST_CHECK;
+// Notes the arguments of a source_reopen in the read's waypoint, for the next source_open_read.
+int source_mark(struct chunk_source *source, const struct version_vector *lower,
+                uint64_t first_min) MUST_CHECK;
 void source_close(struct chunk_source *source);
 
 // Lets the source load the chunks of about so many events in batches, before they are asked for.

@@ -1,6 +1,7 @@
 // One step of each kind of read. The result is in the read.
 #pragma once
 
+#include "proto/base/limits.h"
 #include "storage/store_state.h"
 
 // What a read keeps between steps begins with how to free it.
@@ -11,6 +12,17 @@ struct read_state {
     bool can_resume;
     bool is_stale;
 };
+
+// A step ends once it has scanned so much, which takes a few milliseconds. Chunks that the index
+// has named are limited only by their number.
+#define STEP_WORK_MAX (4 * MIB)
+
+// The work of decoding a chunk and matching its events, as a number of bytes.
+static inline uint64_t chunk_work(const struct chunk_header *header)
+{
+    enum { MATCH_BYTES = 128 }; // decoding so many costs as much as matching one event
+    return header->plain_length + (uint64_t)header->count * MATCH_BYTES;
+}
 
 int read_step_canonical(struct store *store, struct read *read) MUST_CHECK;
 // As read_step_canonical, but the load of a numbered stream goes through the cache of streams.
@@ -46,12 +58,6 @@ int vector_up_to(struct store *store, struct event_id id, bool exclusive,
 // Slices of single events of one chunk into a new block.
 int block_of_event(const struct chunk_header *header, struct bytes chunk, uint64_t positions,
                    struct block **block_out) MUST_CHECK;
-
-// A cursor of the index, with the chunks that the index passed over (struct damaged_chunk, sorted
-// by first and actor): what they hold is not among its hits. Outcomes of index_cursor_open.
-int index_open_with_passed(struct store *store, const struct filter *filter, struct index_scan scan,
-                           struct index_cursor **cursor_out, struct version_vector *watermark_out,
-                           struct buffer *passed_out) MUST_CHECK;
 
 // Where one series has the events of a namespace that follow a certain number.
 struct later_events {

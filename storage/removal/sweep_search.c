@@ -4,7 +4,7 @@
 // disk.
 
 #include "storage/indexer/indexer.h"
-#include "storage/read/steps.h"
+#include "storage/read/index_choice.h"
 #include "storage/removal/sweep_state.h"
 
 enum {

@@ -161,7 +161,7 @@ void machine_note_work(struct machine *machine)
     if (store->commit->queue.appends.first) {
         step_after(machine, &machine->commit, machine->commit_ns);
     }
-    if (store->readers->waiting.first) {
+    if (readers_first(store->readers)) {
         step_after(machine, &machine->read,
                    READ_NS_MAX * (machine->world->options.short_reads ? 5 : 1));
     }
@@ -289,8 +289,8 @@ static void on_read(struct happening *happening)
 {
     struct machine *machine = container_of(happening, struct machine, read);
     if (!is_put_off(machine, happening)) {
-        if (machine->world->options.short_reads && machine->store->readers->waiting.first) {
-            shorten_read(machine->world, machine->store->readers->waiting.first);
+        if (machine->world->options.short_reads && readers_first(machine->store->readers)) {
+            shorten_read(machine->world, readers_first(machine->store->readers));
         }
         store_step_read(machine->store);
         machine_note_work(machine);

@@ -211,6 +211,7 @@ unit_tests += {
       'log_read_costs',
       'log_read_latest',
       'log_read_removed',
+      'log_read_steps',
       'log_recovery',
       'many_removals',
       'mend',

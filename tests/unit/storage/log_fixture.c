@@ -593,6 +593,9 @@ int fixture_read_matching(struct log_fixture *fixture, const char *pattern)
     int result = 0;
     while (result == 0 && !read.done) {
         fixture_read(fixture, &read);
+        if (fixture->parks_reads) {
+            read_park(&read);
+        }
         result = read.result;
         if (result == 0 && read.block != NULL) {
             block_visit(read.block, expect_model, &seen);

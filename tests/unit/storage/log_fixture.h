@@ -43,6 +43,7 @@ struct log_fixture {
     bool has_system;     // whether random work includes events of the system
     bool has_attributes; // events have a type (fixture_has_type), and peers' clocks step back
     bool has_thin_peers; // peers also send thin chunks and empty ranges
+    bool parks_reads;    // fixture_read_matching parks its read after each step
     char wanted_type;    // what the checks expect: events with this type alone; 0: all
     uint64_t wanted_timestamp_min_ms; // and none before
     struct fixture_peer peers[FIXTURE_PEERS];

@@ -199,10 +199,109 @@ START_TEST(searches_and_reads_of_many_chunks_continue_in_the_next_step)
 }
 END_TEST
 
+enum { CROWD = 8, CROWD_NAMES = 600, CROWD_BYTES_MAX = 48 << 10 }; // room for one read
+
+static void crowd_begin(struct log_fixture *fixture, struct read reads[CROWD])
+{
+    fixture_init(fixture, test_seed());
+    fixture->names_count = CROWD_NAMES / 3;
+    fixture->config.latest_bytes_max = CROWD_BYTES_MAX;
+    fixture_open(fixture);
+    fixture_produce(fixture, 20 * CROWD_NAMES);
+    show_in_index(fixture);
+    for (unsigned i = 0; i < CROWD; i++) {
+        read_init(&reads[i], READ_LATEST);
+        reads[i].filter = fixture_filter("/kind*/*");
+        reads[i].latest = latest_new(fixture->store);
+        reads[i].bytes_max = 4000;
+        ck_assert_int_eq(version_vector_copy(&reads[i].upper, store_port_vector(fixture->port)), 0);
+    }
+}
+
+static void crowd_end(struct log_fixture *fixture, struct read reads[CROWD])
+{
+    for (unsigned i = 0; i < CROWD; i++) {
+        latest_free(reads[i].latest);
+        read_deinit(&reads[i]);
+    }
+    ck_assert_uint_eq(fixture->store->readers->latest_bytes, 0);
+    ck_assert_uint_eq(fixture->store->readers->lasting_bytes, 0);
+    fixture_close(fixture);
+    fixture_deinit(fixture);
+}
+
+// Returns the number of events.
+static uint32_t crowd_step(struct log_fixture *fixture, struct read *read)
+{
+    fixture_read(fixture, read);
+    ck_assert_uint_le(fixture->store->readers->latest_bytes, CROWD_BYTES_MAX);
+    uint32_t events = read->block ? read->block->events : 0;
+    block_unref(read->block);
+    read->block = NULL;
+    return events;
+}
+
+START_TEST(reads_that_do_not_fit_together_wait_for_each_other)
+{
+    struct log_fixture fixture;
+    struct read reads[CROWD];
+    uint32_t events[CROWD] = {0};
+    unsigned waits = 0;
+    crowd_begin(&fixture, reads);
+    for (unsigned finished = 0; finished < CROWD;) {
+        unsigned i = pick_below(&fixture, CROWD);
+        if (reads[i].done) {
+            continue;
+        }
+        events[i] += crowd_step(&fixture, &reads[i]);
+        ck_assert_msg(reads[i].result >= 0, "%s", reads[i].reason.text);
+        waits += reads[i].result == STORE_LATEST_WAITS;
+        if (reads[i].done) {
+            ck_assert_uint_eq(events[i], CROWD_NAMES);
+            latest_reset(reads[i].latest);
+            finished++;
+        }
+    }
+    ck_assert_uint_gt(waits, 0);
+    crowd_end(&fixture, reads);
+}
+END_TEST
+
+// The memory is too small, or a tail holds it, or a read that does not go on.
+START_TEST(a_read_fails_if_its_memory_does_not_become_free)
+{
+    enum { TOO_SMALL, TAIL, STALLED };
+    struct log_fixture fixture;
+    struct read reads[CROWD];
+    crowd_begin(&fixture, reads);
+    if (_i == TOO_SMALL) {
+        fixture.store->config.latest_bytes_max = CROWD_BYTES_MAX / 2;
+    }
+    while (_i != TOO_SMALL && !reads[0].done) {
+        (void)crowd_step(&fixture, &reads[0]);
+        ck_assert_int_eq(reads[0].result, 0);
+    }
+    if (_i == TAIL) {
+        latest_end_reading(reads[0].latest);
+    }
+    unsigned waits = 0;
+    while (reads[1].result >= 0) {
+        ck_assert_uint_eq(crowd_step(&fixture, &reads[1]), 0);
+        waits += reads[1].result == STORE_LATEST_WAITS;
+    }
+    ck_assert_uint_eq(waits, _i == STALLED ? LATEST_WAITS_MAX : 0);
+    ck_assert_int_eq(reads[1].result, ERR_LIMIT);
+    ck_assert_str_eq(reads[1].reason.text, TEXT_LATEST_FULL);
+    crowd_end(&fixture, reads);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("log_read_latest");
     suite_add(suite, latest_events_agree_with_the_model);
     suite_add(suite, searches_and_reads_of_many_chunks_continue_in_the_next_step);
+    suite_add(suite, reads_that_do_not_fit_together_wait_for_each_other);
+    suite_add_loop(suite, a_read_fails_if_its_memory_does_not_become_free, 0, 3);
     return check_main(suite);
 }

@@ -217,7 +217,10 @@ struct expected_hits {
 
 static int compare_hits(const void *a, const void *b)
 {
-    return index_hit_compare(a, b);
+    const struct index_hit *left = a;
+    const struct index_hit *right = b;
+    return event_id_compare((struct event_id){left->first, left->actor},
+                            (struct event_id){right->first, right->actor});
 }
 
 static struct expected_hits expect_hits(struct index_fixture *fixture, struct filter *filter)
