@@ -96,6 +96,7 @@ storage_sources = files(
   'read/read_canonical.c',
   'read/read_counts.c',
   'read/read_erased_copies.c',
+  'read/read_event.c',
   'read/read_expired.c',
   'read/read_keys.c',
   'read/read_last.c',

@@ -18,6 +18,10 @@ void read_park(struct read *read)
         read->state = NULL;
         state->free(state);
     }
+    if (read->done) {
+        waypoint_free(read->waypoint);
+        read->waypoint = NULL;
+    }
 }
 
 void read_deinit(struct read *read)

@@ -609,10 +609,7 @@ static int backward_run_phase(struct backward *backward)
     return 0;
 }
 
-// A step towards the `count` highest matching ids below `bound`; when read->done, the lowest of
-// them is in read->found, or the none id when there are fewer.
-static int backward_find(struct store *store, struct read *read, struct event_id bound,
-                         size_t count)
+int read_step_backward(struct store *store, struct read *read, struct event_id bound, size_t count)
 {
     read->done = false;
     read->found = (struct event_id){0};
@@ -650,92 +647,5 @@ int read_step_last(struct store *store, struct read *read)
         end.counter = after > end.counter ? after : end.counter;
     }
     assert(read->events_max > 0 && read->events_max <= LAST_EVENTS_MAX);
-    return backward_find(store, read, end, read->events_max);
-}
-
-static int event_load(struct store *store, struct read *read, const struct chunk_place *place)
-{
-    struct chunk_header header;
-    struct buffer chunk = {0};
-    struct buffer scratch = {0};
-    uint64_t hidden = 0;
-    uint64_t position = (uint64_t)1 << (read->position.counter - place->first);
-    int result = chunk_load(store, place->actor, place->first, &chunk, &header, &read->reason);
-    if (result == 0) {
-        result = chunk_hidden(store, read->hides_by, &header, buffer_bytes(&chunk), &scratch,
-                              &hidden, &read->reason);
-    }
-    if (result == 0 && (hidden & position) != 0) {
-        result = STORE_NOT_FOUND;
-    }
-    if (result == 0) {
-        read->found = read->position;
-        result = block_of_event(&header, buffer_bytes(&chunk), position, &read->block);
-    }
-    buffer_deinit(&chunk);
-    buffer_deinit(&scratch);
-    return result;
-}
-
-int read_step_event(struct store *store, struct read *read)
-{
-    struct disk_iterator *strands;
-    struct chunk_place place;
-    struct event_id id = read->position;
-    if (id.counter > version_vector_get(&read->upper, id.actor)) {
-        return STORE_NOT_FOUND;
-    }
-    int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
-    if (result != 0) {
-        return result;
-    }
-    result = strand_find(strands, id.actor, id.counter, &place);
-    disk_iterator_close(strands);
-    if (result == STRAND_NONE ||
-        (result == 0 &&
-         (place.record.last < id.counter || place.record.is_hollow || place.record.is_empty))) {
-        return STORE_NOT_FOUND;
-    }
-    return result == 0 ? event_load(store, read, &place) : result;
-}
-
-// The first matching event behind the id, by a canonical read of one event.
-static int neighbor_next(struct store *store, struct read *read)
-{
-    int result = 0;
-    read->done = false;
-    if (read->state == NULL) {
-        result = vector_up_to(store, read->position, false, &read->upper, &read->lower);
-        read->events_max = 1;
-        read->slices_only = true;
-        read->bytes_max = BLOCK_BYTES_MAX;
-    }
-    if (result == 0) {
-        result = read_step_canonical(store, read);
-    }
-    if (result != 0 || (!read->done && read->block == NULL)) {
-        return result;
-    }
-    read->done = true;
-    read_park(read);
-    return read->block == NULL ? STORE_NOT_FOUND : 0;
-}
-
-int read_step_neighbor(struct store *store, struct read *read)
-{
-    if (read->direction > 0) {
-        return neighbor_next(store, read);
-    }
-    int result = backward_find(store, read, read->position, 1);
-    if (result != 0 || !read->done) {
-        return result;
-    }
-    if (event_id_is_none(read->found)) {
-        return STORE_NOT_FOUND;
-    }
-    read->position = read->found;
-    result = read_step_event(store, read);
-    // If the event was removed during the search, the next step looks for the event before it.
-    read->done = result != STORE_NOT_FOUND;
-    return read->done ? result : 0;
+    return read_step_backward(store, read, end, read->events_max);
 }

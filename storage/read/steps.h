@@ -30,6 +30,10 @@ int read_step_stream(struct store *store, struct read *read) MUST_CHECK;
 int read_step_arrival(struct store *store, struct read *read) MUST_CHECK;
 int read_step_event(struct store *store, struct read *read) MUST_CHECK;
 int read_step_last(struct store *store, struct read *read) MUST_CHECK;
+// A step towards the `count` highest matching ids below `bound`; when read->done, the lowest of
+// them is in read->found, or the none id when there are fewer.
+int read_step_backward(struct store *store, struct read *read, struct event_id bound,
+                       size_t count) MUST_CHECK;
 int read_step_latest(struct store *store, struct read *read) MUST_CHECK;
 int read_step_neighbor(struct store *store, struct read *read) MUST_CHECK;
 int read_step_start(struct store *store, struct read *read) MUST_CHECK;

@@ -48,7 +48,7 @@ TABLE = {
     + ["storage/indexer/indexer.h"]
     + removal("expired", "gone", "gone_records", "hidden", "pattern_skip", "ttl_list"),
     "storage/removal": PART_OF_LOG
-    + ["storage/indexer/indexer.h", "storage/read/passage.h", "storage/read/steps.h"],
+    + ["storage/indexer/indexer.h", "storage/read/index_choice.h", "storage/read/passage.h"],
     "storage/disk": BASE,
     "storage/index": MODEL + ["storage/disk/disk.h", "storage/store.h", "storage/row_lookup.h"],
     "replication": MODEL,
