@@ -42,7 +42,7 @@ static void service_init(struct service *service, struct node *node, const struc
 // The loops share the node's memory for readers equally.
 static void init_delivery(struct service *service)
 {
-    enum { PLACE_BYTES = 512 * 1024 }; // about what an open read holds
+    enum { PLACE_BYTES = 1024 * 1024 }; // about what an open read holds
     struct node *node = service->node;
     size_t bytes = node->step_budget.bytes_max / node->services_max;
     feed_init(&service->feed, service->port, &node->step_budget, bytes / 2, node->seed);

@@ -4,6 +4,7 @@
 import json
 import os
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection
 
 from cluster import Cluster
@@ -107,6 +108,19 @@ def too_many_namespaces_are_refused_and_the_memory_returns(folder):
     for part in range(4):
         listing = server.weir("consume", "--latest", "-n", f"/{part}/*", "--output", "raw")
         expect_equal(len(listing.stdout), 55000)
+    server.stop()
+
+
+@test
+def listings_that_do_not_fit_together_wait_for_each_other(folder):
+    server = Server(folder)
+    store(server, [(f"/keys/{i}", "") for i in range(60000)])
+    with ThreadPoolExecutor(4) as pool:
+        listings = [
+            pool.submit(server.weir, "consume", "--latest", "--output", "raw", seconds=60)
+            for _ in range(4)
+        ]
+    expect_equal([len(listing.result().stdout) for listing in listings], [60000] * 4)
     server.stop()
 
 

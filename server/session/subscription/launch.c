@@ -29,19 +29,13 @@ void subscriptions_start_reads(struct service *service)
     }
 }
 
-// These reads can wait in the store for a long time, for the index or for memory.
-static bool needs_no_place(const struct read *read)
-{
-    return read->kind == READ_ROWS || read->kind == READ_LATEST;
-}
-
 void subscription_launch(struct subscription *subscription)
 {
     struct service *service = subscription->session->service;
     struct place_ticket *ticket = &subscription->reading.ticket;
     assert(!subscription_is_reading(subscription));
     subscription->reading.state = READING_PENDING;
-    if (needs_no_place(&subscription->read)) {
+    if (subscription->read.kind == READ_ROWS) { // it holds nothing, and may wait for the index
         read_places_leave(ticket);
         start_step(subscription);
     } else if (read_places_request(&service->places, ticket)) {

@@ -120,6 +120,10 @@ void subscription_idle_expired(struct timer *timer)
     struct subscription *subscription = container_of(timer, struct subscription, step.idle);
     const struct service *service = subscription->session->service;
     if (!subscription->step.block) {
+        if (subscription->reading.state == READING_PAUSED &&
+            subscription->read.result == STORE_LATEST_WAITS) {
+            subscription_advance(subscription);
+        }
         return;
     }
     struct instant due = instant_add(subscription->step.since, duration_ms(IDLE_MS));
@@ -203,11 +207,27 @@ int subscription_keep_merged(struct subscription *subscription, struct block *bl
     return version_vector_copy(&step->passed, &subscription->upper);
 }
 
+// Other reads of the latest events have the memory, and may need this place to finish. The idle
+// timer tries again.
+static void wait_for_memory(struct subscription *subscription)
+{
+    struct service *service = subscription->session->service;
+    struct instant due = instant_add(service->now, duration_ms(LATEST_WAIT_MS));
+    subscription_stop_reading(subscription);
+    if (timer_set(&service->timers, &subscription->step.idle, due)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    }
+}
+
 static void step_completed(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
     if (read->result < 0) {
         subscription_fail(subscription, wire_error_of(read->result), read->reason.text);
+        return;
+    }
+    if (read->result == STORE_LATEST_WAITS) {
+        wait_for_memory(subscription);
         return;
     }
     bool is_outdated = subscription->tails_version != subscription->session->service->tails_version;
@@ -431,9 +451,6 @@ void subscription_replay(struct subscription *subscription)
     if (subscription->step.block) {
         return;
     }
-    if (subscription->latest) {
-        latest_end_reading(subscription->latest);
-    }
     subscription_pass(subscription, &subscription->upper);
     subscription_stop_reading(subscription);
     if (subscription->state == SUBSCRIPTION_OVER) {
@@ -446,6 +463,9 @@ void subscription_replay(struct subscription *subscription)
     if (subscription->end.kind == END_NOW || subscription_has_end(subscription)) {
         subscription_finish(subscription, END_REACHED);
         return;
+    }
+    if (subscription->latest) {
+        latest_end_reading(subscription->latest);
     }
     if (!subscription->replay.has_caught_up) {
         subscription->output.due |= DUE_CAUGHT_UP;
