@@ -38,6 +38,9 @@ enum {
     KEEPALIVE_IDLE_SECONDS = 60,
     KEEPALIVE_INTERVAL_SECONDS = 10,
     KEEPALIVE_PROBES = 4,
+    // Without this limit, the kernel takes up to 4 MiB for each client that does not read. Bytes in
+    // flight do not count, so a long line can still be filled.
+    UNSENT_BYTES_MAX = 128 * 1024,
 };
 
 static void name_peer(const struct listener *listener, int fd, const union net_address *address,
@@ -49,6 +52,7 @@ static void name_peer(const struct listener *listener, int fd, const union net_a
         net_set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_SECONDS);
         net_set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_INTERVAL_SECONDS);
         net_set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_PROBES);
+        net_set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, UNSENT_BYTES_MAX);
         net_address_format(address, length, out, PEER_NAME_MAX + 1);
         return;
     }

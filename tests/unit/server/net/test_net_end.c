@@ -5,6 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "server/net/address.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/net/echo.h"
 
@@ -102,11 +103,13 @@ END_TEST
 // The kernel answers bytes for a closed socket with a reset, and drops what it has not sent.
 START_TEST(the_end_of_an_answer_survives_a_pause_and_a_late_request)
 {
-    enum { LENGTH = 512 << 10 };
+    // The client's socket has room for at most 128 KiB, and the server's takes the rest.
+    enum { RECEIVE_BUFFER_BYTES = 64 << 10, LENGTH = 160 << 10 };
     static uint8_t bytes[4 + LENGTH];
     struct echo_server server;
     echo_server_start(&server, (struct echo_options){0});
     int fd = echo_connect(&server);
+    net_set_option(fd, SOL_SOCKET, SO_RCVBUF, RECEIVE_BUFFER_BYTES); // the kernel doubles it
     echo_send_frame(fd, bytes, LENGTH);
     echo_send_text(fd, "done");
     echo_receive(fd, bytes, 4);
