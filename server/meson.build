@@ -349,6 +349,7 @@ frontend_sources = files(
   'frontend/resp/key_groups.c',
   'frontend/resp/key_page.c',
   'frontend/resp/key_state.c',
+    'frontend/resp/large_entries.c',
   'frontend/resp/meilies.c',
   'frontend/resp/meilies_subscribe.c',
   'frontend/resp/parser.c',

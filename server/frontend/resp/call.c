@@ -50,7 +50,7 @@ struct resp_call *call_new(struct resp *resp, struct bytes bytes, uint32_t words
 void call_free(struct resp_call *call)
 {
     list_remove(&call->link);
-    buffer_deinit(&call->reply.buffer);
+    resp_reply_deinit(&call->reply);
     free(call);
 }
 

@@ -92,8 +92,9 @@ static void settle_call(struct resp_call *call, int outcome)
 void calls_charge(struct resp *resp)
 {
     const struct resp_call *first = first_call(resp); // later calls have short replies or none
-    budget_charge(resp, resp->calls_bytes + resp->multi_bytes + resp->answers.length +
-                            resp->sending_bytes + (first != NULL ? first->reply.buffer.length : 0));
+    budget_charge(resp, resp->calls_bytes + resp->multi_bytes + resp_reply_length(&resp->answers) +
+                            resp->sending_bytes +
+                            (first != NULL ? resp_reply_length(&first->reply) : 0));
 }
 
 static bool has_small_limits(const struct resp *resp)
@@ -150,13 +151,6 @@ static int check_call(struct resp_call *call)
     return RESP_WAITING;
 }
 
-static void add_answer(struct resp *resp, struct bytes answer)
-{
-    if (buffer_append(&resp->answers, answer) != 0) {
-        resp->is_over = true;
-    }
-}
-
 static bool runs_alone(const struct resp_call *call)
 {
     const struct resp_handler *handler = call->command->handler;
@@ -189,7 +183,9 @@ static int collect_for_exec(struct resp_call *call)
     resp->multi_bytes += call->charged_bytes;
     list_remove(&call->link);
     list_append(&resp->multi_calls, &call->link);
-    add_answer(resp, bytes_of_text("+QUEUED\r\n"));
+    if (buffer_append(&resp->answers.buffer, bytes_of_text("+QUEUED\r\n")) != 0) {
+        resp->is_over = true;
+    }
     return RESP_WAITING;
 }
 
@@ -199,18 +195,14 @@ static enum resp_pipeline class_of(const struct resp_call *call)
     return is_alone ? RESP_ALONE : call->command->pipeline;
 }
 
-static void swap_with_answers(struct resp_call *call)
-{
-    struct buffer answers = call->resp->answers;
-    call->resp->answers = call->reply.buffer;
-    call->reply.buffer = answers;
-}
-
 static void start_call(struct resp_call *call)
 {
     struct resp *resp = call->resp;
     resp->next_call = call_after(call);
     call->reply.protocol = resp->protocol;
+    if (resp->settings->shared != NULL) {
+        call->reply.large_entries = &resp->settings->shared->large_entries;
+    }
     int outcome = check_call(call);
     if (outcome == RESP_WAITING && resp->is_in_multi && call->command->pipeline != RESP_CONTROL) {
         outcome = collect_for_exec(call);
@@ -223,8 +215,9 @@ static void start_call(struct resp_call *call)
         finish_reply(call, outcome);
         return;
     }
-    if (call == first_call(resp) && resp->answers.length == 0) {
-        swap_with_answers(call); // so that a client without a pipeline needs no new buffers
+    if (call == first_call(resp) && resp_reply_length(&resp->answers) == 0) {
+        // A client without a pipeline then needs no new buffers.
+        resp_reply_swap(&resp->answers, &call->reply);
     }
     call->has_started = true;
     resp->running_count++;
@@ -234,7 +227,7 @@ static void start_call(struct resp_call *call)
 
 static bool has_room_for_answers(const struct resp *resp)
 {
-    size_t length = resp->answers.length;
+    size_t length = resp_reply_length(&resp->answers);
     return length < ANSWERS_BYTES_MAX_SMALL ||
            (length < ANSWERS_BYTES_MAX && !resp->listener && !has_small_limits(resp));
 }
@@ -257,10 +250,10 @@ static void answer_finished(struct resp *resp)
 {
     struct resp_call *call;
     while (!resp->is_over && (call = first_call(resp)) != NULL && call->is_finished) {
-        if (resp->answers.length == 0) {
-            swap_with_answers(call);
-        } else {
-            add_answer(resp, buffer_bytes(&call->reply.buffer));
+        if (resp_reply_length(&resp->answers) == 0) {
+            resp_reply_swap(&resp->answers, &call->reply);
+        } else if (resp_reply_move(&resp->answers, &call->reply) != 0) {
+            resp->is_over = true;
         }
         resp->is_over |= call->closes;
         remove_call(call);
@@ -294,12 +287,12 @@ static void run_queued(struct resp *resp)
 
 static void give_to_listener(struct resp *resp, uint32_t tag, const struct session_item *item)
 {
-    struct resp_reply out = {.buffer = resp->answers, .protocol = resp->protocol};
+    struct resp_reply out = {.buffer = resp->answers.buffer, .protocol = resp->protocol};
     int outcome = resp->listener->take(resp->listener, tag, item, &out);
     if (out.failure != 0) {
-        out.buffer.length = resp->answers.length; // no half message
+        out.buffer.length = resp->answers.buffer.length; // no half message
     }
-    resp->answers = out.buffer;
+    resp->answers.buffer = out.buffer;
     resp->is_over |= outcome != 0 || out.failure != 0;
 }
 
@@ -321,7 +314,7 @@ static void give_item(struct resp *resp, const struct session_item *item)
     int outcome = cluster_wait_take(call, tag, item);
     bool is_growing = outcome == RESP_WAITING || outcome == RESP_AGAIN;
     if (is_growing && !call->command->handler->keeps_budget &&
-        budget_is_exceeded(resp, call->reply.buffer.length)) {
+        budget_is_exceeded(resp, resp_reply_length(&call->reply))) {
         outcome = budget_fail(call);
     }
     settle_call(call, outcome);

@@ -160,7 +160,7 @@ static int repeat_call(struct resp_call *call)
         handler->end(call);
     }
     memset(call->state, 0, handler->state_size);
-    buffer_clear(&call->reply.buffer);
+    resp_reply_clear(&call->reply);
     call->reply.failure = 0;
     call->is_blocked = false;
     call->is_repeated = true;

@@ -29,7 +29,7 @@ struct resp_connection {
     size_t half_length; // of a command that has begun to arrive
     struct instant half_since;
     struct instant denied_since; // INSTANT_NEVER while the client has access
-    struct buffer out;           // the network may point into it
+    struct resp_reply out;       // the network may point into it
     size_t out_sent;
     struct instant read_at; // when the network last took bytes of `out`, or got a new `out`
     bool is_saturated;      // the last feed left a whole command with the network
@@ -90,8 +90,8 @@ static void resp_close(struct frontend *frontend)
     budget_charge(resp, 0);
     session_close(resp->session);
     buffer_deinit(&resp->name);
-    buffer_deinit(&resp->answers);
-    buffer_deinit(&connection->out);
+    resp_reply_deinit(&resp->answers);
+    resp_reply_deinit(&connection->out);
     free(connection->last_error);
     free(connection);
 }
@@ -120,7 +120,7 @@ static void advance_connection(struct resp_connection *connection)
     calls_advance(resp);
     if (connection->last_error != NULL && !resp->is_over && has_only_blocked_calls(resp)) {
         resp->is_over = true;
-        if (buffer_append(&resp->answers, bytes_of_text(connection->last_error)) != 0) {
+        if (buffer_append(&resp->answers.buffer, bytes_of_text(connection->last_error)) != 0) {
             resp->frontend.why = TEXT_NO_MEMORY;
         }
     }
@@ -138,45 +138,43 @@ static void advance_connection(struct resp_connection *connection)
 
 // --- Out ---------------------------------------------------------------------------------------
 
+static bool is_out_sent(const struct resp_connection *connection)
+{
+    return connection->out_sent == resp_reply_length(&connection->out);
+}
+
 static size_t resp_peek(struct frontend *frontend, struct iovec *out, size_t max)
 {
     struct resp_connection *connection = connection_of(frontend);
     struct resp *resp = &connection->resp;
-    if (connection->out_sent == connection->out.length) {
-        if (connection->out.capacity > KEPT_BUFFER_BYTES) {
-            buffer_deinit(&connection->out);
+    if (is_out_sent(connection)) {
+        resp_reply_clear(&connection->out);
+        if (connection->out.buffer.capacity > KEPT_BUFFER_BYTES) {
+            resp_reply_deinit(&connection->out);
         }
+        connection->out_sent = 0;
         resp->sending_bytes = 0;
         advance_connection(connection);
-        struct buffer spare = connection->out;
-        buffer_clear(&spare);
-        connection->out = resp->answers;
-        connection->out_sent = 0;
+        resp_reply_swap(&connection->out, &resp->answers);
         connection->read_at = resp->now;
-        resp->sending_bytes = connection->out.length;
-        resp->answers = spare;
+        resp->sending_bytes = resp_reply_length(&connection->out);
     }
-    if (connection->out_sent == connection->out.length || max == 0) {
-        return 0;
-    }
-    *out = (struct iovec){.iov_base = connection->out.data + connection->out_sent,
-                          .iov_len = connection->out.length - connection->out_sent};
-    return 1;
+    return resp_reply_peek(&connection->out, connection->out_sent, out, max);
 }
 
 static void resp_sent(struct frontend *frontend, size_t length)
 {
     struct resp_connection *connection = connection_of(frontend);
     connection->out_sent += length;
-    assert(connection->out_sent <= connection->out.length);
-    if (connection->out_sent < connection->out.length) {
+    assert(connection->out_sent <= resp_reply_length(&connection->out));
+    if (!is_out_sent(connection)) {
         connection->read_at = service_now(connection->resp.config.service);
     }
 }
 
 static bool is_all_sent(const struct resp_connection *connection)
 {
-    return connection->out_sent == connection->out.length && connection->resp.answers.length == 0;
+    return is_out_sent(connection) && resp_reply_length(&connection->resp.answers) == 0;
 }
 
 static bool resp_is_idle(const struct frontend *frontend)
@@ -301,7 +299,7 @@ static struct instant auth_deadline(const struct resp_connection *connection)
 static struct instant stall_deadline(const struct resp_connection *connection)
 {
     bool is_costly = connection->is_saturated || connection->resp.budget_bytes > 0;
-    if (!is_costly || connection->out_sent == connection->out.length) {
+    if (!is_costly || is_out_sent(connection)) {
         return INSTANT_NEVER;
     }
     return instant_add(connection->read_at, duration_ms(STALL_DEADLINE_MS));

@@ -2,6 +2,7 @@
 
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/fields.h"
+#include "server/frontend/resp/large_entries.h"
 
 struct entry_walk entry_walk_of(const struct session_item *item)
 {
@@ -66,12 +67,42 @@ static void write_data_and_attributes(struct resp_reply *reply, const struct eve
     }
 }
 
+static void write_fields(struct resp_reply *reply, const struct event *event)
+{
+    if (!fields_are_in(event) || !fields_write(reply, event->data)) {
+        write_data_and_attributes(reply, event);
+    }
+}
+
+static void write_shared_fields(struct resp_reply *reply, const struct entry *entry)
+{
+    struct large_entry *shared = large_entries_find(reply->large_entries, entry->event_id);
+    if (shared == NULL) {
+        struct resp_reply fields = {.protocol = reply->protocol}; // both encode them alike
+        write_fields(&fields, &entry->event);
+        if (fields.failure != 0) {
+            reply->failure = fields.failure;
+            resp_reply_deinit(&fields);
+            return;
+        }
+        shared = large_entries_add(reply->large_entries, entry->event_id, fields.buffer);
+    }
+    if (shared == NULL) {
+        reply->failure = ERR_MEMORY;
+        return;
+    }
+    resp_write_large_entry(reply, shared);
+}
+
 void entry_write(struct resp_reply *reply, const struct entry *entry)
 {
     resp_write_array(reply, 2);
     entry_id_write(reply, entry->id);
-    if (!fields_are_in(&entry->event) || !fields_write(reply, entry->event.data)) {
-        write_data_and_attributes(reply, &entry->event);
+    if (entry->event.data.length >= LARGE_ENTRY_BYTES_MIN && reply->large_entries != NULL &&
+        reply->failure == 0) {
+        write_shared_fields(reply, entry);
+    } else {
+        write_fields(reply, &entry->event);
     }
 }
 

@@ -16,7 +16,7 @@ int resp_fail(struct resp_call *call, const char *format, ...)
     va_start(arguments, format);
     vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    buffer_deinit(&call->reply.buffer);
+    resp_reply_deinit(&call->reply);
     call->reply.failure = 0;
     resp_write_error(&call->reply, bytes_of_text(text));
     return RESP_DONE;

@@ -55,9 +55,9 @@ static void write_entry(struct range_reader *reader, struct resp_reply *reply,
         reader->left_out = entry->id.number;
         return;
     }
-    size_t before = reply->buffer.length;
+    size_t before = resp_reply_length(reply);
     entry_write(reply, entry);
-    reader->bytes += reply->buffer.length - before;
+    reader->bytes += resp_reply_length(reply) - before;
     if (reader->count++ == 0) {
         reader->first_id = entry->id;
     }

@@ -2,12 +2,119 @@
 
 #include <assert.h>
 
+#include "server/frontend/resp/large_entries.h"
+
 enum { DIGITS_MAX = 20, HEADER_BYTES_MAX = DIGITS_MAX + 4 };
+
+// --- The content -------------------------------------------------------------------------------
+
+// The entry's fields follow the first `offset` bytes of the buffer. Offsets ascend.
+struct splice {
+    size_t offset;
+    struct large_entry *entry; // a reference
+};
+
+static size_t splices_count(const struct resp_reply *reply)
+{
+    return reply->splices.length / sizeof(struct splice);
+}
+
+static struct splice *splice_at(const struct resp_reply *reply, size_t index)
+{
+    return (struct splice *)(void *)reply->splices.data + index;
+}
+
+// Accounts for `length` bytes that were inserted at `offset` of the buffer.
+static void shift_splices(struct resp_reply *reply, size_t offset, size_t length)
+{
+    for (size_t i = splices_count(reply); i > 0 && splice_at(reply, i - 1)->offset > offset; i--) {
+        splice_at(reply, i - 1)->offset += length;
+    }
+}
+
+void resp_reply_clear(struct resp_reply *reply)
+{
+    for (size_t i = 0; i < splices_count(reply); i++) {
+        large_entry_unref(splice_at(reply, i)->entry);
+    }
+    buffer_deinit(&reply->splices);
+    reply->spliced_bytes = 0;
+    buffer_clear(&reply->buffer);
+}
+
+void resp_reply_deinit(struct resp_reply *reply)
+{
+    resp_reply_clear(reply);
+    buffer_deinit(&reply->buffer);
+}
+
+static void set_content(struct resp_reply *reply, const struct resp_reply *from)
+{
+    reply->buffer = from->buffer;
+    reply->splices = from->splices;
+    reply->spliced_bytes = from->spliced_bytes;
+}
+
+void resp_reply_swap(struct resp_reply *a, struct resp_reply *b)
+{
+    const struct resp_reply old_a = *a;
+    set_content(a, b);
+    set_content(b, &old_a);
+}
+
+int resp_reply_move(struct resp_reply *reply, struct resp_reply *from)
+{
+    size_t start = reply->buffer.length;
+    size_t first = splices_count(reply);
+    if (buffer_append(&reply->buffer, buffer_bytes(&from->buffer)) ||
+        buffer_append(&reply->splices, buffer_bytes(&from->splices))) {
+        reply->buffer.length = start;
+        return ERR_MEMORY;
+    }
+    for (size_t i = first; i < splices_count(reply); i++) {
+        splice_at(reply, i)->offset += start;
+    }
+    reply->spliced_bytes += from->spliced_bytes;
+    buffer_clear(&from->splices); // the references have moved
+    resp_reply_clear(from);
+    return 0;
+}
+
+// The content alternates between parts of the buffer and spliced fields.
+static struct bytes piece_at(const struct resp_reply *reply, size_t index)
+{
+    size_t splice = index / 2;
+    if (index % 2 == 1) {
+        return buffer_bytes(&splice_at(reply, splice)->entry->fields);
+    }
+    size_t start = splice > 0 ? splice_at(reply, splice - 1)->offset : 0;
+    size_t end =
+        splice < splices_count(reply) ? splice_at(reply, splice)->offset : reply->buffer.length;
+    return start < end ? bytes_of(reply->buffer.data + start, end - start) : (struct bytes){0};
+}
+
+size_t resp_reply_peek(const struct resp_reply *reply, size_t offset, struct iovec *out, size_t max)
+{
+    size_t count = 0;
+    for (size_t i = 0; i <= 2 * splices_count(reply) && count < max; i++) {
+        struct bytes piece = piece_at(reply, i);
+        if (offset >= piece.length) {
+            offset -= piece.length;
+            continue;
+        }
+        out[count++] = (struct iovec){.iov_base = (void *)(uintptr_t)(piece.data + offset),
+                                      .iov_len = piece.length - offset};
+        offset = 0;
+    }
+    return count;
+}
+
+// --- Writing -----------------------------------------------------------------------------------
 
 uint8_t *resp_reserve(struct resp_reply *reply, size_t length)
 {
     if (reply->failure == 0) {
-        reply->failure = reply->buffer.length + length > RESP_REPLY_BYTES_MAX
+        reply->failure = resp_reply_length(reply) + length > RESP_REPLY_BYTES_MAX
                              ? ERR_LIMIT
                              : buffer_reserve(&reply->buffer, length);
     }
@@ -150,6 +257,21 @@ void resp_write_map(struct resp_reply *reply, uint64_t pairs)
     }
 }
 
+void resp_write_large_entry(struct resp_reply *reply, struct large_entry *entry)
+{
+    const struct splice splice = {.offset = reply->buffer.length, .entry = entry};
+    if (reply->failure == 0) {
+        reply->failure = resp_reply_length(reply) + entry->fields.length > RESP_REPLY_BYTES_MAX
+                             ? ERR_LIMIT
+                             : buffer_append(&reply->splices, bytes_of(&splice, sizeof splice));
+    }
+    if (reply->failure != 0) {
+        large_entry_unref(entry);
+        return;
+    }
+    reply->spliced_bytes += entry->fields.length;
+}
+
 static void insert_header(struct resp_reply *reply, size_t offset, uint8_t type, uint64_t count)
 {
     uint8_t header[HEADER_BYTES_MAX];
@@ -162,6 +284,7 @@ static void insert_header(struct resp_reply *reply, size_t offset, uint8_t type,
     memmove(at + length, at, reply->buffer.length - offset);
     memcpy(at, header, length);
     reply->buffer.length += length;
+    shift_splices(reply, offset, length);
 }
 
 void resp_insert_array(struct resp_reply *reply, size_t offset, uint64_t count)

@@ -146,12 +146,12 @@ struct resp {
     uint32_t queued_count;       // of those: their `run` is due
     enum resp_pipeline running_class;
     uint32_t serial;
-    uint32_t barrier_serial; // of the newest call when the last barrier began
-    struct buffer answers;   // of finished calls, not yet handed to the network
-    size_t sending_bytes;    // of the answers that the network has now
-    size_t budget_bytes;     // charged to the node's budget
-    bool is_closing;         // a call ends the connection, so no later one starts
-    bool is_over;            // `answers` has the last bytes
+    uint32_t barrier_serial;   // of the newest call when the last barrier began
+    struct resp_reply answers; // of finished calls, not yet handed to the network
+    size_t sending_bytes;      // of the answers that the network has now
+    size_t budget_bytes;       // charged to the node's budget
+    bool is_closing;           // a call ends the connection, so no later one starts
+    bool is_over;              // `answers` has the last bytes
 };
 
 // --- call.c ------------------------------------------------------------------------------------

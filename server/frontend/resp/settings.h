@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "server/frontend/resp/large_entries.h"
 #include "server/frontend/resp/scan_cursors.h"
 
 enum resp_openness {
@@ -20,6 +21,7 @@ struct resp_shared {
     atomic_size_t used_bytes;
     atomic_uint_fast64_t last_client_id;
     struct scan_cursors cursors;
+    struct large_entries large_entries;
 };
 
 // Zero-initialised: the defaults.

@@ -73,8 +73,8 @@ static int answer_stream(struct resp_call *call)
         return resp_fail(call, "ERR no such key");
     }
     struct resp_reply *reply = &call->reply;
-    struct buffer entries = reply->buffer;
-    reply->buffer = (struct buffer){0};
+    struct resp_reply entries = {0};
+    resp_reply_swap(reply, &entries);
     resp_write_map(reply, 10);
     write_number(reply, "length", state->length);
     write_number(reply, "radix-tree-keys", 0);
@@ -84,9 +84,9 @@ static int answer_stream(struct resp_call *call)
     write_number(reply, "entries-added", state->version);
     write_id(reply, "recorded-first-entry-id", info->first_id.time_ms, info->first_id.number);
     write_number(reply, "groups", info->groups.count);
-    resp_write_raw(reply, buffer_bytes(&entries));
-    buffer_deinit(&entries);
-    return RESP_DONE;
+    int err = resp_reply_move(reply, &entries);
+    resp_reply_deinit(&entries);
+    return err ? err : RESP_DONE;
 }
 
 static int take_stream(struct resp_call *call, uint32_t tag, const struct session_item *item)

@@ -123,7 +123,7 @@ static int begin_pass(struct resp_call *call)
             return ERR_MEMORY; // the cursor is the node's own, so it is only cut if memory is short
         }
     }
-    buffer_clear(&call->reply.buffer);
+    resp_reply_clear(&call->reply);
     xread->answered_count = 0;
     begin_reading(call, 0);
     return range_reader_submit(&xread->reader, call);
@@ -148,7 +148,8 @@ static int take_of_pass(struct resp_call *call, const struct session_item *item)
         return begin_pass(call);
     }
     end_key(call, xread->reader.count);
-    if (xread->key + 1 < xread->options.keys_count && call->reply.buffer.length < 2 * REPLY_BYTES) {
+    if (xread->key + 1 < xread->options.keys_count &&
+        resp_reply_length(&call->reply) < 2 * REPLY_BYTES) {
         begin_reading(call, xread->key + 1);
     } else if (xread->answered_count > 0 || !xread->options.blocks) {
         return answer_keys(call);
@@ -275,7 +276,7 @@ static int take_xread(struct resp_call *call, uint32_t tag, const struct session
     const struct reply *head = &item->head;
     if (head->kind == DELIVERY_END ||
         (head->kind == REPLY_ERROR && head->error.code == WIRE_SHUTTING_DOWN)) {
-        buffer_clear(&call->reply.buffer);
+        resp_reply_clear(&call->reply);
         return RESP_CLOSE;
     }
     if (tag == 0) {

@@ -126,8 +126,8 @@ static bool is_phase_cut(const struct resp_call *call, const struct xreadgroup *
         return call->reply.failure != 0; // the client will not get the entries
     }
     return state->error != 0 || call->reply.failure != 0 ||
-           call->reply.buffer.length >= REPLY_BYTES_ENOUGH ||
-           budget_is_exceeded(call->resp, call->reply.buffer.length) ||
+           resp_reply_length(&call->reply) >= REPLY_BYTES_ENOUGH ||
+           budget_is_exceeded(call->resp, resp_reply_length(&call->reply)) ||
            (state->phase == PHASE_WAIT && state->keys_written > 0);
 }
 

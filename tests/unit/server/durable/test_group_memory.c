@@ -1,20 +1,14 @@
 // The memory of open groups, which `max_memory_mb` does not cover.
 
-#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "tests/unit/allocated_bytes.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 
 enum { GROUPS = 64, GROUP_BYTES_MAX = 9000 };
 
 static struct cluster_fixture fixture;
-
-static size_t allocated_bytes(void)
-{
-    struct mallinfo2 info = mallinfo2();
-    return info.uordblks + info.hblkhd;
-}
 
 START_TEST(an_open_group_with_a_pending_event_takes_little_memory)
 {

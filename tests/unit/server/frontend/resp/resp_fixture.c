@@ -16,6 +16,9 @@ void resp_fixture_init(struct resp_fixture *fixture)
 void resp_fixture_deinit(struct resp_fixture *fixture)
 {
     ck_assert_uint_eq(fixture->shared.used_bytes, 0);
+    for (size_t i = 0; i < LARGE_ENTRIES_BUCKETS; i++) {
+        ck_assert_ptr_null(fixture->shared.large_entries.buckets[i]);
+    }
     cluster_fixture_deinit(&fixture->cluster);
 }
 
