@@ -31,7 +31,7 @@
 #define SESSION_APPEND_BYTES_MAX (32 * MIB) // accepted, not yet committed, per session
 #define SESSION_REQUESTS_MAX 65536          // accepted, not yet answered, per session
 #define SESSION_SUBSCRIPTIONS_MAX 1024
-#define SESSION_OUT_BYTES_MAX (256 * KIB) // chunk references held per connection
+#define SESSION_OUT_BYTES_MAX (256 * KIB) // answers that wait in one session
 #define SUBSCRIPTION_CREDIT_BYTES_DEFAULT (4 * MIB)
 #define SUBSCRIPTION_CREDIT_BYTES_MAX (1024 * MIB)
 #define LAST_EVENTS_MAX 65536 // "last N"

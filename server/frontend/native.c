@@ -1,7 +1,7 @@
 // The native protocol over one connection. Frames are decoded where they lie in the receive buffer
 // and submitted at once: the service copies what it keeps. What the service has to say is asked for
 // when the network wants to send, and only while less than a bounded amount waits, so a client that
-// does not read costs a position in the service and no memory here.
+// does not read costs a position in the service, and its last item here.
 //
 // Errors about one request are replies like any other and go through the session, in order. Errors
 // that end the connection are appended behind what is already on its way, and nothing more is taken
@@ -26,10 +26,9 @@ enum {
     HELLO_DEADLINE_MS = 10000,
     FRAME_DEADLINE_MS = 30000, // without a further byte
     PROGRESS_EVERY_MS = 1000,
-    ANSWERS_DEADLINE_MS = 10000,  // for the requests before a frame that was refused
-    ENVELOPE_BYTES_MAX = 32,      // of a message up to its id
-    HEAD_BYTES_MAX = 512,         // of a message without its views: numbers, names, uuids
-    OUTPUT_BYTES_LOW = 64 * 1024, // less than this waits: more is asked for
+    ANSWERS_DEADLINE_MS = 10000, // for the requests before a frame that was refused
+    ENVELOPE_BYTES_MAX = 32,     // of a message up to its id
+    HEAD_BYTES_MAX = 512,        // of a message without its views: numbers, names, uuids
     SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
                       FEATURE_GONE | FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS,
 };
@@ -203,7 +202,7 @@ static size_t native_peek(struct frontend *frontend, struct iovec *out, size_t m
 {
     struct native *native = native_of(frontend);
     struct session_item item;
-    while (native->failure == 0 && native->output.bytes < OUTPUT_BYTES_LOW &&
+    while (native->failure == 0 && native->output.bytes < OUTPUT_BATCH_BYTES &&
            session_take(native->session, &item)) {
         session_count_sent(native->session, &item);
         native->failure = send_item(native, &item);

@@ -1,7 +1,9 @@
 // Heads are written one behind the other into pages; what is added to a page directly behind the
 // last piece makes that piece longer, so that many replies are one piece. A page has a fixed
 // capacity (a larger one for a larger head) and is freed with the last piece that points into it.
-// Blocks of few bytes are copied behind their head: that is cheaper than a piece of their own.
+// Blocks of few bytes are copied behind their head: that is cheaper than a piece of their own. A
+// small part of a large block is copied too, because a reference would keep the whole block in
+// memory. An output that has sent everything owns no memory.
 
 #include "server/frontend/output.h"
 
@@ -145,7 +147,8 @@ int output_add_block(struct output *output, struct block *block, size_t offset, 
 {
     assert(offset + length <= block->length);
     int err;
-    if (length <= COPY_BYTES_MAX) {
+    bool is_small_part = length < OUTPUT_BATCH_BYTES && length < block->capacity / 2;
+    if (length <= COPY_BYTES_MAX || is_small_part) {
         err = copy_block(output, block, offset, length);
         block_unref(block);
         return err;
@@ -189,15 +192,7 @@ void output_sent(struct output *output, size_t length)
         length -= piece->length;
         piece_drop(output);
     }
-    if (output->count == 0 && output->page) {
-        // Everything is sent: the page can be used from its beginning, unless it is a large one.
-        struct output_page *page = output->page;
-        if (page->buffer.capacity > PAGE_BYTES) {
-            page_free(page);
-            output->page = NULL;
-        } else {
-            buffer_clear(&page->buffer);
-            page->committed = 0;
-        }
+    if (output->count == 0) {
+        output_deinit(output);
     }
 }

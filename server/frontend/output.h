@@ -7,6 +7,10 @@
 #include "proto/base/bytes.h"
 #include "proto/model/block.h"
 
+// A client's front end adds a further item only while fewer bytes than this wait. So small items
+// share a system call, and a client that does not read holds at most one large item.
+enum { OUTPUT_BATCH_BYTES = 16 * 1024 };
+
 struct output_page;
 
 struct output_piece {

@@ -197,9 +197,12 @@ struct session_item {
     bool is_plain_only; // a WIRE_REFUSED to NUMBERED: the namespace has only plain events
 };
 
-// The next item; false: nothing now. Call only while less than SESSION_OUT_BYTES_MAX taken bytes
-// of blocks wait to be sent: that bound is the front end's.
+// The next item; false: nothing now. The front end bounds the memory of a client that does not
+// read: it takes no further item while a large one waits to be sent.
 bool session_take(struct session *session, struct session_item *item_out);
+
+// Frees the last taken item, whose views become invalid. The next session_take does that too.
+void session_release_taken(struct session *session);
 
 // Counts the events of a taken item for metrics.
 void session_count_sent(const struct session *session, const struct session_item *item);

@@ -159,7 +159,6 @@ void session_answer_error(struct session *session, uint64_t id, enum wire_error 
 
 // Moves the oldest answer to `taken`, which must have been released.
 void session_next_answer(struct session *session);
-void session_release_taken(struct session *session);
 
 // Frees the answers that were not taken, and the last one that was.
 void session_drop_answers(struct session *session);

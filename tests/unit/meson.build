@@ -115,6 +115,7 @@ unit_tests += {
       'durable/coordinators',
       'frontend/native',
       'frontend/native_bad_input',
+      'frontend/output',
       'session/page_read',
       'session/service_access',
       'session/service_conditions',

@@ -102,6 +102,9 @@ static size_t http_peek(struct frontend *frontend, struct iovec *out, size_t max
         if (http->failure != 0 && !http->is_over) {
             http_finish(http); // there is no more, and no end either
         }
+        if (http->route == NULL && http->session != NULL) {
+            session_release_taken(http->session); // the next request may be minutes away
+        }
     }
     if (http->has_begun) {
         count_request(http, false);

@@ -312,9 +312,10 @@ static bool is_cursor_line_due(const struct http_stream *stream)
             stream->bytes_since_cursor >= CURSOR_PERIOD_BYTES);
 }
 
+// Fills the output, but writes at least one piece of an event.
 static void put_events(struct http_stream *stream, struct json_writer *to)
 {
-    size_t full = to->out->length + HTTP_OUT_BYTES;
+    size_t full = to->out->length < HTTP_OUT_BYTES ? HTTP_OUT_BYTES : to->out->length + 1;
     while (to->err == 0 && to->out->length < full) {
         size_t before = to->out->length;
         if (stream->is_within) {

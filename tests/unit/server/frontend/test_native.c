@@ -224,6 +224,31 @@ START_TEST(output_of_a_client_that_does_not_read_is_bounded)
 }
 END_TEST
 
+START_TEST(a_client_that_does_not_read_holds_one_large_item)
+{
+    enum { EVENT_BYTES = 20000 };
+    struct buffer events = {0};
+    struct iovec pieces[16];
+    begin(NULL);
+    native_hello(&client);
+    struct request request = produce_request(2, &events, 1, EVENT_BYTES);
+    native_request(&client, &request);
+    struct event_id id = native_expect(&client, REPLY_PRODUCED, 2).produced.first;
+    for (uint64_t i = 3; i < 8; i++) {
+        native_request(&client, &(struct request){.kind = REQUEST_GET, .id = i, .get.event = id});
+    }
+    node_settle(&fixture);
+    size_t held = 0;
+    for (size_t i = client.frontend->ops->peek(client.frontend, pieces, 16); i > 0; i--) {
+        held += pieces[i - 1].iov_len;
+    }
+    ck_assert_uint_gt(held, EVENT_BYTES);
+    ck_assert_uint_lt(held, EVENT_BYTES + KIB);
+    buffer_deinit(&events);
+    end();
+}
+END_TEST
+
 START_TEST(hello_must_come_within_ten_seconds)
 {
     begin(NULL);
@@ -462,6 +487,7 @@ int main(void)
     suite_add(suite, takes_pipelined_requests_behind_hello);
     suite_add(suite, clients_without_features_get_slices);
     suite_add(suite, output_of_a_client_that_does_not_read_is_bounded);
+    suite_add(suite, a_client_that_does_not_read_holds_one_large_item);
     suite_add(suite, hello_must_come_within_ten_seconds);
     suite_add(suite, frame_is_dropped_after_thirty_seconds_without_progress);
     suite_add(suite, large_frame_may_take_its_time);

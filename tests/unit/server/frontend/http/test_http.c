@@ -5,6 +5,7 @@
 #include "server/frontend/frontend.h"
 #include "server/frontend/http/answer.h"
 #include "server/turn.h"
+#include "tests/unit/allocated_bytes.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 
@@ -105,6 +106,68 @@ START_TEST(answers_one_after_the_other)
     say(&client, "GET /nowhere HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     expect(&client, "HTTP/1.1 404 Not Found\r\n", "Connection: close\r\n");
     ck_assert(has_ended(&client));
+    close_client(&client);
+    node_fixture_deinit(&fixture);
+}
+END_TEST
+
+static void post_large_event(struct http_client *client)
+{
+    static char data[60000 + 1];
+    memset(data, 'x', sizeof data - 1);
+    say(client, "POST /events/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 60000\r\n\r\n");
+    say(client, data);
+    expect(client, "HTTP/1.1 201 Created\r\n", "\"id\":");
+}
+
+START_TEST(an_idle_connection_does_not_hold_its_last_event)
+{
+    enum { CLIENTS = 20, IDLE_BYTES_MAX = 4096 };
+    struct node_fixture fixture;
+    struct http_client clients[CLIENTS];
+    size_t before = 0;
+    node_fixture_init(&fixture, 1);
+    for (size_t i = 0; i < CLIENTS; i++) {
+        open_client(&clients[i], &fixture);
+        if (i == 0) {
+            post_large_event(&clients[i]);
+        }
+        say(&clients[i], "GET /event/1.1 HTTP/1.1\r\nHost: localhost\r\n\r\n");
+        expect(&clients[i], "HTTP/1.1 200 OK\r\n", "xxxx");
+        buffer_deinit(&clients[i].received);
+        before = i == 0 ? allocated_bytes() : before;
+    }
+    ck_assert_uint_le(allocated_bytes(), before + (size_t)CLIENTS * IDLE_BYTES_MAX);
+    for (size_t i = 0; i < CLIENTS; i++) {
+        close_client(&clients[i]);
+    }
+    node_fixture_deinit(&fixture);
+}
+END_TEST
+
+START_TEST(large_events_are_written_in_small_pieces)
+{
+    struct node_fixture fixture;
+    struct http_client client;
+    struct iovec piece;
+    size_t taken;
+    size_t total = 0;
+    node_fixture_init(&fixture, 1);
+    open_client(&client, &fixture);
+    post_large_event(&client);
+    post_large_event(&client);
+    struct bytes request = bytes_of_text("GET /events/a HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    ck_assert_int_eq(
+        FRONTEND_HTTP.feed(client.frontend, request, fixture.now, &taken, &client.wanted), 0);
+    while (!FRONTEND_HTTP.is_idle(client.frontend)) {
+        node_settle(&fixture);
+        if (FRONTEND_HTTP.peek(client.frontend, &piece, 1) > 0) {
+            ck_assert_uint_le(piece.iov_len, HTTP_OUT_BYTES + 9 * 1024);
+            FRONTEND_HTTP.sent(client.frontend, piece.iov_len);
+            total += piece.iov_len;
+        }
+    }
+    ck_assert_uint_gt(total, 2 * 60000);
     close_client(&client);
     node_fixture_deinit(&fixture);
 }
@@ -460,6 +523,8 @@ int main(void)
 {
     Suite *suite = suite_create("http");
     suite_add(suite, answers_one_after_the_other);
+    suite_add(suite, an_idle_connection_does_not_hold_its_last_event);
+    suite_add(suite, large_events_are_written_in_small_pieces);
     suite_add(suite, says_what_time_it_is);
     suite_add(suite, ends_what_is_no_http);
     suite_add(suite, ends_behind_what_others_could_read_differently);
