@@ -74,6 +74,7 @@ static void fill_status(struct asked *asked)
         .user_events = status->user_events,
         .user_namespaces = status->user_namespaces,
         .missing_removals = view(status->missing_removals),
+        .resident_bytes = status->resident_bytes,
     };
     asked->result.status = &asked->status;
 }

@@ -1335,7 +1335,8 @@ components:
         namespaces: *integer
         connections: *integer
         subscriptions: *integer
-        memory_bytes: *integer
+        memory_bytes: {type: integer, description: The memory of the log's caches and buffers.}
+        resident_bytes: {type: integer, description: The resident memory of the whole process.}
         disk_used_bytes: *integer
         disk_free_bytes: *integer
         index_behind: *integer

@@ -402,6 +402,7 @@ run_library = static_library(
     'admin_token.c',
     'certificate_watch.c',
     'node_storage.c',
+    'process_memory.c',
     'receive_backup.c',
     'run.c',
     'supervisor.c',

@@ -30,6 +30,7 @@
 #include "server/net/net.h"
 #include "server/net/tls.h"
 #include "server/node_storage.h"
+#include "server/process_memory.h"
 #include "server/session/node.h"
 #include "server/session/readiness.h"
 #include "server/session/service.h"
@@ -113,25 +114,12 @@ static int open_logger(struct server *server, struct reason *reason)
     return err;
 }
 
-static uint64_t resident_bytes(void)
-{
-    char text[64] = "";
-    FILE *file = fopen("/proc/self/statm", "re");
-    if (file == NULL) {
-        return 0;
-    }
-    const char *pages = fgets(text, sizeof text, file) != NULL ? strchr(text, ' ') : NULL;
-    (void)fclose(file);
-    return pages != NULL ? strtoull(pages, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
-}
-
 static void fill_http(struct server *server)
 {
     const struct config *config = server->config;
     struct http_settings *http = &server->http;
     http->openness = (enum http_openness)config->http;
     http->memory_budget_bytes = server->budget.total_bytes;
-    http->resident_bytes = resident_bytes;
     http->advertised = server->advertise.text;
     const char *item;
     while ((item = config_list_item(config, CONFIG_HTTP_ORIGINS, http->origins_count)) != NULL) {
@@ -237,6 +225,7 @@ static int open_node(struct server *server, struct reason *reason)
         .seed = server->seed,
         .started = now(),
         .services_max = server->loops_count,
+        .resident_bytes = process_resident_bytes,
     };
     int err = node_new(&node, &server->node);
     for (unsigned i = 0; i < server->loops_count && err == 0; i++) {
@@ -533,6 +522,7 @@ int run(const struct config *config, const struct machine *machine)
     server.supervisor.store = server.storage.store;
     server.supervisor.threads = server.threads;
     server.supervisor.logger = server.logger;
+    server.supervisor.memory_budget_bytes = server.budget.total_bytes;
     server.supervisor.stop_delay_ms = (int64_t)config->stop_delay_ms;
     if (supervisor_run(&server.supervisor) == SUPERVISOR_FATAL) {
         _exit(1);

@@ -27,6 +27,7 @@
 #include "server/certificate_watch.h"
 #include "server/log/logger.h"
 #include "server/net/net.h"
+#include "server/process_memory.h"
 #include "server/session/cluster_view.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
@@ -309,6 +310,7 @@ enum supervisor_end supervisor_run(struct supervisor *supervisor)
         }
         if (now_ms() >= watch.next_ms && !watch.is_stopping) {
             look_for_life(supervisor, &watch);
+            process_release_memory(supervisor->memory_budget_bytes);
         }
         if (now_ms() >= watch.next_ms) {
             watch.next_ms = now_ms() + watch.period_ms;

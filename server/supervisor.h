@@ -1,5 +1,5 @@
-// What the main thread does while a node runs: it waits for signals and for the net, and tells
-// systemd that everything is alive.
+// What the main thread does while a node runs: it waits for signals and for the net, tells systemd
+// that everything is alive, and returns freed memory to the system.
 #pragma once
 
 #include <pthread.h>
@@ -20,6 +20,7 @@ struct supervisor {
     struct store *store;
     struct store_threads *threads;
     struct logger *logger;
+    uint64_t memory_budget_bytes;
     int64_t stop_delay_ms; // how long the node goes on serving after the signal to stop
     int signal_fd;
     int started_fd; // tells the thread `start` that the start is over

@@ -48,6 +48,7 @@ static int print_json(struct output *output, const struct weir_result *result, c
         .has_user_counts = status->has_user_counts,
         .user_events = status->user_events,
         .user_namespaces = status->user_namespaces,
+        .resident_bytes = status->resident_bytes,
     };
     struct json_writer to = {.out = &output->buffer};
     status_json_open_node(&to, &reply);
@@ -126,16 +127,31 @@ static int print_log(struct output *output, const struct weir_node_status *statu
         status->removals_pending, status->removals_pending == 1 ? "" : "s", compaction);
 }
 
+enum { MEMORY_TEXT_SIZE = 2 * BYTES_TEXT_SIZE + 64 };
+
+static void memory_format(const struct weir_node_status *status, char out[MEMORY_TEXT_SIZE])
+{
+    char resident[BYTES_TEXT_SIZE];
+    char caches[BYTES_TEXT_SIZE];
+    bytes_format(status->resident_bytes, resident);
+    bytes_format(status->memory_bytes, caches);
+    if (status->resident_bytes > 0) {
+        snprintf(out, MEMORY_TEXT_SIZE, "%s resident, %s in caches and buffers", resident, caches);
+    } else {
+        snprintf(out, MEMORY_TEXT_SIZE, "%s in caches and buffers", caches);
+    }
+}
+
 static int print_human(struct output *output, const struct weir_result *result, const char *cursor,
                        const char *access)
 {
     const struct weir_node_status *status = result->status;
     char bytes[BYTES_TEXT_SIZE];
-    char memory[BYTES_TEXT_SIZE];
+    char memory[MEMORY_TEXT_SIZE];
     char disk_used[BYTES_TEXT_SIZE];
     char disk_free[BYTES_TEXT_SIZE];
     bytes_format(status->bytes, bytes);
-    bytes_format(status->memory_bytes, memory);
+    memory_format(status, memory);
     bytes_format(status->disk_used_bytes, disk_used);
     bytes_format(status->disk_free_bytes, disk_free);
     int err = print_identity(output, status, cursor);

@@ -158,7 +158,7 @@ struct weir_node_status {
     uint64_t namespaces;
     uint64_t connections;
     uint64_t subscriptions;
-    uint64_t memory_bytes;
+    uint64_t memory_bytes; // of the log's caches and buffers
     uint64_t disk_used_bytes;
     uint64_t disk_free_bytes;
     uint64_t index_behind;     // events that are not in the index of namespaces yet
@@ -172,6 +172,7 @@ struct weir_node_status {
     // Usually empty. Otherwise the node lacks removed events, and the removals that took them: this
     // cursor covers those removals.
     struct weir_bytes missing_removals;
+    uint64_t resident_bytes; // of the whole process; 0 from nodes up to 1.0.0
 };
 
 struct weir_cluster_status {

@@ -170,6 +170,7 @@ struct reply_status {
     uint64_t user_events; // `events` and `namespaces` without weir's own
     uint64_t user_namespaces;
     struct bytes missing_removals; // a cursor as text, or empty; only with `has_user_counts`
+    uint64_t resident_bytes;       // of the process; 0: unknown. Only with `has_user_counts`
 };
 
 struct reply_cluster {

@@ -112,6 +112,7 @@ static void unpack_status(struct unpack *unpack, struct reply_status *status)
     status->user_events = 0;
     status->user_namespaces = 0;
     status->missing_removals = (struct bytes){0};
+    status->resident_bytes = 0;
 }
 
 static void unpack_status_tail(struct unpack *unpack, struct reply_status *status)
@@ -131,6 +132,10 @@ static void unpack_status_tail(struct unpack *unpack, struct reply_status *statu
         }
         if (more >= 1) {
             status->missing_removals = unpack_text(unpack, "missing removals");
+            more--;
+        }
+        if (more >= 1) {
+            status->resident_bytes = unpack_u64(unpack, "resident memory");
             more--;
         }
     }

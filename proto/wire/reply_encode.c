@@ -76,6 +76,43 @@ static void pack_version(struct pack *pack, const struct reply_version *version)
     pack_uint(pack, version->sequence);
 }
 
+// The array ends with its last element that has something to say.
+static unsigned status_tail_count(const struct reply_status *status)
+{
+    if (!status->has_user_counts) {
+        return 3;
+    }
+    if (status->resident_bytes > 0) {
+        return 8;
+    }
+    if (status->missing_removals.length > 0) {
+        return 7;
+    }
+    return status->format > FORMAT_NUMBERED ? 6 : 5;
+}
+
+static void pack_status_tail(struct pack *pack, const struct reply_status *status)
+{
+    unsigned count = status_tail_count(status);
+    pack_array(pack, count);
+    pack_uint(pack, status->log_bytes);
+    pack_uint(pack, status->removals_pending);
+    pack_uint(pack, status->compaction_bytes);
+    if (count >= 5) {
+        pack_uint(pack, status->user_events);
+        pack_uint(pack, status->user_namespaces);
+    }
+    if (count >= 6) {
+        pack_uint(pack, status->format);
+    }
+    if (count >= 7) {
+        pack_text(pack, status->missing_removals);
+    }
+    if (count >= 8) {
+        pack_uint(pack, status->resident_bytes);
+    }
+}
+
 static void pack_status(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
     const struct reply_status *status = &reply->status;
@@ -84,7 +121,6 @@ static void pack_status(struct pack *pack, const struct reply *reply, struct buf
     bool has_format = has_log || status->format != 0;
     // `weir backup` of 0.3.0 refuses a format above 2, although it copies those chunks correctly.
     bool has_later_format = status->has_user_counts && status->format > FORMAT_NUMBERED;
-    bool has_missing = status->has_user_counts && status->missing_removals.length > 0;
     pack_front(pack, reply, 16 + has_format + has_log, out);
     pack_text(pack, status->version);
     pack_uint(pack, status->uptime_ms);
@@ -106,20 +142,7 @@ static void pack_status(struct pack *pack, const struct reply *reply, struct buf
         pack_uint(pack, has_later_format ? FORMAT_NUMBERED : status->format);
     }
     if (has_log) {
-        pack_array(pack, has_missing ? 7 : status->has_user_counts ? 5U + has_later_format : 3);
-        pack_uint(pack, status->log_bytes);
-        pack_uint(pack, status->removals_pending);
-        pack_uint(pack, status->compaction_bytes);
-    }
-    if (status->has_user_counts) {
-        pack_uint(pack, status->user_events);
-        pack_uint(pack, status->user_namespaces);
-    }
-    if (has_later_format || has_missing) {
-        pack_uint(pack, status->format);
-    }
-    if (has_missing) {
-        pack_text(pack, status->missing_removals);
+        pack_status_tail(pack, status);
     }
 }
 

@@ -37,6 +37,7 @@ int node_new(const struct node_config *config, struct node **node_out)
     node->seed = config->seed;
     node->started = config->started;
     node->services_max = config->services_max;
+    node->resident_bytes = config->resident_bytes;
     pthread_mutex_init(&node->why_lock, NULL);
     atomic_init(&node->view.may_produce, true);
     atomic_init(&node->view.refusal_summary, "does not accept new events");

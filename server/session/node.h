@@ -53,6 +53,7 @@ struct node {
     uint32_t cluster_timeout_ms;
     uint64_t seed;
     struct instant started;
+    uint64_t (*resident_bytes)(void); // as in node_config
     struct cluster_view view;
     atomic_bool is_draining; // told to stop: not ready any more, but still serving
     pthread_mutex_t why_lock;

@@ -40,7 +40,8 @@ struct node_config {
     uint32_t cluster_timeout_ms;     // 0: the default
     uint64_t seed;                   // for keyed hashes
     struct instant started;
-    uint32_t services_max; // loops
+    uint32_t services_max;            // loops
+    uint64_t (*resident_bytes)(void); // of the process, for the status; may be NULL
 };
 
 int node_new(const struct node_config *config, struct node **node_out) MUST_CHECK;

@@ -55,6 +55,7 @@ void status_fill(struct service *service, bool is_whole, struct reply_status *st
     status_out->subscriptions = node_subscriptions(node);
     struct store_usage usage = store_measure_usage(node->store);
     status_out->memory_bytes = usage.memory_bytes;
+    status_out->resident_bytes = node->resident_bytes ? node->resident_bytes() : 0;
     status_out->disk_used_bytes = usage.log_bytes + usage.index_bytes;
     status_out->log_bytes = usage.log_bytes;
     status_out->removals_pending = store.removals_waiting;

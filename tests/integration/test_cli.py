@@ -186,7 +186,8 @@ def status_has_the_keys_that_scripts_rely_on(folder):
     expect_equal(status["events"], 3, "events")
     expect_equal(status["alarms"], [], "alarms")
     expect_equal(server.status()["node"]["uuid"], status["node"]["uuid"], "the node's uuid")
-    expect(server.weir("status").stdout.strip(), "status says nothing to a person")
+    expect(status["resident_bytes"] > status["memory_bytes"] + (1 << 20), "too little", status)
+    expect(" resident, " in server.weir("status").stdout, "status does not show resident memory")
     version = run_weir("--version").stdout
     expect(status["version"].split()[-1] in version, "another version", version, status)
 

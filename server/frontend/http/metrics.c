@@ -222,9 +222,9 @@ static void put_storage(struct json_writer *to, const struct node_metrics *metri
     put_gauge(to, "weir_memory_bytes", status->memory_bytes, "Memory of caches and buffers.");
 }
 
-static void put_process(struct json_writer *to, const struct http_settings *settings)
+static void put_process(struct json_writer *to, const struct http_settings *settings,
+                        uint64_t resident_bytes)
 {
-    uint64_t resident_bytes = settings->resident_bytes ? settings->resident_bytes() : 0;
     put_gauge(to, "weir_memory_budget_bytes", settings->memory_budget_bytes,
               "Memory that the node may use (max_memory_mb).");
     if (resident_bytes > 0) {
@@ -445,7 +445,7 @@ void http_metrics_begin(struct http *http)
     put_alarms(&to, metrics.status.alarms);
     put_traffic(&to, &metrics);
     put_storage(&to, &metrics);
-    put_process(&to, http->settings);
+    put_process(&to, http->settings, metrics.status.resident_bytes);
     if (to.err == 0) {
         to.err = buffer_append(to.out, buffer_bytes(&scrape->cluster));
     }

@@ -20,7 +20,5 @@ struct http_settings {
     unsigned names_count;
     const char *advertised; // "db1.example:3000": one more name; NULL or "": none
 
-    // For /metrics. The function may be NULL, and returns 0 if it cannot tell.
-    uint64_t memory_budget_bytes;
-    uint64_t (*resident_bytes)(void);
+    uint64_t memory_budget_bytes; // for /metrics
 };

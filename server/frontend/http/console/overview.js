@@ -22,7 +22,8 @@ function drawTotals(node) {
   return h("div.stats", {},
     stat("Events", count(node.events), `${bytes(node.bytes)} in all`),
     stat("Namespaces", count(node.namespaces), "on this node"),
-    stat("Memory", bytes(node.memory_bytes), counted(node.connections ?? 0, "connection")),
+    stat("Memory", bytes(node.resident_bytes ?? node.memory_bytes),
+      counted(node.connections ?? 0, "connection")),
     disk);
 }
 

@@ -26,6 +26,7 @@
  * @property {number} [namespaces]
  * @property {number} [connections]
  * @property {number} [memory_bytes]
+ * @property {number} [resident_bytes]
  * @property {number} [disk_used_bytes]
  * @property {number} [disk_free_bytes]
  */

@@ -476,6 +476,7 @@ static void assert_same_status(const struct reply_status *a, const struct reply_
     ck_assert_uint_eq(a->user_events, b->user_events);
     ck_assert_uint_eq(a->user_namespaces, b->user_namespaces);
     ck_assert(bytes_equal(a->missing_removals, b->missing_removals));
+    ck_assert_uint_eq(a->resident_bytes, b->resident_bytes);
     ck_assert_uint_eq(a->format, b->format);
     assert_same_bytes(a->alarms, b->alarms);
 }

@@ -52,6 +52,7 @@ static struct reply_status reply_status(struct sample *sample)
         status.user_events = number(sample, 64);
         status.user_namespaces = number(sample, 64);
         status.missing_removals = bytes_of_text(toss(sample) ? "@7.1,90412.2" : "");
+        status.resident_bytes = toss(sample) ? number(sample, 64) : 0;
     }
     return status;
 }
