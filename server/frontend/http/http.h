@@ -14,7 +14,9 @@
 #include "server/session/service.h"
 
 enum {
-    HTTP_OUT_BYTES = 16 * 1024,
+    // The last event goes beyond this, and should still fit into 16 KiB: the buffer then does not
+    // double again, and TLS needs one record.
+    HTTP_OUT_BYTES = 14 * 1024,
     HTTP_OWN_CHANGE_WAIT_MS = 10000, // until a busy node shows a change that it has stored
     HTTP_HEARTBEAT_MS = 15000,       // nginx gives up after 60 s of silence
 };
