@@ -483,7 +483,9 @@ static_assert(sizeof(struct slot) == CACHE_LINE, "one name, one cache line");
 struct filter_cache {
     struct filter *filter;
     uint64_t seed;
-    struct slot *slots; // NULL before its first use
+    uint64_t events_count; // matched without slots
+    void *memory;
+    struct slot *slots; // in `memory`; NULL at first
 };
 
 struct filter_cache *filter_cache_new(struct filter *filter, uint64_t seed)
@@ -500,16 +502,24 @@ void filter_cache_free(struct filter_cache *cache)
 {
     if (cache) {
         filter_unref(cache->filter);
-        free(cache->slots);
+        free(cache->memory);
         free(cache);
     }
 }
 
-static void cache_allocate(struct filter_cache *cache)
+// A short read does not pay for clearing the table. The table is aligned by hand: glibc before 2.38
+// cannot reuse the memory of one aligned_alloc for the next, so reads that take turns would grow
+// the heap without bound.
+static void cache_allocate(struct filter_cache *cache, uint16_t events)
 {
-    cache->slots = aligned_alloc(CACHE_LINE, CACHE_SLOTS * sizeof(struct slot));
-    if (cache->slots) {
-        memset(cache->slots, 0, CACHE_SLOTS * sizeof(struct slot));
+    cache->events_count += events;
+    if (cache->events_count < CACHE_SLOTS / 8) {
+        return;
+    }
+    uint8_t *memory = calloc(CACHE_SLOTS + 1, sizeof(struct slot));
+    if (memory) {
+        cache->memory = memory;
+        cache->slots = (struct slot *)(memory + (CACHE_LINE - (uintptr_t)memory % CACHE_LINE));
     }
 }
 
@@ -627,7 +637,7 @@ static uint64_t positions_of_names(struct filter_cache *cache, struct bytes plai
         return positions_of_name(glob_prefix(filter->globs[0], &is_exact), plain_body, count);
     }
     if (!cache->slots) {
-        cache_allocate(cache);
+        cache_allocate(cache, count);
     }
     uint64_t positions = 0;
     struct bytes before = {0};

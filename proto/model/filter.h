@@ -84,7 +84,7 @@ struct bytes filter_key(const struct filter *filter);
 uint32_t filter_names_hash(const struct filter *filter);
 
 // A memory of verdicts for one filter and one thread: names seen before cost a hash and a compare.
-// Bounded (a few hundred KiB), allocated at its first use.
+// Bounded (a few hundred KiB), allocated after some hundred events.
 struct filter_cache;
 struct filter_cache *filter_cache_new(struct filter *filter, uint64_t seed); // NULL: no memory
 void filter_cache_free(struct filter_cache *cache);
