@@ -1,8 +1,9 @@
 // Reading from the store in steps, for the replay and for a live subscription that has fallen
 // behind the cache. When a step is taken the next one is read while that is sent, so that disk and
-// network work at the same time. A subscription without credit reads nothing and gives its
-// iterators back; what is read and not taken for a second is dropped, and read again when the
-// session asks: the position is all that a stalled client costs.
+// network work at the same time, unless the node is short of memory for steps. A subscription
+// without credit reads nothing and gives its iterators back; what is read and not taken for a
+// second is dropped, and read again when the session asks: the position is all that a stalled
+// client costs.
 //
 // A session has a few shares, and only a subscription with a share reads from the store. It passes
 // the share on after some steps. Each step also needs a place of the loop (launch.c).
@@ -319,6 +320,11 @@ void subscription_update_step(struct subscription *subscription)
     step_completed(subscription);
 }
 
+static bool may_read_ahead(const struct subscription *subscription)
+{
+    return step_budget_bytes(&subscription->session->service->node->step_budget) > STEP_BYTES_MIN;
+}
+
 bool subscription_take_step(struct subscription *subscription, struct session_item *item_out)
 {
     struct subscription_step *step = &subscription->step;
@@ -337,6 +343,9 @@ bool subscription_take_step(struct subscription *subscription, struct session_it
         subscription_deliver(subscription, &part, item_out);
     }
     bool is_limited = subscription_has_limit(subscription);
+    if (subscription->reading.state == READING_PAUSED && !may_read_ahead(subscription)) {
+        subscription->reading.state = READING_DEFERRED;
+    }
     if (subscription->state == SUBSCRIPTION_LIVE) {
         feed_move(&subscription->live.reader, step->ordinal_next);
     }

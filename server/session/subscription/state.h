@@ -58,8 +58,9 @@ struct subscription_step {
 };
 
 enum reading_state {
-    READING_PAUSED,  // another step may follow
-    READING_PENDING, // a step is in the store, or waits for a place there
+    READING_PAUSED,   // another step may follow
+    READING_DEFERRED, // the next step is read when the client has room for it
+    READING_PENDING,  // a step is in the store, or waits for a place there
     READING_DONE,
 };
 

@@ -326,6 +326,9 @@ bool subscription_take(struct subscription *subscription, struct session_item *i
 {
     subscription_skip(subscription);
     subscription_update_step(subscription);
+    if (subscription->reading.state == READING_DEFERRED) {
+        subscription->reading.state = READING_PAUSED;
+    }
     bool is_taken = subscription->state != SUBSCRIPTION_OVER && take_item(subscription, item_out);
     if (!is_taken && subscription->state == SUBSCRIPTION_OVER) {
         subscription_fill_last(subscription, item_out);
@@ -359,8 +362,9 @@ static bool has_item(const struct subscription *subscription)
         subscription->state == SUBSCRIPTION_STARTING) {
         return false;
     }
-    bool has_events = subscription->step.block || (subscription->state == SUBSCRIPTION_LIVE &&
-                                                   subscription->live.state == LIVE_READY);
+    bool has_events =
+        subscription->step.block || subscription->reading.state == READING_DEFERRED ||
+        (subscription->state == SUBSCRIPTION_LIVE && subscription->live.state == LIVE_READY);
     return (has_events && subscription->output.credit > 0) ||
            subscription_is_due(subscription, DUE_PROGRESS | DUE_HEARTBEAT);
 }

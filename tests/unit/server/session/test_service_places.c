@@ -110,6 +110,19 @@ START_TEST(clients_that_do_not_read_hold_no_place_and_little_memory)
 }
 END_TEST
 
+START_TEST(nothing_is_read_ahead_while_the_budget_is_used_up)
+{
+    begin(3000);
+    node_settle(&fixture);
+    ck_assert_uint_eq(client_receive(&crowd[0], 1), 1);
+    node_settle(&fixture);
+    ck_assert_ptr_null(session_subscription(crowd[0].session, 1)->step.block);
+    client_run(&crowd[0]);
+    stream_check(client_stream(&crowd[0], 1), &fixture.log, "/kind*/**", NULL, 0);
+    end();
+}
+END_TEST
+
 // The search would begin again each time that it gave up its place.
 START_TEST(a_search_backwards_keeps_its_place_and_holds_up_no_replay)
 {
@@ -142,5 +155,6 @@ int main(void)
     suite_add(suite, a_small_read_overtakes_the_crowd);
     suite_add(suite, clients_that_do_not_read_hold_no_place_and_little_memory);
     suite_add(suite, a_search_backwards_keeps_its_place_and_holds_up_no_replay);
+    suite_add(suite, nothing_is_read_ahead_while_the_budget_is_used_up);
     return check_main(suite);
 }
