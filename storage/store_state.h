@@ -302,6 +302,11 @@ int strand_chunk_hash(struct store *store, uint16_t actor, uint64_t first,
 // damaged, is ERR_CORRUPT, with a reason that names it, and counted.
 int chunk_load(struct store *store, uint16_t actor, uint64_t first, struct buffer *out,
                struct chunk_header *header_out, struct reason *reason) MUST_CHECK;
+// As chunk_load, for one of many chunks whose keys mostly ascend in small steps. It moves `chunks`,
+// an iterator over LOG_CHUNKS, which costs much less than a lookup for each chunk.
+int chunk_load_near(struct store *store, struct disk_iterator *chunks, struct event_id first,
+                    struct buffer *out, struct chunk_header *header_out,
+                    struct reason *reason) MUST_CHECK;
 // As chunk_load, for a chunk that the index or a list names. If the sweep has made that chunk part
 // of an empty range, the range is loaded instead.
 int chunk_load_hit(struct store *store, uint16_t actor, uint64_t first, struct buffer *out,

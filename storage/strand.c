@@ -1,5 +1,6 @@
 // Finding chunks: the place of a counter in its actor's strand, and the chunk at a place, checked
 // as it enters memory.
+#include "proto/base/limits.h"
 #include "proto/model/chunk.h"
 #include "proto/model/namespace.h"
 #include "proto/model/slice.h"
@@ -342,6 +343,50 @@ int chunk_load(struct store *store, uint16_t actor, uint64_t first, struct buffe
 {
     int result = chunk_get(store, actor, first, out, header_out, reason);
     return result == DISK_NOT_FOUND ? store_corrupt(store, actor, first, reason) : result;
+}
+
+// Steps to a chunk that follows closely, and returns whether it was found. Between two small chunks
+// of one actor lie a few of each other actor, and a seek costs as much as many steps. A step over
+// a full chunk may load a block of the disk, so only one is tried across that many counters.
+static bool step_to(struct disk_iterator *chunks, struct event_id first)
+{
+    enum { STEPS_MAX = 16, NEAR_COUNTERS = CHUNK_EVENTS_MAX / 2 };
+    for (unsigned steps = 0; disk_iterator_is_valid(chunks); steps++) {
+        struct bytes key = disk_iterator_key(chunks);
+        if (key.length != EVENT_ID_KEY_LENGTH) {
+            return false;
+        }
+        struct event_id at = event_id_decode_key(key.data);
+        int order = event_id_compare(at, first);
+        unsigned steps_max = first.counter - at.counter <= NEAR_COUNTERS ? STEPS_MAX : 1;
+        if (order >= 0 || steps >= steps_max) {
+            return order == 0;
+        }
+        disk_iterator_next(chunks);
+    }
+    return false;
+}
+
+static bool seek_to(struct disk_iterator *chunks, struct event_id first)
+{
+    uint8_t bytes[EVENT_ID_KEY_LENGTH];
+    const struct bytes key = bytes_of(bytes, sizeof bytes);
+    event_id_encode_key(first, bytes);
+    disk_iterator_seek(chunks, key);
+    return disk_iterator_is_valid(chunks) && bytes_equal(disk_iterator_key(chunks), key);
+}
+
+int chunk_load_near(struct store *store, struct disk_iterator *chunks, struct event_id first,
+                    struct buffer *out, struct chunk_header *header_out, struct reason *reason)
+{
+    if (step_to(chunks, first) || seek_to(chunks, first)) {
+        struct bytes chunk = disk_iterator_value(chunks);
+        if (chunk_is_sound(first.actor, first.counter, chunk, header_out)) {
+            return buffer_append(out, chunk);
+        }
+    }
+    // The chunk may have been repaired since the iterator was opened.
+    return chunk_load(store, first.actor, first.counter, out, header_out, reason);
 }
 
 int chunk_load_hit(struct store *store, uint16_t actor, uint64_t first, struct buffer *out,

@@ -23,6 +23,7 @@ struct arrival_step {
     bool wants_system;
     struct disk_iterator *arrivals;
     struct disk_iterator *strands;
+    struct disk_iterator *log_chunks;
     struct passage passage;
     struct buffer chunk;
     struct buffer scratch;
@@ -102,8 +103,9 @@ static int arrival_move(struct arrival_step *step)
     uint64_t hidden = 0;
     struct arrival arrival = arrival_decode(value.data);
     buffer_clear(&step->chunk);
+    const struct event_id first = {.counter = arrival.first, .actor = arrival.actor};
     int result =
-        chunk_load(step->store, arrival.actor, arrival.first, &step->chunk, &header, &read->reason);
+        chunk_load_near(step->store, step->log_chunks, first, &step->chunk, &header, &read->reason);
     if (result == 0) {
         result = chunk_hidden(step->store, read->hides_by, &header, buffer_bytes(&step->chunk),
                               &step->scratch, &hidden, &read->reason);
@@ -196,6 +198,9 @@ static int arrival_walk(struct store *store, struct read *read)
     if (result == 0) {
         result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &step.strands);
     }
+    if (result == 0) {
+        result = disk_iterator_open(store->log, LOG_CHUNKS, DISK_READ_POINT, &step.log_chunks);
+    }
     if (result == 0 && (!wants_all || wants_system)) {
         step.cache = filter_cache_new(read->filter, store->config.seed);
         result = step.cache == NULL ? ERR_MEMORY : 0;
@@ -203,12 +208,9 @@ static int arrival_walk(struct store *store, struct read *read)
     if (result == 0) {
         result = arrival_run(&step);
     }
-    if (step.arrivals != NULL) {
-        disk_iterator_close(step.arrivals);
-    }
-    if (step.strands != NULL) {
-        disk_iterator_close(step.strands);
-    }
+    disk_iterator_close(step.arrivals);
+    disk_iterator_close(step.strands);
+    disk_iterator_close(step.log_chunks);
     passage_deinit(&step.passage);
     version_vector_deinit(&held);
     filter_cache_free(step.cache);

@@ -398,15 +398,22 @@ static bool chunk_is_wanted_whole(const struct canonical *canonical, const struc
            (read->events_max == 0 || read->events_max >= chunk->header.count);
 }
 
-// Whether events of the next chunk may belong between those of this one. `next`: what the source
-// said of it.
-static bool may_overlap(const struct read *read, const struct chunk_header *header, int next,
-                        const struct source_chunk *behind)
+// Moves the source past a chunk, and returns whether events of the next chunk may belong between
+// those of this one. *next_out is the source's error for the next chunk, or not negative.
+static bool next_may_overlap(struct read *read, const struct chunk_header *header, int *next_out)
 {
-    if (next == 0) {
-        return behind->header.first <= chunk_last(header);
+    struct canonical *canonical = read->state;
+    struct source_chunk next;
+    source_next(canonical->source);
+    if (header->count == 1) {
+        *next_out = 0;
+        return false;
     }
-    return next != SOURCE_END && read->upper.count > 1; // it is not known
+    *next_out = source_current(canonical->source, &next, &read->reason);
+    if (*next_out == 0) {
+        return next.header.first <= chunk_last(header);
+    }
+    return *next_out != SOURCE_END && read->upper.count > 1; // it is not known
 }
 
 static int chunk_passed_whole(struct read *read, const struct chunk_header *header)
@@ -449,10 +456,7 @@ static int canonical_emit_chunk(struct store *store, struct read *read,
     }
     int next = 0;
     if (result == 0) {
-        struct source_chunk behind;
-        source_next(canonical->source);
-        next = source_current(canonical->source, &behind, &read->reason);
-        if (may_overlap(read, &open->header, next, &behind)) {
+        if (next_may_overlap(read, &open->header, &next)) {
             result = canonical_open_whole(store, read, open);
             return result != 0 ? result : next < 0 ? next : 0;
         }
@@ -573,12 +577,9 @@ static int canonical_move(struct store *store, struct read *read)
     if (result != 0) {
         return result;
     }
-    source_next(canonical->source);
-    struct source_chunk behind;
-    int next = source_current(canonical->source, &behind, &read->reason);
-    result = may_overlap(read, &chunk.header, next, &behind)
-                 ? canonical_take_back(store, read, &chunk)
-                 : chunk_passed_whole(read, &chunk.header);
+    int next;
+    result = next_may_overlap(read, &chunk.header, &next) ? canonical_take_back(store, read, &chunk)
+                                                          : chunk_passed_whole(read, &chunk.header);
     return result != 0 ? result : next < 0 ? next : 0;
 }
 

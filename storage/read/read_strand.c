@@ -2,7 +2,7 @@
 // they enter memory, in blocks that end where a produce ends.
 //
 // Two iterators stand side by side between steps: one over the strand's records, one over chunks.
-// Chunks of one actor often follow each other, so mostly both just move on by one. They see the
+// The chunks of one actor lie close together, so both mostly move on without a seek. They see the
 // state of the moment they were opened; when that ends before the bound does, they are opened anew.
 //
 // Events that a pending removal takes are cut out here, so they never leave the node.
@@ -276,37 +276,6 @@ static int strand_next_place(struct store *store, const struct read *read,
     return result;
 }
 
-// The bytes of the chunk at a place, checked: mostly the next ones under the iterator.
-static int strand_chunk(struct store *store, struct read *read, struct strand_read *strand,
-                        const struct chunk_place *place, struct chunk_header *header_out)
-{
-    uint8_t bytes[EVENT_ID_KEY_LENGTH];
-    event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor}, bytes);
-    struct bytes key = bytes_of(bytes, sizeof bytes);
-    if (disk_iterator_is_valid(strand->chunks)) {
-        disk_iterator_next(strand->chunks);
-    }
-    if (!disk_iterator_is_valid(strand->chunks) ||
-        !bytes_equal(disk_iterator_key(strand->chunks), key)) {
-        disk_iterator_seek(strand->chunks, key);
-    }
-    if (!disk_iterator_is_valid(strand->chunks) ||
-        !bytes_equal(disk_iterator_key(strand->chunks), key)) {
-        // Missing or unreadable for the iterator; repaired since it was opened, perhaps.
-        return chunk_load(store, place->actor, place->first, &strand->out, header_out,
-                          &read->reason);
-    }
-    struct bytes chunk = disk_iterator_value(strand->chunks);
-    int result = 0;
-    if (chunk_is_sound(place->actor, place->first, chunk, header_out)) {
-        result = buffer_append(&strand->out, chunk);
-    } else {
-        result =
-            chunk_load(store, place->actor, place->first, &strand->out, header_out, &read->reason);
-    }
-    return result;
-}
-
 static void strand_mark_complete(struct strand_read *strand)
 {
     strand->complete = strand->out.length;
@@ -361,7 +330,9 @@ static int strand_take(struct store *store, struct read *read, struct strand_rea
 {
     struct chunk_header header;
     size_t at = strand->out.length;
-    int result = strand_chunk(store, read, strand, place, &header);
+    const struct event_id first = {.counter = place->first, .actor = place->actor};
+    int result =
+        chunk_load_near(store, strand->chunks, first, &strand->out, &header, &read->reason);
     if (result == 0 && header.prev != strand->last && !is_inside_range(read, strand)) {
         result = passage_missing(place->actor, strand->last, header.prev, &read->reason);
     }

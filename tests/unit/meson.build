@@ -214,6 +214,7 @@ unit_tests += {
       'log_read_removed',
       'log_read_steps',
       'log_recovery',
+      'log_small_chunks',
       'many_removals',
       'mend',
       'missing_removals',
