@@ -16,6 +16,8 @@ base_library = static_library(
   base_sources,
   include_directories: root_include,
   dependencies: [xxhash, lz4, libcrypto],
+  # With -O1, xxHash calls memcpy for every 8 bytes.
+  override_options: get_option('optimization') == '1' ? ['optimization=2'] : [],
 )
 base = declare_dependency(link_with: base_library, include_directories: root_include)
 
