@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "proto/base/hash.h"
 #include "proto/model/event.h"
 #include "proto/model/subscription_row.h"
 #include "server/durable/groups_state.h"
@@ -23,7 +24,6 @@ int groups_new(struct service *service, struct groups **groups_out)
     groups->started_at = service->now;
     list_init(&groups->hostings);
     list_init(&groups->ready);
-    list_init(&groups->changes);
     list_init(&groups->lag_counts);
     *groups_out = groups;
     return 0;
@@ -255,7 +255,7 @@ int groups_repeat_checkpoints(struct groups *groups, struct event_id seal)
 // written one at a time: of several that come together the first counts, and the others find that
 // the subscription exists.
 struct change {
-    struct list_node link;
+    struct tree_node node; // of groups.changes
     struct groups *groups;
     enum subscription_event_kind kind;
     uint32_t name_length;
@@ -282,7 +282,7 @@ static struct bytes change_name(const struct change *change)
 
 static void change_free(struct change *change)
 {
-    list_remove(&change->link);
+    tree_remove(&change->groups->changes, &change->node);
     read_deinit(&change->read);
     filter_unref(change->names);
     buffer_deinit(&change->definition_text);
@@ -315,13 +315,21 @@ static bool is_creation_of(const struct change *change, struct bytes name)
     return change->kind == SUBSCRIPTION_CREATED && bytes_equal(change_name(change), name);
 }
 
-static bool is_being_created(const struct groups *groups, struct bytes name)
+// Returns the oldest change whose name has the same hash as that of `change`.
+static struct tree_node *first_namesake(struct change *change)
 {
-    LIST_FOR_EACH((struct list_node *)&groups->changes, link)
-    {
-        const struct change *change = container_of(link, struct change, link);
-        bool is_written = change->is_in_store && change->event.length > 0;
-        if (is_written && is_creation_of(change, name)) {
+    struct tree *changes = &change->groups->changes;
+    struct tree_node *before = tree_at_or_below(changes, change->node.high, 0);
+    return before ? before->next : changes->first;
+}
+
+static bool has_written_rival(struct change *change)
+{
+    for (const struct tree_node *node = first_namesake(change);
+         node && node->high == change->node.high; node = node->next) {
+        const struct change *other = container_of(node, struct change, node);
+        bool is_written = other->is_in_store && other->event.length > 0;
+        if (is_written && is_creation_of(other, change_name(change))) {
             return true;
         }
     }
@@ -361,7 +369,7 @@ static void change_write(struct change *change)
         change_end(change, 0, TEXT_SUBSCRIPTION_EXISTS);
         return;
     }
-    change->waits = is_new && is_being_created(groups, change_name(change));
+    change->waits = is_new && has_written_rival(change);
     if (change->waits) {
         return;
     }
@@ -400,9 +408,10 @@ void groups_change_appended(struct append *append)
         !groups_has_room(change->groups, durable_find(change->groups, change_name(change)))) {
         err = ERR_LIMIT; // there are too many by now
     }
-    LIST_FOR_EACH(&change->groups->changes, link)
-    {
-        struct change *other = container_of(link, struct change, link);
+    for (struct tree_node *node = first_namesake(change);
+         node && node->high == change->node.high;) {
+        struct change *other = container_of(node, struct change, node);
+        node = node->next; // `other` may be freed
         if (!other->waits || !is_creation_of(other, change_name(change))) {
             continue;
         }
@@ -560,8 +569,9 @@ static struct change *change_new(struct groups *groups, enum subscription_event_
     if (!change) {
         return NULL;
     }
-    list_init(&change->link);
-    list_append(&groups->changes, &change->link);
+    change->node.high = hash64(name);
+    change->node.low = ++groups->changes_serial;
+    tree_insert(&groups->changes, &change->node);
     read_init(&change->read, READ_START);
     change->groups = groups;
     change->kind = kind;
@@ -741,10 +751,10 @@ void groups_shut_down(struct groups *groups)
         return;
     }
     groups->is_over = true;
-    struct list_node *link;
-    while ((link = list_first(&groups->changes)) != NULL) {
-        list_remove(link);
-        change_end(container_of(link, struct change, link), ERR_CLOSED, "this node is stopping");
+    for (struct tree_node *node = groups->changes.first; node;) {
+        struct change *change = container_of(node, struct change, node);
+        node = node->next;
+        change_end(change, ERR_CLOSED, "this node is stopping");
     }
     lag_counts_close(groups);
     LIST_FOR_EACH(&groups->hostings, hosting_link)
@@ -762,7 +772,7 @@ void groups_free(struct groups *groups)
         return;
     }
     groups_shut_down(groups);
-    assert(list_is_empty(&groups->hostings) && list_is_empty(&groups->changes));
+    assert(list_is_empty(&groups->hostings) && !groups->changes.first);
     for (uint32_t i = 0; i < groups->durables_count; i++) {
         durable_free(groups->durables[i]);
     }

@@ -306,7 +306,8 @@ struct groups {
     uint32_t only_replayed_count; // of durables
     struct list_node hostings;
     struct list_node ready;
-    struct list_node changes;    // being written
+    struct tree changes;         // being written: by the hash of the name, then by arrival
+    uint64_t changes_serial;     // of the last one
     struct list_node lag_counts; // group_lag.c
     struct tree by_name;         // the hostings that have a group (group_removals.c)
     uint32_t by_name_count;

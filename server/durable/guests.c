@@ -228,6 +228,9 @@ static void give_back_untaken(struct attachment *attachment, struct bytes untake
 static uint64_t drop_unsent(const struct attachment *attachment, struct peer_forwards *peer)
 {
     uint64_t count = 0;
+    if (attachment->waiting == 0) {
+        return 0; // the outbox may have a letter for each other channel
+    }
     LIST_FOR_EACH(&peer->outbox, link)
     {
         struct letter *letter = container_of(link, struct letter, link);
