@@ -224,7 +224,8 @@ START_TEST(a_step_scans_few_chunks)
     read.ordinal_end = store_port_ordinal(fixture.port);
     fixture_read(&fixture, &read);
     ck_assert(read.result == 0 && !read.done);
-    ck_assert_uint_lt(counts.log_moves, 500);
+    unsigned moves_per_chunk = kinds[_i] == READ_ARRIVAL ? 2 : 1; // in the arrivals and the chunks
+    ck_assert_uint_lt(counts.log_moves / moves_per_chunk, 500);
     read_deinit(&read);
     test_end();
 }
