@@ -517,8 +517,9 @@ static int canonical_take_back(struct store *store, struct read *read, struct so
 static bool step_is_full(const struct canonical *canonical, const struct read *read)
 {
     size_t length = canonical->slices.length + (read->block != NULL ? read->block->length : 0);
+    bool has_progressed = length > 0 || canonical->open_count == 0; // open chunks may be dropped
     return read->done || length >= read->bytes_max || canonical->looked_at >= CHUNKS_PER_STEP_MAX ||
-           canonical->work >= STEP_WORK_MAX;
+           (canonical->work >= STEP_WORK_MAX && has_progressed);
 }
 
 // Ends the step with the open events that no further chunk can precede. If they stayed open, a read
@@ -548,7 +549,8 @@ static int canonical_move(struct store *store, struct read *read)
         return result;
     }
     if (result == SOURCE_PAUSE) {
-        return canonical->has_reopened ? 0 : canonical_pause(read);
+        bool may_pause = !canonical->has_reopened || source_pause_survives(canonical->source);
+        return may_pause ? canonical_pause(read) : 0;
     }
     bool has_chunk = result == 0;
     struct event_id key = {.counter = chunk.header.first, .actor = chunk.header.actor};

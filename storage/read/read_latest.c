@@ -6,8 +6,8 @@
 // removed, a second pass over the names searches their hits for events that remain. The search
 // scans all matching events instead if that takes too long, or if the filter has conditions.
 //
-// All progress is kept in `struct latest` and in the read's `lower`. No iterator outlives a step,
-// so a removal, a sweep or a pause between steps needs no care.
+// All progress is kept in `struct latest`, and in the read's `lower` and waypoint. No iterator
+// outlives a step, so a removal, a sweep or a pause between steps needs no care.
 
 #include <assert.h>
 

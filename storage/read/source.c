@@ -62,6 +62,7 @@ struct chunk_source {
     struct buffer scan_chunk;
     bool hit_ready;
     bool hits_ended;
+    bool has_hits_paused; // in the last source_current
     struct index_hit hit;
     struct hit_queue queue;
     struct bytes hit_bytes; // the chunk of `hit`, in the queue or in hit_chunk
@@ -708,6 +709,7 @@ int source_current(struct chunk_source *source, struct source_chunk *chunk_out,
 {
     int result = hits_settle(source, reason);
     bool hits_pause = result == SOURCE_PAUSE;
+    source->has_hits_paused = false;
     if (result == 0 || hits_pause) {
         result = scan_settle(source, reason);
     }
@@ -717,6 +719,7 @@ int source_current(struct chunk_source *source, struct source_chunk *chunk_out,
     uint64_t reached = source->cursor_hit.first;
     if (hits_pause && (!source->scan_ready || source->scan_header.first >= reached)) {
         source->first_min = reached > source->first_min ? reached : source->first_min;
+        source->has_hits_paused = true;
         return SOURCE_PAUSE;
     }
     if (!source->hit_ready && !source->scan_ready) {
@@ -744,6 +747,11 @@ int source_current(struct chunk_source *source, struct source_chunk *chunk_out,
     }
     chunk_out->positions = chunk_out->inside & ~chunk_out->hidden;
     return 0;
+}
+
+bool source_pause_survives(const struct chunk_source *source)
+{
+    return source->has_hits_paused;
 }
 
 // A step would pass the tombstones of the range. With several strands a seek may be worse, because

@@ -56,6 +56,9 @@ void source_expect(struct chunk_source *source, uint64_t events);
 int source_current(struct chunk_source *source, struct source_chunk *chunk_out,
                    struct reason *reason) MUST_CHECK;
 
+// Whether source_reopen would continue after the last SOURCE_PAUSE, and not repeat its work.
+bool source_pause_survives(const struct chunk_source *source);
+
 // Whether the scan of the log has met every chunk before its place. 0, or ERR_CORRUPT with a reason
 // that names what the disk left out. source_current asks by itself before it says SOURCE_END.
 int source_verify(struct chunk_source *source, struct reason *reason) MUST_CHECK;

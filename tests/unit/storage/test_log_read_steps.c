@@ -5,6 +5,7 @@
 
 #include "storage/index/posting.h"
 #include "storage/indexer/indexer_state.h"
+#include "storage/read/steps.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
@@ -326,6 +327,48 @@ START_TEST(a_parked_read_crosses_windows_without_hits_in_short_steps)
 }
 END_TEST
 
+START_TEST(steps_stay_short_while_removals_come)
+{
+    enum { GROUPS = 70, WINDOWS = 40 };
+    test_begin();
+    produce_windows(GROUPS, WINDOWS);
+    struct read read;
+    begin_read(&read, READ_CANONICAL, "/shop/7/**");
+    fixture_read(&fixture, &read);
+    ck_assert_uint_eq(read.block->events, GROUPS);
+    block_unref(read.block);
+    read.block = NULL;
+    (void)fixture_remove_held(&fixture, "/other");
+    ck_assert_uint_eq(step_and_park(&read), 0);
+    ck_assert_uint_eq(finish_read(&read), GROUPS);
+    test_end();
+}
+END_TEST
+
+// A read that is parked, or outdated by a removal, would decode it again in each step.
+START_TEST(a_step_delivers_an_event_that_exceeds_its_work)
+{
+    static const uint8_t data[STEP_WORK_MAX];
+    struct buffer bytes = {0};
+    test_begin();
+    ck_assert_int_eq(event_append_plain(&bytes, bytes_of_text("/a/b"), bytes_of(data, sizeof data)),
+                     0);
+    const struct append_run run = {.length = (uint32_t)bytes.length, .count = 1};
+    struct append append = {.kind = APPEND_PRODUCE,
+                            .bytes = buffer_bytes(&bytes),
+                            .runs = &run,
+                            .runs_count = 1,
+                            .events = 1};
+    ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    struct read read;
+    begin_read(&read, READ_CANONICAL, "/a/*");
+    ck_assert_uint_eq(step_and_park(&read), 1);
+    read_deinit(&read);
+    buffer_deinit(&bytes);
+    test_end();
+}
+END_TEST
+
 // Chunks cross the ends of windows, and peers bring old chunks that the index lacks.
 START_TEST(parked_reads_over_many_windows_agree_with_the_model)
 {
@@ -364,5 +407,7 @@ int main(void)
     suite_add(suite, the_last_events_of_many_names_need_only_the_newest_window);
     suite_add_loop(suite, a_parked_read_crosses_windows_without_hits_in_short_steps, 0, 2);
     suite_add(suite, parked_reads_over_many_windows_agree_with_the_model);
+    suite_add(suite, steps_stay_short_while_removals_come);
+    suite_add(suite, a_step_delivers_an_event_that_exceeds_its_work);
     return check_main(suite);
 }
