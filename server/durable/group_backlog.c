@@ -17,8 +17,8 @@
 #include "server/session/node.h"
 
 enum {
-    SURVEY_STEPS = 1024, // of BLOCK_BYTES_MAX; a subscription may use half of those that are left
-    COUNT_STEPS_MIN = 2,
+    SURVEY_STEPS = 8192, // see LAG_STEP_BYTES; a subscription may use half of those that are left
+    COUNT_STEPS_MIN = 16,
     SURVEY_WAIT_MS = 500,
     PAUSE_FACTOR = 100,
     PAUSE_MS_MAX = 60000,

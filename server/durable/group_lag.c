@@ -93,6 +93,10 @@ void groups_lag_read(struct read *read)
 {
     struct lag_count *count = container_of(read, struct lag_count, read);
     int err = read->result;
+    if (count->bounds) {
+        size_t length = read->block ? read->block->length : 0;
+        count->bounds->steps += length > LAG_STEP_BYTES ? (uint32_t)(length / LAG_STEP_BYTES) : 1;
+    }
     if (err == 0 && read->block) {
         count_block(count, read->block);
     }
@@ -104,7 +108,7 @@ void groups_lag_read(struct read *read)
     if (err == 0 && read->done && count->has_retries && !list_is_empty(&count->link)) {
         err = begin_retries(count);
     }
-    if (count->bounds && ++count->bounds->steps >= count->bounds->steps_max && !read->done) {
+    if (count->bounds && count->bounds->steps >= count->bounds->steps_max && !read->done) {
         err = ERR_LIMIT;
     }
     if (err == 0 && !read->done && !list_is_empty(&count->link)) {

@@ -89,6 +89,8 @@ struct recheck {
     bool is_put_off;     // the group needs a turn then
 };
 
+enum { LAG_STEP_BYTES = 32 * 1024 }; // a step that brings more counts as several
+
 // Limits a count of the lag, and receives its details.
 struct lag_bounds {
     uint32_t steps_max;
