@@ -120,10 +120,10 @@ struct place_ticket *read_places_grant(struct read_places *places)
         if (!can_grant(places, pool)) {
             continue;
         }
-        struct list_node *link = list_first(&pool->waiting);
+        struct list_node *link = pool->waiting.next;
         if (kind == POOL_BRIEF) {
             places->serves_newest = !places->serves_newest;
-            link = places->serves_newest ? list_last(&pool->waiting) : link;
+            link = places->serves_newest ? pool->waiting.previous : link;
         }
         struct place_ticket *ticket = container_of(link, struct place_ticket, link);
         take_place(pool, ticket);
