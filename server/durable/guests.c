@@ -11,12 +11,13 @@
 
 // --- Credit ------------------------------------------------------------------------------------
 
+// A large event overdraws the credit. The window must make up for all of that, because the client
+// may give no further credit before its next event.
 static void grant(struct attachment *attachment)
 {
-    uint64_t granted =
-        attachment->recipient.credit > 0 ? (uint64_t)attachment->recipient.credit : 0;
-    uint64_t used = granted + attachment->waiting;
-    uint64_t room = used < FORWARD_WINDOW_BYTES ? FORWARD_WINDOW_BYTES - used : 0;
+    int64_t wanted = (int64_t)FORWARD_WINDOW_BYTES - (int64_t)attachment->waiting;
+    int64_t credit = attachment->recipient.credit;
+    uint64_t room = wanted > 0 && wanted > credit ? (uint64_t)(wanted - credit) : 0;
     uint64_t bytes = attachment->credit_due < room ? attachment->credit_due : room;
     if (bytes > 0 && attachment->place == PLACE_HERE) {
         attachment->credit_due -= bytes;

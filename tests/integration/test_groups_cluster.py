@@ -69,6 +69,19 @@ def repeats(party):
 
 
 @test
+def large_events_reach_a_consumer_at_any_node(folder):
+    with Cluster(folder, 2) as cluster:
+        cluster[1].weir("subscriptions", "create", NAME, "-n", "/a")
+        events = [wire.event("/a", b"x" * size) for size in (1_000_000, 100_000, 1) * 3]
+        expect_equal(wire.Connection(cluster[1]).produce(*events)[0], wire.R_PRODUCED)
+        for node in (cluster[1], cluster[2]):  # one of them is not the coordinator
+            node.weir("consume", "-n", "/a", "--tail", "--limit", "9", "--output", "raw")
+            node.weir("subscriptions", "reset", NAME, "--from", "beginning")
+            taken = node.weir("consume", "--subscription", NAME, "--limit", "9", "--output", "raw")
+            expect_equal(len(taken.stdout), 3 * 1_100_001 + 9)
+
+
+@test
 def consumers_at_any_node_share_one_subscription(folder):
     with three_nodes(folder) as (cluster, party):
         coordinator, _ = attach_everywhere(cluster, party)
