@@ -177,9 +177,9 @@ static bool has_events(const struct reply *reply)
 static int send_item(struct native *native, const struct session_item *item)
 {
     const struct reply *head = &item->head;
-    struct buffer *buffer =
-        output_begin(&native->output, HEAD_BYTES_MAX + head->cursor.length +
-                                          head->accounted.length + views_length(head));
+    struct buffer *buffer = output_begin(
+        &native->output, HEAD_BYTES_MAX + head->cursor.length + head->accounted.length +
+                             views_length(head) + output_room_for(item->block, item->length));
     int err = ERR_MEMORY;
     if (buffer) {
         err = has_events(head) ? reply_encode_head(head, item->length, buffer)

@@ -100,6 +100,9 @@ static int piece_add(struct output *output, const struct output_piece *piece)
 struct buffer *output_begin(struct output *output, size_t room)
 {
     struct output_page *page = output->page;
+    if (output->count + 2 > output->capacity && pieces_grow(output)) { // a head and its block
+        return NULL;
+    }
     if (page && page->buffer.capacity - page->buffer.length >= room) {
         return &page->buffer;
     }
@@ -135,7 +138,10 @@ int output_commit(struct output *output)
 static int copy_block(struct output *output, const struct block *block, size_t offset,
                       size_t length)
 {
-    struct buffer *buffer = output_begin(output, length);
+    struct buffer *buffer = output->page ? &output->page->buffer : NULL;
+    if (!buffer || buffer->capacity - buffer->length < length) {
+        buffer = output_begin(output, length);
+    }
     if (!buffer) {
         return ERR_MEMORY;
     }
@@ -143,12 +149,17 @@ static int copy_block(struct output *output, const struct block *block, size_t o
     return err ? err : output_commit(output);
 }
 
+size_t output_room_for(const struct block *block, size_t length)
+{
+    bool is_small_part = block && length < OUTPUT_BATCH_BYTES && length < block->capacity / 2;
+    return length <= COPY_BYTES_MAX || is_small_part ? length : 0;
+}
+
 int output_add_block(struct output *output, struct block *block, size_t offset, size_t length)
 {
     assert(offset + length <= block->length);
     int err;
-    bool is_small_part = length < OUTPUT_BATCH_BYTES && length < block->capacity / 2;
-    if (length <= COPY_BYTES_MAX || is_small_part) {
+    if (output_room_for(block, length) == length) {
         err = copy_block(output, block, offset, length);
         block_unref(block);
         return err;

@@ -39,6 +39,10 @@ struct buffer *output_begin(struct output *output, size_t room);
 // What was appended since output_begin is to be sent. ERR_MEMORY: the output is of no use any more.
 int output_commit(struct output *output) MUST_CHECK;
 
+// Returns the room that output_add_block needs for these bytes. If output_begin was given that room
+// too, adding them cannot fail, so no head is sent without its block.
+size_t output_room_for(const struct block *block, size_t length);
+
 // The bytes of a block, whose reference it takes over. Small ones are copied.
 int output_add_block(struct output *output, struct block *block, size_t offset,
                      size_t length) MUST_CHECK;
