@@ -259,6 +259,7 @@ node_sources = files(
   'session/subscription/stranded.c',
   'session/subscription/subscription.c',
   'session/subscription/tails.c',
+  'session/subscription/waking.c',
   'session/timer.c',
   'session/token_log.c',
   'session/token_table.c',

@@ -25,9 +25,6 @@ enum {
     PROGRESS_MS = 1000, // a mark after so long without a match, while there is something to read
     HEARTBEAT_MS_MIN = 10,
     LATEST_CURSOR_WAIT_MS = 20000,
-    // Of the feed: a few milliseconds. The simulator has little, so that its feeds fall behind.
-    TURN_WORK = IS_CHECKED ? 128 : 65536,
-    ADVANCE_WORK = 16,
 };
 
 static const char TEXT_STUCK[] = "this node's disk is full, so it does not receive the new events "
@@ -404,24 +401,6 @@ void subscription_update_cursor(struct subscription *subscription)
         subscription_advance(subscription);
     } else {
         subscription_skip(subscription);
-    }
-}
-
-void subscriptions_feed(struct service *service)
-{
-    int64_t work = TURN_WORK;
-    struct feed_reader *reader;
-    while ((reader = feed_advance(&service->feed, &work)) != NULL) {
-        subscription_advance(container_of(reader, struct subscription, live.reader));
-        work -= ADVANCE_WORK;
-    }
-    int64_t reminders_work = TURN_WORK;
-    while (reminders_work > 0 && (reader = feed_take_reminded(&service->feed)) != NULL) {
-        subscription_advance(container_of(reader, struct subscription, live.reader));
-        reminders_work -= ADVANCE_WORK;
-    }
-    if (work <= 0 || reminders_work <= 0) {
-        service_wake(service);
     }
 }
 
