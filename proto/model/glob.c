@@ -624,6 +624,12 @@ bool glob_component_after_prefix(const struct glob *glob, size_t i,
         component_out->end = literal_of(glob, &tokens[component->tokens_count - 1]);
         component_out->is_literal = component->tokens_count == 1 && tokens->kind == TOKEN_LITERAL;
     }
+    for (size_t at = 1; at + 1 < component->tokens_count; at++) {
+        struct bytes literal = literal_of(glob, &tokens[at]);
+        if (literal.length > component_out->inner.length) {
+            component_out->inner = literal;
+        }
+    }
     return true;
 }
 

@@ -33,11 +33,12 @@ bool glob_is_everything(const struct glob *glob);
 // wholly literal, so that the prefix is the only match. Valid as long as the glob.
 struct bytes glob_prefix(const struct glob *glob, bool *is_exact_out);
 
-// The literal bytes with which one component of every match begins and ends. Both may be empty.
+// Literal bytes that one component of every match has. Each may be empty.
 struct glob_component {
     struct bytes start;
     struct bytes end;
-    bool is_literal; // `start` and `end` are the whole component
+    struct bytes inner; // the longest run between two wildcards
+    bool is_literal;    // `start` and `end` are the whole component
 };
 
 // Describes the components from the first wildcard on. Returns false if there are at most `i`.

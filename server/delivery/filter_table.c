@@ -13,7 +13,9 @@
 
 enum {
     BUCKETS_FIRST = 64,
-    STEPS_PER_WORK = 1024, // a glob takes at most the length of its pattern times that of the name
+    LOOKUPS_PER_WORK = 8,
+    INNER_PATTERNS_MIN = 8, // trying fewer costs less than looking up every part of every name
+    STEPS_PER_WORK = 1024,  // a glob takes at most the length of its pattern times that of the name
 };
 
 struct lookup_key {
@@ -64,7 +66,7 @@ static uint64_t hash_attribute(const struct filter_table *table, struct bytes na
 
 static struct bytes last_bytes(struct bytes text, size_t length)
 {
-    return bytes_of(text.data + text.length - length, length);
+    return length == text.length ? text : bytes_of(text.data + text.length - length, length);
 }
 
 static struct lookup_key **bucket_of(const struct filter_table *table, uint64_t hash)
@@ -191,6 +193,11 @@ static void consider_folder(const struct filter_table *table, struct bytes prefi
     }
 }
 
+static size_t key_size(struct bytes literal)
+{
+    return literal.length < LOOKUP_SIZES ? literal.length : LOOKUP_SIZES - 1;
+}
+
 static void consider_component(const struct filter_table *table,
                                const struct glob_component *component, struct key_choice *best)
 {
@@ -199,13 +206,13 @@ static void consider_component(const struct filter_table *table,
                      hash_text(table, LOOKUP_COMPONENT, component->start), best);
         return;
     }
-    size_t size = component->end.length < LOOKUP_SIZES ? component->end.length : LOOKUP_SIZES - 1;
+    size_t size = key_size(component->end);
     if (size > 0) {
         consider_key(table, LOOKUP_COMPONENT_END, size,
                      hash_text(table, LOOKUP_COMPONENT_END, last_bytes(component->end, size)),
                      best);
     }
-    size = component->start.length < LOOKUP_SIZES ? component->start.length : LOOKUP_SIZES - 1;
+    size = key_size(component->start);
     if (size > 0) {
         consider_key(
             table, LOOKUP_COMPONENT_START, size,
@@ -233,6 +240,15 @@ static struct key_choice choose_key(const struct filter_table *table, const stru
     for (uint32_t i = 0; i < count; i++) {
         consider_key(table, LOOKUP_ATTRIBUTE, 0,
                      hash_attribute(table, attributes[i].name, attributes[i].value), &best);
+    }
+    for (size_t i = 0; best.patterns_count >= INNER_PATTERNS_MIN &&
+                       glob_component_after_prefix(glob, i, &component);
+         i++) {
+        struct bytes inner = last_bytes(component.inner, key_size(component.inner));
+        if (inner.length > 0) {
+            consider_key(table, LOOKUP_COMPONENT_INNER, inner.length,
+                         hash_text(table, LOOKUP_COMPONENT_INNER, inner), &best);
+        }
     }
     return best;
 }
@@ -314,6 +330,14 @@ static void look_up_component(struct filter_table *table, struct bytes text, uin
         struct bytes end = last_bytes(text, (size_t)__builtin_ctzll(sizes));
         look_up(table, hash_text(table, LOOKUP_COMPONENT_END, end), positions);
     }
+    sizes = sizes_up_to(table, LOOKUP_COMPONENT_INNER, text.length);
+    for (; sizes != 0; sizes &= sizes - 1) {
+        size_t size = (size_t)__builtin_ctzll(sizes);
+        for (size_t at = 0; at + size <= text.length; at++) {
+            look_up(table, hash_text(table, LOOKUP_COMPONENT_INNER, bytes_of(text.data + at, size)),
+                    positions);
+        }
+    }
 }
 
 static void look_up_components(struct filter_table *table, struct bytes name, uint64_t positions)
@@ -346,7 +370,7 @@ static void look_up_name(struct filter_table *table, struct bytes name, uint64_t
         depths >>= 1;
     }
     if (table->sizes[LOOKUP_COMPONENT] || table->sizes[LOOKUP_COMPONENT_START] ||
-        table->sizes[LOOKUP_COMPONENT_END]) {
+        table->sizes[LOOKUP_COMPONENT_END] || table->sizes[LOOKUP_COMPONENT_INNER]) {
         look_up_components(table, name, positions);
     }
 }
@@ -370,11 +394,13 @@ void filter_table_look_up(struct filter_table *table, const struct event *events
     assert(list_is_empty(&table->found) && list_is_empty(&table->matched));
     table->events = events;
     table->timestamp_ms = timestamp_ms;
+    size_t lookups_per_byte = (size_t)__builtin_popcountll(table->sizes[LOOKUP_COMPONENT_INNER]);
     uint64_t same_name = 0; // neighbours often share their name, and are then looked up once
     for (unsigned i = 0; i < count; i++) {
         same_name |= (uint64_t)1 << i;
         if (i + 1 == count || !bytes_equal(events[i].name, events[i + 1].name)) {
             look_up_name(table, events[i].name, same_name);
+            *work -= (int64_t)(events[i].name.length * lookups_per_byte / LOOKUPS_PER_WORK);
             same_name = 0;
         }
         if (table->sizes[LOOKUP_ATTRIBUTE]) {

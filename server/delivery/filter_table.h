@@ -13,6 +13,7 @@ enum lookup_kind {
     LOOKUP_COMPONENT,       // one component, at any depth
     LOOKUP_COMPONENT_START, // its size is the number of bytes
     LOOKUP_COMPONENT_END,   // likewise
+    LOOKUP_COMPONENT_INNER, // likewise; bytes at any place of a component
     LOOKUP_ATTRIBUTE,       // a name with its value
     LOOKUP_ALWAYS,          // for patterns without a usable literal
     LOOKUP_KINDS,

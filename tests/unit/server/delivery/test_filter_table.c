@@ -18,20 +18,9 @@ static struct event events[CHUNK_EVENTS_MAX];
 
 static const char *const NAME_PARTS[] = {
     "a", "b", "ab", "aab", "7", "77", ".a", "", "é", "$weir", ("a" LONG_TEXT), (LONG_TEXT "b")};
-static const char *const WILD_PARTS[] = {"*",
-                                         "**",
-                                         "**",
-                                         "a*",
-                                         "*b",
-                                         "?",
-                                         "a?b",
-                                         "[ab]",
-                                         "*a*",
-                                         "*.a",
-                                         "\\a",
-                                         "[!a]7",
-                                         (LONG_TEXT "*"),
-                                         ("*" LONG_TEXT)};
+static const char *const WILD_PARTS[] = {
+    "*",    "**",  "**",    "a*",  "*b",  "?",     "a?b",           "[ab]",         "*a*",
+    "*ab*", "?7*", "*345*", "*.a", "\\a", "[!a]7", (LONG_TEXT "*"), ("*" LONG_TEXT)};
 static const char *const VALUES[] = {"a", "b", ""};
 
 static size_t below(size_t count)
@@ -197,8 +186,8 @@ static const struct {
     const char *before;
     const char *after;
 } CROWDS[] = {
-    {"/a/u", "u/x"},  {"/a/u", "u/**"}, {"/*/u", "u/x"}, {"/**/u", "u/x"},
-    {"/a/u", "u*/x"}, {"/a/*u", "u/x"}, {"/a/**", NULL},
+    {"/a/u", "u/x"},  {"/a/u", "u/**"}, {"/*/u", "u/x"},   {"/**/u", "u/x"},
+    {"/a/u", "u*/x"}, {"/a/*u", "u/x"}, {"/a/*u", "u*/x"}, {"/a/**", NULL},
 };
 
 static void add_crowd(const char *before, const char *after)
@@ -225,7 +214,7 @@ START_TEST(an_event_tries_a_few_of_ten_thousand_patterns)
         add_crowd(CROWDS[i].before, CROWDS[i].after);
         const struct attribute user = {bytes_of_text("user"), bytes_of_text("777"), true};
         append_event(bytes_of_text("/a/u777u/x"), &user, 1);
-        int64_t work = 10;
+        int64_t work = 50;
         look_up(1, &work);
         ck_assert(filter_table_confirm(&table, &work));
         uint64_t positions;

@@ -205,7 +205,7 @@ static void subscribe_without_literals(struct client *others, unsigned count)
 {
     for (unsigned i = 0; i < count * STREAMS; i++) {
         char pattern[32];
-        snprintf(pattern, sizeof pattern, "/*/*[x]%u*", i);
+        snprintf(pattern, sizeof pattern, "/*/*[x][%u]*", i);
         struct request request = subscribe_request(i % STREAMS + 1, pattern);
         if (i % STREAMS == 0) {
             client_open(&others[i / STREAMS], &fixture);
