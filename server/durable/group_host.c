@@ -133,6 +133,7 @@ int host_open(struct durable *durable)
     list_init(&hosting->ready_link);
     list_init(&hosting->recipients);
     list_init(&hosting->held);
+    list_init(&hosting->holding_link);
     list_init(&hosting->redeliveries);
     list_init(&hosting->parkings);
     list_init(&hosting->awake_holders);

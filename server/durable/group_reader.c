@@ -9,6 +9,7 @@
 #include "proto/model/event.h"
 #include "proto/model/slice.h"
 #include "server/durable/groups_state.h"
+#include "server/session/node.h"
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"
 
@@ -120,6 +121,8 @@ static void drop(struct hosting *hosting, struct held *held)
     }
     if (hosting->offering.held == held) {
         hosting->offering.held = NULL;
+    } else {
+        hosting->groups->held_bytes -= held->bytes;
     }
     hosting->held_bytes -= held->bytes;
     list_remove(&held->link);
@@ -131,6 +134,7 @@ void reader_close(struct hosting *hosting)
 {
     session_close(hosting->session);
     hosting->session = NULL;
+    list_remove(&hosting->holding_link);
     struct list_node *link;
     while ((link = list_first(&hosting->held)) != NULL) {
         drop(hosting, container_of(link, struct held, link));
@@ -193,6 +197,25 @@ void reader_distrust_held(struct hosting *hosting, uint64_t first, uint64_t last
     }
 }
 
+// Events that wait without their block are read from the log again when their turn comes.
+static void drop_blocks_of_idle_groups(struct groups *groups)
+{
+    size_t bytes_max = 2 * groups->service->node->step_budget.bytes_max;
+    struct list_node *link;
+    while (groups->held_bytes > bytes_max && (link = list_first(&groups->holding)) != NULL) {
+        struct hosting *idle = container_of(link, struct hosting, holding_link);
+        struct list_node *newest = list_last(&idle->held);
+        if (newest && container_of(newest, struct held, link) == idle->offering.held) {
+            newest = newest->previous != &idle->held ? newest->previous : NULL;
+        }
+        if (newest) {
+            drop(idle, container_of(newest, struct held, link));
+        } else {
+            list_remove(link);
+        }
+    }
+}
+
 void reader_drop_held(struct hosting *hosting)
 {
     struct list_node *link;
@@ -207,6 +230,11 @@ void reader_drop_held(struct hosting *hosting)
         drop(hosting, container_of(link, struct held, link));
     }
     hosting->sweep_bytes = is_all ? 0 : hosting->sweep_bytes;
+    list_remove(&hosting->holding_link);
+    if (!list_is_empty(&hosting->held)) {
+        list_append(&hosting->groups->holding, &hosting->holding_link);
+    }
+    drop_blocks_of_idle_groups(hosting->groups);
 }
 
 // --- Events ------------------------------------------------------------------------------------
@@ -286,7 +314,6 @@ static int hold(struct hosting *hosting, const struct session_item *item)
         .bytes = sizeof *held + sizeof *item->block + item->block->capacity,
         .first = UINT64_MAX,
     };
-    block_discharge(item->block); // a group keeps blocks for long, and has its own limit
     list_init(&held->link);
     list_append(&hosting->held, &held->link);
     hosting->held_bytes += held->bytes;
@@ -345,6 +372,8 @@ static int offer_held(struct hosting *hosting)
         }
     }
     hosting->offering.held = NULL;
+    block_discharge(held->block); // from now on it counts against the groups' own limit
+    hosting->groups->held_bytes += held->bytes;
     return note_cursor(hosting, hosting->offering.spent);
 }
 

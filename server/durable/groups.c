@@ -24,6 +24,7 @@ int groups_new(struct service *service, struct groups **groups_out)
     groups->started_at = service->now;
     list_init(&groups->hostings);
     list_init(&groups->ready);
+    list_init(&groups->holding);
     list_init(&groups->lag_counts);
     *groups_out = groups;
     return 0;

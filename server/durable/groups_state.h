@@ -237,8 +237,9 @@ struct hosting {
     bool has_left_some;      // the reader, for the group had no room
     struct list_node held;
     size_t held_bytes;
-    size_t sweep_bytes;     // when so much is held it is looked what still waits
-    struct held *find_held; // where the last run was found; NULL: nowhere
+    struct list_node holding_link; // of groups.holding
+    size_t sweep_bytes;            // when so much is held it is looked what still waits
+    struct held *find_held;        // where the last run was found; NULL: nowhere
     struct held_run found;
     struct { // what the reader brought last, until the group has had room for all of it
         struct held *held; // NULL: nothing
@@ -308,6 +309,8 @@ struct groups {
     uint32_t only_replayed_count; // of durables
     struct list_node hostings;
     struct list_node ready;
+    struct list_node holding;    // hostings that may have blocks to drop, the longest idle first
+    size_t held_bytes;           // of all hostings, without the blocks that are being offered
     struct tree changes;         // being written: by the hash of the name, then by arrival
     uint64_t changes_serial;     // of the last one
     struct list_node lag_counts; // group_lag.c
