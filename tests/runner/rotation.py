@@ -16,9 +16,9 @@ from builds import ROOT
 from jobs import Job
 
 SHARES = range(1, 7)
-SIMULATOR_SHARE = SHARES[0]  # only one share compiles the sanitized simulator
+SIMULATOR_SHARE: int = SHARES[0]  # only one share compiles the sanitized simulator
 # That share gets a third as many of the other jobs as each other share.
-SHARES_BY_HASH = [SIMULATOR_SHARE, *SHARES[1:], *SHARES[1:], *SHARES[1:]]
+SHARES_BY_HASH: list[int] = [SIMULATOR_SHARE, *SHARES[1:], *SHARES[1:], *SHARES[1:]]
 
 
 def share_of(job: Job) -> int:
