@@ -268,7 +268,8 @@ def a_damaged_table_is_an_error_with_a_name_and_an_alarm_and_never_wrong_data(fo
     expect_equal(seen, events[: len(seen)], "what was read before")
     expect(0 < len(seen) < len(events), f"{len(seen)} events")
     failed = 0
-    for number in range(1, 3001, 50):
+    # The damaged block may have fewer than 50 events, so the first unread event is tried too.
+    for number in sorted({*range(1, 3001, 50), len(seen) + 1}):
         result = server.weir("get", "--output", "json", f"{number}.1", status=None)
         if result.status == 0:
             event = result.json_lines()[0]
