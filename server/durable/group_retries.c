@@ -104,8 +104,8 @@ void groups_retries_read(struct read *read)
     struct retries *retries = container_of(read, struct retries, read);
     struct hosting *hosting = retries->hosting;
     if (!retries->is_dropped && read->result == 0 && !read->done && !read->block) {
-        service_read(hosting->groups->service, read,
-                     READ_OF_RETRIES); // only this read knows its place
+        // A new read would begin again, because only this one knows how far it has searched.
+        service_read(hosting->groups->service, read, READ_OF_RETRIES);
         return;
     }
     if (retries->is_dropped) {
