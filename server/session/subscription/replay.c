@@ -343,7 +343,8 @@ bool subscription_take_step(struct subscription *subscription, struct session_it
         subscription_deliver(subscription, &part, item_out);
     }
     bool is_limited = subscription_has_limit(subscription);
-    if (subscription->reading.state == READING_PAUSED && !may_read_ahead(subscription)) {
+    if (subscription->reading.state == READING_PAUSED && wants_step(subscription) &&
+        !may_read_ahead(subscription)) {
         subscription->reading.state = READING_DEFERRED;
     }
     if (subscription->state == SUBSCRIPTION_LIVE) {

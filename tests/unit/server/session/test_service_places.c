@@ -123,6 +123,21 @@ START_TEST(nothing_is_read_ahead_while_the_budget_is_used_up)
 }
 END_TEST
 
+START_TEST(replays_without_credit_do_not_hold_up_their_session)
+{
+    begin(3000);
+    node_settle(&fixture);
+    for (unsigned id = 1; id <= SESSION_READERS_MAX + 1; id++) {
+        struct request request = subscribe_request(id, "/kind*/**");
+        request.subscribe.credit_bytes = id <= SESSION_READERS_MAX ? 1 : 0;
+        (void)client_subscribe(&client, &request);
+    }
+    client_run(&client);
+    ck_assert(client_stream(&client, SESSION_READERS_MAX + 1)->is_caught_up);
+    end();
+}
+END_TEST
+
 // The search would begin again each time that it gave up its place.
 START_TEST(a_search_backwards_keeps_its_place_and_holds_up_no_replay)
 {
@@ -156,5 +171,6 @@ int main(void)
     suite_add(suite, clients_that_do_not_read_hold_no_place_and_little_memory);
     suite_add(suite, a_search_backwards_keeps_its_place_and_holds_up_no_replay);
     suite_add(suite, nothing_is_read_ahead_while_the_budget_is_used_up);
+    suite_add(suite, replays_without_credit_do_not_hold_up_their_session);
     return check_main(suite);
 }
