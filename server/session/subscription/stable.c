@@ -27,7 +27,6 @@ void subscription_read_frontier(struct subscription *subscription)
     if (!options->is_stable && !options->wants_marks) {
         return;
     }
-    subscription->frontier.role = options->is_stable ? FRONTIER_ROUNDS : FRONTIER_MARKS;
     atomic_fetch_add(&service->node->view.stable_readers, 1);
     if (options->is_stable) {
         stable_bound_add_reader(service);
@@ -37,13 +36,12 @@ void subscription_read_frontier(struct subscription *subscription)
 void subscription_leave_frontier(struct subscription *subscription)
 {
     struct service *service = subscription->session->service;
-    enum frontier_role role = subscription->frontier.role;
-    subscription->frontier.role = FRONTIER_UNUSED;
+    const struct subscription_options *options = &subscription->options;
     timer_clear(&service->timers, &subscription->frontier.patience);
-    if (role != FRONTIER_UNUSED) {
+    if (options->is_stable || options->wants_marks) {
         atomic_fetch_sub(&service->node->view.stable_readers, 1);
     }
-    if (role == FRONTIER_ROUNDS) {
+    if (options->is_stable) {
         stable_bound_remove_reader(service);
     }
 }

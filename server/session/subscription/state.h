@@ -93,14 +93,7 @@ struct subscription_live {
     struct feed_reader reader; // stable order uses it too
 };
 
-enum frontier_role {
-    FRONTIER_UNUSED,
-    FRONTIER_MARKS,  // arrival order with marks
-    FRONTIER_ROUNDS, // stable order
-};
-
 struct subscription_frontier {
-    enum frontier_role role; // as the service counts it
     uint64_t told;
 
     // stable order

@@ -60,6 +60,7 @@ void subscription_free(struct subscription *subscription)
 static void subscription_let_go(struct subscription *subscription)
 {
     struct service *service = subscription->session->service;
+    assert(subscription->state != SUBSCRIPTION_OVER);
     subscription->state = SUBSCRIPTION_OVER;
     feed_unfollow(&service->feed, &subscription->live.reader);
     waiter_deinit(&subscription->waiter);
