@@ -23,7 +23,7 @@ struct feed_reader {
 
 // The chunk that is being matched. That may take several turns.
 struct feed_chunk {
-    struct block *source; // NULL: there is none
+    struct block *source; // NULL between blocks
     size_t offset;
     bool is_stale;
     uint64_t gone_serial;
@@ -162,8 +162,8 @@ bool feed_pass_cursor(struct feed *feed, struct feed_reader *reader,
                       const struct version_vector *cursor);
 
 // Merges such a reader's matches above `lower` and inside `upper` into canonical order. Sets
-// *block_out to NULL if there are none. Returns false if they must be read from the store instead,
-// because they are too large, may be removed, or lack memory.
+// *block_out to NULL if no event is in that range. Returns false if the events must be read from
+// the store instead, because they are too large, may have been removed, or need more memory.
 bool feed_merge(struct feed *feed, const struct feed_reader *reader,
                 const struct version_vector *lower, const struct version_vector *upper,
                 struct block **block_out);

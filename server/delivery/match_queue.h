@@ -16,7 +16,7 @@ enum { MATCH_BYTES = 2 * sizeof(struct match) }; // a ring that has just grown i
 
 // The events of the matches from `first` to before `end`, for the next reader that is at `first`.
 struct joined_matches {
-    struct block *block; // NULL: there are none
+    struct block *block; // NULL if no block is cached
     uint64_t first;
     uint64_t end;
     bool is_full; // later matches would not be added
@@ -26,7 +26,7 @@ struct joined_matches {
 // The matches above `lower` and inside `upper` in canonical order, for the next reader of that
 // round.
 struct merged_matches {
-    struct block *block; // NULL: there are none
+    struct block *block; // NULL if no block is cached
     struct version_vector lower;
     struct version_vector upper;
     uint64_t gone_serial;

@@ -7,7 +7,7 @@
 
 struct service;
 
-// What the loop knew when it asked.
+// The loop's view of the frontier when it asked the store.
 struct frontier_snapshot {
     uint64_t version; // counts the changes, from 1
     uint64_t counter;

@@ -1,4 +1,4 @@
-// What is always true of subscriptions, between turns.
+// The invariants of subscriptions between turns.
 
 #include <assert.h>
 
@@ -23,12 +23,11 @@ static void check_one(const struct subscription *subscription)
     assert(!subscription->outcome.is_closed);
     // It holds at most one step of a read, and reads the next one once that is taken.
     assert(!subscription->step.block || !is_reading);
-    // One that is over has let go of everything, and has its last message to say.
+    // An ended subscription has released its resources, and its last message is ready.
     assert(!is_over || (is_ready && !waits && !subscription->step.block));
     assert(!is_over ||
            (!subscription->live.reader.queue && (is_reading || ticket == TICKET_OUTSIDE)));
-    // One that is live, and may be sent something, has something to say, reads, or waits for the
-    // next chunk or for its turn to read: nobody forgets it.
+    // A live subscription with credit is ready, is reading, or waits for a match or for its turn.
     assert(subscription->state != SUBSCRIPTION_LIVE || subscription->output.credit <= 0 ||
            is_ready || is_reading || waits);
     assert(!is_between_rounds || is_ready || awaits_feed);

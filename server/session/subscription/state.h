@@ -20,7 +20,7 @@ enum subscription_state {
     SUBSCRIPTION_OVER,     // its last message is due
 };
 
-// What the client has asked for, besides the filter, the start and the end.
+// The options of the request, besides the filter, the start and the end.
 struct subscription_options {
     uint64_t number_min; // 0: plain events too
     uint64_t limit;      // 0: none
@@ -47,9 +47,9 @@ struct subscription_end {
     struct event_id before_id; // none: no bound
 };
 
-// What one step of a read brought, until it is taken.
+// The result of one read step, kept until the client takes it.
 struct subscription_step {
-    struct block *block;          // NULL if there is none; may be empty after a notice
+    struct block *block;          // NULL if no step waits; may be empty after a notice
     struct version_vector passed; // the cursor rises by it
     uint64_t ordinal_next;        // LIVE
     uint64_t gone_serial;         // the block has no event that a removal up to this serial takes
