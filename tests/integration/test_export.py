@@ -73,7 +73,9 @@ def everything_is_kept(folder):
     expect_equal(source.weir("export", path).stderr, "weir: 4 events exported\n", "last words")
     exported, marks = read(path)
     expect_equal(exported, source.events(), "what consume shows")
-    expect_equal([m["mark"] for m in marks], ["export", "reads", "end"], "marks")
+    # A cursor mark saves the progress whenever the export has to wait for the node.
+    kinds = [m["mark"] for m in marks if m["mark"] != "cursor"]
+    expect_equal(kinds, ["export", "reads", "end"], "marks")
     ended = target.weir("import", path)
     expect_equal(ended.stderr, "weir: 4 events imported, 0 were there already\n", "last words")
     expect_copied(exported, target)
