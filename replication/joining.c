@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/base/message.h"
 #include "replication/replica_state.h"
 
 #define JOINING_KEY "joining"
@@ -55,11 +54,11 @@ static bool save_joining(struct replica *replica, const struct replica_become *b
 // --- Links -------------------------------------------------------------------------------------
 
 // Whether this node founded a cluster in which nothing has happened yet.
-static bool is_idle_founder(const struct replica *replica)
+static bool is_idle_founder(const struct replica *replica, const struct peer_hello *other)
 {
     const struct joining_state *state = &replica->joining;
-    return joining_is_member(replica) && replica_is_founder(replica) && replica->held.count == 0 &&
-           !state->admission.is_open && state->consents_count == 0;
+    return joining_is_member(replica) && replica_is_founder(replica, other) &&
+           replica->held.count == 0 && !state->admission.is_open && state->consents_count == 0;
 }
 
 static void think_now(struct replica *replica)
@@ -76,7 +75,7 @@ void joining_link_up(struct replica *replica, struct link *link, const struct pe
     if (is_foreign && !hello->is_founder) {
         admitting_gone(replica, &hello->node);
     }
-    bool gives_way = is_idle_founder(replica) &&
+    bool gives_way = is_idle_founder(replica, hello) &&
                      (!hello->is_founder || uuid_compare(&replica->config.node, &hello->node) > 0);
     if (is_foreign && gives_way) {
         // the table holds this node alone; from now on it is filled with the members there
@@ -242,7 +241,7 @@ static void ask_next_soon(struct replica *replica)
     }
 }
 
-static void joining_admitted(struct replica *replica, const struct peer_answer *answer)
+void joining_admitted(struct replica *replica, const struct peer_answer *answer)
 {
     struct joining_state *state = &replica->joining;
     bool is_whole = answer->actor != 0 && !uuid_is_zero(&answer->cluster) &&
@@ -275,9 +274,7 @@ static void joining_admitted(struct replica *replica, const struct peer_answer *
     alarm_clear(&replica->alarms, ALARM_ACTOR_TAKEN, 0);
 }
 
-// A member that needs another actor id asks to be admitted again. If it is no rescue the actor it
-// has is kept where something was issued under it. False: it is asking already.
-static bool join_again(struct replica *replica, bool is_rescue)
+bool joining_ask_again(struct replica *replica, bool is_rescue)
 {
     struct joining_state *state = &replica->joining;
     if (state->is_again && state->phase != JOINING_TELLING) {
@@ -290,6 +287,17 @@ static bool join_again(struct replica *replica, bool is_rescue)
     state->become = (struct replica_become){0};
     think_now(replica);
     return true;
+}
+
+void joining_withdraw(struct replica *replica)
+{
+    struct joining_state *state = &replica->joining;
+    if (state->is_again && state->phase == JOINING_ASKING) {
+        state->is_again = false;
+        state->phase = JOINING_NOT;
+        replica->limits_changed = true;
+        think_now(replica);
+    }
 }
 
 static void raise_taken(struct replica *replica)
@@ -314,7 +322,7 @@ static void lose_actor(struct replica *replica)
         raise_taken(replica);
         return;
     }
-    if (join_again(replica, false)) {
+    if (joining_ask_again(replica, false)) {
         fork_forget(replica, replica->actor); // the events of the other node are the only history
         push_report(replica, SEVERITY_WARNING,
                     "the admission of this node as actor %u is not valid: asking for another actor",
@@ -574,7 +582,8 @@ static void joining_settle(struct replica *replica)
     if (self->is_retired || replica->clock < self->admitted.counter) {
         return; // its ids must lie above its admission: the log tells soon that it holds that
     }
-    bool is_settled = knows_everybody(replica) && is_known_to_all(replica);
+    bool is_settled =
+        rejoining_admits_itself(replica) || (knows_everybody(replica) && is_known_to_all(replica));
     if (!IS_PLANTED(PLANTED_NEWCOMER_PRODUCES_EARLY) && !is_settled) {
         return;
     }
@@ -637,7 +646,7 @@ static void find_phase(struct replica *replica)
                        uuid_equal(&state->become.cluster, &replica->cluster);
     if (is_changing && (!self || is_lost(replica, self))) {
         // the process died before its identity was written: what it was to have given up is not its
-        (void)join_again(replica, false);
+        (void)joining_ask_again(replica, false);
         return;
     }
     state->become = (struct replica_become){0};
@@ -654,101 +663,13 @@ void joining_start(struct replica *replica)
     catch_up_start(replica);
 }
 
-static bool misses_member(const struct replica *replica)
-{
-    bool is_mesh = membership_active_count(&replica->members) <= LINKS_FULL_MESH;
-    for (uint32_t i = 0; is_mesh && i < replica->members.count; i++) {
-        const struct member *member = &replica->members.members[i];
-        if (member_is_active_node(member) && !uuid_equal(&member->node, &replica->config.node) &&
-            !link_of_node(replica, &member->node)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-// Returns a member with a full disk, or 0 if no disk is full or a missing member causes the
-// wait. Without two members that can store, this node may lack the missing member's retirement.
-static uint16_t find_full_member(const struct replica *replica)
-{
-    uint16_t full = 0;
-    uint32_t storing = 0;
-    for (uint32_t i = 0; i < replica->links_count; i++) {
-        const struct link *link = &replica->links[i];
-        const struct member *member = membership_of_actor(&replica->members, link->actor);
-        if (!link_speaks_for(link, link->actor) || (member && member->is_retired)) {
-            continue;
-        }
-        if (link->note_flags & NOTE_CANNOT_STORE) {
-            full = link->actor;
-        } else {
-            storing++;
-        }
-    }
-    return storing >= 2 && misses_member(replica) ? 0 : full;
-}
-
-// A full member blocks a newcomer if it cannot write an admission, or if no other member can relay
-// a strand (joining_may_pull_from).
-static void report_full_member(struct replica *replica)
-{
-    struct joining_state *state = &replica->joining;
-    unsigned full = state->phase == JOINING_TELLING ? find_full_member(replica) : 0;
-    if (full == 0) {
-        alarm_clear(&replica->alarms, ALARM_WAITING_FOR_MEMBERS, replica->actor);
-        return;
-    }
-    (void)snprintf(state->phase_text, sizeof state->phase_text,
-                   "joining as actor %u, waiting for actor %u, whose disk is full: if this lasts, "
-                   "free that disk or retire actor %u",
-                   (unsigned)replica->actor, full, full);
-    alarm_raise(&replica->alarms, ALARM_WAITING_FOR_MEMBERS, replica->actor, "this node is %s",
-                state->phase_text);
-}
-
-static void joining_describe(struct replica *replica)
-{
-    struct joining_state *state = &replica->joining;
-    char *text = state->phase_text;
-    size_t size = sizeof state->phase_text;
-    switch (state->phase) {
-    case JOINING_NOT:
-        if (replica->actor == 0) { // may_found
-            return;
-        }
-        (void)snprintf(text, size, "%s",
-                       !joining_knows_members(replica)
-                           ? "member, fetching lost events about the other members again"
-                       : state->catch_up.is_pending
-                           ? "member, fetching the events from before it joined: it serves reads "
-                             "once it has them from another member"
-                           : "member");
-        return;
-    case JOINING_ASKING:
-        message_format(text, size, "asking to be admitted as a new actor%s%s",
-                       state->told[0] != '\0' ? ": " : "", state->told);
-        return;
-    case JOINING_BECOMING:
-        (void)snprintf(text, size, "becoming actor %u", (unsigned)state->become.actor);
-        return;
-    case JOINING_TELLING:
-        if (joining_is_settling(replica)) { // knows_everybody, is_known_to_all
-            return;
-        }
-        message_format(text, size, "actor %u, waiting for its admission%s%s",
-                       (unsigned)state->become.actor, state->told[0] != '\0' ? ": " : "",
-                       state->told);
-        return;
-    }
-}
-
 void joining_tick(struct replica *replica)
 {
     struct joining_state *state = &replica->joining;
     state->due = INSTANT_NEVER;
     if (replica->is_given_up) {
         replica->is_given_up = false;
-        (void)join_again(replica, true);
+        (void)joining_ask_again(replica, true);
     }
     know_founder(replica);
     known_tick(replica);
@@ -767,7 +688,8 @@ void joining_tick(struct replica *replica)
     }
     // Also when the admission is an event: a member may be alone by now.
     bool is_asking = state->phase == JOINING_ASKING || state->phase == JOINING_TELLING;
-    if (is_asking && instant_reached(state->next, replica->now)) {
+    if (is_asking && !rejoining_admits_itself(replica) &&
+        instant_reached(state->next, replica->now)) {
         state->next = instant_add(replica->now, duration_ms(ASK_MS));
         joining_ask_member(replica, state->phase == JOINING_ASKING ? ASK_ADMIT : ASK_JOINED);
     }
@@ -779,8 +701,7 @@ void joining_tick(struct replica *replica)
         state->due = instant_add(replica->now, duration_ms(TICK_MS));
     }
     admitting_tick(replica);
-    joining_describe(replica);
-    report_full_member(replica);
+    joining_report(replica);
 }
 
 struct instant joining_deadline(const struct replica *replica)

@@ -54,8 +54,8 @@ static bool take_target(struct replica *replica)
 static bool has_caught_up(struct replica *replica)
 {
     const struct member *self = membership_of_actor(&replica->members, replica->actor);
-    if (!self || event_id_is_none(self->admitted)) {
-        return true; // the founder
+    if (!self || event_id_is_none(self->admitted) || rejoining_admits_itself(replica)) {
+        return true; // the founder, or a node that was a member before
     }
     if (!take_target(replica)) {
         return replica->config.is_last || membership_active_count(&replica->members) <= 1;

@@ -24,9 +24,11 @@ bool joining_gives_way(const struct replica *replica)
     return is_asking && replica->actor != 0 && !state->is_again;
 }
 
-bool replica_is_founder(const struct replica *replica)
+bool replica_is_founder(const struct replica *replica, const struct peer_hello *other)
 {
-    return (joining_is_member(replica) || joining_gives_way(replica)) &&
+    bool keeps_name = other && replica->config.is_named && replica->config.peers_count == 0 &&
+                      !bytes_equal(other->cluster_name, bytes_of_text(replica->cluster_name));
+    return !keeps_name && (joining_is_member(replica) || joining_gives_way(replica)) &&
            joining_knows_members(replica) && replica->members.count <= 1 &&
            version_vector_get(&replica->held, replica->actor) == 0;
 }

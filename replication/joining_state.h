@@ -96,6 +96,12 @@ struct joining_state {
 
 const struct consent *consent_of(const struct joining_state *state, uint16_t actor); // NULL: none
 
+// --- joining_report.c --------------------------------------------------------------------------
+
+// Whether an active member has no link to this node. False in a large cluster, where that is usual.
+bool joining_misses_member(const struct replica *replica);
+void joining_report(struct replica *replica); // sets the text of the phase, and its alarm
+
 // --- joining_known.c ---------------------------------------------------------------------------
 
 void known_record(struct replica *replica, struct bytes key, struct bytes value);

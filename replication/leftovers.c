@@ -27,7 +27,7 @@ static bool is_leftover(const struct replica *replica, const struct member *memb
 {
     uint16_t actor = member->actor;
     return member->is_sealed && version_vector_get(&replica->held, actor) > member->seal &&
-           actor != replica->actor && !forking_was_ours(replica, actor) &&
+           actor != replica->actor && !rescuing_keeps_strand(replica, actor) &&
            !strand_limit_of(replica, actor, LIMIT_FORKED) &&
            !strand_limit_of(replica, actor, LIMIT_GIVEN_UP);
 }

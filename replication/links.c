@@ -48,8 +48,8 @@ void links_start(struct replica *replica)
 // to a cluster.
 bool replica_takes_founder(const struct replica *replica, const struct peer_hello *hello)
 {
-    return hello->is_founder &&
-           (!replica_is_founder(replica) || uuid_compare(&hello->node, &replica->config.node) > 0);
+    return hello->is_founder && (!replica_is_founder(replica, hello) ||
+                                 uuid_compare(&hello->node, &replica->config.node) > 0);
 }
 
 // Whether the other side's cluster and ours can be one.
@@ -64,7 +64,7 @@ static bool cluster_fits(struct replica *replica, const struct replica_link_up *
         return true;
     }
     bool theirs_gives_way = replica_takes_founder(replica, hello);
-    if (theirs_gives_way || replica_is_founder(replica)) {
+    if (theirs_gives_way || replica_is_founder(replica, hello)) {
         *is_newcomer_out = theirs_gives_way;
         return true;
     }

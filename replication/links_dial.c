@@ -161,7 +161,8 @@ void targets_of_node_due(struct replica *replica, const struct uuid *node, bool 
 static bool has_left(const struct replica *replica)
 {
     const struct member *self = membership_of_node(&replica->members, &replica->config.node);
-    return self && self->is_retired && !retiring_is_leaving(replica);
+    return self && self->is_retired && !replica->retiring.leaving.is_active &&
+           joining_is_member(replica);
 }
 
 // Any member may answer the first dial of a configured address. If this node dialled that member
@@ -213,7 +214,8 @@ static bool is_wanted(const struct replica *replica, const struct target *target
         return false;
     }
     const struct member *member = membership_of_node(&replica->members, &target->node);
-    if (!member) {
+    // A newcomer may know a node only by a retired actor, and lack the admission of its next one.
+    if (!member || (target->was_linked && !joining_is_member(replica))) {
         return true;
     }
     // A newcomer may not know yet who is retired.

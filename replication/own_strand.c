@@ -27,6 +27,11 @@ bool forking_was_ours(const struct replica *replica, uint16_t actor)
     return member && actor != replica->actor && uuid_equal(&member->node, &replica->config.node);
 }
 
+bool rescuing_keeps_strand(const struct replica *replica, uint16_t actor)
+{
+    return replica->forking.rescue.actor != 0 && forking_was_ours(replica, actor);
+}
+
 bool forking_gave_up(const struct replica *replica, uint16_t actor)
 {
     return actor != replica->actor && strand_limit_of(replica, actor, LIMIT_GIVEN_UP);

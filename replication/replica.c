@@ -76,7 +76,8 @@ void replica_free(struct replica *replica)
     round_close(&replica->joining.admission.round);
     round_close(&replica->starting.round);
     round_close(&replica->retiring.retirement.round);
-    version_vector_deinit(&replica->retiring.legacy);
+    round_close(&replica->retiring.agreement.round);
+    version_vector_deinit(&replica->retiring.leaving.legacy);
     round_close(&replica->forking.round);
     round_close(&replica->leftovers.round);
     round_close(&replica->verifying.round);
@@ -133,6 +134,7 @@ static void on_start(struct replica *replica)
     voting_start(replica);
     joining_start(replica);
     starting_start(replica);
+    retiring_start(replica);
     links_start(replica);
     promises_membership_changed(replica);
 }
@@ -174,6 +176,10 @@ static void on_ask(struct replica *replica, struct link *link, const struct peer
         admitting_ask_consent(replica, link, ask);
         break;
     case ASK_HOLDS: {
+        if (!uuid_is_zero(&ask->node)) {
+            agreement_ask(replica, link, ask);
+            break;
+        }
         bool is_held = version_vector_get(&replica->held, ask->actor) >= ask->counter;
         answer_text(replica, link, ask->token, is_held ? ANSWER_OK : ANSWER_LATER, "");
         break;
@@ -239,8 +245,10 @@ static void on_answer(struct replica *replica, struct link *link, const struct p
     case ASK_SERIES:
         series_consent_answered(replica, link, &ask, answer);
         break;
-    case ASK_RETIRE: // the event decides
     case ASK_HOLDS:
+        agreement_answer(replica, link, &ask, answer);
+        break;
+    case ASK_RETIRE: // the event decides
     case ASK_CHUNK:
     case ASK_COUNTS:
         break;
@@ -353,7 +361,10 @@ static void on_command(struct replica *replica, const struct replica_command *co
         retiring_retire(replica, command);
         return;
     case COMMAND_LEAVE:
-        retiring_leave(replica, command);
+        leaving_command(replica, command);
+        return;
+    case COMMAND_HANDED_OVER:
+        agreement_handed_over(replica);
         return;
     case COMMAND_RESCUE:
         rescuing_command(replica, command);

@@ -57,6 +57,7 @@ struct replica_config {
     uint64_t run_randoms[RUNS_REMEMBERED_MAX]; // as in peer_hello
     uint32_t run_randoms_count;
     bool bootstrap; // found a cluster without asking anybody
+    bool is_named;  // the cluster name is not the default
     bool was_clean; // the last stop
     struct duration start_wait;
     uint32_t cluster_timeout_ms;      // 0: the default
@@ -170,6 +171,7 @@ enum cluster_command_kind {
     COMMAND_RESCUE = 4,
     COMMAND_LOST = 5,
     COMMAND_FORGIVE = 6,
+    COMMAND_HANDED_OVER = 7, // from the driver, see replica_awaits_handover; it has no token
 };
 
 struct replica_command {
@@ -366,11 +368,17 @@ bool replica_is_unsent(const struct replica *replica, uint16_t actor, uint64_t c
 // Returns the hash of the chunk that ends at `counter` if the actor is sealed there, else zero.
 struct hash128 replica_seal_hash(const struct replica *replica, uint16_t actor, uint64_t counter);
 
-// Whether this node founded its cluster, and nothing has happened there yet: it may give way.
-bool replica_is_founder(const struct replica *replica);
+// Whether this node founded its cluster, and nothing has happened there yet: it may give way to the
+// cluster of this hello. `other` is NULL before the other node has said hello. A node that was
+// given a cluster name and no peers gives way only to a cluster of that name.
+bool replica_is_founder(const struct replica *replica, const struct peer_hello *other);
 
 // Whether the sender of this hello is such a founder, and would give way to this node's cluster.
 bool replica_takes_founder(const struct replica *replica, const struct peer_hello *hello);
+
+// Whether this node is the leader, and leaves once the driver has finished the requests that it has
+// judged. The driver says so with COMMAND_HANDED_OVER.
+bool replica_awaits_handover(const struct replica *replica);
 
 // Whether this node may accept produce; if not, why and what to do.
 bool replica_may_produce(const struct replica *replica, struct reason *why);

@@ -130,7 +130,7 @@ static enum member_state state_of(const struct replica *replica, const struct me
 static bool is_tail_hidden(const struct replica *replica, const struct member *member)
 {
     return member->is_sealed && member->actor != replica->actor &&
-           !forking_was_ours(replica, member->actor) &&
+           !rescuing_keeps_strand(replica, member->actor) &&
            !strand_limit_of(replica, member->actor, LIMIT_FORKED);
 }
 

@@ -12,6 +12,7 @@
 #include "replication/joining_state.h"
 #include "replication/links_state.h"
 #include "replication/membership.h"
+#include "replication/retiring_state.h"
 #include "replication/series_state.h"
 #include "replication/starting_state.h"
 #include "replication/strand_limits.h"
@@ -176,54 +177,6 @@ struct promises_state {
 struct counters_state {
     uint64_t known; // the highest that was believed
     uint64_t asked; // the highest that the clock was to be raised to
-};
-
-// What this node has been asked to retire; one at a time.
-struct retirement {
-    bool is_open;
-    uint16_t actor;
-    bool is_forced;
-    bool is_written;   // the event is on its way
-    bool has_answered; // the actor's own node
-    uint64_t command;  // to be answered; 0: none
-    link_id link;      // a member that leaves; 0: none
-    uint64_t token;    // of its question
-    uint64_t seal;     // the highest answer so far
-    struct hash128 seal_hash;
-    uint64_t remaining_head; // the highest answer of the members that stay
-    struct round round;
-};
-
-enum { COMMANDS_MAX = 16 };
-
-// A command that waits until a remaining member has the last events of a retired actor.
-struct tail_wait {
-    uint64_t command; // 0: free
-    uint16_t actor;
-    bool is_repeated; // the actor was retired before this command
-    bool was_there;   // its node has answered the fence, or was linked and had these events
-    uint64_t fetched;
-    struct instant moved; // when `fetched` grew
-};
-
-struct retiring_state {
-    struct retirement retirement;
-    struct tail_wait tails[COMMANDS_MAX];
-
-    // The fence of this node's own actor: the commit takes things in turn, so a promise that was
-    // asked for behind the last event comes back when that event is durable.
-    uint32_t promises_made; // since the fence was quiet
-    bool is_promise_asked;
-    struct event_id series_head; // of this node, once it was drained; none: not noted yet
-
-    // this node leaves
-    bool is_leaving;
-    struct version_vector legacy; // what it held when it saw its seal, of all actors
-    bool is_held;                 // by others
-    uint64_t leave_command;
-    uint64_t asked_token;
-    struct instant next;
-    struct instant due;
 };
 
 struct leftovers_state {
@@ -470,6 +423,13 @@ void joining_link_down(struct replica *replica);
 void joining_answer(struct replica *replica, struct link *link, const struct ask *ask,
                     const struct peer_answer *answer);
 void joining_member_event(struct replica *replica, const struct member_event *event);
+// Takes the actor that a member has granted, or that this node has chosen (rejoining.c).
+void joining_admitted(struct replica *replica, const struct peer_answer *answer);
+// A member asks for another actor. Unless it is a rescue, the node keeps its actor if it has issued
+// events under it. False: it is asking already.
+bool joining_ask_again(struct replica *replica, bool is_rescue);
+// A member that has got no other actor yet stops asking for one.
+void joining_withdraw(struct replica *replica);
 void joining_became(struct replica *replica);
 void joining_kept(struct replica *replica);
 bool joining_may_produce(const struct replica *replica, struct reason *why);
@@ -520,13 +480,13 @@ bool starting_is_stuck(const struct replica *replica);
 void starting_became(struct replica *replica, uint16_t former_actor); // nothing to compare
 void starting_raised(struct replica *replica);                        // the clock
 
+void retiring_start(struct replica *replica);
 void retiring_tick(struct replica *replica);
 struct instant retiring_deadline(const struct replica *replica);
 void retiring_record(struct replica *replica, struct bytes key, struct bytes value);
 void retiring_retire(struct replica *replica, const struct replica_command *command);
 // Begins to retire a series, unless a retirement is under way.
 void retiring_seal_series(struct replica *replica, uint16_t actor);
-void retiring_leave(struct replica *replica, const struct replica_command *command);
 void retiring_ask_fence(struct replica *replica, struct link *link,
                         const struct peer_ask *question);
 void retiring_ask_retire(struct replica *replica, struct link *link,
@@ -538,10 +498,6 @@ void retiring_member_event(struct replica *replica, const struct member_event *e
 void retiring_committed(struct replica *replica);
 void retiring_promised(struct replica *replica); // the commit has made one
 void retiring_became(struct replica *replica, uint16_t former_actor);
-// Answers the command, now or later. The caller leaves `fetched` and `moved` zero.
-void retiring_tail_await(struct replica *replica, struct tail_wait wait);
-bool retiring_tail_tick(struct replica *replica);        // returns whether a command still waits
-bool retiring_is_leaving(const struct replica *replica); // told to, and not done
 bool retiring_may_produce(const struct replica *replica, struct reason *why);
 
 void forking_tick(struct replica *replica);
@@ -574,6 +530,8 @@ bool forking_may_produce(const struct replica *replica, struct reason *why);
 void rescuing_command(struct replica *replica, const struct replica_command *command);
 // Whether this node has a branch or leftovers of that actor, which go: see LIMIT_GIVEN_UP.
 bool forking_gave_up(const struct replica *replica, uint16_t actor);
+// Whether the actor was this node's, and a rescue decides about its events beyond a seal.
+bool rescuing_keeps_strand(const struct replica *replica, uint16_t actor);
 // Whether a linked member is missing from the table. A forgotten part of this node's strand may
 // have admitted it.
 bool rescuing_sees_unknown_member(const struct replica *replica);

@@ -297,8 +297,11 @@ uint64_t ask_send(struct replica *replica, struct link *link, struct peer_ask *q
 uint64_t ask_for_retirement(struct replica *replica, uint16_t actor)
 {
     struct peer_ask question = {.kind = ASK_RETIRE, .actor = actor, .node = replica->config.node};
+    // Not always the same member: it may be unable to retire anybody.
+    uint64_t first =
+        replica->links_count > 0 ? random_below(&replica->random, replica->links_count) : 0;
     for (uint32_t i = 0; i < replica->links_count; i++) {
-        struct link *link = &replica->links[i];
+        struct link *link = &replica->links[(first + i) % replica->links_count];
         const struct member *member = membership_of_node(&replica->members, &link->node);
         // In a rescue, this node may lack the admissions of all members that are left.
         bool is_active = member ? !member->is_retired : !link->is_newcomer && link->actor != 0;

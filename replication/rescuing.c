@@ -102,6 +102,9 @@ void rescuing_command(struct replica *replica, const struct replica_command *com
         unconfirmed_includes(replica, version_vector_get(&replica->held, replica->actor));
     bool is_sound = !fork && !starting_is_copy(replica) && !starting_is_stuck(replica) &&
                     !(has_unconfirmed && unconfirmed->is_refused);
+    if (is_sound && !is_lost && rejoining_take_command(replica, command)) {
+        return;
+    }
     if (is_sound && !is_lost && !replica_is_comparing(replica)) {
         push_answer(replica, command->token, ERR_INVALID,
                     "nothing to rescue: the strand of this node, actor %u, is intact",

@@ -1,7 +1,8 @@
-// How a member is retired. The member that is asked to do it fences the actor itself, then asks all
-// others to. A fence is durable before its head is told, so no node can apply anything beyond the
-// highest answer, the seal. The retired member is asked too if there is a link to it: it stops
-// producing, and answers when all that it had accepted is on its disk.
+// How a member is retired. When all have agreed (retiring_agreement.c), the member that is asked to
+// do it fences the actor itself, then asks all others to. A fence is durable before its head is
+// told, so no node can apply anything beyond the highest answer, the seal. The retired member is
+// asked too if there is a link to it: it stops producing, and answers when all that it had accepted
+// is on its disk.
 //
 // A restart forgets the question but not the fences: asking again ends the same.
 
@@ -15,9 +16,7 @@
 
 enum {
     FENCE_VALUE_BYTES = 8,
-    RETIRE_WAIT_MS = 10000,       // then the command is answered with who is missing
     RETIRE_FORCED_WAIT_MS = 2000, // for links that are just coming up
-    FENCE_QUIET_MS = 500,         // until what was accepted before a fence of oneself is committing
     FENCE_RAISE_MS = 3000,        // a round that takes so long lacks a member
     FENCE_PROMISES = 2,           // the first may have been on its way when it was asked for
 };
@@ -27,6 +26,11 @@ enum {
 static struct strand_limit *fence_of(const struct replica *replica, uint16_t actor)
 {
     return strand_limit_of(replica, actor, LIMIT_FENCED);
+}
+
+bool retiring_is_fenced(const struct replica *replica, uint16_t actor)
+{
+    return fence_of(replica, actor) != NULL;
 }
 
 void retiring_record(struct replica *replica, struct bytes key, struct bytes value)
@@ -56,7 +60,42 @@ static bool is_series(const struct replica *replica, uint16_t actor)
     return member && member->is_series;
 }
 
-static const struct strand_limit *fence_put(struct replica *replica, uint16_t actor)
+static void raise_fenced_alarm(struct replica *replica, unsigned actor)
+{
+    if (actor == replica->actor) {
+        alarm_raise(&replica->alarms, ALARM_FENCED, actor,
+                    "this node, actor %u, is leaving or being retired, and accepts no new events. "
+                    "If this alarm stays, finish that here with weir cluster leave, or stay under "
+                    "a new actor with weir cluster rescue",
+                    actor);
+    } else if (forking_was_ours(replica, (uint16_t)actor)) {
+        alarm_raise(&replica->alarms, ALARM_FENCED, actor,
+                    "actor %u, an earlier actor of this node, is being retired. If this alarm "
+                    "stays, start or retire the members that are missing. If this node accepts no "
+                    "events, repeat weir cluster rescue",
+                    actor);
+    } else {
+        alarm_raise(&replica->alarms, ALARM_FENCED, actor,
+                    "actor %u is being retired: this node accepts no more of its events, and "
+                    "nothing is lost. If this alarm stays, finish the retirement: weir cluster "
+                    "retire %u, or with --force",
+                    actor, actor);
+    }
+}
+
+void retiring_start(struct replica *replica)
+{
+    for (uint32_t i = 0; i < replica->limits.count; i++) {
+        const struct strand_limit *limit = &replica->limits.entries[i];
+        const struct member *member = membership_of_actor(&replica->members, limit->actor);
+        if (limit->reason == LIMIT_FENCED && member && member_is_active_node(member)) {
+            raise_fenced_alarm(replica, limit->actor);
+            replica->retiring.due = replica->now;
+        }
+    }
+}
+
+const struct strand_limit *retiring_fence(struct replica *replica, uint16_t actor)
 {
     const struct strand_limit *fence = fence_of(replica, actor);
     if (fence || actor == 0) {
@@ -76,11 +115,7 @@ static const struct strand_limit *fence_put(struct replica *replica, uint16_t ac
                     (unsigned)actor);
         return fence;
     }
-    alarm_raise(
-        &replica->alarms, ALARM_FENCED, actor,
-        "actor %u is being retired: this node accepts no more of its events, and nothing is lost. "
-        "If this alarm stays, finish the retirement: weir cluster retire %u, or with --force",
-        (unsigned)actor, (unsigned)actor);
+    raise_fenced_alarm(replica, actor);
     return fence;
 }
 
@@ -89,8 +124,7 @@ static bool is_quiet(const struct replica *replica, const struct strand_limit *f
     return instant_reached(instant_add(fence->since, duration_ms(FENCE_QUIET_MS)), replica->now);
 }
 
-// Whether all that this node had accepted before the fence of its own actor is durable.
-static bool is_drained(const struct replica *replica)
+bool retiring_is_drained(const struct replica *replica)
 {
     return replica->retiring.promises_made >= FENCE_PROMISES;
 }
@@ -104,7 +138,8 @@ static bool is_settled(const struct replica *replica, const struct strand_limit 
 
 static bool is_draining(const struct replica *replica)
 {
-    return replica->actor != 0 && fence_of(replica, replica->actor) && !is_drained(replica);
+    return replica->actor != 0 && fence_of(replica, replica->actor) &&
+           !retiring_is_drained(replica);
 }
 
 static void tick_draining(struct replica *replica)
@@ -135,9 +170,14 @@ void retiring_became(struct replica *replica, uint16_t former_actor)
     state->promises_made = 0;
     state->is_promise_asked = false;
     state->series_head = (struct event_id){0};
-    state->is_held = false;
-    version_vector_clear(&state->legacy);
+    state->due = replica->now;
+    leaving_end(replica);
+    agreement_cancel(replica, "this node has got another actor meanwhile: try again");
     alarm_clear(&replica->alarms, ALARM_RETIRED, former_actor);
+    const struct member *former = membership_of_actor(&replica->members, former_actor);
+    if (former && !former->is_retired && fence_of(replica, former_actor)) {
+        raise_fenced_alarm(replica, former_actor);
+    }
 }
 
 // --- Asking everybody --------------------------------------------------------------------------
@@ -147,6 +187,16 @@ static void close_retirement(struct replica *replica)
     struct retirement *retirement = &replica->retiring.retirement;
     round_close(&retirement->round);
     *retirement = (struct retirement){0};
+}
+
+static void give_up(struct replica *replica, const char *text)
+{
+    struct retirement *retirement = &replica->retiring.retirement;
+    struct link *link = link_find(replica, retirement->link);
+    if (link && retirement->token != 0) {
+        answer_text(replica, link, retirement->token, ANSWER_LATER, text);
+    }
+    close_retirement(replica);
 }
 
 static void take_head(struct replica *replica, uint64_t counter, const struct hash128 *hash)
@@ -177,8 +227,7 @@ static bool may_vote_unseen(const struct replica *replica, uint16_t actor)
     return unasked >= voters_majority(voters);
 }
 
-// Returns the actor if it may be retired without its answer when there is no link to it, else 0.
-static uint16_t optional_actor(const struct replica *replica, uint16_t actor)
+uint16_t retiring_optional_actor(const struct replica *replica, uint16_t actor)
 {
     return may_vote_unseen(replica, actor) ? 0 : actor;
 }
@@ -188,7 +237,7 @@ static bool open_retirement(struct replica *replica, uint16_t actor, bool is_for
 {
     struct retirement *retirement = &replica->retiring.retirement;
     const struct member *member = membership_of_actor(&replica->members, actor);
-    if (!member || !fence_put(replica, actor)) {
+    if (!member || !retiring_fence(replica, actor)) {
         return false;
     }
     struct uuid node = member->node;
@@ -196,7 +245,7 @@ static bool open_retirement(struct replica *replica, uint16_t actor, bool is_for
     struct hash128 hash = head_hash(replica, actor);
     take_head(replica, version_vector_get(&replica->held, actor), &hash);
     round_open(replica, &retirement->round, ASK_FENCE, actor, &node);
-    retirement->round.optional = optional_actor(replica, actor);
+    retirement->round.optional = retiring_optional_actor(replica, actor);
     replica->retiring.due = replica->now;
     return true;
 }
@@ -228,24 +277,26 @@ void retiring_seal_series(struct replica *replica, uint16_t actor)
     }
 }
 
-// The seal of a series waits for every member, so retiring an absent member must go first.
-static void postpone_seal(struct replica *replica, const struct member *member)
+// A round of fences waits for every member, so retiring an absent member goes before a round that
+// no command has opened: that of a series, of a member that leaves, or of a former actor.
+static void postpone_for(struct replica *replica, const struct member *member)
 {
     const struct retirement *retirement = &replica->retiring.retirement;
-    if (retirement->is_open && !retirement->is_written && retirement->command == 0 &&
-        is_series(replica, retirement->actor) && member && member_is_active_node(member) &&
+    if (retirement->is_open && !retirement->is_written && retirement->command == 0 && member &&
+        member->actor != retirement->actor && member_is_active_node(member) &&
         !link_of_node(replica, &member->node)) {
-        close_retirement(replica);
+        give_up(replica, "an absent member is retired first");
     }
 }
 
-void retiring_retire(struct replica *replica, const struct replica_command *command)
+// Returns false after answering the command.
+static bool may_retire(struct replica *replica, const struct replica_command *command)
 {
     struct retirement *retirement = &replica->retiring.retirement;
     const struct member *member = membership_of_actor(&replica->members, command->actor);
     unsigned actor = command->actor;
     struct reason why = {0};
-    postpone_seal(replica, member);
+    postpone_for(replica, member);
     if (!member && joining_may_produce(replica, &why)) {
         push_answer(replica, command->token, ERR_NOT_FOUND,
                     "no member has actor %u; weir cluster status lists them", actor);
@@ -278,82 +329,41 @@ void retiring_retire(struct replica *replica, const struct replica_command *comm
                     "this on the leader",
                     actor);
     } else {
-        if (retirement->is_open && retirement->command != 0) {
-            push_answer(replica, retirement->command, ERR_BUSY, SUPERSEDED);
-        }
-        bool is_open = (retirement->is_open && !retirement->is_written) ||
-                       open_retirement(replica, command->actor, command->is_forced);
-        if (!is_open) {
-            push_answer(replica, command->token, ERR_MEMORY,
-                        "out of memory: cannot retire actor %u", actor);
-            return;
-        }
-        retirement->is_forced |= command->is_forced;
-        retirement->round.optional = optional_actor(replica, command->actor);
-        retirement->round.since = replica->now;
-        retirement->command = command->token;
+        return true;
     }
+    return false;
 }
 
-// Whether all linked members, and at least one, hold what this node held when it was sealed. That
-// of others counts too: where it was issued, it may be damaged by now.
-static bool is_handed_over(struct replica *replica)
+void retiring_begin(struct replica *replica, const struct replica_command *command)
 {
-    struct retiring_state *state = &replica->retiring;
-    uint32_t holders = 0;
-    if (state->legacy.count == 0 && version_vector_copy(&state->legacy, &replica->held)) {
-        return false; // no memory: the next tick tries again
+    struct retirement *retirement = &replica->retiring.retirement;
+    if (!may_retire(replica, command)) {
+        return;
     }
-    for (uint32_t i = 0; i < replica->links_count; i++) {
-        const struct link *link = &replica->links[i];
-        if (!link_speaks_for(link, link->actor)) {
-            continue;
-        }
-        if (!strand_limits_include(replica, &link->held, &state->legacy)) {
-            return false;
-        }
-        holders++;
+    if (retirement->is_open && retirement->command != 0) {
+        push_answer(replica, retirement->command, ERR_BUSY, SUPERSEDED);
     }
-    state->is_held |= holders > 0;
-    return state->is_held || IS_PLANTED(PLANTED_LEFT_TOO_EARLY);
+    bool is_open = (retirement->is_open && !retirement->is_written) ||
+                   open_retirement(replica, command->actor, command->is_forced);
+    if (!is_open) {
+        push_answer(replica, command->token, ERR_MEMORY, "out of memory: cannot retire actor %u",
+                    (unsigned)command->actor);
+        return;
+    }
+    retirement->is_forced |= command->is_forced;
+    retirement->round.optional = retiring_optional_actor(replica, command->actor);
+    retirement->round.since = replica->now;
+    retirement->command = command->token;
 }
 
-void retiring_leave(struct replica *replica, const struct replica_command *command)
+void retiring_retire(struct replica *replica, const struct replica_command *command)
 {
-    struct retiring_state *state = &replica->retiring;
-    struct reason why = {0};
-    const struct member *self = membership_of_actor(&replica->members, replica->actor);
-    bool is_sealed = self && self->is_sealed;
-    // The members refuse a retired node, so it cannot fetch lost events about members again.
-    // Its own admission may be among them.
-    bool is_beyond_repair = is_sealed && !joining_knows_members(replica) &&
-                            (uuid_is_zero(&self->node) || joining_owns_strand(replica));
-    if (!is_beyond_repair && !joining_may_produce(replica, &why)) {
-        push_answer(replica, command->token, ERR_BUSY, "%s", why.text);
-        return;
+    if (command->is_forced || fence_of(replica, command->actor) ||
+        is_series(replica, command->actor)) {
+        retiring_begin(replica, command);
+    } else if (may_retire(replica, command)) {
+        agreement_begin(replica, command->token, command->actor);
     }
-    if (is_sealed && !state->is_leaving && is_handed_over(replica)) {
-        push_answer(replica, command->token, 0, "actor %u is retired already: stop this node",
-                    (unsigned)replica->actor);
-        return;
-    }
-    if (!is_sealed && membership_active_count(&replica->members) <= 1) {
-        push_answer(replica, command->token, ERR_INVALID,
-                    "this node is the only member: stop it instead");
-        return;
-    }
-    if (state->leave_command != 0) {
-        push_answer(replica, state->leave_command, ERR_BUSY, SUPERSEDED);
-    }
-    if (!fence_put(replica, replica->actor)) {
-        push_answer(replica, command->token, ERR_MEMORY, "out of memory");
-        return;
-    }
-    state->is_leaving = true;
-    state->leave_command = command->token;
-    state->next = instant_add(replica->now, duration_ms(FENCE_QUIET_MS));
-    state->due = state->next;
-    push(replica, REPLICA_PROMISE);
 }
 
 // --- Being asked -------------------------------------------------------------------------------
@@ -377,16 +387,21 @@ void retiring_ask_fence(struct replica *replica, struct link *link, const struct
                     "waiting until its last accepted slot is in its log");
         return;
     }
+    if (rejoining_holds_back(replica, link, question->actor)) {
+        answer_text(replica, link, question->token, ANSWER_LATER,
+                    "waiting until its change of actor is complete");
+        return;
+    }
     const struct strand_limit *fence = NULL;
     if (!IS_PLANTED(PLANTED_HEADS_WITHOUT_FENCE)) {
-        fence = fence_put(replica, question->actor);
+        fence = retiring_fence(replica, question->actor);
         if (!fence) {
             answer_text(replica, link, question->token, ANSWER_LATER, "out of memory");
             return;
         }
     }
     bool is_hasty = IS_PLANTED(PLANTED_LEAVES_UNDRAINED) && question->actor == replica->actor;
-    if (fence && question->actor == replica->actor && !is_drained(replica) && !is_hasty) {
+    if (fence && question->actor == replica->actor && !retiring_is_drained(replica) && !is_hasty) {
         replica->retiring.due = replica->now; // also with a fence of an earlier run
         answer_text(replica, link, question->token, ANSWER_LATER,
                     "waiting until all accepted events are durable");
@@ -573,28 +588,28 @@ void retiring_committed(struct replica *replica)
 
 // --- Time --------------------------------------------------------------------------------------
 
-static void give_up(struct replica *replica, const char *text)
+void retiring_describe_unreached(const struct replica *replica, const struct round *round,
+                                 struct reason *text_out)
 {
-    struct retirement *retirement = &replica->retiring.retirement;
-    struct link *link = link_find(replica, retirement->link);
-    if (link && retirement->token != 0) {
-        answer_text(replica, link, retirement->token, ANSWER_LATER, text);
-    }
-    close_retirement(replica);
+    const struct member *member = membership_of_actor(&replica->members, round->actor);
+    bool risks_numbers =
+        may_vote_unseen(replica, round->actor) && member && round_awaits(round, &member->node);
+    struct reason missing = {0};
+    round_missing(replica, round, &missing);
+    (void)reason_set(text_out, 0,
+                     "not retired: cannot reach %s. Start it and try again, or leave it out with "
+                     "--force%s",
+                     missing.text,
+                     risks_numbers ? ", which can lose acknowledged numbered events" : "");
 }
 
 static void answer_unreached(struct replica *replica)
 {
     const struct retirement *retirement = &replica->retiring.retirement;
-    const struct member *member = membership_of_actor(&replica->members, retirement->actor);
-    bool risks_numbers = may_vote_unseen(replica, retirement->actor) && member &&
-                         round_awaits(&retirement->round, &member->node);
-    struct reason missing = {0};
-    round_missing(replica, &retirement->round, &missing);
+    struct reason text = {0};
+    retiring_describe_unreached(replica, &retirement->round, &text);
     push_answer(replica, retirement->command, ERR_TIMEOUT,
-                "not retired: cannot reach %s. Start it and try again, or leave it out with "
-                "--force%s. Until then actor %u stays fenced: its new events are refused",
-                missing.text, risks_numbers ? ", which can lose acknowledged numbered events" : "",
+                "%s. Until then actor %u stays fenced: its new events are refused", text.text,
                 (unsigned)retirement->actor);
 }
 
@@ -628,8 +643,11 @@ static void tick_retirement(struct replica *replica)
     if (round_tick(replica, &retirement->round) != 0 || retirement->is_written) {
         return;
     }
+    if (is_large(replica) && has_room(replica)) {
+        links_dial_awaited(replica, &retirement->round);
+    }
     if (retirement->command != 0) { // a TERM may have changed the voters
-        retirement->round.optional = optional_actor(replica, retirement->actor);
+        retirement->round.optional = retiring_optional_actor(replica, retirement->actor);
     }
     int64_t wait_ms = retirement->is_forced ? RETIRE_FORCED_WAIT_MS : RETIRE_WAIT_MS;
     bool is_over = instant_reached(
@@ -654,45 +672,34 @@ static void tick_retirement(struct replica *replica)
     give_up(replica, "a member cannot be reached");
 }
 
-static void tick_leaving(struct replica *replica)
+// After a rescue from a fence, no command or member would finish the old actor's retirement.
+// Returns whether there is such an actor.
+static bool retire_former_actor(struct replica *replica)
 {
-    struct retiring_state *state = &replica->retiring;
-    const struct member *self = membership_of_actor(&replica->members, replica->actor);
-    if (self && (self->is_sealed || IS_PLANTED(PLANTED_LEFT_TOO_EARLY))) {
-        if (is_handed_over(replica)) {
-            push_answer(replica, state->leave_command, 0,
-                        "actor %u has left; the other members have all its events. Stop this node",
-                        (unsigned)replica->actor);
-            state->is_leaving = false;
-            state->leave_command = 0;
-        }
-        return;
+    uint16_t actor = rejoining_former_actor(replica);
+    if (actor != 0 && !replica->retiring.retirement.is_open && !joining_misses_member(replica) &&
+        replica_may_produce(replica, NULL)) {
+        (void)open_retirement(replica, actor, false); // without memory, the next tick tries again
+        replica->retiring.retirement.round.optional = 0;
     }
-    if (!instant_reached(state->next, replica->now)) {
-        return;
-    }
-    state->next = instant_add(replica->now, duration_ms(ASK_MS));
-    if (ask_find(replica, state->asked_token)) {
-        return; // it is answered when it is done, or its link ends
-    }
-    state->asked_token = ask_for_retirement(replica, replica->actor);
+    return actor != 0;
 }
 
 void retiring_tick(struct replica *replica)
 {
     struct retiring_state *state = &replica->retiring;
+    bool is_busy = agreement_tick(replica);
+    is_busy |= retire_former_actor(replica);
     if (state->retirement.is_open) {
         tick_retirement(replica);
     }
-    if (state->is_leaving) {
-        tick_leaving(replica);
-    }
+    is_busy |= leaving_tick(replica);
     if (is_draining(replica)) {
         tick_draining(replica);
     }
-    bool awaits_tail = retiring_tail_tick(replica);
-    bool is_busy =
-        state->retirement.is_open || state->is_leaving || is_draining(replica) || awaits_tail;
+    is_busy |= rejoining_tick(replica);
+    is_busy |= retiring_tail_tick(replica);
+    is_busy |= state->retirement.is_open || is_draining(replica);
     state->due = is_busy ? instant_add(replica->now, duration_ms(TICK_MS)) : INSTANT_NEVER;
 }
 
@@ -702,11 +709,6 @@ struct instant retiring_deadline(const struct replica *replica)
 }
 
 // --- What others want to know ------------------------------------------------------------------
-
-bool retiring_is_leaving(const struct replica *replica)
-{
-    return replica->retiring.is_leaving;
-}
 
 bool retiring_may_produce(const struct replica *replica, struct reason *why)
 {

@@ -91,7 +91,4 @@ void series_sealing_step(struct replica *replica)
         instant_reached(instant_add(series->doomed_since, duration_ms(ms)), replica->now)) {
         retiring_seal_series(replica, doomed);
     }
-    if (is_large(replica) && replica->retiring.retirement.actor == doomed) {
-        links_dial_awaited(replica, &replica->retiring.retirement.round);
-    }
 }

@@ -323,6 +323,7 @@ static int open_cluster(struct server *server, struct reason *reason)
         .former = node_storage_former(&server->storage),
         .wanted_actor = config->actor_id == CONFIG_AUTO ? 0 : (uint16_t)config->actor_id,
         .bootstrap = config->bootstrap != 0,
+        .is_named = strcmp(server->storage.identity.cluster_name, CLUSTER_NAME_DEFAULT) != 0,
         .was_clean = server->storage.was_clean,
         .is_restored = server->storage.is_restored,
         .is_last = config->last_member,

@@ -1,6 +1,7 @@
 // One request, for verify perhaps several: the node answers when it has done what was asked,
 // however long the others take.
 
+#include <stdio.h>
 #include <unistd.h>
 
 #include "client-cli/admin/cluster_options.h"
@@ -15,14 +16,20 @@
 enum { PAUSE_MS_FIRST = 50, PAUSE_MS_MAX = 1000 };
 
 // 0: somebody says yes. Else the exit status.
-static int make_sure(const struct cli *cli, const struct cluster_options *options)
+static int make_sure(const struct cli *cli, const struct cluster_options *options,
+                     const char *address)
 {
     if (!options->is_dangerous) {
         return 0;
     }
-    char question[CLUSTER_QUESTION_LENGTH];
-    cluster_options_question(options, question);
-    return confirm(cli, question, options->is_sure);
+    char consequence[CLUSTER_CONSEQUENCE_LENGTH];
+    char text[2 * CLUSTER_CONSEQUENCE_LENGTH];
+    const char *question = cluster_options_question(options, address, consequence);
+    if (options->is_sure && options->request.kind != WEIR_CLUSTER_UPGRADE) {
+        cli_remark(cli, "%s", consequence);
+    }
+    snprintf(text, sizeof text, "%s %s", consequence, question);
+    return confirm(cli, text, options->is_sure);
 }
 
 // Asks; the answer is valid until the next question. 0 or the exit status.
@@ -134,10 +141,13 @@ static int run(struct cli *cli, int argc, char **argv)
 {
     struct cluster_options options = {.connection = &cli->connection};
     command_parse(&command_cluster, argc, argv, &options, &options.format);
-    int status = make_sure(cli, &options);
+    // If the first node has left or stopped, a second address would name another node.
+    struct connection_addresses addresses;
+    connection_options_addresses(&cli->connection, &addresses);
+    const char *address = options.is_about_this_node ? addresses.list[0] : NULL;
+    int status = make_sure(cli, &options, address);
     struct weir *weir;
-    const char *access;
-    status = status != 0 ? status : administrator_open(cli, false, &access, &weir);
+    status = status != 0 ? status : administrator_open_at(cli, address, &weir);
     if (status != 0) {
         return status;
     }

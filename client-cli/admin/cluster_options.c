@@ -27,11 +27,19 @@ const struct action cluster_actions[] = {
 static const struct needs {
     uint32_t words; // after the action: actor, range
     bool is_dangerous;
+    bool is_about_this_node;
+    bool may_be_forced;
 } needs[] = {
-    [WEIR_CLUSTER_STATUS] = {0, false},  [WEIR_CLUSTER_VERIFY] = {0, false},
-    [WEIR_CLUSTER_RETIRE] = {1, true},   [WEIR_CLUSTER_LEAVE] = {0, true},
-    [WEIR_CLUSTER_RESCUE] = {0, true},   [WEIR_CLUSTER_LOST] = {2, true},
-    [WEIR_CLUSTER_FORGIVE] = {1, false}, [WEIR_CLUSTER_UPGRADE] = {0, true},
+    [WEIR_CLUSTER_STATUS] = {0},
+    [WEIR_CLUSTER_VERIFY] = {0},
+    [WEIR_CLUSTER_RETIRE] = {.words = 1, .is_dangerous = true, .may_be_forced = true},
+    [WEIR_CLUSTER_LEAVE] = {.is_dangerous = true, .is_about_this_node = true},
+    [WEIR_CLUSTER_RESCUE] = {.is_dangerous = true,
+                             .is_about_this_node = true,
+                             .may_be_forced = true},
+    [WEIR_CLUSTER_LOST] = {.words = 2, .is_dangerous = true},
+    [WEIR_CLUSTER_FORGIVE] = {.words = 1},
+    [WEIR_CLUSTER_UPGRADE] = {.is_dangerous = true},
 };
 static_assert(sizeof needs / sizeof needs[0] + 1 ==
                   sizeof cluster_actions / sizeof cluster_actions[0],
@@ -41,7 +49,7 @@ static const struct argp_option option_table[] = {
     {"wait", OPTION_WAIT, "DURATION", 0, "verify: wait up to this long until all are equal", 0},
     {"force", OPTION_FORCE, NULL, 0,
      "retire: do not wait for members that cannot be reached; events that only they hold may "
-     "arrive late",
+     "arrive late. rescue: let a fenced node take a new actor without the other members",
      0},
     {"yes", OPTION_YES, NULL, 0,
      "retire, leave, rescue, lost, upgrade: do not ask for confirmation", 0},
@@ -71,6 +79,7 @@ static void set_word(struct cluster_options *options, char *text, struct argp_st
         request->kind = (enum weir_cluster_kind)actions_parse(cluster_actions, text, state);
         options->action = text;
         options->is_dangerous = needs[request->kind].is_dangerous;
+        options->is_about_this_node = needs[request->kind].is_about_this_node;
         return;
     }
     if (options->words == needs[request->kind].words) {
@@ -99,8 +108,9 @@ static void check_together(const struct cluster_options *options, struct argp_st
                    options->words == 0 ? "%s: missing actor" : "%s: missing range FIRST..LAST",
                    options->action);
     }
-    if (options->request.is_forced && kind != WEIR_CLUSTER_RETIRE) {
-        argp_error(state, "--force cannot be used with %s, only with retire", options->action);
+    if (options->request.is_forced && !needs[kind].may_be_forced) {
+        argp_error(state, "--force cannot be used with %s, only with retire or rescue",
+                   options->action);
     }
     if (options->waits && kind != WEIR_CLUSTER_VERIFY) {
         argp_error(state, "--wait cannot be used with %s, only with verify", options->action);
@@ -151,7 +161,7 @@ const struct argp cluster_argp = {
                 "verify [--wait DURATION]\n"
                 "retire ACTOR [--force] [--yes]\n"
                 "leave [--yes]\n"
-                "rescue [--yes]\n"
+                "rescue [--force] [--yes]\n"
                 "lost ACTOR FIRST..LAST [--yes]\n"
                 "forgive ACTOR\n"
                 "upgrade [--yes]",
@@ -160,10 +170,11 @@ const struct argp cluster_argp = {
            "verify   check that all members hold the same events; exit status 6 if not\n"
            "retire   stop waiting for an actor that is gone for good\n"
            "leave    take this node out of its cluster in an orderly way\n"
-           "rescue   give this node a new actor, after its data was copied or restored\n"
+           "rescue   give this node a new actor, if it is fenced, copied or restored\n"
            "lost     give up events of which no copy is left on any node\n"
            "forgive  accept an actor again that was shut out for an impossible counter\n"
            "upgrade  switch to the newest format, once all members run this version\n\n"
+           "leave and rescue go to the first address only.\n\n"
            "Examples:\n"
            "  weir cluster status\n"
            "  weir cluster verify --wait 30s\n"
@@ -172,45 +183,50 @@ const struct argp cluster_argp = {
     .children = connection_children,
 };
 
-void cluster_options_question(const struct cluster_options *options,
-                              char out[CLUSTER_QUESTION_LENGTH])
+const char *cluster_options_question(const struct cluster_options *options, const char *address,
+                                     char out[CLUSTER_CONSEQUENCE_LENGTH])
 {
     const struct weir_cluster_action *request = &options->request;
+    assert(options->is_dangerous && (address || !options->is_about_this_node));
     out[0] = '\0';
     switch (request->kind) {
     case WEIR_CLUSTER_RETIRE:
-        snprintf(out, CLUSTER_QUESTION_LENGTH,
-                 "Actor %u will never produce again, and events that only it holds are lost%s. "
-                 "Retire it?",
+        snprintf(out, CLUSTER_CONSEQUENCE_LENGTH,
+                 "Actor %u will never produce again, and events that only it holds are lost%s.",
                  request->actor,
                  request->is_forced ? "; events that only unreachable members hold may arrive "
                                       "late, and their numbers may be issued again"
                                     : "");
-        break;
+        return "Retire it?";
     case WEIR_CLUSTER_LEAVE:
-        snprintf(out, CLUSTER_QUESTION_LENGTH,
-                 "This node stops accepting events, its actor is retired, and it cannot rejoin "
-                 "with this data. Leave the cluster?");
-        break;
+        snprintf(out, CLUSTER_CONSEQUENCE_LENGTH,
+                 "The node at %s stops accepting events, its actor is retired, and it cannot "
+                 "rejoin with this data.",
+                 address);
+        return "Leave the cluster?";
     case WEIR_CLUSTER_RESCUE:
-        snprintf(out, CLUSTER_QUESTION_LENGTH,
-                 "This node gives up its actor and continues as a new one; events that only it "
-                 "holds are produced again there. Rescue it?");
-        break;
+        snprintf(out, CLUSTER_CONSEQUENCE_LENGTH,
+                 "The node at %s gives up its actor and continues as a new one; %s.", address,
+                 request->is_forced
+                     ? "members that have retired it meanwhile may get its events late, and out "
+                       "of stable order"
+                     : "if its history has forked, it stores the events of its branch again");
+        return "Rescue it?";
     case WEIR_CLUSTER_LOST:
-        snprintf(out, CLUSTER_QUESTION_LENGTH,
+        snprintf(out, CLUSTER_CONSEQUENCE_LENGTH,
                  "Events %" PRIu64 " to %" PRIu64 " of actor %u are skipped on every node, even if "
-                 "a copy turns up later. Give them up?",
+                 "a copy turns up later.",
                  request->first, request->last, request->actor);
-        break;
+        return "Give them up?";
     case WEIR_CLUSTER_UPGRADE:
-        snprintf(out, CLUSTER_QUESTION_LENGTH,
+        snprintf(out, CLUSTER_CONSEQUENCE_LENGTH,
                  "Older versions of weir will no longer join this cluster, open its data "
-                 "directories or restore its new backups. Upgrade it?");
-        break;
+                 "directories or restore its new backups.");
+        return "Upgrade it?";
     case WEIR_CLUSTER_STATUS:
     case WEIR_CLUSTER_VERIFY:
     case WEIR_CLUSTER_FORGIVE:
         break;
     }
+    return "";
 }

@@ -5,16 +5,17 @@
 #include "client/weir.h"
 
 enum {
-    CLUSTER_QUESTION_LENGTH = 256,
+    CLUSTER_CONSEQUENCE_LENGTH = CONNECTION_ADDRESS_SIZE + 256,
 };
 
 struct cluster_options {
     struct connection_options *connection;
     enum format format;
-    const char *action; // NULL: not given
-    bool is_dangerous;  // asks, or needs --yes
-    bool is_sure;       // --yes
-    bool waits;         // --wait
+    const char *action;      // NULL: not given
+    bool is_dangerous;       // asks, or needs --yes
+    bool is_about_this_node; // and so goes to the first address only
+    bool is_sure;            // --yes
+    bool waits;              // --wait
     uint64_t wait_ms;
     uint32_t words; // of those that are wanted behind the action, how many came
     struct weir_cluster_action request;
@@ -26,6 +27,7 @@ extern const struct action cluster_actions[];
 // The parser; its input is a struct cluster_options.
 extern const struct argp cluster_argp;
 
-// The question to which somebody says yes before a dangerous action.
-void cluster_options_question(const struct cluster_options *options,
-                              char out[CLUSTER_QUESTION_LENGTH]);
+// Writes the consequence of a dangerous action, and returns the question that follows it. `address`
+// is that of the node for an action about one node, else NULL.
+const char *cluster_options_question(const struct cluster_options *options, const char *address,
+                                     char out[CLUSTER_CONSEQUENCE_LENGTH]);

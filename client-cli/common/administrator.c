@@ -28,14 +28,17 @@ static void find_socket(struct weir *weir, int64_t timeout_ms, const char **acce
     }
 }
 
-int administrator_open(const struct cli *cli, bool always, const char **access_out,
-                       struct weir **weir_out)
+// `address` is NULL for all addresses of the options.
+static int open_at_address(const struct cli *cli, const char *address, bool always,
+                           const char **access_out, struct weir **weir_out)
 {
     char path[CONNECTION_ADDRESS_SIZE];
     char node[WEIR_UUID_TEXT_SIZE];
     char found[WEIR_UUID_TEXT_SIZE];
     const char *addresses[] = {path};
-    struct weir_options named = {.reconnect = WEIR_RECONNECT_NEVER};
+    struct weir_options named = {.reconnect = WEIR_RECONNECT_NEVER,
+                                 .addresses = address ? &address : NULL,
+                                 .addresses_count = address ? 1 : 0};
     struct weir_options at_socket = {
         .reconnect = WEIR_RECONNECT_NEVER, .addresses = addresses, .addresses_count = 1};
     int status = cli_open_known(cli, &named, -1, weir_out, node);
@@ -56,4 +59,16 @@ int administrator_open(const struct cli *cli, bool always, const char **access_o
     weir_free(*weir_out);
     *weir_out = status == 0 ? other : NULL;
     return status;
+}
+
+int administrator_open(const struct cli *cli, bool always, const char **access_out,
+                       struct weir **weir_out)
+{
+    return open_at_address(cli, NULL, always, access_out, weir_out);
+}
+
+int administrator_open_at(const struct cli *cli, const char *address, struct weir **weir_out)
+{
+    const char *access_state;
+    return open_at_address(cli, address, false, &access_state, weir_out);
 }

@@ -98,7 +98,7 @@ enum weir_cluster_kind {
     WEIR_CLUSTER_VERIFY = 1,  // the same, and whether all members have the same events
     WEIR_CLUSTER_RETIRE = 2,  // `actor` is gone for good: nobody waits for it any more
     WEIR_CLUSTER_LEAVE = 3,   // this node leaves its cluster in an orderly way
-    WEIR_CLUSTER_RESCUE = 4,  // this node, whose strand was forked or copied, gets a new actor
+    WEIR_CLUSTER_RESCUE = 4,  // this node, which is fenced, forked or copied, gets a new actor
     WEIR_CLUSTER_LOST = 5,    // there is no copy left of `actor`'s events `first` to `last`
     WEIR_CLUSTER_FORGIVE = 6, // accept `actor` again, although its counter came from nowhere
     WEIR_CLUSTER_UPGRADE = 7, // to the newest format, for good; safe to repeat
@@ -110,7 +110,7 @@ struct weir_cluster_action {
     uint16_t actor;
     uint64_t first;
     uint64_t last;
-    bool is_forced; // RETIRE: even if some members cannot be asked
+    bool is_forced; // RETIRE, RESCUE: even if some members cannot be asked
 };
 
 // Asks about the cluster, or tells the connected node to do something, which may take as long as

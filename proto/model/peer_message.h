@@ -245,7 +245,7 @@ enum peer_ask_kind {
     ASK_CHUNK = 6,   // the chunk of `actor` that begins at `counter`, to replace a damaged one
     ASK_NOTE = 7,    // your whole note, now
     ASK_RETIRE = 8,  // a member that leaves: retire me
-    ASK_HOLDS = 9,   // do you hold `actor` up to `counter`? Answered when it does
+    ASK_HOLDS = 9,   // do you hold `actor` up to `counter`? With `node`: may it be retired?
     ASK_SERIES = 10, // may `actor` become the next series? The answer's counter is an incarnation
     ASK_COUNTS = 11, // how many users' events has each strand left?
 };

@@ -6,7 +6,6 @@
 #include "proto/model/cluster_row.h"
 #include "server/cluster/cluster_series.h"
 #include "server/cluster/cluster_state.h"
-#include "server/numbered/leader.h"
 #include "server/session/alarms.h"
 
 // --- The state as an answer --------------------------------------------------------------------
@@ -337,26 +336,7 @@ void cluster_take_request(struct cluster *cluster, struct call *call)
         return;
     }
     list_append(&cluster->commands, &call->letter.link);
-    if (request->which == CLUSTER_LEAVE && leader_has_judged(cluster->leader)) {
-        call->token = 0;
-        cluster->series.has_leave = true; // leaving ends the term
-        return;
-    }
     tell_command(cluster, call);
-}
-
-// The replica may answer other calls meanwhile, so each search starts at the beginning.
-void cluster_tell_leave(struct cluster *cluster)
-{
-    struct list_node *link = cluster->commands.next;
-    while (link != &cluster->commands) {
-        struct call *call = call_of_link(link);
-        link = link->next;
-        if (call->request.cluster.which == CLUSTER_LEAVE && call->token == 0) {
-            tell_command(cluster, call);
-            link = cluster->commands.next;
-        }
-    }
 }
 
 void cluster_answer(struct cluster *cluster, uint64_t token, int result, const char *text)

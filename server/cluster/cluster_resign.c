@@ -34,9 +34,10 @@ static void end_term(struct cluster *cluster, bool is_stopping)
         cluster_tell_log_state(cluster, cluster_log_state(cluster, status.actor));
     }
     series->is_log_worse = false;
-    if (series->has_leave) {
-        series->has_leave = false;
-        cluster_tell_leave(cluster);
+    if (replica_awaits_handover(cluster->replica)) {
+        struct replica_event event = {.kind = REPLICA_COMMAND,
+                                      .command = {.kind = COMMAND_HANDED_OVER}};
+        (void)!cluster_tell(cluster, &event); // without memory, the next turn tries again
     }
 }
 
@@ -45,7 +46,8 @@ void cluster_resign_if_due(struct cluster *cluster)
     struct series_driver *series = &cluster->series;
     struct instant now = cluster->service->now;
     bool is_stopping = is_stop_due(cluster);
-    bool is_due = !cluster->is_over && (is_stopping || series->has_leave || series->is_log_worse);
+    bool is_due = !cluster->is_over && (is_stopping || replica_awaits_handover(cluster->replica) ||
+                                        series->is_log_worse);
     if (is_stopping) {
         router_pause(cluster->router);
     }

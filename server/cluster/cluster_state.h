@@ -134,7 +134,6 @@ struct series_driver {
 
     // cluster_resign.c
     bool is_log_worse;           // the replica was not told yet, because it might resign
-    bool has_leave;              // a command to leave waits in `commands`, with the token 0
     bool is_finishing;           // the leader's service only finishes its slots
     struct instant finish_by;    // and has time until then
     bool awaits_successor;       // this node has resigned because it stops, and another can lead
@@ -337,9 +336,6 @@ void cluster_move_consumers(struct cluster *cluster);
 
 // After groups_turn: hands the groups of a stopping node over, and publishes whether it must wait.
 void cluster_resign_groups(struct cluster *cluster);
-
-// In cluster_reply.c: gives the replica the commands to leave that have waited.
-void cluster_tell_leave(struct cluster *cluster);
 
 // --- cluster_router.c --------------------------------------------------------------------------
 

@@ -24,6 +24,7 @@ static void fill_replica_config(const struct cluster *cluster, const struct clus
         .run = {.number = identity->run, .random = identity->run_randoms[0]},
         .run_randoms_count = identity->run_randoms_count,
         .bootstrap = from->bootstrap,
+        .is_named = from->is_named,
         .was_clean = from->was_clean,
         .is_restored = from->is_restored,
         .is_last = from->is_last,

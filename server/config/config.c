@@ -64,7 +64,7 @@ static const struct setting SETTINGS[CONFIG_KEYS] = {
                              .environment = "WEIR_CLUSTER_NAME",
                              .flag = "--cluster-name",
                              .kind = KIND_TEXT,
-                             .initial = "weir",
+                             .initial = CLUSTER_NAME_DEFAULT,
                              .min = 1,
                              .max = NAME_BYTES_MAX,
                              AT(cluster_name)},

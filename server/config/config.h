@@ -10,6 +10,8 @@
 #include "proto/base/err.h"
 #include "proto/base/limits.h"
 
+#define CLUSTER_NAME_DEFAULT "weir"
+
 enum {
     CONFIG_PATH_BYTES_MAX = 1023,
     CONFIG_SOCKET_BYTES_MAX = 107,  // what a sockaddr_un holds

@@ -71,6 +71,7 @@ integration_tests = {
   'kill': 180,
   'latest': 120,
   'leader_change': 400,
+  'leaving': 300,
   'lifecycle': 180,
   'link': 720,
   'link_needs': 480,

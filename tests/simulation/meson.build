@@ -1,6 +1,6 @@
 # No fuzzer runs the simulator, and their instrumentation slows its build and its seeds.
 simulated_args = ['-DWEIR_PLANTED'] + (get_option('fuzzers') ? ['-fno-sanitize=fuzzer-no-link'] : [])
-simulated_args += ['-DFILTER_CACHE_SLOTS=16', '-DSERIES_ACTOR_MIN=25']
+simulated_args += ['-DFILTER_CACHE_SLOTS=16', '-DSERIES_ACTOR_MIN=25', '-DOWN_ACTOR_STEP=17']
 
 # Under a sanitizer only a few seeds run, so optimising would cost more time than it saves.
 # find_planted replaces single object files, which a unity build lacks.
@@ -54,6 +54,7 @@ simulation = executable(
     'check_subscription.c',
     'clean_stop.c',
     'consumer.c',
+    'departures.c',
     'dial.c',
     'dialogue.c',
     'dialogue_groups.c',

@@ -16,7 +16,7 @@ static const char *const ASKS[] = {
     [ASK_CHUNK] = "that chunk, to mend mine",
     [ASK_NOTE] = "all that you hold",
     [ASK_RETIRE] = "retire me",
-    [ASK_HOLDS] = "tell me when you hold it",
+    [ASK_HOLDS] = "may it be retired?",
     [ASK_COUNTS] = "how many events are left?",
     [ASK_SERIES] = "may it become the series?",
 };

@@ -43,7 +43,7 @@ static void choose_scenario(struct options *options)
 {
     struct random random;
     random_init(&random, options->seed ^ 0x5ce9a610ULL);
-    if (options->nodes < 3) {
+    if (options->nodes < 3 || options->scenario != SCENARIO_NONE) {
         return;
     }
     if (chance(&random, 25)) {
@@ -83,6 +83,17 @@ static void choose_restore(struct options *options)
     }
     options->wiped_disks = options->old_disks = options->cloned_disks = false;
     options->poison = options->damage = options->is_heavy = options->clock_jumps = false;
+}
+
+// Every seventeenth seed of a small cluster. All faults go on that leave the disks intact.
+static void choose_departures(struct options *options)
+{
+    if (options->seed % 17 != 3 || options->nodes < 2 || options->nodes > 5) {
+        return;
+    }
+    options->scenario = SCENARIO_DEPARTURES;
+    options->wiped_disks = options->old_disks = options->cloned_disks = false;
+    options->poison = options->damage = options->is_heavy = false;
 }
 
 static bool founds_from_backup(const struct options *options)
@@ -417,6 +428,7 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
         options->start_wait_ms = 1000; // it is waited for in full: nobody has links to all members
     } else {
         choose_faults(options, &random);
+        choose_departures(options);
         choose_scenario(options);
         choose_restore(options);
         choose_ledgers(options);

@@ -22,8 +22,9 @@ enum scenario_kind {
     SCENARIO_TRIAL,   // one, as a cluster of its own beside the one that lives
     SCENARIO_LOST,    // every copy of a chunk is damaged, and given up (lost_range.h)
     // Events lie after the seal of a retired member (sealed_off.h):
-    SCENARIO_FORCED, // at members that were absent
-    SCENARIO_AHEAD,  // in a backup
+    SCENARIO_FORCED,     // at members that were absent
+    SCENARIO_AHEAD,      // in a backup
+    SCENARIO_DEPARTURES, // members leave and are retired at any moment (departures.h)
     SCENARIO_VOTING, // a short run with numbered clients, whose faults aim at the voters (ambush.h)
     SCENARIOS,
 };

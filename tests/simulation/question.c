@@ -284,8 +284,12 @@ static bool is_stranded(const struct question *question)
     const struct request *request = &question->request;
     const struct machine *machine = question->machine;
     uint16_t actor = machine->life == question->life ? machine->identity.actor : question->actor;
-    if (request->kind != REQUEST_SUBSCRIBE || actor == 0 ||
-        !history_strand(&question->world->history, actor)->is_retired) {
+    // A node that is rescued has its new actor on the disk before it serves under that.
+    struct history *history = &question->world->history;
+    bool is_retired =
+        (actor != 0 && history_strand(history, actor)->is_retired) ||
+        (question->actor != 0 && history_strand(history, question->actor)->is_retired);
+    if (request->kind != REQUEST_SUBSCRIBE || !is_retired) {
         return false;
     }
     return request->subscribe.end == END_NEVER ||

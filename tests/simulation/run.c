@@ -17,6 +17,7 @@
 #include "tests/simulation/check_groups.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/consumer.h"
+#include "tests/simulation/departures.h"
 #include "tests/simulation/dialogue.h"
 #include "tests/simulation/faults.h"
 #include "tests/simulation/latest_reader.h"
@@ -459,6 +460,7 @@ static void run_course(struct world *world, struct run_result *result)
     struct restores *restores = restores_new(world);
     struct lost_range *lost_range = lost_range_new(world);
     struct sealed_off *sealed_off = sealed_off_new(world);
+    struct departures *departures = departures_new(world);
     int64_t founding_ms = world->options.scenario == SCENARIO_VOTING ? 1000 : FOUNDING_MS;
     start_all(world);
     if (world_pass(world, world_between(world, 0, founding_ms))) {
@@ -470,6 +472,7 @@ static void run_course(struct world *world, struct run_result *result)
         restores_start(restores);
         lost_range_start(lost_range);
         sealed_off_start(sealed_off);
+        departures_start(departures);
         ambush_start(world->ambush);
         remover_start(world->remover);
         run_faults(world, faults);
@@ -488,6 +491,7 @@ static void run_course(struct world *world, struct run_result *result)
                               PEER_HANDSHAKE_MS);
     }
     world->is_calm = true;
+    departures_finish(departures);
     bool goes_on =
         !world->lone || (world_pass(world, CONVERGE_MS) && !check_is_without_member(world));
     if (goes_on && !world->violation.check && come_to_rest(world, &converged_ms) &&
@@ -500,6 +504,7 @@ static void run_course(struct world *world, struct run_result *result)
     restores_free(restores);
     lost_range_free(lost_range);
     sealed_off_free(sealed_off);
+    departures_free(departures);
     faults_free(faults);
 }
 

@@ -772,7 +772,7 @@ void scenario_end(struct scenario *scenario)
     schedule_clear(&world->schedule, &scenario->next);
     for (unsigned i = 0; i < world->machines_count; i++) {
         world->machines[i]->loses_chunks = false;
-        if (world->machines[i]->is_given_up) {
+        if (world->machines[i]->is_given_up && world->machines[i] == scenario->victim) {
             retire_wipe(scenario);
             schedule_clear(&world->schedule, &scenario->next);
         }

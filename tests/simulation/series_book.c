@@ -8,6 +8,8 @@
 #include <stdlib.h>
 
 #include "proto/model/member_event.h"
+#include "replication/replica_state.h"
+#include "server/cluster/cluster_state.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 
@@ -169,11 +171,23 @@ void series_book_check_promise(struct series_book *book, unsigned machine,
     }
 }
 
+// The leader takes a rescued node for its former actor, until it has the admission of the new one.
+static bool is_or_was_voter(const struct machine *machine, const struct voters *voters)
+{
+    bool is_voter = voters_find(voters, machine->store->config.actor) != NULL;
+    for (uint32_t i = 0; machine->is_up && !is_voter && i < voters->count; i++) {
+        const struct replica *replica = machine->service->cluster->replica;
+        is_voter = forking_was_ours(replica, voters->items[i].actor) &&
+                   retiring_is_fenced(replica, voters->items[i].actor);
+    }
+    return is_voter;
+}
+
 void series_book_check_new(struct series_book *book, const struct machine *machine,
                            const struct chunk_header *header)
 {
     struct event_id id = {.counter = header->first, .actor = header->actor};
-    if (!voters_find(&term_before(book, id)->voters, machine->store->config.actor)) {
+    if (!is_or_was_voter(machine, &term_before(book, id)->voters)) {
         world_violation(book->world, "identity",
                         "m%u is not a voter, and the first to hold chunk %" PRIu64 ".%u",
                         machine->index, id.counter, id.actor);

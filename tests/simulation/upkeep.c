@@ -205,9 +205,9 @@ static void judge_left(const struct machine *machine)
     }
 }
 
-// It comes back as a new one.
-static void replace(struct machine *machine)
+void upkeep_replace_left(struct machine *machine)
 {
+    judge_left(machine);
     struct world *world = machine->world;
     struct history_strand *strand = history_strand(&world->history, machine->identity.actor);
     uint32_t disk_life = machine->disk_life;
@@ -232,8 +232,7 @@ static void on_leave_reply(struct plain_client *client, const struct reply *repl
     if (has_left) {
         schedule_clear(&upkeep->world->schedule, &upkeep->ask);
         upkeep->leaving = NULL;
-        judge_left(machine);
-        replace(machine);
+        upkeep_replace_left(machine);
     }
 }
 

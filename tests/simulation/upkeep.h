@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+struct machine;
 struct world;
 struct upkeep;
 
@@ -14,3 +15,6 @@ void upkeep_end(struct upkeep *upkeep); // all is taken back; a member that leav
 
 // Whether nobody is leaving.
 bool upkeep_is_idle(const struct upkeep *upkeep);
+
+// Checks that others hold the events of a machine that has left, and starts it with an empty disk.
+void upkeep_replace_left(struct machine *machine);

@@ -454,6 +454,7 @@ unit_tests += {
       'joining',
       'joining_again',
       'joining_anew',
+      'leaving',
       'links',
       'membership',
       'notes',

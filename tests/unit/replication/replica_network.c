@@ -77,7 +77,7 @@ static void open_side(struct network *network, uint32_t c, int side)
         .address = bytes_of_text(address),
     };
     memcpy(hello.runs, other->runs, sizeof hello.runs);
-    hello.is_founder = other->replica && replica_is_founder(other->replica);
+    hello.is_founder = other->replica && replica_is_founder(other->replica, NULL);
     connection->id[side] = ++network->link_last;
     network->nodes[connection->side[side]].links_up++;
     struct replica_event event = {.kind = REPLICA_LINK_UP};

@@ -4,52 +4,7 @@
 #include <string.h>
 
 #include "tests/unit/check_main.h"
-#include "tests/unit/replication/replica_network.h"
-
-static struct network *network_of(int count)
-{
-    struct network *network = network_new(count, test_seed(), true);
-    network_start_all(network);
-    ck_assert(network_run_until(network, all_produce, 20000));
-    ck_assert(network_run_until(network, network_is_level, 20000));
-    network_run(network, 3000); // of two connections between a pair one has gone
-    ck_assert(network_run_until(network, network_is_meshed, 20000));
-    return network;
-}
-
-static void command(struct network *network, int node, enum cluster_command_kind kind,
-                    uint16_t actor, bool is_forced)
-{
-    network->nodes[node].has_answer = false;
-    struct replica_event event = {.kind = REPLICA_COMMAND};
-    event.command =
-        (struct replica_command){.token = 77, .kind = kind, .actor = actor, .is_forced = is_forced};
-    network_step(network, node, &event);
-}
-
-static bool first_has_answer(struct network *network)
-{
-    return network->nodes[0].has_answer;
-}
-
-static bool third_has_answer(struct network *network)
-{
-    return network->nodes[2].has_answer;
-}
-
-static struct replica_member member_of(struct network *network, int node, uint16_t actor)
-{
-    struct replica_member member = {0};
-    const struct replica *replica = network->nodes[node].replica;
-    for (uint32_t i = 0; i < replica_members_count(replica); i++) {
-        replica_member_at(replica, i, &member);
-        if (member.actor == actor) {
-            return member;
-        }
-    }
-    ck_abort_msg("no member");
-    return member;
-}
+#include "tests/unit/replication/retirement_tools.h"
 
 START_TEST(answer_that_comes_after_the_question_was_repeated_counts)
 {
@@ -115,17 +70,6 @@ START_TEST(what_every_member_reads_changes_with_starts_and_retirements)
     network_free(network);
 }
 END_TEST
-
-static bool has_alarm(const struct network *network, int node, const char *code)
-{
-    const struct replica *replica = network->nodes[node].replica;
-    for (uint32_t i = 0; i < replica_alarms(replica)->count; i++) {
-        if (strcmp(alarm_code(replica_alarms(replica)->alarms[i].kind), code) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
 
 START_TEST(counter_from_nowhere_ends_with_its_actor)
 {
@@ -199,6 +143,7 @@ START_TEST(fence_does_not_hide_that_an_awaited_member_is_retired)
     ck_assert(network_run_until(network, third_has_answer, 20000));
     network_run(network, 1000);
     network_stop(network, 2);
+    fence_at(network, 0, 1, 3);
     command(network, 0, COMMAND_RETIRE, 3, false);
     network->is_dark[1][0] = false;
     ck_assert(network_run_until(network, first_has_answer, 20000));
@@ -213,7 +158,7 @@ START_TEST(fence_is_not_raised_to_what_only_the_fenced_actor_holds)
     network_stop(network, 1);
     network->is_dark[2][0] = true;
     network_produce(network, 2, NULL);
-    network_run(network, 100);
+    fence_at(network, 0, 2, 3);
     command(network, 0, COMMAND_RETIRE, 3, false);
     network->is_dark[2][0] = false;
     ck_assert(network_run_until(network, first_has_answer, 20000));
@@ -299,6 +244,10 @@ START_TEST(absent_other_is_waited_for_unless_forced)
     ck_assert_int_eq(network->nodes[0].answer, ERR_TIMEOUT);
     ck_assert_ptr_nonnull(strstr(network->nodes[0].answer_text.text, "actor 4"));
     ck_assert_ptr_nonnull(strstr(network->nodes[0].answer_text.text, "--force"));
+    ck_assert_int_eq(member_of(network, 0, 3).state, MEMBER_ACTIVE);
+    fence_at(network, 0, 1, 3);
+    command(network, 0, COMMAND_RETIRE, 3, false);
+    ck_assert(network_run_until(network, first_has_answer, 20000));
     ck_assert_ptr_nonnull(strstr(network->nodes[0].answer_text.text, "actor 3 stays fenced"));
     command(network, 0, COMMAND_RETIRE, 3, true);
     ck_assert(network_run_until(network, first_has_answer, 20000));
@@ -471,6 +420,7 @@ START_TEST(nothing_behind_a_fence_is_applied_also_after_a_restart)
     network_block(network, 2, 0, true);
     network_block(network, 2, 1, true);
     network_run(network, 3000);
+    fence_at(network, 0, 1, 3);
     command(network, 0, COMMAND_RETIRE, 3, false);
     network_run(network, 1000);
     network_stop(network, 0);
@@ -501,6 +451,7 @@ START_TEST(member_that_leaves_takes_nothing_with_it)
         network_produce(network, 2, NULL);
     }
     command(network, 2, COMMAND_LEAVE, 0, false);
+    network_run(network, 100);
     ck_assert(!may_produce(network, 2));
     ck_assert(network_run_until(network, third_has_answer, 20000));
     ck_assert_msg(network->nodes[2].answer == 0, "%s", network->nodes[2].answer_text.text);
@@ -548,6 +499,7 @@ START_TEST(leave_is_not_sealed_without_who_leaves)
     network_produce(network, 2, NULL); // nobody else has it
     network_block(network, 2, 1, true);
     network_run(network, 3000);
+    fence_at(network, 2, 0, 3);
     command(network, 2, COMMAND_LEAVE, 0, false);
     network_run(network, 400);
     network->nodes[1].is_frozen = true; // so that the other cannot be done at once
@@ -688,6 +640,7 @@ START_TEST(member_that_fenced_itself_answers_also_after_a_restart)
     struct network *network = network_of(3);
     network_stop(network, 1);
     network_run(network, 3000);
+    fence_at(network, 0, 2, 3);
     command(network, 0, COMMAND_RETIRE, 3, false);
     ck_assert(network_run_until(network, first_has_answer, 20000));
     ck_assert_int_eq(network->nodes[0].answer, ERR_TIMEOUT);
@@ -706,6 +659,8 @@ END_TEST
 START_TEST(two_that_retire_each_other_issue_nothing_behind_their_seals)
 {
     struct network *network = network_of(3);
+    fence_at(network, 0, 2, 2);
+    fence_at(network, 1, 2, 1);
     network->nodes[2].is_frozen = true; // both wait for it
     command(network, 0, COMMAND_RETIRE, 2, false);
     command(network, 1, COMMAND_RETIRE, 1, false);

@@ -393,9 +393,16 @@ bool replica_may_begin(const struct replica *replica, struct reason *why)
     return true;
 }
 
-bool replica_is_founder(const struct replica *replica)
+bool replica_awaits_handover(const struct replica *replica)
 {
     (void)replica;
+    return false;
+}
+
+bool replica_is_founder(const struct replica *replica, const struct peer_hello *other)
+{
+    (void)replica;
+    (void)other;
     return false;
 }
 
