@@ -27,6 +27,7 @@ replication_sources = files(
   'promises_record.c',
   'proposal.c',
   'rejoining.c',
+  'rejoining_state.c',
   'replica.c',
   'replica_state.c',
   'replica_tools.c',

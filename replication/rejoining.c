@@ -22,49 +22,6 @@ enum {
     FORCED_WAIT_MS = 3000, // for a member to admit this node, or to finish retiring it
 };
 
-// Returns an earlier actor of this node that is fenced, or 0.
-static uint16_t find_former_actor(const struct replica *replica, bool may_be_retired)
-{
-    if (replica->forking.rescue.phase != RESCUE_NOT) {
-        return 0;
-    }
-    for (uint32_t i = 0; i < replica->limits.count; i++) {
-        const struct strand_limit *limit = &replica->limits.entries[i];
-        if (limit->reason == LIMIT_FENCED && forking_was_ours(replica, limit->actor) &&
-            (may_be_retired || !membership_of_actor(&replica->members, limit->actor)->is_retired)) {
-            return limit->actor;
-        }
-    }
-    return 0;
-}
-
-uint16_t rejoining_former_actor(const struct replica *replica)
-{
-    return find_former_actor(replica, false);
-}
-
-bool rejoining_admits_itself(const struct replica *replica)
-{
-    const struct member *self = membership_of_actor(&replica->members, replica->actor);
-    return replica->retiring.rejoining.mode == REJOINING_ALONE ||
-           (self && !event_id_is_none(self->admitted) && self->admitted.actor == replica->actor);
-}
-
-bool rejoining_holds_back(const struct replica *replica, const struct link *link, uint16_t actor)
-{
-    const struct member *self = membership_of_actor(&replica->members, replica->actor);
-    if (actor == replica->actor) {
-        // Once this node is retired, nobody would fetch the last events of its former actor.
-        return replica->retiring.rejoining.mode != REJOINING_ASKS ||
-               rejoining_former_actor(replica) != 0;
-    }
-    if (!forking_was_ours(replica, actor) || replica->forking.rescue.phase != RESCUE_NOT) {
-        return false;
-    }
-    return !self || (rejoining_admits_itself(replica) &&
-                     !version_vector_covers(&link->held, self->admitted));
-}
-
 // Returns the fenced actor that this node has to give up, or 0 if that is not its trouble.
 static uint16_t find_stranded_actor(const struct replica *replica)
 {
@@ -72,7 +29,7 @@ static uint16_t find_stranded_actor(const struct replica *replica)
         return replica->retiring.rejoining.former_actor;
     }
     if (replica->joining.phase == JOINING_TELLING) {
-        return find_former_actor(replica, true);
+        return rejoining_fenced_actor(replica, true);
     }
     const struct member *self = membership_of_actor(&replica->members, replica->actor);
     bool is_stranded = joining_may_produce(replica, NULL) && self && !self->is_retired &&
@@ -85,7 +42,8 @@ bool rejoining_take_command(struct replica *replica, const struct replica_comman
     struct rejoining *rejoining = &replica->retiring.rejoining;
     uint16_t former_actor = find_stranded_actor(replica);
     struct reason why = {0};
-    if (former_actor == 0) {
+    if (former_actor == 0 || replica->forking.rescue.phase != RESCUE_NOT ||
+        !rescuing_is_sound(replica)) {
         return false;
     }
     if (joining_is_member(replica) && !starting_may_produce(replica, &why)) {

@@ -358,7 +358,7 @@ static void on_command(struct replica *replica, const struct replica_command *co
 {
     switch (command->kind) {
     case COMMAND_RETIRE:
-        retiring_retire(replica, command);
+        agreement_retire(replica, command);
         return;
     case COMMAND_LEAVE:
         leaving_command(replica, command);
@@ -367,7 +367,9 @@ static void on_command(struct replica *replica, const struct replica_command *co
         agreement_handed_over(replica);
         return;
     case COMMAND_RESCUE:
-        rescuing_command(replica, command);
+        if (!rejoining_take_command(replica, command)) {
+            rescuing_command(replica, command);
+        }
         return;
     case COMMAND_VERIFY:
         verifying_verify(replica, command);
@@ -404,6 +406,8 @@ static void on_became(struct replica *replica)
     joining_became(replica);
     starting_became(replica, former_actor);
     retiring_became(replica, former_actor);
+    leaving_end(replica);
+    agreement_cancel(replica, "this node has got another actor meanwhile: try again");
     forking_became(replica);
     links_membership_changed(replica);
     promises_membership_changed(replica);
@@ -494,12 +498,24 @@ struct file_clock {
     struct instant (*deadline)(const struct replica *replica);
 };
 
+// The steps of a retirement share one deadline.
+static void tick_retirements(struct replica *replica)
+{
+    bool is_busy = agreement_tick(replica);
+    retiring_tick(replica);
+    is_busy |= leaving_tick(replica);
+    is_busy |= rejoining_tick(replica);
+    if (is_busy) {
+        replica->retiring.due = instant_add(replica->now, duration_ms(TICK_MS));
+    }
+}
+
 static const struct file_clock clocks[] = {
     {links_tick, links_deadline},
     {joining_tick, joining_deadline},
     {starting_tick, starting_deadline},
     {runs_tick, runs_deadline},
-    {retiring_tick, retiring_deadline},
+    {tick_retirements, retiring_deadline},
     {forking_tick, forking_deadline},
     {leftovers_tick, leftovers_deadline},
     {verifying_tick, verifying_deadline},

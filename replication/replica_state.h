@@ -484,7 +484,6 @@ void retiring_start(struct replica *replica);
 void retiring_tick(struct replica *replica);
 struct instant retiring_deadline(const struct replica *replica);
 void retiring_record(struct replica *replica, struct bytes key, struct bytes value);
-void retiring_retire(struct replica *replica, const struct replica_command *command);
 // Begins to retire a series, unless a retirement is under way.
 void retiring_seal_series(struct replica *replica, uint16_t actor);
 void retiring_ask_fence(struct replica *replica, struct link *link,
@@ -527,6 +526,8 @@ bool forking_was_ours(const struct replica *replica, uint16_t actor);
 // of itself counts.
 bool forking_doubts_own(const struct replica *replica);
 bool forking_may_produce(const struct replica *replica, struct reason *why);
+// Whether nothing suggests that another history uses the ids of this node's actor.
+bool rescuing_is_sound(const struct replica *replica);
 void rescuing_command(struct replica *replica, const struct replica_command *command);
 // Whether this node has a branch or leftovers of that actor, which go: see LIMIT_GIVEN_UP.
 bool forking_gave_up(const struct replica *replica, uint16_t actor);

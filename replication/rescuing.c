@@ -7,7 +7,6 @@
 // branch is issued again, the driver goes on where it was.
 
 #include <assert.h>
-#include <stdio.h>
 
 #include "proto/model/cut_record.h"
 #include "replication/replica_state.h"
@@ -84,6 +83,18 @@ static bool is_comparing(struct replica *replica)
     return is_open;
 }
 
+static bool has_unconfirmed(const struct replica *replica)
+{
+    return unconfirmed_includes(replica, version_vector_get(&replica->held, replica->actor));
+}
+
+bool rescuing_is_sound(const struct replica *replica)
+{
+    return !strand_limit_of(replica, replica->actor, LIMIT_FORKED) && !starting_is_copy(replica) &&
+           !starting_is_stuck(replica) &&
+           !(has_unconfirmed(replica) && replica->forking.unconfirmed.is_refused);
+}
+
 void rescuing_command(struct replica *replica, const struct replica_command *command)
 {
     struct rescue *rescue = &replica->forking.rescue;
@@ -97,14 +108,7 @@ void rescuing_command(struct replica *replica, const struct replica_command *com
         rescue->command = command->token;
         return;
     }
-    const struct unconfirmed *unconfirmed = &replica->forking.unconfirmed;
-    bool has_unconfirmed =
-        unconfirmed_includes(replica, version_vector_get(&replica->held, replica->actor));
-    bool is_sound = !fork && !starting_is_copy(replica) && !starting_is_stuck(replica) &&
-                    !(has_unconfirmed && unconfirmed->is_refused);
-    if (is_sound && !is_lost && rejoining_take_command(replica, command)) {
-        return;
-    }
+    bool is_sound = rescuing_is_sound(replica);
     if (is_sound && !is_lost && !replica_is_comparing(replica)) {
         push_answer(replica, command->token, ERR_INVALID,
                     "nothing to rescue: the strand of this node, actor %u, is intact",
@@ -138,7 +142,8 @@ void rescuing_command(struct replica *replica, const struct replica_command *com
     // If no branch is known, this node fetches what others hold beyond its own copy, as of any
     // strand. Unconfirmed events count as a branch: a run that this disk has forgotten may have
     // promised never to issue their ids.
-    uint64_t unforked = has_unconfirmed ? unconfirmed->above.counter : COUNTER_MAX;
+    uint64_t unforked =
+        has_unconfirmed(replica) ? replica->forking.unconfirmed.above.counter : COUNTER_MAX;
     rescue_start(replica, command->token, fork ? fork->counter : is_lost ? 0 : unforked);
 }
 

@@ -171,8 +171,6 @@ void retiring_became(struct replica *replica, uint16_t former_actor)
     state->is_promise_asked = false;
     state->series_head = (struct event_id){0};
     state->due = replica->now;
-    leaving_end(replica);
-    agreement_cancel(replica, "this node has got another actor meanwhile: try again");
     alarm_clear(&replica->alarms, ALARM_RETIRED, former_actor);
     const struct member *former = membership_of_actor(&replica->members, former_actor);
     if (former && !former->is_retired && fence_of(replica, former_actor)) {
@@ -270,9 +268,27 @@ static void finish_retirement(struct replica *replica)
     };
 }
 
+// A running member answers its fence only when the asker has its head of the series. If the series
+// is fenced here below that head, its seal must therefore go first.
+static bool blocks_seal(const struct replica *replica, uint16_t series)
+{
+    const struct retirement *retirement = &replica->retiring.retirement;
+    const struct link *link = link_of_actor(replica, retirement->actor);
+    return !retirement->is_written && link && fence_of(replica, series) &&
+           version_vector_get(&link->held, series) > version_vector_get(&replica->held, series);
+}
+
 void retiring_seal_series(struct replica *replica, uint16_t actor)
 {
-    if (!replica->retiring.retirement.is_open) {
+    const struct retirement *retirement = &replica->retiring.retirement;
+    if (retirement->is_open && blocks_seal(replica, actor)) {
+        if (retirement->command != 0) {
+            push_answer(replica, retirement->command, ERR_BUSY,
+                        "not retired yet: numbered events get new voters first. Try again");
+        }
+        give_up(replica, "a series is sealed first");
+    }
+    if (!retirement->is_open) {
         (void)open_retirement(replica, actor, false); // without memory, the next step tries again
     }
 }
@@ -289,8 +305,7 @@ static void postpone_for(struct replica *replica, const struct member *member)
     }
 }
 
-// Returns false after answering the command.
-static bool may_retire(struct replica *replica, const struct replica_command *command)
+bool retiring_may_begin(struct replica *replica, const struct replica_command *command)
 {
     struct retirement *retirement = &replica->retiring.retirement;
     const struct member *member = membership_of_actor(&replica->members, command->actor);
@@ -337,7 +352,7 @@ static bool may_retire(struct replica *replica, const struct replica_command *co
 void retiring_begin(struct replica *replica, const struct replica_command *command)
 {
     struct retirement *retirement = &replica->retiring.retirement;
-    if (!may_retire(replica, command)) {
+    if (!retiring_may_begin(replica, command)) {
         return;
     }
     if (retirement->is_open && retirement->command != 0) {
@@ -354,16 +369,6 @@ void retiring_begin(struct replica *replica, const struct replica_command *comma
     retirement->round.optional = retiring_optional_actor(replica, command->actor);
     retirement->round.since = replica->now;
     retirement->command = command->token;
-}
-
-void retiring_retire(struct replica *replica, const struct replica_command *command)
-{
-    if (command->is_forced || fence_of(replica, command->actor) ||
-        is_series(replica, command->actor)) {
-        retiring_begin(replica, command);
-    } else if (may_retire(replica, command)) {
-        agreement_begin(replica, command->token, command->actor);
-    }
 }
 
 // --- Being asked -------------------------------------------------------------------------------
@@ -688,16 +693,13 @@ static bool retire_former_actor(struct replica *replica)
 void retiring_tick(struct replica *replica)
 {
     struct retiring_state *state = &replica->retiring;
-    bool is_busy = agreement_tick(replica);
-    is_busy |= retire_former_actor(replica);
+    bool is_busy = retire_former_actor(replica);
     if (state->retirement.is_open) {
         tick_retirement(replica);
     }
-    is_busy |= leaving_tick(replica);
     if (is_draining(replica)) {
         tick_draining(replica);
     }
-    is_busy |= rejoining_tick(replica);
     is_busy |= retiring_tail_tick(replica);
     is_busy |= state->retirement.is_open || is_draining(replica);
     state->due = is_busy ? instant_add(replica->now, duration_ms(TICK_MS)) : INSTANT_NEVER;

@@ -56,6 +56,17 @@ void agreement_begin(struct replica *replica, uint64_t command, uint16_t actor)
     links_try_again(replica);
 }
 
+void agreement_retire(struct replica *replica, const struct replica_command *command)
+{
+    const struct member *member = membership_of_actor(&replica->members, command->actor);
+    if (command->is_forced || retiring_is_fenced(replica, command->actor) ||
+        (member && member->is_series)) {
+        retiring_begin(replica, command);
+    } else if (retiring_may_begin(replica, command)) {
+        agreement_begin(replica, command->token, command->actor);
+    }
+}
+
 // --- Being asked -------------------------------------------------------------------------------
 
 static bool is_actor_running(const struct replica *replica, uint16_t actor)

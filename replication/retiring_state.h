@@ -97,6 +97,8 @@ const struct strand_limit *retiring_fence(struct replica *replica, uint16_t acto
 bool retiring_is_drained(const struct replica *replica);
 // Returns the actor if it may be retired without its answer when there is no link to it, else 0.
 uint16_t retiring_optional_actor(const struct replica *replica, uint16_t actor);
+// Checks a command to retire an actor. Returns false after answering it.
+bool retiring_may_begin(struct replica *replica, const struct replica_command *command);
 // Begins the round of fences for a command, or answers the command with the reason why not.
 void retiring_begin(struct replica *replica, const struct replica_command *command);
 // Describes the members that the round lacks, and the remedy.
@@ -107,6 +109,7 @@ void retiring_describe_unreached(const struct replica *replica, const struct rou
 
 // Asks all members, and then calls retiring_begin or, for this node's actor, leaving_begin.
 void agreement_begin(struct replica *replica, uint64_t command, uint16_t actor);
+void agreement_retire(struct replica *replica, const struct replica_command *command);
 // Answers a command that is waiting for the members with this text.
 void agreement_cancel(struct replica *replica, const char *text);
 void agreement_ask(struct replica *replica, struct link *link, const struct peer_ask *question);
@@ -134,11 +137,16 @@ bool leaving_tick(struct replica *replica); // returns whether this node is stil
 
 // Takes a rescue if this node only has to get past the fence of its actor. Returns whether it did.
 bool rejoining_take_command(struct replica *replica, const struct replica_command *command);
-// Returns an earlier actor of this node that is fenced and not retired yet, or 0.
+bool rejoining_tick(struct replica *replica); // returns whether a command still waits
+
+// --- rejoining_state.c -------------------------------------------------------------------------
+
+// Returns an earlier actor of this node that is fenced, or 0. Also 0 during the rescue of a fork.
+uint16_t rejoining_fenced_actor(const struct replica *replica, bool may_be_retired);
+// The same for an actor that is not retired yet.
 uint16_t rejoining_former_actor(const struct replica *replica);
 // Whether this node became, or is becoming, its actor without the consent of the members.
 bool rejoining_admits_itself(const struct replica *replica);
 // Whether the link must wait before it retires this actor of this node: the former actor until the
 // link knows the new one, and the new actor until the former one is retired.
 bool rejoining_holds_back(const struct replica *replica, const struct link *link, uint16_t actor);
-bool rejoining_tick(struct replica *replica); // returns whether a command still waits
