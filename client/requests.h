@@ -56,6 +56,7 @@ struct asked {
     struct weir_token token;
     struct weir_bytes token_produce[RIGHTS_ENTRIES_MAX];
     struct weir_bytes token_consume[RIGHTS_ENTRIES_MAX];
+    struct weir_bytes token_read[RIGHTS_ENTRIES_MAX];
     struct weir_bytes token_trim[RIGHTS_ENTRIES_MAX];
     struct weir_definition wanted;
     struct buffer wanted_memory;

@@ -10,6 +10,7 @@
 #include "proto/model/cluster_row.h"
 #include "proto/model/format.h"
 #include "proto/model/namespace_row.h"
+#include "proto/model/rights_text.h"
 #include "proto/model/subscription_row.h"
 
 static_assert(WEIR_UUID_TEXT_SIZE == UUID_TEXT_LENGTH + 1, "a uuid fits");
@@ -398,10 +399,13 @@ int weir_result_consumer(const struct weir_result *result,
     return 0;
 }
 
-static size_t view_list(const struct rights_list *list, struct weir_bytes *out)
+// `texts` must have room, because the views point into it.
+static size_t view_list(const struct rights_list *list, struct buffer *texts,
+                        struct weir_bytes *out)
 {
     for (uint32_t i = 0; i < list->count; i++) {
-        out[i] = view(list->entries[i].text);
+        out[i] = view(rights_entry_text(&list->entries[i], texts->data + texts->length));
+        texts->length += out[i].length;
     }
     return list->count;
 }
@@ -421,15 +425,22 @@ int weir_result_token(const struct weir_result *result, const struct weir_token 
         event.kind != ACCESS_GRANTED || rights_decode(&event.rights, &rights) != 0) {
         return WEIR_ERR_CORRUPT;
     }
+    struct buffer *texts = &asked->scratch;
+    buffer_clear(texts);
+    if (buffer_reserve(texts, 2 * length) != 0) {
+        return WEIR_ERR_MEMORY;
+    }
     asked->rest = bytes_of(rest.data + 4 + length, rest.length - 4 - length);
     asked->token = (struct weir_token){
         .name = view(event.name),
         .produce = asked->token_produce,
-        .produce_count = view_list(&rights.produce, asked->token_produce),
+        .produce_count = view_list(&rights.produce, texts, asked->token_produce),
         .consume = asked->token_consume,
-        .consume_count = view_list(&rights.consume, asked->token_consume),
+        .consume_count = view_list(&rights.consume, texts, asked->token_consume),
+        .read = asked->token_read,
+        .read_count = view_list(&rights.read, texts, asked->token_read),
         .trim = asked->token_trim,
-        .trim_count = view_list(&rights.trim, asked->token_trim),
+        .trim_count = view_list(&rights.trim, texts, asked->token_trim),
         .is_admin = rights.is_admin,
         .is_for_url = rights.is_for_url,
         .may_monitor = rights.may_monitor,

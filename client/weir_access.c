@@ -3,7 +3,7 @@
 #include "client/size.h"
 #include "client/weir_state.h"
 #include "proto/model/access_event.h"
-#include "proto/model/rights.h"
+#include "proto/model/rights_text.h"
 
 static_assert(WEIR_ACCESS_LIST == (int)ACCESS_LIST && WEIR_ACCESS_ADD == (int)ACCESS_ADD &&
                   WEIR_ACCESS_CHANGE == (int)ACCESS_CHANGE &&
@@ -12,35 +12,40 @@ static_assert(WEIR_ACCESS_LIST == (int)ACCESS_LIST && WEIR_ACCESS_ADD == (int)AC
               "kinds pass through");
 static_assert(WEIR_SAME_EXPIRY == ACCESS_SAME_EXPIRY, "and so does this");
 
-static int fill_list(struct rights_list *list, const char *const *texts, size_t count,
-                     struct reason *reason)
+static int fill_list(struct rights_draft *draft, struct rights_list *list, const char *const *texts,
+                     size_t count, struct reason *reason)
 {
     if (count > RIGHTS_ENTRIES_MAX) {
         return reason_set(reason, ERR_LIMIT, "more than %d names and subtrees in one list",
                           RIGHTS_ENTRIES_MAX);
     }
-    for (size_t i = 0; i < count; i++) {
-        list->entries[i] = rights_entry(bytes_of_text(texts[i]));
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        err = rights_draft_add(draft, list, bytes_of_text(texts[i]), reason);
     }
-    list->count = (uint32_t)count;
-    return 0;
+    return err;
 }
 
 static int keep_rights(struct asked *asked, const struct weir_access_action *action,
                        struct reason *reason)
 {
-    struct rights rights = {.is_admin = action->is_admin,
-                            .is_for_url = action->is_for_url,
-                            .may_monitor = action->may_monitor,
-                            .may_delegate = action->may_delegate != 0};
+    struct rights_draft draft = {.rights = {.is_admin = action->is_admin,
+                                            .is_for_url = action->is_for_url,
+                                            .may_monitor = action->may_monitor,
+                                            .may_delegate = action->may_delegate != 0},
+                                 .is_literal = action->is_literal};
+    struct rights *rights = &draft.rights;
     struct buffer encoded = {0};
-    int err = fill_list(&rights.produce, action->produce, action->produce_count, reason);
-    err = err ? err : fill_list(&rights.consume, action->consume, action->consume_count, reason);
-    err = err ? err : fill_list(&rights.trim, action->trim, action->trim_count, reason);
-    err = err ? err : rights_check(&rights, reason);
-    err = err ? err : rights_encode(&rights, &encoded);
+    int err = fill_list(&draft, &rights->produce, action->produce, action->produce_count, reason);
+    err = err ? err
+              : fill_list(&draft, &rights->consume, action->consume, action->consume_count, reason);
+    err = err ? err : fill_list(&draft, &rights->read, action->read, action->read_count, reason);
+    err = err ? err : fill_list(&draft, &rights->trim, action->trim, action->trim_count, reason);
+    err = err ? err : rights_check(rights, reason);
+    err = err ? err : rights_encode(rights, &encoded);
     err = err ? err : asked_keep(asked, buffer_bytes(&encoded), &asked->request.access.rights);
     buffer_deinit(&encoded);
+    rights_draft_deinit(&draft);
     return err;
 }
 
@@ -77,8 +82,9 @@ int weir_access(struct weir *weir, const struct weir_access_action *action,
     }
     int err = size_read(action, &read, sizeof read, &reason);
     bool has_rights =
-        err == 0 && (read.is_admin || read.is_for_url || read.may_monitor || read.may_delegate ||
-                     read.produce_count + read.consume_count + read.trim_count > 0);
+        err == 0 &&
+        (read.is_admin || read.is_for_url || read.may_monitor || read.may_delegate ||
+         read.produce_count + read.consume_count + read.read_count + read.trim_count > 0);
     err = err ? err : check_action(&read, has_rights, &reason);
     err = err ? err : asked_new(REQUEST_ACCESS, options, &asked, &reason);
     if (err == 0) {

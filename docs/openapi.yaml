@@ -804,7 +804,17 @@ paths:
           in: query
           description: It may produce to these namespaces and whole subtrees.
           schema: &rights {type: array, items: {type: string, examples: [/orders/**]}}
-        - &right_consume {name: consume, in: query, description: It may read these., schema: *rights}
+        - &right_read {name: read, in: query, description: It may read these., schema: *rights}
+        - &right_consume
+          name: consume
+          in: query
+          description: It may read these, and use durable subscriptions to them.
+          schema: *rights
+        - &right_literal
+          name: literal
+          in: query
+          description: Each right is one namespace, even if it has wildcards in it.
+          schema: {type: boolean}
         - &right_trim {name: trim, in: query, description: It may trim these., schema: *rights}
         - &right_monitor
           name: monitor
@@ -824,7 +834,7 @@ paths:
         - &right_url
           name: url
           in: query
-          description: It may stand in a URL. It must expire, and either produce or consume.
+          description: It may stand in a URL. It must expire, and either produce or read.
           schema: {type: boolean}
         - &expires
           name: expires
@@ -849,7 +859,9 @@ paths:
       summary: Replace all rights of a token
       parameters:
         - *right_produce
+        - *right_read
         - *right_consume
+        - *right_literal
         - *right_trim
         - *right_monitor
         - *right_delegate
@@ -1257,6 +1269,7 @@ components:
       properties:
         name: {type: string}
         produce: *rights
+        read: *rights
         consume: *rights
         trim: *rights
         monitor: {type: boolean}

@@ -59,6 +59,7 @@ model_sources = files(
   'model/request_type.c',
   'model/resume_cursor.c',
   'model/rights.c',
+  'model/rights_text.c',
   'model/series_event.c',
   'model/slice.c',
   'model/step.c',

@@ -17,7 +17,9 @@
 
 enum {
     OPTION_PRODUCE = 0x200,
+    OPTION_READ,
     OPTION_CONSUME,
+    OPTION_LITERAL,
     OPTION_TRIM,
     OPTION_MONITOR,
     OPTION_ADMIN,
@@ -34,6 +36,7 @@ struct options {
     struct connection_options *connection;
     struct weir_access_action action;
     const char *produce[RIGHTS_MAX];
+    const char *read[RIGHTS_MAX];
     const char *consume[RIGHTS_MAX];
     const char *trim[RIGHTS_MAX];
     char positions[RIGHTS_MAX][sizeof LINK_FOLDER "/" + LINK_NAME_BYTES_MAX]; // of --link
@@ -56,12 +59,21 @@ static const struct argp_option option_table[] = {
      "It may produce there: one namespace (/orders/7), a whole subtree ('/orders/**') or '**'; "
      "repeatable",
      1},
-    {"consume", OPTION_CONSUME, "NAMES", 0, "It may read the events there; repeatable", 1},
+    {"read", OPTION_READ, "NAMES", 0,
+     "It may read the events there, as pages and dashboards do; repeatable", 1},
+    {"consume", OPTION_CONSUME, "NAMES", 0,
+     "As --read, and it may use, reset and delete durable subscriptions to them; repeatable", 1},
     {"trim", OPTION_TRIM, "NAMES", 0,
      "The events that it produces there may have a time to live (--ttl); repeatable", 1},
     {"link", OPTION_LINK, "LINK", 0,
      "The link of this name may keep its position here: it may produce, consume and "
      "trim " LINK_FOLDER "/LINK; repeatable",
+     1},
+    {"l", OPTION_LINK, "LINK", OPTION_HIDDEN, NULL, 1}, // released abbreviations
+    {"li", OPTION_LINK, "LINK", OPTION_HIDDEN, NULL, 1},
+    {"literal", OPTION_LITERAL, NULL, 0,
+     "Each NAMES is one namespace, even if it has '*' in it. Use it when a name contains an id "
+     "from outside",
      1},
     {"monitor", OPTION_MONITOR, NULL, 0, "It may read metrics and status, but no events", 1},
     {"delegate", OPTION_DELEGATE, NULL, 0,
@@ -74,8 +86,8 @@ static const struct argp_option option_table[] = {
      1},
 
     {"url", OPTION_URL, NULL, 0,
-     "Pages and webhooks may send it in a URL (?token=). It must expire, and cannot have both "
-     "--consume and --produce",
+     "Pages and webhooks may send it in a URL (?token=). It must expire, and it either produces or "
+     "reads",
      1},
 
     {NULL, 0, NULL, 0, "Connection:", 90},
@@ -154,6 +166,12 @@ static uint64_t expiry(const char *text, struct argp_state *state)
     return ms;
 }
 
+static bool names_anything(const struct weir_access_action *action)
+{
+    return action->produce_count + action->read_count + action->consume_count + action->trim_count >
+           0;
+}
+
 static void check_derive(const struct options *options, struct argp_state *state)
 {
     const struct weir_access_action *action = &options->action;
@@ -162,10 +180,10 @@ static void check_derive(const struct options *options, struct argp_state *state
     }
     if (action->is_admin || action->may_monitor || action->may_delegate ||
         options->positions_count > 0) {
-        argp_error(state, "derive takes only the rights --produce, --consume and --trim");
+        argp_error(state, "derive takes only the rights --produce, --read, --consume and --trim");
     }
-    if (action->produce_count + action->consume_count + action->trim_count == 0) {
-        argp_error(state, "derive: missing rights: --produce or --consume");
+    if (!names_anything(action)) {
+        argp_error(state, "derive: missing rights: --produce or --read");
     }
 }
 
@@ -178,6 +196,9 @@ static void check_together(const struct options *options, struct argp_state *sta
     }
     if (options->shows_expired && (options->is_derive || action->kind != WEIR_ACCESS_LIST)) {
         argp_error(state, "--all cannot be used with %s", options->word);
+    }
+    if (action->is_literal && !names_anything(action)) {
+        argp_error(state, "--literal needs a name in --produce, --read, --consume or --trim");
     }
     if (options->is_derive) {
         check_derive(options, state);
@@ -193,8 +214,9 @@ static void check_together(const struct options *options, struct argp_state *sta
         argp_error(state, "change: missing new rights or a new expiry");
     }
     if (action->kind == WEIR_ACCESS_ADD && !action->is_admin && !action->may_monitor &&
-        action->produce_count + action->consume_count + action->trim_count == 0) {
-        argp_error(state, "add: missing rights: --produce, --consume, --monitor or --admin");
+        !names_anything(action)) {
+        argp_error(state,
+                   "add: missing rights: --produce, --read, --consume, --monitor or --admin");
     }
 }
 
@@ -209,6 +231,13 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_PRODUCE:
         options->given = "--produce";
         add_right(options->produce, &action->produce_count, argument, options->given, state);
+        return 0;
+    case OPTION_READ:
+        options->given = "--read";
+        add_right(options->read, &action->read_count, argument, options->given, state);
+        return 0;
+    case OPTION_LITERAL:
+        action->is_literal = true;
         return 0;
     case OPTION_CONSUME:
         options->given = "--consume";
@@ -281,7 +310,7 @@ static const struct argp access_argp = {
            "Examples:\n"
            "  weir access add shop --produce '/orders/**' --expires 90d\n"
            "  weir access on\n"
-           "  WEIR_TOKEN=weir_... weir access derive --consume /sessions/7 --expires 10m\n"
+           "  WEIR_TOKEN=weir_... weir access derive --literal --read \"/sessions/$id\"\n"
            "  WEIR_TOKEN=weir_... weir produce -n /orders/7 -d paid",
     .children = connection_children,
 };
@@ -321,6 +350,7 @@ static int print_token(struct output *output, const struct weir_token *token)
     }
     err = err != 0 || !token->is_admin ? err : output_text(output, "  everything");
     err = err != 0 ? err : print_rights(output, "produce", token->produce, token->produce_count);
+    err = err != 0 ? err : print_rights(output, "read", token->read, token->read_count);
     err = err != 0 ? err : print_rights(output, "consume", token->consume, token->consume_count);
     err = err != 0 ? err : print_rights(output, "trim", token->trim, token->trim_count);
     err = err != 0 || !token->may_monitor ? err : output_text(output, "  monitor");
@@ -345,6 +375,9 @@ static int print_token_json(struct output *output, const struct weir_token *toke
     json_write_field(&to, "{\"name\":", bytes_from(token->name));
     write_names(&to, ",\"produce\":[", token->produce, token->produce_count);
     write_names(&to, ",\"consume\":[", token->consume, token->consume_count);
+    if (token->read_count > 0) {
+        write_names(&to, ",\"read\":[", token->read, token->read_count);
+    }
     if (token->trim_count > 0) {
         write_names(&to, ",\"trim\":[", token->trim, token->trim_count);
     }
@@ -431,6 +464,7 @@ static int run(struct cli *cli, int argc, char **argv)
     command_parse(&command_access, argc, argv, &options, &options.format);
     struct weir_access_action *action = &options.action;
     action->produce = options.produce;
+    action->read = options.read;
     action->consume = options.consume;
     action->trim = options.trim;
     if (options.is_derive) {

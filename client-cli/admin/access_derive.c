@@ -1,20 +1,34 @@
 #include "client-cli/admin/access_derive.h"
 
-#include <assert.h>
-
 #include "client-cli/common/option_values.h"
 #include "proto/model/derived_token.h"
+#include "proto/model/rights_text.h"
 #include "proto/model/token.h"
 #include "proto/text/calendar.h"
 
 enum { DEFAULT_LIFE_MS = 10 * 60 * 1000 };
 
-static void fill_list(struct rights_list *list, const char *const *texts, size_t count)
+// A derived token never uses durable subscriptions, so one list serves --read and --consume.
+static int fill_rights(struct rights_draft *draft, const struct weir_access_action *action,
+                       struct reason *reason)
 {
-    assert(count <= RIGHTS_ENTRIES_MAX);
-    for (size_t i = 0; i < count; i++) {
-        list->entries[list->count++] = rights_entry(bytes_of_text(texts[i]));
+    const struct {
+        struct rights_list *list;
+        const char *const *texts;
+        size_t count;
+    } parts[] = {
+        {&draft->rights.produce, action->produce, action->produce_count},
+        {&draft->rights.consume, action->consume, action->consume_count},
+        {&draft->rights.consume, action->read, action->read_count},
+        {&draft->rights.trim, action->trim, action->trim_count},
+    };
+    int err = 0;
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        for (size_t j = 0; err == 0 && j < parts[i].count; j++) {
+            err = rights_draft_add(draft, parts[i].list, bytes_of_text(parts[i].texts[j]), reason);
+        }
     }
+    return err;
 }
 
 static int read_maker(const struct cli *cli, uint8_t maker_out[TOKEN_LENGTH], struct reason *reason)
@@ -63,15 +77,18 @@ int access_derive(const struct cli *cli, const struct weir_access_action *action
     if (action->expires_ms == WEIR_SAME_EXPIRY) {
         token.expires_ms = token.made_ms + DEFAULT_LIFE_MS;
     }
-    fill_list(&token.rights.produce, action->produce, action->produce_count);
-    fill_list(&token.rights.consume, action->consume, action->consume_count);
-    fill_list(&token.rights.trim, action->trim, action->trim_count);
     int err = read_maker(cli, maker, &reason);
     if (err != 0) {
         cli_say("%s", reason.text);
         return cli_status(err);
     }
-    err = derived_token_make(maker, &token, text, &reason);
+    struct rights_draft draft = {.is_literal = action->is_literal};
+    err = fill_rights(&draft, action, &reason);
+    if (err == 0) {
+        token.rights = draft.rights;
+        err = derived_token_make(maker, &token, text, &reason);
+    }
+    rights_draft_deinit(&draft);
     if (err != 0) {
         cli_say("%s", reason.text);
         return err == ERR_MEMORY ? STATUS_FAILURE : STATUS_USAGE;

@@ -32,10 +32,10 @@ struct weir_access_action {
     const char *name; // of the token, for ADD, CHANGE, REMOVE: 1 to 64 letters, digits, '.', '_'
                       // and '-'
     // For ADD and CHANGE. Rights are names ("/orders/7") and whole subtrees ("/orders/**", "**"),
-    // at most 32 each.
+    // at most 32 each. In a name, a backslash precedes each of * ? [ and itself.
     const char *const *produce; // where it may produce to
     size_t produce_count;
-    const char *const *consume; // what it may read
+    const char *const *consume; // what it may read, also through durable subscriptions
     size_t consume_count;
     bool is_admin;           // it may do everything
     uint64_t expires_ms;     // UTC; 0: never; CHANGE: WEIR_SAME_EXPIRY: as before
@@ -45,6 +45,11 @@ struct weir_access_action {
     bool may_monitor; // it may read metrics and status, also of the cluster
     // 1: it may sign derived tokens. CHANGE can only give this to a token that was added with it.
     uint64_t may_delegate; // this wide, so that it lies past 0.3.0's padding
+    // It may read these, but not use durable subscriptions. At most 32 together with `consume`. The
+    // request fails if a member is not newer than 1.0.0.
+    const char *const *read;
+    size_t read_count;
+    bool is_literal; // each right is one name as it stands, even "/users/**": for ids from outside
 };
 
 // Asks about tokens, or changes them, on all nodes of the cluster. The client must be an
@@ -64,6 +69,7 @@ struct weir_access_answer {
                             // empty: there is no socket, or the client is on another machine
 };
 
+// The rights are written as weir_access takes them without `is_literal`.
 struct weir_token {
     struct weir_bytes name;
     const struct weir_bytes *produce;
@@ -77,6 +83,8 @@ struct weir_token {
     size_t trim_count;
     bool may_monitor;
     bool may_delegate;
+    const struct weir_bytes *read;
+    size_t read_count;
 };
 
 // ACCESS, from LIST: takes the next token, like weir_result_event.

@@ -48,7 +48,7 @@ static int check_token(const struct derived_token *token, struct reason *reason)
 {
     const struct rights *rights = &token->rights;
     if (rights->is_admin || rights->is_for_url || rights->may_monitor || rights->may_delegate ||
-        !rights_name_anything(rights)) {
+        rights->read.count > 0 || !rights_name_anything(rights)) {
         return reason_set(reason, ERR_INVALID,
                           "a derived token needs rights to produce, consume or trim, and can have "
                           "no others");

@@ -21,7 +21,7 @@ struct derived_token {
     uint8_t maker[DERIVED_TOKEN_MAKER_LENGTH]; // the start of the maker's public key
     uint64_t made_ms;                          // UTC, by the maker's clock
     uint64_t expires_ms;
-    struct rights rights; // only the three lists
+    struct rights rights; // only `produce`, `consume` and `trim`
 };
 
 // Computes the public key that verifies the tokens of this maker. ERR_MEMORY.

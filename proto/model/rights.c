@@ -16,12 +16,16 @@ enum {
     // The rights to trim come last, after this byte and their count. They have no flag, because
     // released clients could then not list the tokens any more.
     TRIM_TAG = 't',
-    TRIM_HEAD_LENGTH = 2,
+    TAGGED_HEAD_LENGTH = 2,
     MONITOR_TAG = 'm', // for the same reason, after the rights to trim
-    // Replaces FLAG_URL if the token produces, which released versions refuse together with that
-    // flag. They see an ordinary token that produces, and do not accept it in a URL.
+    // The rights to read follow, like those to trim. Version 1.0.0 stops at this byte, so it sees a
+    // token without them, which is not for URLs and does not delegate.
+    READ_TAG = 'r',
+    // Replaces FLAG_URL if the token produces or reads, which released versions refuse together
+    // with that flag. They see an ordinary token that produces, and do not accept it in a URL.
     URL_TAG = 'u',
     DELEGATE_TAG = 'd', // after all others: released versions ignore it
+    TAGS_LENGTH_MAX = 2 * TAGGED_HEAD_LENGTH + 3,
 };
 
 static_assert(2 * RIGHTS_ENTRIES_MAX <= PATTERNS_MAX, "a list of them is a filter");
@@ -97,11 +101,13 @@ static int check_list(const struct rights_list *list, struct reason *reason)
 
 bool rights_name_anything(const struct rights *rights)
 {
-    return rights->produce.count > 0 || rights->consume.count > 0 || rights->trim.count > 0;
+    return rights->produce.count > 0 || rights->consume.count > 0 || rights->read.count > 0 ||
+           rights->trim.count > 0;
 }
 
 int rights_check(const struct rights *rights, struct reason *reason)
 {
+    uint32_t readable_count = rights->consume.count + rights->read.count;
     if (rights->may_delegate && !rights->is_admin && !rights_name_anything(rights)) {
         return reason_set(reason, ERR_INVALID,
                           "a token that delegates needs rights to pass on: name all its rights "
@@ -109,14 +115,23 @@ int rights_check(const struct rights *rights, struct reason *reason)
     }
     if (rights->is_for_url &&
         (rights->is_admin || rights->may_monitor || rights->may_delegate ||
-         rights->trim.count > 0 || (rights->produce.count > 0) == (rights->consume.count > 0))) {
+         rights->trim.count > 0 || (rights->produce.count > 0) == (readable_count > 0))) {
         return reason_set(reason, ERR_INVALID,
                           "others may see a token for URLs, so it can have rights either to "
-                          "consume or to produce, and no others");
+                          "read and consume or to produce, and no others");
+    }
+    if (rights->read.count > 0 && readable_count > RIGHTS_ENTRIES_MAX) {
+        return reason_set(
+            reason, ERR_LIMIT,
+            "%u names and subtrees to read and consume are too many, the maximum is %d together",
+            readable_count, RIGHTS_ENTRIES_MAX);
     }
     int err = check_list(&rights->produce, reason);
     if (err == 0) {
         err = check_list(&rights->trim, reason);
+    }
+    if (err == 0) {
+        err = check_list(&rights->read, reason);
     }
     return err ? err : check_list(&rights->consume, reason);
 }
@@ -136,7 +151,7 @@ bool rights_equal(const struct rights *a, const struct rights *b)
     return a->is_admin == b->is_admin && a->is_for_url == b->is_for_url &&
            a->may_monitor == b->may_monitor && a->may_delegate == b->may_delegate &&
            list_equal(&a->produce, &b->produce) && list_equal(&a->consume, &b->consume) &&
-           list_equal(&a->trim, &b->trim);
+           list_equal(&a->read, &b->read) && list_equal(&a->trim, &b->trim);
 }
 
 // --- Bytes -------------------------------------------------------------------------------------
@@ -162,14 +177,28 @@ static uint8_t *store_list(const struct rights_list *list, uint8_t *at)
     return at;
 }
 
+static uint8_t *store_tagged_list(uint8_t tag, const struct rights_list *list, uint8_t *at)
+{
+    if (list->count == 0) {
+        return at;
+    }
+    at[0] = tag;
+    at[1] = (uint8_t)list->count;
+    return store_list(list, at + TAGGED_HEAD_LENGTH);
+}
+
+static bool needs_url_tag(const struct rights *rights)
+{
+    return rights->is_for_url && (rights->produce.count > 0 || rights->read.count > 0);
+}
+
 int rights_encode(const struct rights *rights, struct buffer *out)
 {
     assert(rights_check(rights, NULL) == 0);
-    size_t length = HEAD_LENGTH + list_length(&rights->produce) + list_length(&rights->consume);
-    length += rights->trim.count > 0 ? TRIM_HEAD_LENGTH + list_length(&rights->trim) : 0;
-    bool has_url_tag = rights->is_for_url && rights->produce.count > 0;
-    length += rights->may_monitor || has_url_tag;
-    int err = buffer_reserve(out, length + rights->may_delegate);
+    bool has_url_tag = needs_url_tag(rights);
+    size_t lists_length = list_length(&rights->produce) + list_length(&rights->consume) +
+                          list_length(&rights->trim) + list_length(&rights->read);
+    int err = buffer_reserve(out, HEAD_LENGTH + lists_length + TAGS_LENGTH_MAX);
     if (err) {
         return err;
     }
@@ -179,18 +208,18 @@ int rights_encode(const struct rights *rights, struct buffer *out)
     at[1] = (uint8_t)rights->produce.count;
     at[2] = (uint8_t)rights->consume.count;
     at = store_list(&rights->consume, store_list(&rights->produce, at + HEAD_LENGTH));
-    if (rights->trim.count > 0) {
-        at[0] = TRIM_TAG;
-        at[1] = (uint8_t)rights->trim.count;
-        store_list(&rights->trim, at + TRIM_HEAD_LENGTH);
+    at = store_tagged_list(TRIM_TAG, &rights->trim, at);
+    if (rights->may_monitor) {
+        *at++ = MONITOR_TAG;
     }
-    out->length += length;
-    if (rights->may_monitor || has_url_tag) {
-        out->data[out->length - 1] = has_url_tag ? URL_TAG : MONITOR_TAG;
+    at = store_tagged_list(READ_TAG, &rights->read, at);
+    if (has_url_tag) {
+        *at++ = URL_TAG;
     }
     if (rights->may_delegate) {
-        out->data[out->length++] = DELEGATE_TAG;
+        *at++ = DELEGATE_TAG;
     }
+    out->length = (size_t)(at - out->data);
     return 0;
 }
 
@@ -218,17 +247,17 @@ static int load_list(struct bytes *rest, uint32_t count, struct rights_list *lis
     return 0;
 }
 
-static int load_trim(struct bytes *rest, struct rights_list *list)
+static int load_tagged_list(struct bytes *rest, uint8_t tag, struct rights_list *list)
 {
     list->count = 0;
-    if (rest->length == 0 || rest->data[0] != TRIM_TAG) {
+    if (rest->length == 0 || rest->data[0] != tag) {
         return 0;
     }
-    if (rest->length < TRIM_HEAD_LENGTH || rest->data[1] == 0) {
+    if (rest->length < TAGGED_HEAD_LENGTH || rest->data[1] == 0) {
         return ERR_INVALID;
     }
     uint32_t count = rest->data[1];
-    *rest = bytes_of(rest->data + TRIM_HEAD_LENGTH, rest->length - TRIM_HEAD_LENGTH);
+    *rest = bytes_of(rest->data + TAGGED_HEAD_LENGTH, rest->length - TAGGED_HEAD_LENGTH);
     return load_list(rest, count, list);
 }
 
@@ -250,15 +279,18 @@ int rights_decode(struct bytes *rest, struct rights *rights_out)
     struct bytes left = bytes_of(head + HEAD_LENGTH, rest->length - HEAD_LENGTH);
     rights_out->is_admin = (head[0] & FLAG_ADMIN) != 0;
     if (load_list(&left, head[1], &rights_out->produce) ||
-        load_list(&left, head[2], &rights_out->consume) || load_trim(&left, &rights_out->trim)) {
+        load_list(&left, head[2], &rights_out->consume) ||
+        load_tagged_list(&left, TRIM_TAG, &rights_out->trim)) {
         return ERR_INVALID;
     }
     rights_out->may_monitor = take_tag(&left, MONITOR_TAG);
+    if (load_tagged_list(&left, READ_TAG, &rights_out->read)) {
+        return ERR_INVALID;
+    }
     bool has_url_tag = !rights_out->may_monitor && take_tag(&left, URL_TAG);
     rights_out->may_delegate = take_tag(&left, DELEGATE_TAG);
     rights_out->is_for_url = (head[0] & FLAG_URL) != 0 || has_url_tag;
-    bool needs_url_tag = rights_out->is_for_url && rights_out->produce.count > 0;
-    if (has_url_tag != needs_url_tag || (has_url_tag && head[0] != 0) ||
+    if (has_url_tag != needs_url_tag(rights_out) || (has_url_tag && head[0] != 0) ||
         rights_check(rights_out, NULL)) {
         return ERR_INVALID;
     }
@@ -311,6 +343,24 @@ bool rights_cover_name(const struct rights_list *list, struct bytes name)
     return covers_prefix(list, name, true);
 }
 
+bool rights_may_read(const struct rights *rights, struct bytes name)
+{
+    return rights_cover_name(&rights->consume, name) || rights_cover_name(&rights->read, name);
+}
+
+const struct rights_list *rights_readable(const struct rights *rights, struct rights_list *room)
+{
+    const struct rights_list *read = &rights->read;
+    if (read->count == 0 || rights->consume.count == 0) {
+        return read->count == 0 ? &rights->consume : read;
+    }
+    assert(rights->consume.count + read->count <= RIGHTS_ENTRIES_MAX);
+    *room = rights->consume;
+    memcpy(room->entries + room->count, read->entries, read->count * sizeof *read->entries);
+    room->count += read->count;
+    return room;
+}
+
 static bool covers_list(const struct rights_list *list, const struct rights_list *wanted)
 {
     for (uint32_t i = 0; i < wanted->count; i++) {
@@ -325,8 +375,10 @@ static bool covers_list(const struct rights_list *list, const struct rights_list
 
 bool rights_cover_lists(const struct rights *holder, const struct rights *wanted)
 {
+    struct rights_list room;
+    assert(wanted->read.count == 0);
     return holder->is_admin || (covers_list(&holder->produce, &wanted->produce) &&
-                                covers_list(&holder->consume, &wanted->consume) &&
+                                covers_list(rights_readable(holder, &room), &wanted->consume) &&
                                 covers_list(&holder->trim, &wanted->trim));
 }
 

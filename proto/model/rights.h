@@ -21,18 +21,19 @@ struct rights {
     bool may_monitor;  // it may read metrics and status
     bool may_delegate; // it may sign derived tokens (derived_token.h)
     struct rights_list produce;
-    struct rights_list consume;
-    struct rights_list trim; // where produced events may have a time to live
+    struct rights_list consume; // it may read these names, also through durable subscriptions
+    struct rights_list read;    // it may only read these; the limit is for both lists together
+    struct rights_list trim;    // where produced events may have a time to live
 };
 
-// An entry as people write it: a name, unless it has a wildcard.
+// Returns a name, unless the text has a wildcard. rights_text.h also takes escapes.
 struct filter_entry rights_entry(struct bytes text);
 
 // ERR_INVALID or ERR_LIMIT, with a reason that names the entry, unless each of them is a name or a
 // whole subtree, and none the system's; or if they are too much for a URL.
 int rights_check(const struct rights *rights, struct reason *reason) MUST_CHECK;
 
-// Whether any of the three lists has an entry.
+// Whether any of the lists has an entry.
 bool rights_name_anything(const struct rights *rights);
 
 bool rights_equal(const struct rights *a, const struct rights *b);
@@ -52,7 +53,13 @@ uint32_t rights_to_filter(const struct rights_list *list,
 
 bool rights_cover_name(const struct rights_list *list, struct bytes name);
 
-// Whether `holder` may produce, consume and trim wherever the lists of `wanted` say.
+// Whether `consume` or `read` covers the name.
+bool rights_may_read(const struct rights *rights, struct bytes name);
+
+// Returns the entries of `consume` and `read` together, in `room` if both lists have some.
+const struct rights_list *rights_readable(const struct rights *rights, struct rights_list *room);
+
+// Whether `holder` has the rights of a derived token, whose `consume` allows only reading.
 bool rights_cover_lists(const struct rights *holder, const struct rights *wanted);
 
 // By its name; a parked event by the one that it had before.

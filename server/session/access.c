@@ -10,6 +10,7 @@
 #include "proto/model/import_record.h"
 #include "proto/model/namespace.h"
 #include "proto/model/request_type.h"
+#include "proto/model/rights_text.h"
 #include "proto/model/subscription_event.h"
 #include "server/session/derived_access.h"
 #include "server/session/node.h"
@@ -265,6 +266,19 @@ struct bytes session_token_name(const struct session *session)
     return token->name;
 }
 
+void session_describe_client(const struct session *session, struct reason *text_out)
+{
+    const struct access_token *token =
+        session->has_token ? find_token(session->service->access, session->token_hash) : NULL;
+    const char *client = session->client[0] != '\0' ? session->client : "this node";
+    if (token) {
+        reason_set(text_out, 0, "token \"%.*s\" at %s", (int)token->name.length,
+                   (const char *)token->name.data, client);
+    } else {
+        reason_set(text_out, 0, "a client without a token at %s", client);
+    }
+}
+
 bool session_has_url_token(const struct session *session)
 {
     return session->rights && session->rights->is_for_url;
@@ -315,11 +329,13 @@ const struct denial *access_refuses(const struct session *session, const struct 
 
 bool access_shows(const struct session *session, const struct event *event)
 {
+    const struct rights *rights = session->rights;
     if (session->derived && namespace_is_system(event->name)) {
         return false;
     }
     return !namespace_is_hidden(event->name) &&
-           (!session->rights || rights_cover_event(&session->rights->consume, event));
+           (!rights || rights_cover_event(&rights->consume, event) ||
+            rights_cover_event(&rights->read, event));
 }
 
 static bool covers(const struct session *session, const struct filter *filter,
@@ -332,12 +348,17 @@ static bool covers(const struct session *session, const struct filter *filter,
         (session->derived && namespace_is_system(prefix))) {
         return false;
     }
-    if (is_exact && namespace_is_imports(prefix) && session->rights) {
-        return session->rights->produce.count > 0 && session->rights->consume.count > 0;
+    if (!session->rights) {
+        return true;
     }
-    return !session->rights || rights_cover_glob(&session->rights->consume, glob) ||
+    struct rights_list room;
+    const struct rights_list *readable = rights_readable(session->rights, &room);
+    if (is_exact && namespace_is_imports(prefix)) {
+        return session->rights->produce.count > 0 && readable->count > 0;
+    }
+    return rights_cover_glob(readable, glob) ||
            (namespace_is_parked(prefix) && within &&
-            rights_cover_filter(&session->rights->consume, within->entries, within->count));
+            rights_cover_filter(readable, within->entries, within->count));
 }
 
 bool access_covers(const struct session *session, const struct filter *filter)
@@ -392,7 +413,9 @@ int access_filter(const struct session *session, const struct filter_entry *entr
                   struct reason *reason)
 {
     struct filter_conditions own = conditions ? *conditions : (struct filter_conditions){0};
-    const struct rights_list *consume = session->rights ? &session->rights->consume : NULL;
+    struct rights_list room;
+    const struct rights_list *consume =
+        session->rights ? rights_readable(session->rights, &room) : NULL;
     struct filter_entry readable[PATTERNS_MAX];
     if (consume && count == 0) {
         entries = readable;
@@ -425,11 +448,14 @@ int access_filter(const struct session *session, const struct filter_entry *entr
 
 int access_append_entries(const struct session *session, const char *between, struct buffer *out)
 {
-    const struct rights_list *consume = &session->rights->consume;
-    int err = 0;
-    for (uint32_t i = 0; i < consume->count && err == 0; i++) {
-        err = i > 0 ? buffer_append(out, bytes_of_text(between)) : 0;
-        err = err ? err : buffer_append(out, consume->entries[i].text);
+    struct rights_list room;
+    const struct rights_list *readable = rights_readable(session->rights, &room);
+    uint8_t text[RIGHTS_TEXT_BYTES_MAX];
+    for (uint32_t i = 0; i < readable->count; i++) {
+        if ((i > 0 && buffer_append(out, bytes_of_text(between))) ||
+            buffer_append(out, rights_entry_text(&readable->entries[i], text))) {
+            return ERR_MEMORY;
+        }
     }
-    return err;
+    return 0;
 }

@@ -28,6 +28,9 @@ const struct rights *session_rights(const struct session *session);
 // The name of the session's token, which must be valid. It lives as long as the rights.
 struct bytes session_token_name(const struct session *session);
 
+// Names the session's token and address, for the log.
+void session_describe_client(const struct session *session, struct reason *text_out);
+
 // --- For the service ---------------------------------------------------------------------------
 
 struct access;

@@ -61,7 +61,7 @@ enum wire_error import_record_check(struct session *session, const struct produc
         reason_set(reason, 0, "a derived token cannot import: nothing was stored");
         return WIRE_DENIED;
     }
-    if (rights && (rights->produce.count == 0 || rights->consume.count == 0)) {
+    if (rights && (rights->produce.count == 0 || rights->consume.count + rights->read.count == 0)) {
         reason_set(reason, 0, "an import needs a token with rights to produce and to consume");
         return WIRE_DENIED;
     }

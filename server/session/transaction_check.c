@@ -40,7 +40,7 @@ static enum wire_error check_rights(const struct step *part, const struct rights
         return WIRE_DENIED;
     }
     if (part->kind == PART_CHECK && !rights_cover_name(&rights->produce, part->name) &&
-        !rights_cover_name(&rights->consume, part->name)) {
+        !rights_may_read(rights, part->name)) {
         reason_set(why, 0,
                    "a condition needs the right to produce or to consume, which this token lacks: "
                    "ask an administrator for it");

@@ -65,7 +65,7 @@ void version_lookup_deinit(struct version_lookup *lookup)
 bool version_lookup_is_allowed(const struct version_lookup *lookup, const struct session *session)
 {
     struct bytes name = buffer_bytes(&lookup->name);
-    return !session->rights || rights_cover_name(&session->rights->consume, name) ||
+    return !session->rights || rights_may_read(session->rights, name) ||
            (!lookup->range && rights_cover_name(&session->rights->produce, name));
 }
 

@@ -114,6 +114,7 @@ integration_tests = {
   'python_package': 180,
   'python_workers': 120,
   'read_only': 120,
+  'read_right': 180,
   'readiness': 120,
   'recipes': 240,
   'retired': 180,

@@ -111,7 +111,8 @@ TABLE = {
     "client-cli": PROGRAM + ["client-cli/"],
     "client-cli/admin": COMMAND
     + ["proto/model/glob.h"]  # which policies overlap
-    + ["proto/model/derived_token.h", "proto/model/token.h"],  # signing needs no client
+    # Signing needs no client.
+    + ["proto/model/derived_token.h", "proto/model/rights_text.h", "proto/model/token.h"],
     "client-cli/common": PROGRAM + ["proto/model/number_range.h"],  # notices name numbers
     "client-cli/archive": COMMAND
     + ["client-cli/bucket/bucket.h"]

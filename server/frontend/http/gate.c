@@ -328,7 +328,7 @@ static int judge_token_in_url(struct http *http, struct http_request *request)
             http, &HTTP_FORBIDDEN,
             "others may see the token in a URL, and this one was not made for that: use one that "
             "was made with weir access add NAME %s NAMES --expires 1d --url",
-            is_stream(http, request) ? "--consume" : "--produce");
+            is_stream(http, request) ? "--read" : "--produce");
     }
     bool produces = session_rights(http->session)->produce.count > 0;
     bool is_allowed = produces ? is_delivery(request) : is_stream(http, request);

@@ -63,7 +63,8 @@ static int answer_head(struct http *http, struct http_target *target, struct byt
 {
     const struct rights *rights = session_rights(http->session);
     bool may_produce = http_may_produce(http, name);
-    bool may_read = rights == NULL || has_right(&rights->consume, name);
+    bool may_read =
+        rights == NULL || has_right(&rights->consume, name) || has_right(&rights->read, name);
     if (!has_produce_parameter(target) && (may_read || !may_produce)) {
         return 0;
     }

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "proto/model/access_event.h"
-#include "proto/model/rights.h"
+#include "proto/model/rights_text.h"
 #include "proto/text/calendar.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/media.h"
@@ -80,9 +80,10 @@ static int find_tokens(const struct http *http, struct bytes rows, struct buffer
 
 static void write_list(struct json_writer *to, const char *key, const struct rights_list *list)
 {
+    uint8_t text[RIGHTS_TEXT_BYTES_MAX];
     json_write_format(to, ",\"%s\":[", key);
     for (uint32_t i = 0; i < list->count; i++) {
-        json_write_field(to, i > 0 ? "," : "", list->entries[i].text);
+        json_write_field(to, i > 0 ? "," : "", rights_entry_text(&list->entries[i], text));
     }
     json_write(to, "]");
 }
@@ -102,6 +103,9 @@ static void write_token(struct json_writer *to, const struct access_event *token
     json_write_field(to, "{\"name\":", token->name);
     write_list(to, "produce", &rights.produce);
     write_list(to, "consume", &rights.consume);
+    if (rights.read.count > 0) {
+        write_list(to, "read", &rights.read);
+    }
     write_list(to, "trim", &rights.trim);
     write_flag(to, "monitor", rights.may_monitor);
     write_flag(to, "delegate", rights.may_delegate);

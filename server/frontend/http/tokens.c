@@ -1,35 +1,44 @@
 // /tokens/NAME: adds, changes and removes a token. Rights and expiry have a route each: in a body,
 // an empty list or null counts as absent, so one route could not tell "none" from "as before".
 
-#include "proto/model/rights.h"
+#include "proto/model/rights_text.h"
 #include "proto/model/token.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
 
 static int read_list(struct http *http, struct http_target *target, const char *name,
-                     struct rights_list *list)
+                     struct rights_draft *draft, struct rights_list *list)
 {
     const struct http_parameter *entry = NULL;
     while ((entry = http_parameter_next(target, name, entry)) != NULL) {
-        if (list->count == RIGHTS_ENTRIES_MAX) {
-            return http_answer_problem(http, &HTTP_BAD_PARAMETER,
-                                       "%s: more than %d names and subtrees; use wider subtrees",
-                                       name, RIGHTS_ENTRIES_MAX);
+        struct reason reason;
+        int err = rights_draft_add(draft, list, entry->value, &reason);
+        if (err == ERR_LIMIT) {
+            return http_answer_problem(http, &HTTP_BAD_PARAMETER, "%s: %s", name, reason.text);
         }
-        list->entries[list->count++] = rights_entry(entry->value);
+        if (err != 0) {
+            return err;
+        }
     }
     return 0;
 }
 
-static int parse_rights(struct http *http, struct http_target *target, struct rights *rights)
+static int parse_rights(struct http *http, struct http_target *target, struct rights_draft *draft)
 {
-    int err = read_list(http, target, "produce", &rights->produce);
+    struct rights *rights = &draft->rights;
+    int err = http_strict_flag_read(http, target, "literal", &draft->is_literal);
     if (err == 0) {
-        err = read_list(http, target, "consume", &rights->consume);
+        err = read_list(http, target, "produce", draft, &rights->produce);
     }
     if (err == 0) {
-        err = read_list(http, target, "trim", &rights->trim);
+        err = read_list(http, target, "read", draft, &rights->read);
+    }
+    if (err == 0) {
+        err = read_list(http, target, "consume", draft, &rights->consume);
+    }
+    if (err == 0) {
+        err = read_list(http, target, "trim", draft, &rights->trim);
     }
     if (err == 0) {
         err = http_strict_flag_read(http, target, "monitor", &rights->may_monitor);
@@ -44,26 +53,28 @@ static int parse_rights(struct http *http, struct http_target *target, struct ri
 }
 
 // It must read the last parameters, so that a misspelled right is reported as unknown.
-static int read_rights(struct http *http, struct http_target *target, struct buffer *encoded)
+static int read_rights(struct http *http, struct http_target *target, struct rights_draft *draft,
+                       struct buffer *encoded)
 {
-    struct rights rights = {0};
+    const struct rights *rights = &draft->rights;
     struct reason reason;
-    int err = parse_rights(http, target, &rights);
+    int err = parse_rights(http, target, draft);
     if (err == 0) {
         err = http_parameters_end(http, target);
     }
     if (err != 0) {
         return err;
     }
-    if (!rights.is_admin && !rights.may_monitor && !rights_name_anything(&rights)) {
-        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
-                                   "a token needs a right: give it produce, consume, trim, monitor "
-                                   "or admin. To take all its rights, delete it");
+    if (!rights->is_admin && !rights->may_monitor && !rights_name_anything(rights)) {
+        return http_answer_problem(
+            http, &HTTP_BAD_PARAMETER,
+            "a token needs a right: give it produce, read, consume, trim, monitor "
+            "or admin. To take all its rights, delete it");
     }
-    if (rights_check(&rights, &reason) != 0) {
+    if (rights_check(rights, &reason) != 0) {
         return http_answer_problem(http, &HTTP_BAD_PARAMETER, "%s", reason.text);
     }
-    return rights_encode(&rights, encoded);
+    return rights_encode(rights, encoded);
 }
 
 // The service checks the name. A valid name needs no percent-encoding.
@@ -80,7 +91,9 @@ static int submit_rights(struct http *http, struct http_request *asked,
                          struct request_access access)
 {
     struct buffer rights = {0};
-    int err = read_rights(http, &asked->target, &rights);
+    struct rights_draft draft = {0};
+    int err = read_rights(http, &asked->target, &draft, &rights);
+    rights_draft_deinit(&draft);
     if (err == 0) {
         access.rights = buffer_bytes(&rights);
         err = submit_access(http, asked, access);

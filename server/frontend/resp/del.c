@@ -115,7 +115,8 @@ static int del_run(struct resp_call *call)
 
 static int take_state(struct resp_call *call, struct del *del, const struct session_item *item)
 {
-    if (!key_state_take(call, item)) {
+    if (!key_state_take(call, item) ||
+        !key_groups_check_right(call, key_at(del, del->key_index)->name)) {
         uint32_t command = key_at(del, del->key_index)->command;
         if (command == 0) {
             return RESP_DONE;

@@ -8,6 +8,7 @@
 #include "proto/model/subscription_row.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/key_state.h"
+#include "server/session/access.h"
 
 static int append_text(struct buffer *out, struct bytes text)
 {
@@ -160,13 +161,24 @@ static int take_page(struct key_groups *groups, const struct reply *page)
     return 0;
 }
 
+bool key_groups_check_right(struct resp_call *call, struct bytes key)
+{
+    const struct rights *rights = session_rights(call->resp->session);
+    if (!rights || rights_cover_name(&rights->consume, key)) {
+        return true;
+    }
+    resp_fail(call, "NOPERM this command concerns the key's groups, so it needs the right "
+                    "--consume, and --read is not enough");
+    return false;
+}
+
 int key_groups_take(struct key_groups *groups, struct resp_call *call,
                     const struct session_item *item)
 {
     const struct reply *reply = &item->head;
     if (groups->job == KEY_GROUPS_INSPECT && !groups->has_state) {
         const struct reply_version *state = key_state_take(call, item);
-        if (!state) {
+        if (!state || !key_groups_check_right(call, groups->key)) {
             return RESP_DONE;
         }
         groups->state = *state;

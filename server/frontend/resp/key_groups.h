@@ -64,4 +64,7 @@ static inline bool key_groups_key_exists(const struct key_groups *groups)
 }
 
 // Frees the names, and makes the struct ready for another start.
+// Returns false, and fails the call, if the token may read the key but cannot see its groups.
+bool key_groups_check_right(struct resp_call *call, struct bytes key);
+
 void key_groups_deinit(struct key_groups *groups);
