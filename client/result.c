@@ -11,6 +11,7 @@
 #include "proto/model/format.h"
 #include "proto/model/namespace_row.h"
 #include "proto/model/rights_text.h"
+#include "proto/model/skipped_jobs.h"
 #include "proto/model/subscription_row.h"
 
 static_assert(WEIR_UUID_TEXT_SIZE == UUID_TEXT_LENGTH + 1, "a uuid fits");
@@ -112,10 +113,16 @@ static void fill_cluster(struct asked *asked)
     asked->result.cluster = &asked->cluster;
 }
 
+static bool is_counted_change(const struct asked *asked)
+{
+    return asked->request.kind == REQUEST_SUBSCRIPTIONS &&
+           asked->request.subscriptions.mode != CHANGE_PLAIN;
+}
+
 static void fill_subscriptions(struct asked *asked)
 {
     struct bytes text = asked->reply.subscriptions.text;
-    asked->rest = asked->reply.subscriptions.rows;
+    asked->rest = is_counted_change(asked) ? (struct bytes){0} : asked->reply.subscriptions.rows;
     asked->consumers = asked->reply.subscriptions.consumers;
     asked->result.has_more = asked->reply.subscriptions.more && asked->rest.length > 0;
     if (text.length > 0) {
@@ -396,6 +403,25 @@ int weir_result_consumer(const struct weir_result *result,
         .acked = consumer.acked,
     };
     *consumer_out = &asked->consumer;
+    return 0;
+}
+
+int weir_result_skipped(const struct weir_result *result, const struct weir_skipped **skipped_out)
+{
+    struct asked *asked = asked_of(result);
+    struct skipped_jobs jobs;
+    if (result->kind != WEIR_RESULT_SUBSCRIPTIONS || result->err != 0 ||
+        !is_counted_change(asked)) {
+        return WEIR_NOTHING;
+    }
+    if (!skipped_jobs_decode(asked->reply.subscriptions.rows, &jobs)) {
+        return WEIR_ERR_CORRUPT;
+    }
+    asked->skipped = (struct weir_skipped){.events = jobs.events,
+                                           .removed = jobs.removed,
+                                           .is_at_least = jobs.is_at_least,
+                                           .has_policy = jobs.has_policy};
+    *skipped_out = &asked->skipped;
     return 0;
 }
 

@@ -1,10 +1,11 @@
 // Durable subscriptions as things that are listed and changed.
 
+#include "client/size.h"
 #include "client/weir_state.h"
 
 // A question about them, with what it needs of `name` and `definition` (both may be NULL).
-static int ask(struct weir *weir, enum subscriptions_request_kind which, const char *name,
-               struct bytes after_name, const struct weir_definition *definition,
+static int ask(struct weir *weir, enum subscriptions_request_kind which, enum change_mode mode,
+               const char *name, struct bytes after_name, const struct weir_definition *definition,
                const struct weir_request_options *options, uint64_t *ticket_out)
 {
     struct reason reason = {0};
@@ -22,7 +23,8 @@ static int ask(struct weir *weir, enum subscriptions_request_kind which, const c
     if (err == 0) {
         struct request_subscriptions *request = &asked->request.subscriptions;
         request->which = which;
-        asked->is_once = which != SUBSCRIPTIONS_LIST && which != SUBSCRIPTIONS_SHOW;
+        request->mode = mode;
+        asked->is_once = which >= SUBSCRIPTIONS_CREATE && mode != CHANGE_DRY_RUN;
         err = definition_read(definition, &asked->definition, &reason);
         request->start = asked->definition.start;
         request->definition = asked->definition.wanted;
@@ -44,35 +46,62 @@ static int ask(struct weir *weir, enum subscriptions_request_kind which, const c
 int weir_subscriptions_list(struct weir *weir, struct weir_bytes after_name,
                             const struct weir_request_options *options, uint64_t *ticket_out)
 {
-    return ask(weir, SUBSCRIPTIONS_LIST, NULL, bytes_of(after_name.data, after_name.length), NULL,
-               options, ticket_out);
+    return ask(weir, SUBSCRIPTIONS_LIST, CHANGE_PLAIN, NULL,
+               bytes_of(after_name.data, after_name.length), NULL, options, ticket_out);
 }
 
 int weir_subscriptions_show(struct weir *weir, const char *name,
                             const struct weir_request_options *options, uint64_t *ticket_out)
 {
-    return ask(weir, SUBSCRIPTIONS_SHOW, name, (struct bytes){0}, NULL, options, ticket_out);
+    return ask(weir, SUBSCRIPTIONS_SHOW, CHANGE_PLAIN, name, (struct bytes){0}, NULL, options,
+               ticket_out);
 }
 
 int weir_subscriptions_create(struct weir *weir, const char *name,
                               const struct weir_definition *definition,
                               const struct weir_request_options *options, uint64_t *ticket_out)
 {
-    return ask(weir, SUBSCRIPTIONS_CREATE, name, (struct bytes){0}, definition, options,
-               ticket_out);
+    return ask(weir, SUBSCRIPTIONS_CREATE, CHANGE_PLAIN, name, (struct bytes){0}, definition,
+               options, ticket_out);
 }
 
 int weir_subscriptions_reset(struct weir *weir, const char *name,
                              const struct weir_definition *start,
                              const struct weir_request_options *options, uint64_t *ticket_out)
 {
-    return ask(weir, SUBSCRIPTIONS_RESET, name, (struct bytes){0}, start, options, ticket_out);
+    return ask(weir, SUBSCRIPTIONS_RESET, CHANGE_PLAIN, name, (struct bytes){0}, start, options,
+               ticket_out);
 }
 
 int weir_subscriptions_delete(struct weir *weir, const char *name,
                               const struct weir_request_options *options, uint64_t *ticket_out)
 {
-    return ask(weir, SUBSCRIPTIONS_DELETE, name, (struct bytes){0}, NULL, options, ticket_out);
+    return ask(weir, SUBSCRIPTIONS_DELETE, CHANGE_PLAIN, name, (struct bytes){0}, NULL, options,
+               ticket_out);
+}
+
+int weir_subscriptions_change(struct weir *weir, const struct weir_change *change,
+                              const struct weir_request_options *options, uint64_t *ticket_out)
+{
+    static const enum subscriptions_request_kind KINDS[] = {
+        [WEIR_CHANGE_CREATE] = SUBSCRIPTIONS_CREATE,
+        [WEIR_CHANGE_RESET] = SUBSCRIPTIONS_RESET,
+        [WEIR_CHANGE_DELETE] = SUBSCRIPTIONS_DELETE,
+    };
+    struct weir_change read;
+    struct reason reason = {0};
+    if (weir->err != 0) {
+        return weir->err;
+    }
+    int err = size_read(change, &read, sizeof read, &reason);
+    if (err == 0 && (read.kind < WEIR_CHANGE_CREATE || read.kind > WEIR_CHANGE_DELETE)) {
+        err = reason_set(&reason, ERR_INVALID, "a change needs a kind: create, reset or delete");
+    }
+    if (err != 0) {
+        return weir_refused(weir, err, &reason);
+    }
+    return ask(weir, KINDS[read.kind], read.is_dry_run ? CHANGE_DRY_RUN : CHANGE_COUNTED, read.name,
+               (struct bytes){0}, read.definition, options, ticket_out);
 }
 
 static_assert(WEIR_PARKED_IDS_MAX == (int)PARKED_IDS_MAX, "the node takes as many");

@@ -451,10 +451,10 @@ paths:
     get:
       operationId: showSubscription
       summary: Show a subscription with its consumers
-      parameters: &wait_parameters
+      parameters:
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
-      responses: &subscription_responses
+      responses:
         "200": {$ref: "#/components/responses/Subscription"}
         default: *problem
     put:
@@ -504,16 +504,30 @@ paths:
           in: query
           description: For consumers that share live events, and do not mind starting again.
           schema: {type: boolean}
+        - $ref: "#/components/parameters/dry-run"
       requestBody: &options {$ref: "#/components/requestBodies/Options"}
       responses:
-        "200": {$ref: "#/components/responses/Subscription"}
+        "200": &subscription_or_skipped
+          description: The subscription, or after a dry run the jobs that the change would skip.
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: "#/components/schemas/Subscription"
+                  - $ref: "#/components/schemas/Skipped"
         "201": {$ref: "#/components/responses/Subscription"}
         default: *problem
     delete:
       operationId: deleteSubscription
       summary: Delete a subscription
-      parameters: *wait_parameters
+      parameters:
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/dry-run"
       responses:
+        "200":
+          description: After a dry run, the jobs that the deletion would give up.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Skipped"}}}
         "204": {description: The subscription is deleted.}
         default: *problem
 
@@ -528,8 +542,11 @@ paths:
         - $ref: "#/components/parameters/from-number"
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/dry-run"
       requestBody: *options
-      responses: *subscription_responses
+      responses:
+        "200": *subscription_or_skipped
+        default: *problem
 
   /subscriptions/{name}/retry:
     parameters: *subscription_name
@@ -1324,6 +1341,16 @@ components:
               delivered: *integer
               acknowledged: *integer
         gone: {anyOf: [{$ref: "#/components/schemas/Gone"}, {type: "null"}]}
+        skipped: {$ref: "#/components/schemas/Skipped"}
+    Skipped:
+      description: The unfinished jobs that a creation, reset or deletion gives up.
+      type: object
+      required: [events, removed, at_least, text]
+      properties:
+        events: *integer
+        removed: {type: integer, description: Those of them that a policy may then remove.}
+        at_least: {type: boolean, description: There may be more.}
+        text: *remark
     FailedLeases:
       type: array
       items:

@@ -126,6 +126,7 @@ node_sources = files(
   'durable/attachment_moves.c',
   'durable/attachment_wishes.c',
   'durable/attachments.c',
+  'durable/change_calls.c',
   'durable/channel_table.c',
   'durable/coordinators.c',
   'durable/forwards.c',

@@ -6,12 +6,17 @@
 #include <string.h>
 #include <unistd.h>
 
+bool confirm_can_ask(void)
+{
+    return isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+}
+
 int confirm(const struct cli *cli, const char *question, bool is_sure)
 {
     if (is_sure) {
         return 0;
     }
-    if (!isatty(STDIN_FILENO) || !isatty(STDERR_FILENO)) {
+    if (!confirm_can_ask()) {
         cli_say("nothing was done; without a terminal, answer this with --yes: %s", question);
         return STATUS_USAGE;
     }

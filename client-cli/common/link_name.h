@@ -4,9 +4,9 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "proto/base/bookmark_name.h"
 #include "proto/base/link_folder.h"
 
-#define LINK_BOOKMARK_PREFIX "link." // and NAME: its durable subscription at its source
 #define LINK_NAME_RULE "use 1 to 64 letters, digits, - and _, beginning with a letter or digit"
 
 enum { LINK_NAME_BYTES_MAX = 64 };

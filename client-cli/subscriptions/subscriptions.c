@@ -10,6 +10,7 @@
 #include "client-cli/common/confirm.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/print_event.h"
+#include "client-cli/subscriptions/change.h"
 #include "client-cli/subscriptions/definition_options.h"
 #include "client-cli/subscriptions/replay.h"
 #include "client-cli/subscriptions/replay_count.h"
@@ -41,14 +42,17 @@ struct options {
     struct buffer ids; // of retry and discard: struct weir_id
     bool is_sure;
     struct replay_options replay;
-    const char *replay_option; // one of those; NULL: none
+    bool is_dry_run;
 };
 
 static const struct argp_option option_table[] = {
     {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (one object per line) (default: human)",
      0},
-    {"yes", OPTION_YES, NULL, 0, "delete, discard: do not ask for confirmation", 0},
-    {"dry-run", OPTION_DRY_RUN, NULL, 0, "replay: only list what it would put back", 0},
+    {"yes", OPTION_YES, NULL, 0, "create, reset, delete, discard: do not ask for confirmation", 0},
+    {"dry-run", OPTION_DRY_RUN, NULL, 0,
+     "create, reset, delete: only count the unfinished jobs that it would skip; replay: only list "
+     "what it would put back",
+     0},
     {"limit", 'l', "N", 0, "replay: put back at most N events", 0},
 
     {NULL, 0, NULL, 0, "START, for create and reset:", 10},
@@ -74,6 +78,12 @@ static const struct action actions[] = {
 static bool is_about_parked(const struct options *options)
 {
     return options->action == ACTION_RETRY || options->action == ACTION_DISCARD;
+}
+
+static bool is_change(const struct options *options)
+{
+    return options->action == ACTION_CREATE || options->action == ACTION_RESET ||
+           options->action == ACTION_DELETE;
 }
 
 static void add_id(struct options *options, const char *text, struct argp_state *state)
@@ -124,12 +134,15 @@ static void check_together(const struct options *options, struct argp_state *sta
     if (options->action != ACTION_RESET && options->action != ACTION_CREATE && given) {
         argp_error(state, "%s cannot be used with %s", given, options->word);
     }
-    if (options->is_sure && options->action != ACTION_DELETE && options->action != ACTION_DISCARD) {
+    if (options->is_sure && !is_change(options) && options->action != ACTION_DISCARD) {
         argp_error(state, "--yes cannot be used with %s, which needs no confirmation",
                    options->word);
     }
-    if (options->replay_option && options->action != ACTION_REPLAY) {
-        argp_error(state, "%s cannot be used with %s", options->replay_option, options->word);
+    if (options->replay.limit != 0 && options->action != ACTION_REPLAY) {
+        argp_error(state, "--limit cannot be used with %s", options->word);
+    }
+    if (options->is_dry_run && !is_change(options) && options->action != ACTION_REPLAY) {
+        argp_error(state, "--dry-run cannot be used with %s", options->word);
     }
 }
 
@@ -148,12 +161,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         options->is_sure = true;
         return 0;
     case OPTION_DRY_RUN:
-        options->replay.is_dry = true;
-        options->replay_option = "--dry-run";
+        options->is_dry_run = true;
         return 0;
     case 'l':
         options->replay.limit = option_number(argument, 1, INT64_MAX, "--limit", state);
-        options->replay_option = "--limit";
         return 0;
     case ARGP_KEY_ARG:
         set_word(options, argument, state);
@@ -180,16 +191,17 @@ static const struct argp subscriptions_argp = {
     .args_doc = "list\n"
                 "show NAME\n"
                 "create NAME [START] [WHAT] [HOW]\n"
-                "reset NAME START\n"
+                "reset NAME START [--dry-run] [--yes]\n"
                 "retry NAME [ID...]\n"
                 "discard NAME [ID...] [--yes]\n"
                 "replay NAME [--dry-run] [--limit N]\n"
-                "delete NAME [--yes]",
+                "delete NAME [--dry-run] [--yes]",
     .doc = "Manage durable subscriptions, whose position the cluster keeps.\v"
            "list    list them all, and how far behind each one is\n"
            "show    show one in detail\n"
            "create  create one; `consume --subscription' and `exec' do so by themselves\n"
-           "reset   move it to another start; its consumers continue from there\n"
+           "reset   move it to another start; its consumers continue from there. It\n"
+           "        asks first if a policy would remove the jobs that it skips\n"
            "retry   give parked events back to this subscription only, with fresh\n"
            "        attempts and the attribute retry_of. An ID names a parked event or its\n"
            "        original (exit status 5 if it is not parked); default: all\n"
@@ -406,35 +418,6 @@ static int list(const struct cli *cli, const struct options *options, struct wei
     return status;
 }
 
-static int request(struct weir *weir, const struct options *options, uint64_t *ticket_out)
-{
-    const struct weir_definition *definition = &options->definition.definition;
-    struct weir_request_options how = request_options(options);
-    switch (options->action) {
-    case ACTION_LIST:
-    case ACTION_REPLAY:
-    case ACTION_RETRY:
-    case ACTION_DISCARD:
-        break;
-    case ACTION_SHOW:
-        return weir_subscriptions_show(weir, options->name, &how, ticket_out);
-    case ACTION_CREATE:
-        return weir_subscriptions_create(weir, options->name, definition, &how, ticket_out);
-    case ACTION_RESET:
-        return weir_subscriptions_reset(weir, options->name, definition, &how, ticket_out);
-    case ACTION_DELETE:
-        return weir_subscriptions_delete(weir, options->name, &how, ticket_out);
-    }
-    return WEIR_ERR_INVALID;
-}
-
-static const char *done_text(const struct options *options)
-{
-    return options->action == ACTION_CREATE  ? "created"
-           : options->action == ACTION_RESET ? "reset"
-                                             : "deleted";
-}
-
 static int print_replay_count(struct output *output, struct replay_count count)
 {
     if (count.kind == REPLAY_COUNT_NONE) {
@@ -470,13 +453,14 @@ static int add_replay_count_json(struct output *output, struct replay_count coun
                        count.events, bound);
 }
 
-static int act(const struct cli *cli, const struct options *options, struct weir *weir,
-               struct output *output)
+static int show_one(const struct cli *cli, const struct options *options, struct weir *weir,
+                    struct output *output)
 {
+    const struct weir_request_options how = request_options(options);
     const struct weir_result *result = NULL;
     struct buffer last_name = {0};
     uint64_t ticket = 0;
-    int err = request(weir, options, &ticket);
+    int err = weir_subscriptions_show(weir, options->name, &how, &ticket);
     int outcome = err != 0 ? err : weir_wait_result(weir, ticket, -1, &result);
     if (outcome == WEIR_WOKEN) {
         return cli_status_of_signal(cli);
@@ -485,27 +469,39 @@ static int act(const struct cli *cli, const struct options *options, struct weir
         return cli_failed(weir, outcome);
     }
     if (result->err != 0) {
-        bool is_named = !options->name || result->err == WEIR_ERR_NOT_FOUND; // by the text
+        bool is_named = result->err == WEIR_ERR_NOT_FOUND; // by the text
         cli_say("%s%s%s", is_named ? "" : options->name, is_named ? "" : ": ", result->text);
         return cli_status(result->err);
     }
     if (result->remark) {
         cli_say("%s", result->remark);
     }
-    if (options->action == ACTION_SHOW || options->format == FORMAT_JSON) {
-        err = print_rows(options, output, result, &last_name);
-        buffer_deinit(&last_name);
-        if (err != 0) {
-            return cli_status(err);
-        }
-        if (options->action == ACTION_SHOW) {
-            const struct replay_count count = replay_count_find(weir, options->name);
-            err = options->format == FORMAT_JSON ? add_replay_count_json(output, count)
-                                                 : print_replay_count(output, count);
-        }
-        return output_end(output, err);
+    err = print_rows(options, output, result, &last_name);
+    buffer_deinit(&last_name);
+    if (err != 0) {
+        return cli_status(err);
     }
-    return output_end(output, output_text(output, "%s %s\n", done_text(options), options->name));
+    const struct replay_count count = replay_count_find(weir, options->name);
+    return output_end(output, options->format == FORMAT_JSON ? add_replay_count_json(output, count)
+                                                             : print_replay_count(output, count));
+}
+
+static int run_change(const struct cli *cli, const struct options *options)
+{
+    bool is_deletion = options->action == ACTION_DELETE;
+    const struct change_options change = {
+        .change = {.size = sizeof change.change,
+                   .kind = is_deletion                       ? WEIR_CHANGE_DELETE
+                           : options->action == ACTION_RESET ? WEIR_CHANGE_RESET
+                                                             : WEIR_CHANGE_CREATE,
+                   .name = options->name,
+                   .definition = is_deletion ? NULL : &options->definition.definition,
+                   .is_dry_run = options->is_dry_run},
+        .request = request_options(options),
+        .format = options->format,
+        .is_sure = options->is_sure,
+    };
+    return change_run(cli, &change);
 }
 
 static int make_sure(const struct cli *cli, const struct options *options)
@@ -525,15 +521,7 @@ static int make_sure(const struct cli *cli, const struct options *options)
                  options->name);
         return confirm(cli, question, options->is_sure);
     }
-    if (options->action != ACTION_DELETE) {
-        return ambiguous_id_check(cli, options->definition.start,
-                                  options->definition.start_id_text);
-    }
-    snprintf(
-        question, sizeof question,
-        "This deletes subscription \"%s\" with its position, and stops its consumers. Continue?",
-        options->name);
-    return confirm(cli, question, options->is_sure);
+    return ambiguous_id_check(cli, options->definition.start, options->definition.start_id_text);
 }
 
 static int run(struct cli *cli, int argc, char **argv)
@@ -558,7 +546,11 @@ static int run(struct cli *cli, int argc, char **argv)
     if (status == 0 && options.action == ACTION_REPLAY) {
         options.replay.name = options.name;
         options.replay.format = options.format;
+        options.replay.is_dry = options.is_dry_run;
         return replay_run(cli, &options.replay);
+    }
+    if (status == 0 && is_change(&options)) {
+        return run_change(cli, &options);
     }
     status = status != 0 ? status : cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
     if (status != 0) {
@@ -567,7 +559,7 @@ static int run(struct cli *cli, int argc, char **argv)
     struct output output;
     output_init(&output, cli->signal);
     status = options.action == ACTION_LIST ? list(cli, &options, weir, &output)
-                                           : act(cli, &options, weir, &output);
+                                           : show_one(cli, &options, weir, &output);
     output_deinit(&output);
     weir_free(weir);
     return status;

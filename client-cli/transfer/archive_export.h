@@ -4,8 +4,7 @@
 #include "client-cli/bucket/bucket.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/transfer/freshness.h"
-
-#define ARCHIVE_BOOKMARK_PREFIX "export."
+#include "proto/base/bookmark_name.h"
 
 struct archive_export_options {
     const char *location;

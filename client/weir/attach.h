@@ -230,6 +230,36 @@ WEIR_API int weir_subscriptions_delete(struct weir *weir, const char *name,
                                        const struct weir_request_options *options,
                                        uint64_t *ticket_out) WEIR_MUST_CHECK;
 
+enum weir_change_kind { WEIR_CHANGE_CREATE = 1, WEIR_CHANGE_RESET = 2, WEIR_CHANGE_DELETE = 3 };
+
+struct weir_change {
+    size_t size;
+    enum weir_change_kind kind;
+    const char *name;
+    const struct weir_definition *definition; // as for the functions above; DELETE: NULL
+    bool is_dry_run;                          // only count, and change nothing
+};
+
+// Does the same as the three functions above, and counts the unfinished events that the change
+// gives up: see weir_result_skipped. The result's `remark` describes them, if there are any. Nodes
+// up to 1.0.0 change nothing, and the result is WEIR_ERR_UNSUPPORTED.
+WEIR_API int weir_subscriptions_change(struct weir *weir, const struct weir_change *change,
+                                       const struct weir_request_options *options,
+                                       uint64_t *ticket_out) WEIR_MUST_CHECK;
+
+// Unless the node coordinates the subscription, it counts from the last checkpoint.
+struct weir_skipped {
+    uint64_t events;
+    uint64_t removed; // those of them that a policy with `done_by` may then remove
+    bool is_at_least; // the count ended early, or the node lacks events before the start
+    bool has_policy;  // a policy removes the events that the subscription has finished
+};
+
+// SUBSCRIPTIONS, from weir_subscriptions_change: gives the count, which lives as long as the
+// result. WEIR_NOTHING for other results.
+WEIR_API int weir_result_skipped(const struct weir_result *result,
+                                 const struct weir_skipped **skipped_out) WEIR_MUST_CHECK;
+
 enum { WEIR_PARKED_IDS_MAX = 1000 };
 
 // Gives parked events back to this subscription only, with fresh attempts. `ids` names parked

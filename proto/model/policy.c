@@ -8,7 +8,15 @@
 #include "proto/model/removal.h"
 #include "proto/model/subscription_event.h"
 
-enum { POLICY_VERSION = 1, FIXED_LENGTH = 36, FLAG_DONE_BY = 1 << 0, TAIL_LENGTH = 12 };
+enum {
+    POLICY_VERSION = 1,
+    FIXED_LENGTH = 36,
+    TAIL_LENGTH = 12,
+    FLAG_DONE_BY = 1 << 0,
+    // Version 1.0.0 ignores this flag, so it replaces the earlier policy with a policy that has no
+    // `done_by`. If it skipped the event instead, it would keep enforcing the earlier policy.
+    FLAG_AFTER_DONE = 1 << 1,
+};
 
 bool policy_has_limit(const struct policy *policy)
 {
@@ -26,6 +34,17 @@ bool policy_next_name(struct bytes *rest, struct bytes *name_out)
     size_t used = name_out->length + (end != NULL);
     *rest = bytes_of(rest->data + used, rest->length - used);
     return true;
+}
+
+bool policy_names_include(struct bytes done_by, struct bytes name)
+{
+    struct bytes listed;
+    while (policy_next_name(&done_by, &listed)) {
+        if (bytes_equal(listed, name)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 int policy_append_name(struct buffer *names, struct bytes name, struct reason *reason)

@@ -34,6 +34,8 @@ bool policy_has_limit(const struct policy *policy);
 // Takes the next name off the front of *rest, which begins as `done_by`. Returns false at the end.
 bool policy_next_name(struct bytes *rest, struct bytes *name_out);
 
+bool policy_names_include(struct bytes done_by, struct bytes name);
+
 // Appends a name to a list for `done_by`. ERR_INVALID with a reason, or ERR_MEMORY.
 int policy_append_name(struct buffer *names, struct bytes name, struct reason *reason) MUST_CHECK;
 

@@ -337,12 +337,24 @@ enum subscriptions_request_kind {
     SUBSCRIPTIONS_DELETE = 4, // name
 };
 
+// How a creation, reset or deletion treats the jobs that it gives up (skipped_jobs.h).
+enum change_mode {
+    CHANGE_PLAIN = 0,
+    CHANGE_COUNTED = 1, // the reply counts them
+    CHANGE_DRY_RUN = 2, // the same, and nothing is changed
+};
+
+// On the wire, the mode is a part of `which`, so that older nodes refuse a dry run.
+enum { CHANGE_MODE_FACTOR = 16 };
+
 struct request_subscriptions {
     struct request_after after;
     enum subscriptions_request_kind which;
+    enum change_mode mode; // CREATE, RESET, DELETE
     struct bytes name;
     struct bytes after_name; // LIST; empty: from the first
     struct bytes rights;     // as in request_attach
+    struct bytes asker;      // not on the wire; the session names its token and address for the log
     struct request_start start;
     struct subscription_definition definition; // to be checked
     // Not on the wire. LIST has only the names GROUP@KEY with a key in this range, in their order.

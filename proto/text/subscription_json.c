@@ -181,3 +181,11 @@ void policy_json_write(struct json_writer *to, const struct policy *policy)
     }
     json_write(to, "}");
 }
+
+void skipped_json_write(struct json_writer *to, const struct skipped_jobs *jobs, struct bytes text)
+{
+    json_write_format(to, "{\"events\":%" PRIu64 ",\"removed\":%" PRIu64 ",\"at_least\":%s",
+                      jobs->events, jobs->removed, jobs->is_at_least ? "true" : "false");
+    json_write_field(to, ",\"text\":", text);
+    json_write(to, "}");
+}

@@ -4,6 +4,7 @@
 
 #include "proto/model/gone_notice.h"
 #include "proto/model/policy.h"
+#include "proto/model/skipped_jobs.h"
 #include "proto/model/subscription_row.h"
 #include "proto/text/json_writer.h"
 
@@ -25,3 +26,6 @@ void gone_json_write_keys(struct json_writer *to, struct bytes names, struct byt
 void gone_json_write_numbers(struct json_writer *to, struct number_range numbers);
 
 void policy_json_write(struct json_writer *to, const struct policy *policy);
+
+// Writes a whole object. `text` says the same for people.
+void skipped_json_write(struct json_writer *to, const struct skipped_jobs *jobs, struct bytes text);

@@ -554,14 +554,18 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
 {
     envelope_unpack_after(unpack, &subscriptions->after);
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
-    if (which > SUBSCRIPTIONS_DELETE) {
+    uint64_t mode = which / CHANGE_MODE_FACTOR;
+    which %= CHANGE_MODE_FACTOR;
+    if (which > SUBSCRIPTIONS_DELETE ||
+        mode > (which < SUBSCRIPTIONS_CREATE ? CHANGE_PLAIN : CHANGE_DRY_RUN)) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
         return;
     }
     subscriptions->which = (enum subscriptions_request_kind)which;
     subscriptions->name = unpack_text(unpack, "name");
     subscriptions->after_name = unpack_text(unpack, "the name to start behind");
-    subscriptions->rights = (struct bytes){0};
+    subscriptions->mode = (enum change_mode)mode;
+    subscriptions->rights = subscriptions->asker = (struct bytes){0};
     subscriptions->is_by_key = false;
     subscriptions->first_key = subscriptions->last_key = (struct bytes){0};
     unpack_durable_options(unpack, NULL, &subscriptions->definition, &subscriptions->start);

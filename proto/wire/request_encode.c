@@ -447,7 +447,7 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
     bool has_rights = subscriptions->rights.length > 0;
     pack_envelope(pack, request, out, has_rights);
     pack_after(pack, &subscriptions->after);
-    pack_uint(pack, subscriptions->which);
+    pack_uint(pack, subscriptions->mode * CHANGE_MODE_FACTOR + subscriptions->which);
     pack_text(pack, subscriptions->name);
     pack_text(pack, subscriptions->after_name);
     for (int pass = 0; pass < 2; pass++) {

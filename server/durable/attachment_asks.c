@@ -1,5 +1,5 @@
-// Requests about subscriptions, which no consumer makes. Changes are written here; lease_calls.c
-// takes a SHOW to the coordinator.
+// Requests about subscriptions, which no consumer makes. change_calls.c serves the changes, and
+// lease_calls.c takes a SHOW to the coordinator.
 
 #include <stdlib.h>
 
@@ -52,26 +52,7 @@ static void show_past_hidden_events(const struct store_port *port, struct buffer
     version_vector_deinit(&cursor);
 }
 
-// --- Changes -----------------------------------------------------------------------------------
-
-static void change(struct attachments *attachments, struct call *call)
-{
-    const struct request_subscriptions *request = &call->request.subscriptions;
-    bool is_new = request->which == SUBSCRIPTIONS_CREATE;
-    enum subscription_event_kind kind = is_new ? SUBSCRIPTION_CREATED
-                                        : request->which == SUBSCRIPTIONS_RESET
-                                            ? SUBSCRIPTION_RESET
-                                            : SUBSCRIPTION_DELETED;
-    struct reason reason = {0};
-    enum wire_error wrong = check_request(attachments, request->name, request->rights,
-                                          is_new ? &request->definition : NULL, &reason);
-    if (wrong) {
-        call_refuse(attachments->node, call, wrong, reason.text);
-    } else {
-        groups_change(attachments->groups, kind, request->name, &request->definition,
-                      &request->start, ask_hear_changed, call);
-    }
-}
+// --- Rows --------------------------------------------------------------------------------------
 
 static int append_row(const struct attachments *attachments, const struct group_row *row,
                       struct buffer *rows)
@@ -204,7 +185,7 @@ void attachments_serve(struct attachments *attachments, struct call *call)
     case SUBSCRIPTIONS_CREATE:
     case SUBSCRIPTIONS_RESET:
     case SUBSCRIPTIONS_DELETE:
-        change(attachments, call);
+        change_call_begin(attachments, call);
         return;
     }
 }

@@ -62,19 +62,6 @@ void attachment_hear_created(void *context, int err, const char *text)
 
 // --- Of requests without a consumer ------------------------------------------------------------
 
-void ask_hear_changed(void *context, int err, const char *text)
-{
-    struct call *call = context;
-    bool is_there =
-        call->request.subscriptions.which == SUBSCRIPTIONS_CREATE && err == 0 && text[0] != '\0';
-    if (err || is_there) {
-        call_set_error(call, is_there ? WIRE_EXISTS : change_error(err), text);
-    } else {
-        call->reply.subscriptions.text = call_keep_text(call, text);
-    }
-    call_answer(call->letter.service->node, call);
-}
-
 void ask_hear_lag(void *context, int err, uint64_t events)
 {
     struct call *call = context;

@@ -64,6 +64,13 @@ enum wire_error check_rights(const struct attachments *attachments, struct bytes
     if (may_have(attachments, name, rights, definition)) {
         return 0;
     }
+    struct rights held;
+    if (rights_decode(&rights, &held) == 0 && held.read.count > 0) {
+        reason_set(reason, 0,
+                   "a durable subscription needs the right --consume for all its events, and "
+                   "--read is not enough: use another token, or read without a subscription");
+        return WIRE_DENIED;
+    }
     for (uint32_t i = 0; i < definition->entries_count; i++) {
         if (namespace_is_parked(definition->entries[i].text)) {
             reason_set(reason, 0, "%s",
@@ -136,4 +143,24 @@ enum wire_error check_request(const struct attachments *attachments, struct byte
                    "read: choose another name, or ask an administrator for that right");
     }
     return wrong;
+}
+
+bool rights_are_for_url(struct bytes rights)
+{
+    struct rights held;
+    return rights.length > 0 && rights_decode(&rights, &held) == 0 && held.is_for_url;
+}
+
+enum wire_error check_move(const struct attachments *attachments, struct bytes name,
+                           struct bytes rights, struct reason *reason)
+{
+    struct filter_entry patterns[PATTERNS_MAX];
+    if (!rights_are_for_url(rights) ||
+        groups_find_policies(attachments->groups, name, NULL, patterns) == 0) {
+        return 0;
+    }
+    reason_set(reason, 0,
+               "a policy removes the events that this subscription has finished, and others may "
+               "see a token for URLs: use a token that was made without --url");
+    return WIRE_DENIED;
 }

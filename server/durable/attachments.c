@@ -73,6 +73,7 @@ struct attachment *attachment_new(struct attachments *attachments, struct call *
                 .takes_chunks = attach->takes_chunks,
                 .leaves_early = peer != NULL || request->rights.length > 0,
             },
+        .has_url_token = rights_are_for_url(request->rights),
         .answer = letter_new(LETTER_ENDED),
         .gone = letter_new(LETTER_GONE),
         .retry = {.expired = retry_expired},
@@ -301,6 +302,12 @@ void attachment_take_ack(struct attachments *attachments, struct attachment *att
         refuse_ack(attachments, attachment, call, WIRE_NOT_IN_FLIGHT, ENDED);
         return;
     }
+    struct reason why;
+    if (attachment->has_url_token && !is_leaving &&
+        check_move(attachments, attachment_name(attachment), attachment->recipient.rights, &why)) {
+        refuse_ack(attachments, attachment, call, WIRE_DENIED, why.text);
+        return;
+    }
     if (attachment->place != PLACE_HERE) {
         keep(attachment, call);
         return;
@@ -406,6 +413,9 @@ void attachment_place(struct attachment *attachment)
     struct reason reason = {0};
     enum wire_error wrong = check_request(attachment->attachments, attach->name, attach->rights,
                                           creates ? &attach->definition : NULL, &reason);
+    if (!wrong) {
+        wrong = check_move(attachment->attachments, attach->name, attach->rights, &reason);
+    }
     struct peer_forwards *peer =
         attachment->recipient.consumer
             ? attachments_coordinator(attachment->attachments, attach->name)

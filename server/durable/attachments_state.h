@@ -67,6 +67,7 @@ struct attachment {
     enum place place;
     bool has_begun;               // ATTACHED was said
     bool is_created;              // its subscription, by its request
+    bool has_url_token;           // so a later policy can forbid its acknowledgements
     bool is_leaving;              // DETACH came: goes once what it has said is answered
     enum group_farewell farewell; // how it goes
     struct timer retry;
@@ -163,6 +164,14 @@ void attachment_ack_answer(struct attachment *attachment, struct call *call);
 enum wire_error check_request(const struct attachments *attachments, struct bytes name,
                               struct bytes rights, const struct subscription_definition *definition,
                               struct reason *reason);
+
+// Whether the encoded rights are those of a token for URLs.
+bool rights_are_for_url(struct bytes rights);
+
+// Call it after check_request, for a request that can change which events count as finished.
+// Refuses a token for URLs if a policy names the subscription.
+enum wire_error check_move(const struct attachments *attachments, struct bytes name,
+                           struct bytes rights, struct reason *reason);
 // DENIED unless all that the definition wants may be read.
 enum wire_error check_rights(const struct attachments *attachments, struct bytes name,
                              struct bytes rights, const struct subscription_definition *definition,
@@ -184,7 +193,6 @@ extern const struct recipient_ops ATTACHMENT_OPS;
 // Takes over the letter: it goes over the link. NULL: that has ended.
 void guest_answer(struct peer_forwards *peer, struct letter *letter);
 void attachment_hear_created(void *context, int err, const char *text); // an attachment
-void ask_hear_changed(void *context, int err, const char *text);        // a call, which it answers
 void ask_hear_lag(void *context, int err, uint64_t events);             // a call
 
 enum wire_error change_error(int err); // of groups_attach and groups_change
@@ -246,3 +254,8 @@ void peer_forwards_request_close(struct peer_forwards *peer, uint32_t refusal, c
 // Takes over `untaken`, which becomes that field of the message. Without memory the link is closed.
 void peer_forwards_queue_end(struct peer_forwards *peer, const struct peer_forward_end *message,
                              struct buffer untaken);
+
+// --- change_calls.c ----------------------------------------------------------------------------
+
+// Takes over a call that creates, resets or deletes a subscription, and answers it.
+void change_call_begin(struct attachments *attachments, struct call *call);

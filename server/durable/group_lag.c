@@ -13,6 +13,7 @@ struct lag_count {
     struct groups *groups;
     struct position done;
     uint64_t events;
+    bool lacks_events;         // its bound lies beyond this node's log
     struct lag_bounds *bounds; // NULL without a limit, or after the answer
     groups_counted *counted;
     void *context;
@@ -28,7 +29,8 @@ static void answer(struct lag_count *count, int err)
     if (!list_is_empty(&count->link)) {
         list_remove(&count->link);
         count->bounds = NULL;
-        count->counted(count->context, err, count->events);
+        count->counted(count->context, err == 0 && count->lacks_events ? ERR_LIMIT : err,
+                       count->events);
     }
 }
 
@@ -230,6 +232,55 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
         }
     }
     if (err == 0 && count->has_retries && (err = begin_retries(count)) == 0) {
+        service_read(groups->service, &count->read, READ_OF_LAG_COUNT);
+        return;
+    }
+    answer(count, err);
+    count_free(count);
+}
+
+static int prepare_unfinished(struct lag_count *count, const struct unfinished_query *query)
+{
+    const struct store_port *port = count->groups->service->port;
+    struct read *read = &count->read;
+    struct progress progress = {0};
+    int err = groups_live_progress(count->groups, query->name, &progress);
+    if (err && (err != ERR_NOT_FOUND || query->patterns_count == 0)) {
+        return err;
+    }
+    count->done = progress.done;
+    if (version_vector_copy(&read->lower, &count->done.vector) ||
+        version_vector_copy(&read->upper, store_port_served(port)) ||
+        position_merge(&read->finished, &count->done)) {
+        return ERR_MEMORY;
+    }
+    for (uint32_t i = read->upper.count; query->upper && i-- > 0;) {
+        const struct version_entry held = read->upper.entries[i];
+        uint64_t bound = version_vector_get(query->upper, held.actor);
+        if (bound < held.counter && version_vector_set(&read->upper, held.actor, bound)) {
+            return ERR_MEMORY;
+        }
+    }
+    for (uint32_t i = 0; query->upper && i < query->upper->count; i++) {
+        const struct version_entry *bound = &query->upper->entries[i];
+        count->lacks_events |=
+            bound->counter > version_vector_get(&read->lower, bound->actor) &&
+            bound->counter > version_vector_get(store_port_vector(port), bound->actor);
+    }
+    return query->patterns_count > 0
+               ? filter_new(query->patterns, query->patterns_count, &read->filter, &read->reason)
+               : make_filter(durable_find(count->groups, query->name), &read->filter);
+}
+
+void groups_count_unfinished(struct groups *groups, const struct unfinished_query *query,
+                             struct lag_bounds *bounds, groups_counted *counted, void *context)
+{
+    struct lag_count *count = count_new(groups, bounds, counted, context);
+    if (!count) {
+        return;
+    }
+    int err = prepare_unfinished(count, query);
+    if (err == 0 && !version_vector_includes(&count->read.lower, &count->read.upper)) {
         service_read(groups->service, &count->read, READ_OF_LAG_COUNT);
         return;
     }

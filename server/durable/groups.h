@@ -7,6 +7,7 @@
 #include "proto/model/block.h"
 #include "proto/model/reply.h"
 #include "proto/model/request.h"
+#include "proto/model/skipped_jobs.h"
 #include "proto/model/subscription_event.h"
 #include "server/durable/core/group.h"
 #include "server/session/call.h"
@@ -152,8 +153,20 @@ void groups_give_back_last(struct recipient *recipient, uint64_t count); // of w
 // `text` says why.
 typedef void groups_done(void *context, int err, const char *text);
 
-// CREATED: one that exists is left as it is: 0, and `text` says so. RESET keeps the definition.
-// DELETED has neither definition nor start.
+struct change_order {
+    enum subscription_event_kind kind;
+    struct bytes name;
+    const struct subscription_definition *definition; // CREATED; a reset keeps the definition
+    const struct request_start *start;                // CREATED, RESET
+    enum change_mode mode;
+    struct skipped_jobs *skipped; // gets the count unless the mode is PLAIN; must stay until `done`
+};
+
+// Creating a subscription that exists changes nothing: the result is 0, and `text` says so.
+void groups_order_change(struct groups *groups, const struct change_order *order, groups_done *done,
+                         void *context);
+
+// The same without a count.
 void groups_change(struct groups *groups, enum subscription_event_kind kind, struct bytes name,
                    const struct subscription_definition *definition,
                    const struct request_start *start, groups_done *done, void *context);

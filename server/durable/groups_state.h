@@ -16,6 +16,7 @@
 #include "proto/model/subscription_fold.h"
 #include "proto/model/subscription_row.h"
 #include "server/durable/groups.h"
+#include "server/durable/progress.h"
 #include "server/session/block_run.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -327,6 +328,8 @@ struct groups {
     struct survey survey;
     uint64_t parkings_heard;     // parked events that the log has brought in this run
     uint64_t removed_unfinished; // see groups_note_removed
+    policy_finder *find_policies;
+    void *policies_context;
     consumer_id consumer_last;
     bool has_retries;                     // a retry copy has arrived
     uint64_t retry_arrivals[RETRY_SLOTS]; // how many, by a hash of the subscription's name
@@ -334,6 +337,11 @@ struct groups {
     uint64_t start_ordinal; // of the log when the node started
     bool is_over;
 };
+
+// --- group_change.c ----------------------------------------------------------------------------
+
+// Answers all changes with ERR_CLOSED. Call it before lag_counts_close.
+void changes_close(struct groups *groups);
 
 // --- group_keys.c ------------------------------------------------------------------------------
 
@@ -547,6 +555,11 @@ bool trims_take_notice(struct hosting *hosting, struct kept_notice *notice_out);
 
 // Call the first after the generation has changed, and the second before the name is freed.
 void durable_sort_by_prefix(struct durable *durable);
+
+// Calls the policy_finder.
+uint32_t groups_find_policies(const struct groups *groups, struct bytes name,
+                              const struct subscription_definition *definition,
+                              struct filter_entry patterns_out[PATTERNS_MAX]);
 void durable_drop_prefix(struct durable *durable);
 
 // --- group_removals.c --------------------------------------------------------------------------
@@ -570,4 +583,16 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
 // Counts the events in its namespace of parked events, in the same way.
 void durable_count_parked(struct durable *durable, struct lag_bounds *bounds,
                           groups_counted *counted, void *context);
+struct unfinished_query {
+    struct bytes name;                   // if no subscription has it, no event is finished
+    const struct filter_entry *patterns; // replace the subscription's filter, if there are any
+    uint32_t patterns_count;
+    const struct version_vector *upper; // NULL: all events that the node holds
+};
+
+// As durable_count_lag, but only up to a bound, and without retry copies. The result is ERR_LIMIT
+// if there may be more events.
+void groups_count_unfinished(struct groups *groups, const struct unfinished_query *query,
+                             struct lag_bounds *bounds, groups_counted *counted, void *context);
+
 void lag_counts_close(struct groups *groups); // answers all

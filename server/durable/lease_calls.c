@@ -61,6 +61,13 @@ static bool is_show(const struct lease_call *call)
     return request_of(call)->kind == REQUEST_SUBSCRIPTIONS;
 }
 
+static bool only_looks(const struct lease_call *call)
+{
+    const struct request *request = request_of(call);
+    return is_show(call) ||
+           (request->kind == REQUEST_PENDING && request->pending.which <= PENDING_LIST_HOLDER);
+}
+
 static struct bytes name_of(const struct lease_call *call)
 {
     return request_subscription_of(request_of(call));
@@ -198,6 +205,9 @@ static void call_place(struct lease_call *call)
     }
     call_clear_reply(call->job.call);
     enum wire_error wrong = check_request(attachments, name_of(call), rights, NULL, &reason);
+    if (!wrong && !only_looks(call)) {
+        wrong = check_move(attachments, name_of(call), rights, &reason);
+    }
     if (wrong) {
         call_fail(call, wrong, reason.text);
         return;

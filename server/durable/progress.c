@@ -47,6 +47,20 @@ int groups_live_progress(struct groups *groups, struct bytes name, struct progre
     return find_progress(groups, name, true, progress_out);
 }
 
+void groups_set_policy_finder(struct groups *groups, policy_finder *find, void *context)
+{
+    groups->find_policies = find;
+    groups->policies_context = context;
+}
+
+uint32_t groups_find_policies(const struct groups *groups, struct bytes name,
+                              const struct subscription_definition *definition,
+                              struct filter_entry patterns_out[PATTERNS_MAX])
+{
+    assert(groups->find_policies);
+    return groups->find_policies(groups->policies_context, name, definition, patterns_out);
+}
+
 void groups_note_removed(struct groups *groups, struct bytes name, struct bytes pattern,
                          uint64_t count, bool is_at_least)
 {

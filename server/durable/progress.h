@@ -29,6 +29,14 @@ typedef bool subscription_visit(void *context, struct bytes name);
 void groups_visit_by_prefix(const struct groups *groups, struct bytes prefix, bool is_exact,
                             subscription_visit *visit, void *context);
 
+// Writes the patterns of the policies whose `done_by` has this name, and returns their number. With
+// a definition, it leaves out the policies that such a subscription cannot serve. The patterns are
+// valid until the next turn.
+typedef uint32_t policy_finder(void *context, struct bytes name,
+                               const struct subscription_definition *definition,
+                               struct filter_entry patterns_out[PATTERNS_MAX]);
+void groups_set_policy_finder(struct groups *groups, policy_finder *find, void *context);
+
 // Counts and logs that a policy has removed events that the subscription had not finished.
 void groups_note_removed(struct groups *groups, struct bytes name, struct bytes pattern,
                          uint64_t count, bool is_at_least);

@@ -183,6 +183,11 @@ bool done_limit_has_obstacle(const struct retention *retention, const struct pol
     return keep_finished(retention, policy, NULL, &generations, obstacle) == ERR_INVALID;
 }
 
+bool done_limit_fits(const struct policy *policy, const struct subscription_definition *definition)
+{
+    return find_misfit(definition, policy->glob) == NULL;
+}
+
 bool done_limit_confirm(struct enforcement *enforcement)
 {
     struct done_limit *done = &enforcement->done;

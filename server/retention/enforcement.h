@@ -8,6 +8,8 @@
 #include "server/retention/newest_events.h"
 #include "server/retention/tally_scan.h"
 
+struct subscription_definition;
+
 enum { ENFORCEMENT_AGAIN = 3 }; // the writer must be submitted before the next step
 
 // The limits `events` and `bytes` (size_limit.c).
@@ -134,6 +136,8 @@ bool done_limit_confirm(struct enforcement *enforcement);
 // Returns whether something keeps the policy's `done_by` from removing any event, and says what.
 bool done_limit_has_obstacle(const struct retention *retention, const struct policy *policy,
                              struct reason *obstacle);
+// Returns whether the position of such a subscription can let the policy remove events.
+bool done_limit_fits(const struct policy *policy, const struct subscription_definition *definition);
 void done_limit_deinit(struct done_limit *done);
 
 void last_limit_init(struct enforcement *enforcement);

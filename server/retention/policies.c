@@ -246,6 +246,25 @@ bool policies_have(const struct retention *retention, struct bytes glob)
     return entry && entry->enforcement;
 }
 
+static_assert((int)POLICIES_MAX <= (int)PATTERNS_MAX, "their patterns fit into one filter");
+
+uint32_t policies_find_naming(void *context, struct bytes name,
+                              const struct subscription_definition *definition,
+                              struct filter_entry patterns_out[PATTERNS_MAX])
+{
+    const struct retention *retention = context;
+    uint32_t count = 0;
+    LIST_FOR_EACH(&retention->enforcements, link)
+    {
+        const struct policy *policy = &container_of(link, struct enforcement, link)->policy;
+        if (count < PATTERNS_MAX && policy_names_include(policy->done_by, name) &&
+            (!definition || done_limit_fits(policy, definition))) {
+            patterns_out[count++] = (struct filter_entry){.text = policy->glob};
+        }
+    }
+    return count;
+}
+
 static int append_row(const struct enforcement *enforcement, bool lists_done_by,
                       struct buffer *rows)
 {

@@ -230,6 +230,10 @@ bool policies_have(const struct retention *retention, struct bytes glob);
 // With a name, only the policies that match this namespace.
 int policies_list(const struct retention *retention, struct bytes name, bool lists_done_by,
                   struct buffer *rows) MUST_CHECK;
+// A policy_finder (progress.h), whose context is the retention.
+uint32_t policies_find_naming(void *context, struct bytes name,
+                              const struct subscription_definition *definition,
+                              struct filter_entry patterns_out[PATTERNS_MAX]);
 void policies_deinit(struct retention *retention);
 void policies_turn(struct retention *retention);
 

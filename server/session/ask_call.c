@@ -2,6 +2,7 @@
 
 #include "proto/model/request_type.h"
 #include "proto/model/rights.h"
+#include "server/session/access.h"
 #include "server/session/ask.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -44,6 +45,11 @@ struct call *ask_call_new(const struct session *session, const struct request *r
         const struct node_env *env = &session->service->env;
         env->random(env->context, holder, sizeof holder);
         own.take.holder = bytes_of(holder, sizeof holder);
+    }
+    struct reason asker;
+    if (own.kind == REQUEST_SUBSCRIPTIONS && own.subscriptions.which >= SUBSCRIPTIONS_CREATE) {
+        session_describe_client(session, &asker);
+        own.subscriptions.asker = bytes_of_text(asker.text);
     }
     struct call *call = call_from(&own);
     buffer_deinit(&encoded);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "proto/model/request.h"
+#include "proto/model/skipped_jobs.h"
 #include "server/session/letter.h"
 
 struct attachments;
@@ -17,7 +18,8 @@ struct call {
 
     // These belong to the part of the first loop that serves the call.
     uint64_t token; // CLUSTER: of the replica's command; SHOW: the link of the node that asks, or 0
-    struct attachments *attachments; // SHOW: while its lag is counted
+    struct attachments *attachments; // SHOW and changes: while the groups have the call
+    struct skipped_jobs skipped;     // of a change of a subscription
     uint8_t alone[18];               // ACK: a range of one event (attachment_ack_alone)
 
     struct reply reply;    // without a cursor; its views must stay valid as long as the call

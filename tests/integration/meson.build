@@ -137,6 +137,7 @@ integration_tests = {
   'replication': 300,
   'replies': 120,
   'reverted_alone': 180,
+  'resets': 180,
   'restart': 180,
   'restore': 120,
   'restored': 120,

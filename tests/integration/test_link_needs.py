@@ -39,7 +39,7 @@ def create_bookmark(node, *patterns, **more):
 
 
 def move_bookmark(node, where="end", **more):
-    return node.weir("subscriptions", "reset", BOOKMARK, "--from", where, **more)
+    return node.weir("subscriptions", "reset", BOOKMARK, "--from", where, "--yes", **more)
 
 
 def wait_for_status(node, command, is_expected, what, **more):

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "proto/model/skipped_jobs.h"
 #include "proto/text/subscription_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cursor.h"
@@ -22,6 +23,9 @@ struct managing {
     uint64_t left;                           // LIST: rows that may still be sent
     bool has_existed;                        // CREATE
     struct buffer definition;                // CREATE: encoded
+    bool is_dry_run;
+    struct skipped_jobs skipped; // of a change
+    struct reason skipped_text;  // empty if the change gives up nothing
 };
 
 int http_subscription_name_read(struct http *http, const struct http_request *request,
@@ -110,7 +114,13 @@ static int ask_about(struct http *http, struct http_request *asked,
     if (which == SUBSCRIPTIONS_CREATE || which == SUBSCRIPTIONS_RESET) {
         err = read_change(http, asked, about, &text);
     }
+    if (err == 0 && which >= SUBSCRIPTIONS_CREATE) {
+        bool is_dry_run = false;
+        err = http_strict_flag_read(http, &asked->target, "dry-run", &is_dry_run);
+        about->mode = is_dry_run ? CHANGE_DRY_RUN : CHANGE_COUNTED;
+    }
     if (err == 0) {
+        managing->is_dry_run = about->mode == CHANGE_DRY_RUN;
         err = http_after_read(http, &asked->target, &after, &about->after);
     }
     if (err == 0) {
@@ -212,6 +222,23 @@ static void take_page(struct http *http, const struct reply *reply)
     }
 }
 
+static void write_skipped(const struct managing *managing, struct json_writer *to)
+{
+    skipped_json_write(to, &managing->skipped, bytes_of_text(managing->skipped_text.text));
+}
+
+static void answer_dry_run(struct http *http)
+{
+    if (!http_begin(http, 200, "application/json")) {
+        return;
+    }
+    struct json_writer to = http_piece(http);
+    write_skipped(http->kept, &to);
+    json_write(&to, "\n");
+    http_piece_end(http, &to);
+    http_end(http);
+}
+
 static bool has_definition(const struct managing *managing, const struct subscription_row *row)
 {
     struct subscription_definition wanted;
@@ -243,6 +270,10 @@ static void take_shown(struct http *http, const struct reply *reply)
     struct json_writer to = http_piece(http);
     const char *comma = "";
     open_row(http, &row, &to);
+    if (managing->skipped_text.text[0] != '\0') {
+        json_write(&to, ",\"skipped\":");
+        write_skipped(managing, &to);
+    }
     json_write(&to, ",\"attached\":[");
     for (struct bytes rest = reply->subscriptions.consumers; to.err == 0 && rest.length > 0;) {
         struct subscription_consumer consumer;
@@ -280,6 +311,23 @@ static void show_change(struct http *http, const struct reply *reply)
     (void)http_submit_next(http, &show);
 }
 
+static void take_change(struct http *http, const struct reply *reply)
+{
+    struct managing *managing = http->kept;
+    if (reply->kind != REPLY_ERROR &&
+        skipped_jobs_decode(reply->subscriptions.rows, &managing->skipped)) {
+        const struct bytes text = reply->subscriptions.text;
+        reason_set(&managing->skipped_text, 0, "%.*s", (int)text.length, (const char *)text.data);
+    }
+    if (managing->is_dry_run) {
+        answer_dry_run(http);
+    } else if (managing->waiting == SUBSCRIPTIONS_DELETE) {
+        http_answer(http, 204, NULL, bytes_of(NULL, 0));
+    } else {
+        show_change(http, reply);
+    }
+}
+
 static bool is_change_stored(const struct managing *managing)
 {
     return managing->waiting != managing->asked && !managing->has_existed;
@@ -289,8 +337,9 @@ void http_subscriptions_take(struct http *http, struct session_item *item)
 {
     const struct reply *reply = &item->head;
     const struct managing *managing = http->kept;
-    bool has_failed = reply->kind == REPLY_ERROR && !(managing->waiting == SUBSCRIPTIONS_CREATE &&
-                                                      reply->error.code == WIRE_EXISTS);
+    bool has_failed =
+        reply->kind == REPLY_ERROR && !(managing->waiting == SUBSCRIPTIONS_CREATE &&
+                                        !managing->is_dry_run && reply->error.code == WIRE_EXISTS);
     if (has_failed && http->has_begun) {
         http_cut(http);
     } else if (has_failed && is_change_stored(managing) &&
@@ -307,9 +356,7 @@ void http_subscriptions_take(struct http *http, struct session_item *item)
         take_page(http, reply);
     } else if (managing->waiting == SUBSCRIPTIONS_SHOW) {
         take_shown(http, reply);
-    } else if (managing->waiting == SUBSCRIPTIONS_DELETE) {
-        http_answer(http, 204, NULL, bytes_of(NULL, 0));
     } else {
-        show_change(http, reply);
+        take_change(http, reply);
     }
 }

@@ -3,7 +3,7 @@
 // A plan is made with reads alone. Its start is fixed when it is made, so "1h" still means the
 // time that the user saw when they confirm.
 
-import { Problem, checkedLines, getJson, getLines, toProblem, withQuery } from "./api.js";
+import { Problem, checkedLines, getJson, getLines, request, toProblem, withQuery } from "./api.js";
 import { change, linesOf, showPlanDialog } from "./dialogs.js";
 import { h } from "./dom.js";
 import { count, counted, dateTime } from "./format.js";
@@ -205,17 +205,21 @@ export function askToReset(name, title, done) {
     const patterns = [...subscription.patterns, ...subscription.names.map(escapeGlob)];
     const start = await parseStart(field("start").trim(), patterns, signal);
     const { consumers, in_flight: inFlight } = subscription;
+    const path = withQuery(`${pathOf(name)}/reset`, start);
+    const dry = await request(withQuery(path, { "dry-run": "true" }), { method: "POST", signal });
+    const { text: skipped } = await dry.json();
     return {
       effects: [
         `Its position is discarded. It now has ${describeLag(subscription)}.`,
         await describeStart(sourceOf(patterns, subscription), start, signal),
+        Boolean(skipped) && h("span.warn.tinted", {}, `As of now, ${skipped}.`),
         "Events before the new start are skipped. Later events come again, even if they were done.",
         Boolean(consumers) && `Attached consumers (${count(consumers)}) go on from the new start.`,
         Boolean(inFlight) && `Events in flight (${count(inFlight)}) can no longer be acknowledged.`,
         ...await describePolicies(name, "it may remove the skipped events for good.", signal),
       ],
       async apply() {
-        const answer = await change(withQuery(`${pathOf(name)}/reset`, start), { method: "POST" });
+        const answer = await change(path, { method: "POST" });
         done(await answer.json());
       },
     };

@@ -145,6 +145,7 @@ static void assert_same_subscriptions(const struct request_subscriptions *a,
 {
     assert_same_after(&a->after, &b->after);
     ck_assert_int_eq(a->which, b->which);
+    ck_assert_int_eq(a->mode, b->mode);
     assert_same_bytes(a->name, b->name);
     assert_same_bytes(a->after_name, b->after_name);
     assert_same_bytes(a->rights, b->rights);

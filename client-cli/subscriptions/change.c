@@ -1,0 +1,203 @@
+// A dry run first counts the unfinished jobs that the change gives up. A deletion always asks. A
+// new start asks only if a policy would remove these jobs, because otherwise a reset undoes it.
+
+#include "client-cli/subscriptions/change.h"
+
+#include <stdio.h>
+
+#include "client-cli/common/confirm.h"
+#include "proto/text/subscription_json.h"
+
+enum { QUESTION_SIZE = 1024 };
+
+struct preview {
+    bool is_supported; // nodes up to 1.0.0 cannot count
+    bool is_stale;     // the node has counted jobs that the coordinator knows to be finished
+    struct skipped_jobs jobs;
+    struct reason text;
+};
+
+// Returns 0 if there is a result, which may be an error. Otherwise returns the exit status.
+static int await_answer(const struct cli *cli, struct weir *weir, int err, uint64_t ticket,
+                        const struct weir_result **result_out)
+{
+    int outcome = err != 0 ? err : weir_wait_result(weir, ticket, -1, result_out);
+    if (outcome == WEIR_WOKEN) {
+        return cli_status_of_signal(cli);
+    }
+    return outcome < 0 ? cli_failed(weir, outcome) : 0;
+}
+
+static int report_refusal(const char *name, const struct weir_result *result)
+{
+    bool is_named = result->err == WEIR_ERR_NOT_FOUND; // by the text
+    cli_say("%s%s%s", is_named ? "" : name, is_named ? "" : ": ", result->text);
+    return cli_status(result->err);
+}
+
+// The node may have counted from the last checkpoint, but the lag comes from the coordinator.
+static bool has_no_lag(struct weir *weir, const char *name)
+{
+    const struct weir_result *result;
+    const struct weir_subscription_row *row;
+    uint64_t ticket = 0;
+    return weir_subscriptions_show(weir, name, NULL, &ticket) == 0 &&
+           weir_wait_result(weir, ticket, -1, &result) == 0 && result->err == 0 &&
+           weir_result_subscription(result, &row) == 0 && row->lag_events == 0 &&
+           !row->is_lag_unknown;
+}
+
+static int find_preview(const struct cli *cli, struct weir *weir,
+                        const struct change_options *options, struct preview *preview)
+{
+    struct weir_change change = options->change;
+    const struct weir_result *result = NULL;
+    const struct weir_skipped *skipped;
+    uint64_t ticket = 0;
+    change.is_dry_run = true;
+    int err = weir_subscriptions_change(weir, &change, &options->request, &ticket);
+    int status = await_answer(cli, weir, err, ticket, &result);
+    if (status != 0 || result->err == WEIR_ERR_UNSUPPORTED) {
+        return status;
+    }
+    if (result->err != 0) {
+        return report_refusal(change.name, result);
+    }
+    if (weir_result_skipped(result, &skipped) != 0) {
+        cli_say("nothing was done: the node's answer cannot be read");
+        return STATUS_FAILURE;
+    }
+    preview->is_supported = true;
+    preview->jobs = (struct skipped_jobs){.events = skipped->events,
+                                          .removed = skipped->removed,
+                                          .is_at_least = skipped->is_at_least,
+                                          .has_policy = skipped->has_policy};
+    reason_set(&preview->text, 0, "%s", result->remark ? result->remark : "");
+    if (change.kind == WEIR_CHANGE_RESET && skipped->events > 0 && !skipped->is_at_least &&
+        has_no_lag(weir, change.name)) {
+        *preview = (struct preview){.is_supported = true, .is_stale = true};
+    }
+    return *cli->signal ? cli_status_of_signal(cli) : 0;
+}
+
+static int print_preview(struct output *output, enum format format, const struct preview *preview)
+{
+    const char *text = preview->text.text;
+    if (!preview->is_supported) {
+        cli_say("nothing was done: --dry-run needs a node that is newer than 1.0.0");
+        return cli_status(WEIR_ERR_UNSUPPORTED);
+    }
+    if (format != FORMAT_JSON) {
+        return output_end(
+            output, output_text(output, "%s\n",
+                                text[0] != '\0' ? text : "no unfinished job would be skipped"));
+    }
+    struct json_writer to = {.out = &output->buffer};
+    skipped_json_write(&to, &preview->jobs, bytes_of_text(text));
+    json_write(&to, "\n");
+    return output_end(output, to.err);
+}
+
+static int confirm_change(const struct cli *cli, const struct change_options *options,
+                          const struct preview *preview)
+{
+    const struct skipped_jobs *jobs = &preview->jobs;
+    const char *name = options->change.name;
+    char question[QUESTION_SIZE];
+    if (options->change.kind == WEIR_CHANGE_DELETE) {
+        if (preview->text.text[0] != '\0' && !options->is_sure) {
+            cli_say("%s: %s", name, preview->text.text);
+        }
+        snprintf(question, sizeof question,
+                 "This deletes subscription \"%s\" with its position, and stops its consumers. "
+                 "Continue?",
+                 name);
+        return confirm(cli, question, options->is_sure);
+    }
+    if (jobs->removed == 0 && !(jobs->has_policy && jobs->is_at_least)) {
+        return 0;
+    }
+    snprintf(question, sizeof question, "For subscription \"%s\", %s. Continue?", name,
+             preview->text.text);
+    return confirm(cli, question, options->is_sure);
+}
+
+static int ask_older_node(struct weir *weir, const struct change_options *options,
+                          uint64_t *ticket_out)
+{
+    const struct weir_change *change = &options->change;
+    const struct weir_request_options *how = &options->request;
+    switch (change->kind) {
+    case WEIR_CHANGE_CREATE:
+        return weir_subscriptions_create(weir, change->name, change->definition, how, ticket_out);
+    case WEIR_CHANGE_RESET:
+        return weir_subscriptions_reset(weir, change->name, change->definition, how, ticket_out);
+    case WEIR_CHANGE_DELETE:
+        return weir_subscriptions_delete(weir, change->name, how, ticket_out);
+    }
+    return WEIR_ERR_INVALID;
+}
+
+static int apply_change(const struct cli *cli, struct weir *weir,
+                        const struct change_options *options, const struct preview *preview,
+                        struct output *output)
+{
+    static const char *const VERBS[] = {[WEIR_CHANGE_CREATE] = "created",
+                                        [WEIR_CHANGE_RESET] = "reset",
+                                        [WEIR_CHANGE_DELETE] = "deleted"};
+    const struct weir_change *change = &options->change;
+    const struct weir_result *result = NULL;
+    uint64_t ticket = 0;
+    int err = preview->is_supported
+                  ? weir_subscriptions_change(weir, change, &options->request, &ticket)
+                  : ask_older_node(weir, options, &ticket);
+    int status = await_answer(cli, weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
+    }
+    if (result->err != 0) {
+        return report_refusal(change->name, result);
+    }
+    if (result->remark && !preview->is_stale) {
+        cli_say("%s: %s", change->name, result->remark);
+    }
+    if (options->format == FORMAT_JSON) {
+        return STATUS_OK;
+    }
+    return output_end(output, output_text(output, "%s %s\n", VERBS[change->kind], change->name));
+}
+
+static int run_connected(const struct cli *cli, struct weir *weir,
+                         const struct change_options *options, struct output *output)
+{
+    struct preview preview = {0};
+    int status = find_preview(cli, weir, options, &preview);
+    if (status != 0) {
+        return status;
+    }
+    if (options->change.is_dry_run) {
+        return print_preview(output, options->format, &preview);
+    }
+    status = confirm_change(cli, options, &preview);
+    return status != 0 ? status : apply_change(cli, weir, options, &preview, output);
+}
+
+int change_run(const struct cli *cli, const struct change_options *options)
+{
+    const struct weir_change *change = &options->change;
+    if (change->kind == WEIR_CHANGE_DELETE && !change->is_dry_run && !options->is_sure &&
+        !confirm_can_ask()) {
+        return confirm_change(cli, options, &(struct preview){0}); // refuses without a node
+    }
+    struct weir *weir = NULL;
+    int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
+    if (status != 0) {
+        return status;
+    }
+    struct output output;
+    output_init(&output, cli->signal);
+    status = run_connected(cli, weir, options, &output);
+    output_deinit(&output);
+    weir_free(weir);
+    return status;
+}

@@ -1,0 +1,14 @@
+// `weir subscriptions create`, `reset` and `delete`.
+#pragma once
+
+#include "client-cli/common/command.h"
+
+struct change_options {
+    struct weir_change change;
+    struct weir_request_options request;
+    enum format format;
+    bool is_sure;
+};
+
+// Returns the exit status.
+int change_run(const struct cli *cli, const struct change_options *options);

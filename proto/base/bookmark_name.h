@@ -1,0 +1,5 @@
+// The names of bookmarks: the durable subscriptions that links and archives move by resets.
+#pragma once
+
+#define LINK_BOOKMARK_PREFIX "link."
+#define ARCHIVE_BOOKMARK_PREFIX "export."

@@ -1,0 +1,141 @@
+// A client creates, resets or deletes a subscription. That can give up unfinished jobs, and let a
+// policy remove them, so the answer and the log say how many, and the log names the token.
+
+#include <inttypes.h>
+
+#include "proto/base/bookmark_name.h"
+#include "server/durable/attachments_state.h"
+
+enum { PATTERN_SHOWN_MAX = 60 };
+
+static bool has_prefix(struct bytes name, const char *prefix)
+{
+    return name.length >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
+}
+
+// Links and archives move their bookmarks every few seconds. The tools of people ask for a count.
+static bool is_bookmark_move(const struct request_subscriptions *request)
+{
+    return request->mode == CHANGE_PLAIN && request->which != SUBSCRIPTIONS_DELETE &&
+           request->start.kind == START_AT_CURSOR &&
+           (has_prefix(request->name, LINK_BOOKMARK_PREFIX) ||
+            has_prefix(request->name, ARCHIVE_BOOKMARK_PREFIX));
+}
+
+static void describe_policies(const struct call *call, struct reason *text_out)
+{
+    struct filter_entry patterns[PATTERNS_MAX];
+    uint32_t count = groups_find_policies(call->attachments->groups,
+                                          call->request.subscriptions.name, NULL, patterns);
+    if (count == 1 && patterns[0].text.length <= PATTERN_SHOWN_MAX) {
+        reason_set(text_out, 0, "the policy of %.*s", (int)patterns[0].text.length,
+                   (const char *)patterns[0].text.data);
+    } else {
+        reason_set(text_out, 0, "a policy with --done-by");
+    }
+}
+
+// The text is empty if the change gives up nothing.
+static void describe_skipped(const struct call *call, struct reason *text_out)
+{
+    const struct skipped_jobs *jobs = &call->skipped;
+    bool is_deletion = call->request.subscriptions.which == SUBSCRIPTIONS_DELETE;
+    const char *at_least = jobs->is_at_least ? "at least " : "";
+    struct reason policy;
+    struct reason count;
+    describe_policies(call, &policy);
+    reason_set(&count, 0, "%s %s%" PRIu64 " unfinished job%s",
+               is_deletion ? "the deletion gives up" : "the new start skips", at_least,
+               jobs->events, jobs->events == 1 ? "" : "s");
+    if (is_deletion && jobs->has_policy) {
+        reason_set(text_out, 0,
+                   "%s; %s waits until the subscription is created again, and then removes the "
+                   "jobs before its new start",
+                   count.text, policy.text);
+    } else if (jobs->removed > 0 || (jobs->has_policy && jobs->is_at_least)) {
+        reason_set(text_out, 0, "%s, and lets %s remove %s%" PRIu64 " of them for good", count.text,
+                   policy.text, at_least, jobs->removed);
+    } else {
+        reason_set(text_out, 0, "%s", jobs->events > 0 || jobs->is_at_least ? count.text : "");
+    }
+}
+
+static void log_change(const struct call *call, const char *skipped)
+{
+    static const char *const VERBS[] = {[SUBSCRIPTIONS_CREATE] = "created",
+                                        [SUBSCRIPTIONS_RESET] = "reset",
+                                        [SUBSCRIPTIONS_DELETE] = "deleted"};
+    const struct request_subscriptions *request = &call->request.subscriptions;
+    const struct node_env *env = &call->attachments->service->env;
+    if (request->mode == CHANGE_DRY_RUN || is_bookmark_move(request) ||
+        (request->which == SUBSCRIPTIONS_CREATE && skipped[0] == '\0')) {
+        return;
+    }
+    env->log(env->context, LOG_INFO, "subscriptions", "subscription \"%.*s\" was %s by %.*s%s%s",
+             (int)request->name.length, (const char *)request->name.data, VERBS[request->which],
+             (int)request->asker.length, (const char *)request->asker.data,
+             skipped[0] != '\0' ? ": " : "", skipped);
+}
+
+static void change_ended(void *context, int err, const char *text)
+{
+    struct call *call = context;
+    const struct request_subscriptions *request = &call->request.subscriptions;
+    struct node *node = call->attachments->node;
+    if (err || text[0] != '\0') {
+        call_refuse(node, call, err ? change_error(err) : WIRE_EXISTS, text);
+        return;
+    }
+    struct reason skipped;
+    describe_skipped(call, &skipped);
+    log_change(call, skipped.text);
+    if (request->mode != CHANGE_PLAIN) {
+        err = skipped_jobs_encode(&call->skipped, &call->rows);
+        assert(err == 0); // the room is reserved
+        call->reply.subscriptions.rows = buffer_bytes(&call->rows);
+        call->reply.subscriptions.text = call_keep_text(call, skipped.text);
+    }
+    call_answer(node, call);
+}
+
+// The log needs a count whenever a policy may remove the jobs.
+static enum change_mode choose_mode(const struct attachments *attachments,
+                                    const struct request_subscriptions *request)
+{
+    struct filter_entry patterns[PATTERNS_MAX];
+    bool needs_count = request->mode == CHANGE_PLAIN && !is_bookmark_move(request) &&
+                       groups_find_policies(attachments->groups, request->name, NULL, patterns) > 0;
+    return needs_count ? CHANGE_COUNTED : request->mode;
+}
+
+void change_call_begin(struct attachments *attachments, struct call *call)
+{
+    const struct request_subscriptions *request = &call->request.subscriptions;
+    bool is_new = request->which == SUBSCRIPTIONS_CREATE;
+    struct reason reason = {0};
+    enum wire_error wrong = check_request(attachments, request->name, request->rights,
+                                          is_new ? &request->definition : NULL, &reason);
+    if (!wrong) {
+        wrong = check_move(attachments, request->name, request->rights, &reason);
+    }
+    if (wrong) {
+        call_refuse(attachments->node, call, wrong, reason.text);
+        return;
+    }
+    if (request->mode != CHANGE_PLAIN && buffer_reserve(&call->rows, SKIPPED_JOBS_LENGTH)) {
+        call_refuse(attachments->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
+        return;
+    }
+    const struct change_order order = {
+        .kind = is_new                                  ? SUBSCRIPTION_CREATED
+                : request->which == SUBSCRIPTIONS_RESET ? SUBSCRIPTION_RESET
+                                                        : SUBSCRIPTION_DELETED,
+        .name = request->name,
+        .definition = &request->definition,
+        .start = &request->start,
+        .mode = choose_mode(attachments, request),
+        .skipped = &call->skipped,
+    };
+    call->attachments = attachments;
+    groups_order_change(attachments->groups, &order, change_ended, call);
+}

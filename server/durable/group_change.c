@@ -1,0 +1,510 @@
+// Creates, resets and deletes subscriptions, with one event each, which has the start as a cursor.
+// A request is answered when its event is durable and the groups have taken it, so that the
+// client's next request finds it. Creations of one name are written one at a time: of several that
+// come together the first counts, and the others find that the subscription exists.
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "proto/base/hash.h"
+#include "proto/model/event.h"
+#include "server/durable/groups_state.h"
+#include "server/session/start_read.h"
+#include "server/session/subscription/subscription.h"
+
+enum { COUNT_STEPS_MAX = 8192 }; // see LAG_STEP_BYTES
+
+struct change {
+    struct tree_node node; // of groups.changes
+    struct groups *groups;
+    enum subscription_event_kind kind;
+    uint32_t name_length;
+    char name[SUBSCRIPTION_NAME_BYTES_MAX];
+    struct subscription_definition definition; // points into `definition_text`
+    struct buffer definition_text;             // CREATED, RESET: the event as it will be, decoded
+    struct read read; // CREATED, RESET: finds the start; its vector is what lies before it
+    uint64_t number;  // the number to start at
+    struct number_lookup number_rows;
+    struct filter *names; // holds the name of the namespace in which that number counts
+    struct append append;
+    struct append_run run;
+    struct buffer event;
+    enum change_mode mode;
+    struct skipped_jobs *skipped; // the caller's, so it is valid only until the answer
+    struct lag_bounds bounds;     // of the running count
+    bool is_in_store;             // being read, counted or appended
+    bool waits;                   // for another creation of that name
+    groups_done *done;            // NULL: answered
+    void *context;
+};
+
+static struct bytes change_name(const struct change *change)
+{
+    return bytes_of(change->name, change->name_length);
+}
+
+static void change_free(struct change *change)
+{
+    tree_remove(&change->groups->changes, &change->node);
+    read_deinit(&change->read);
+    filter_unref(change->names);
+    buffer_deinit(&change->definition_text);
+    buffer_deinit(&change->event);
+    free(change);
+}
+
+static void change_end(struct change *change, int err, const char *text)
+{
+    groups_done *done = change->done;
+    change->done = NULL;
+    if (done) {
+        done(change->context, err, text);
+    }
+    if (!change->is_in_store) {
+        change_free(change);
+    }
+}
+
+static bool is_there(struct groups *groups, struct bytes name)
+{
+    const struct durable *durable = durable_find(groups, name);
+    return durable && !event_id_is_none(subscription_fold_generation(durable->fold));
+}
+
+// --- Writing it --------------------------------------------------------------------------------
+
+static bool is_creation_of(const struct change *change, struct bytes name)
+{
+    return change->kind == SUBSCRIPTION_CREATED && bytes_equal(change_name(change), name);
+}
+
+// Returns the oldest change whose name has the same hash as that of `change`.
+static struct tree_node *first_namesake(struct change *change)
+{
+    struct tree *changes = &change->groups->changes;
+    struct tree_node *before = tree_at_or_below(changes, change->node.high, 0);
+    return before ? before->next : changes->first;
+}
+
+static bool has_written_rival(struct change *change)
+{
+    for (const struct tree_node *node = first_namesake(change);
+         node && node->high == change->node.high; node = node->next) {
+        const struct change *other = container_of(node, struct change, node);
+        bool is_written = other->is_in_store && other->event.length > 0;
+        if (is_written && is_creation_of(other, change_name(change))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int encode_event(struct change *change)
+{
+    struct buffer start = {0};
+    struct buffer data = {0};
+    // On the other nodes, the ids of this node's branch name other events.
+    const struct event_id branch = change->groups->branch;
+    if (version_vector_get(&change->read.vector, branch.actor) > branch.counter) {
+        int err = version_vector_set(&change->read.vector, branch.actor, branch.counter);
+        assert(err == 0); // the entry exists
+    }
+    int err = version_vector_encode(&change->read.vector, &start);
+    const struct subscription_event event = {
+        .kind = change->kind,
+        .definition = change->definition,
+        .start = buffer_bytes(&start),
+    };
+    err = err ? err : subscription_event_encode(&event, &data);
+    err = err ? err
+              : writer_event(&change->event, SUBSCRIPTIONS_NAMESPACE, change_name(change),
+                             buffer_bytes(&data), bytes_of(NULL, 0));
+    buffer_deinit(&data);
+    buffer_deinit(&start);
+    return err;
+}
+
+static void change_write(struct change *change)
+{
+    struct groups *groups = change->groups;
+    bool is_new = change->kind == SUBSCRIPTION_CREATED;
+    if (is_new && is_there(groups, change_name(change))) {
+        change_end(change, 0, TEXT_SUBSCRIPTION_EXISTS);
+        return;
+    }
+    change->waits = is_new && has_written_rival(change);
+    if (change->waits) {
+        return;
+    }
+    if (!writer_may_write(groups)) {
+        change_end(change, ERR_DENIED,
+                   "this node cannot write now: run weir cluster status to see why");
+        return;
+    }
+    int err = encode_event(change);
+    if (err) {
+        change_end(change, err, err_text(err));
+        return;
+    }
+    change->is_in_store = true;
+    service_append_events(groups->service, &change->append, &change->run,
+                          buffer_bytes(&change->event), 1, APPEND_OF_CHANGE);
+}
+
+void groups_change_appended(struct append *append)
+{
+    struct change *change = container_of(append, struct change, append);
+    const struct event_id id = {.counter = append->first, .actor = append->actor};
+    struct bytes rest = buffer_bytes(&change->event);
+    struct event event;
+    int err = append->result;
+    change->is_in_store = false;
+    if (!change->done) {
+        change_free(change);
+        return;
+    }
+    if (err == 0) { // the news of the log bring it again, which changes nothing
+        event_next_trusted(&rest, &event);
+        err = groups_take_event(change->groups, event.name, id, event.data);
+    }
+    if (err == 0 && change->kind != SUBSCRIPTION_DELETED &&
+        !groups_has_room(change->groups, durable_find(change->groups, change_name(change)))) {
+        err = ERR_LIMIT; // there are too many by now
+    }
+    for (struct tree_node *node = first_namesake(change);
+         node && node->high == change->node.high;) {
+        struct change *other = container_of(node, struct change, node);
+        node = node->next; // `other` may be freed
+        if (!other->waits || !is_creation_of(other, change_name(change))) {
+            continue;
+        }
+        if (append->result == 0 && err) { // it is in the log, and would be so for the others
+            change_end(other, err, err_text(err));
+        } else {
+            change_write(other);
+        }
+    }
+    change_end(change, err, err ? err_text(err) : "");
+}
+
+// --- Counting the skipped jobs ------------------------------------------------------------------
+
+static void explain_missing(struct bytes name, struct reason *reason)
+{
+    reason_set(reason, ERR_NOT_FOUND, "there is no subscription %.*s", (int)name.length,
+               (const char *)name.data);
+}
+
+// Returns false if the change has ended meanwhile. A log that cannot be counted must not keep a
+// subscription from moving.
+static bool end_count(struct change *change, int err)
+{
+    change->is_in_store = false;
+    if (!change->done) {
+        change_free(change);
+        return false;
+    }
+    change->skipped->is_at_least |= err != 0;
+    return true;
+}
+
+static void skipped_counted(void *context, int err, uint64_t events)
+{
+    struct change *change = context;
+    struct reason reason;
+    if (!end_count(change, err)) {
+        return;
+    }
+    change->skipped->events = events > change->skipped->removed ? events : change->skipped->removed;
+    if (change->kind != SUBSCRIPTION_CREATED && !is_there(change->groups, change_name(change))) {
+        explain_missing(change_name(change), &reason);
+        change_end(change, ERR_NOT_FOUND, reason.text);
+    } else if (change->mode == CHANGE_DRY_RUN) {
+        change_end(change, 0, "");
+    } else {
+        change_write(change);
+    }
+}
+
+// Without patterns, it counts all events that the subscription wants.
+static void begin_count(struct change *change, const struct filter_entry *patterns,
+                        uint32_t patterns_count, groups_counted *counted)
+{
+    const struct unfinished_query query = {
+        .name = change_name(change),
+        .patterns = patterns,
+        .patterns_count = patterns_count,
+        .upper = change->kind == SUBSCRIPTION_DELETED ? NULL : &change->read.vector,
+    };
+    change->bounds = (struct lag_bounds){.steps_max = COUNT_STEPS_MAX};
+    change->is_in_store = true;
+    groups_count_unfinished(change->groups, &query, &change->bounds, counted, change);
+}
+
+static void removed_counted(void *context, int err, uint64_t events)
+{
+    struct change *change = context;
+    if (!end_count(change, err)) {
+        return;
+    }
+    change->skipped->removed = events;
+    if (change->kind == SUBSCRIPTION_CREATED) { // only a policy makes its start a loss
+        skipped_counted(change, 0, events);
+    } else {
+        begin_count(change, NULL, 0, skipped_counted);
+    }
+}
+
+// Goes on once the start is known.
+static void count_and_write(struct change *change)
+{
+    struct filter_entry patterns[PATTERNS_MAX];
+    if (change->mode == CHANGE_PLAIN) {
+        change_write(change);
+        return;
+    }
+    bool is_deletion = change->kind == SUBSCRIPTION_DELETED;
+    uint32_t count = groups_find_policies(change->groups, change_name(change),
+                                          is_deletion ? NULL : &change->definition, patterns);
+    *change->skipped = (struct skipped_jobs){.has_policy = count > 0};
+    if (count > 0 && !is_deletion) {
+        begin_count(change, patterns, count, removed_counted);
+    } else {
+        removed_counted(change, 0, 0);
+    }
+}
+
+// --- The start ---------------------------------------------------------------------------------
+
+static void find_number(struct change *change, uint64_t number)
+{
+    const struct subscription_definition *definition = &change->definition;
+    struct service *service = change->groups->service;
+    struct reason reason;
+    int err = filter_new(definition->entries, definition->entries_count, &change->names, &reason);
+    if (err) {
+        change_end(change, err, err_text(err));
+        return;
+    }
+    struct bytes name;
+    bool has_name = filter_only_name(change->names, &name);
+    if (!has_name || number == 0) {
+        change_end(change, ERR_INVALID, has_name ? "numbers begin at 1" : TEXT_NUMBER_NEEDS_NAME);
+        return;
+    }
+    change->number = number;
+    change->is_in_store = true;
+    number_lookup_prepare(&change->number_rows, &change->read, service, name, number);
+    service_read(service, &change->read, READ_OF_CHANGE);
+}
+
+static void find_start(struct change *change, const struct request_start *start)
+{
+    struct service *service = change->groups->service;
+    const struct version_vector *held = store_port_served(service->port);
+    struct version_vector *before = &change->read.vector;
+    struct bytes cursor = start->cursor;
+    const char *wrong = start_is_wrong(start->kind, start->id);
+    int err = 0;
+    if (start->kind == START_END) {
+        err = version_vector_copy(before, held);
+    } else if (start->kind == START_AT_CURSOR) {
+        err = version_vector_decode(&cursor, before);
+        err = err == 0 && cursor.length > 0 ? ERR_INVALID : err;
+        wrong = err == ERR_INVALID ? TEXT_CURSOR_INVALID : NULL;
+    } else if (start->kind != START_BEGINNING && !wrong) {
+        err = start_read(&change->read, start->kind, start->id, start->time_ms, held);
+        change->is_in_store = err == 0;
+    }
+    if (wrong) {
+        change_end(change, ERR_INVALID, wrong);
+    } else if (err) {
+        change_end(change, err, err_text(err));
+    } else if (change->is_in_store) {
+        service_read(service, &change->read, READ_OF_CHANGE);
+    } else {
+        count_and_write(change);
+    }
+}
+
+// The index has forgotten the id of the removed event. The subscription must still start before
+// that event to be told of it, so it starts after the numbered event that precedes the gap.
+static void find_before_gap(struct change *change)
+{
+    struct service *service = change->groups->service;
+    const struct filter_entry entry = {.text = change->number_rows.rows[0].name, .is_exact = true};
+    const struct filter_conditions numbered = {.number_min = 1};
+    struct read *read = &change->read;
+    struct reason reason;
+    read_deinit(read);
+    read_init(read, READ_NEIGHBOR);
+    read->direction = -1;
+    read->position = number_lookup_id(&change->number_rows);
+    if (filter_new_with(&entry, 1, &numbered, &read->filter, &reason) ||
+        version_vector_copy(&read->upper, store_port_served(service->port))) {
+        change_end(change, ERR_MEMORY, TEXT_NO_MEMORY);
+        return;
+    }
+    change->is_in_store = true;
+    service_read(service, read, READ_OF_CHANGE);
+}
+
+static void found_before_gap(struct change *change)
+{
+    struct read *read = &change->read;
+    if (read->result == 0 && !read->done) {
+        change->is_in_store = true;
+        service_read(change->groups->service, read, READ_OF_CHANGE);
+        return;
+    }
+    // A start at the very beginning would ignore earlier removals. Counter 1 is the system's.
+    const struct event_id first = {.counter = 1, .actor = ACTORS_MAX};
+    const struct request_start start = {.kind = START_AT_AFTER_ID,
+                                        .id = read->result == 0 ? read->found : first};
+    find_start(change, &start);
+}
+
+// The next number does not exist yet, so that start is after the last numbered event. The node's
+// end would not do: the next number may have arrived since the rows were read.
+static void number_found(struct change *change)
+{
+    uint64_t version = number_lookup_version(&change->number_rows);
+    if (change->number - 1 > version) {
+        struct reason reason;
+        reason_set(&reason, ERR_INVALID,
+                   "cannot start at number %" PRIu64 ": the namespace is at version %" PRIu64
+                   " on this node, so use a number up to %" PRIu64,
+                   change->number, version, version + 1);
+        change_end(change, ERR_INVALID, reason.text);
+        return;
+    }
+    if (number_lookup_is_gone(&change->number_rows)) {
+        find_before_gap(change);
+        return;
+    }
+    struct request_start start = {.kind = START_AT_ID,
+                                  .id = number_lookup_id(&change->number_rows)};
+    if (change->number > version) {
+        start.kind = version > 0 ? START_AT_AFTER_ID : START_BEGINNING;
+        start.id = number_lookup_last_id(&change->number_rows);
+    }
+    find_start(change, &start);
+}
+
+void groups_change_read(struct read *read)
+{
+    struct change *change = container_of(read, struct change, read);
+    change->is_in_store = false;
+    if (!change->done) {
+        change_free(change);
+    } else if (read->kind == READ_NEIGHBOR && read->result >= 0) {
+        found_before_gap(change);
+    } else if (read->result) {
+        change_end(change, ERR_BUSY, read->reason.text);
+    } else if (read->kind == READ_ROWS) {
+        number_found(change);
+    } else {
+        count_and_write(change);
+    }
+}
+
+// --- Asking for a change -----------------------------------------------------------------------
+
+// `definition`: not of DELETED; copied by way of its encoding. NULL: no memory.
+static struct change *change_new(struct groups *groups, enum subscription_event_kind kind,
+                                 struct bytes name,
+                                 const struct subscription_definition *definition)
+{
+    struct change *change = calloc(1, sizeof *change);
+    if (!change) {
+        return NULL;
+    }
+    change->node.high = hash64(name);
+    change->node.low = ++groups->changes_serial;
+    tree_insert(&groups->changes, &change->node);
+    read_init(&change->read, READ_START);
+    change->groups = groups;
+    change->kind = kind;
+    change->name_length = (uint32_t)name.length;
+    memcpy(change->name, name.data, name.length);
+    if (kind != SUBSCRIPTION_DELETED) {
+        int err = subscription_definition_encode(definition, &change->definition_text);
+        struct bytes rest = buffer_bytes(&change->definition_text);
+        err = err ? err : subscription_definition_decode(&rest, &change->definition);
+        if (err) {
+            change_free(change);
+            return NULL;
+        }
+    }
+    return change;
+}
+
+// Whether the request comes to nothing; it is answered then.
+static bool is_answered(struct groups *groups, enum subscription_event_kind kind, struct bytes name,
+                        groups_done *done, void *context)
+{
+    bool is_new = kind == SUBSCRIPTION_CREATED;
+    const char *refusal = groups_refuse_creation(groups, durable_find(groups, name));
+    struct reason reason;
+    if (is_new && is_there(groups, name)) {
+        done(context, 0, TEXT_SUBSCRIPTION_EXISTS);
+    } else if (!is_new && !is_there(groups, name)) {
+        explain_missing(name, &reason);
+        done(context, ERR_NOT_FOUND, reason.text);
+    } else if (refusal) {
+        done(context, ERR_LIMIT, refusal);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+void groups_order_change(struct groups *groups, const struct change_order *order, groups_done *done,
+                         void *context)
+{
+    const struct subscription_definition *definition = order->definition;
+    struct subscription_definition before;
+    assert(order->mode == CHANGE_PLAIN || order->skipped);
+    if (is_answered(groups, order->kind, order->name, done, context)) {
+        return;
+    }
+    if (order->kind == SUBSCRIPTION_RESET) {
+        subscription_fold_definition(durable_find(groups, order->name)->fold, &before);
+        definition = &before;
+    }
+    struct change *change = change_new(groups, order->kind, order->name, definition);
+    if (!change) {
+        done(context, ERR_MEMORY, TEXT_NO_MEMORY);
+        return;
+    }
+    change->mode = order->mode;
+    change->skipped = order->skipped;
+    change->done = done;
+    change->context = context;
+    if (order->kind == SUBSCRIPTION_DELETED) {
+        count_and_write(change);
+    } else if (order->start->kind == START_AT_NUMBER) {
+        find_number(change, order->start->number);
+    } else {
+        find_start(change, order->start);
+    }
+}
+
+void groups_change(struct groups *groups, enum subscription_event_kind kind, struct bytes name,
+                   const struct subscription_definition *definition,
+                   const struct request_start *start, groups_done *done, void *context)
+{
+    const struct change_order order = {
+        .kind = kind, .name = name, .definition = definition, .start = start};
+    groups_order_change(groups, &order, done, context);
+}
+
+void changes_close(struct groups *groups)
+{
+    for (struct tree_node *node = groups->changes.first; node;) {
+        struct change *change = container_of(node, struct change, node);
+        node = node->next;
+        change_end(change, ERR_CLOSED, "this node is stopping");
+    }
+}
