@@ -508,6 +508,7 @@ int weir_result_policy(const struct weir_result *result, const struct weir_polic
         .done_by = asked->policy_done_by,
         .keep_ms = policy.keep_ms,
         .obstacle = view(policy.obstacle),
+        .keep_after_done_ms = policy.keep_after_done_ms,
     };
     struct bytes name;
     while (policy_next_name(&policy.done_by, &name)) {

@@ -104,7 +104,8 @@ static int check_retention(const struct request_retention *request, struct reaso
                           "a policy needs a limit: age, events, bytes, last or done-by");
     }
     if (request->which != RETENTION_SET &&
-        (has_limit || request->policy.keep_ms != 0 || request->is_dry_run)) {
+        (has_limit || request->policy.keep_ms != 0 || request->policy.keep_after_done_ms != 0 ||
+         request->is_dry_run)) {
         return reason_set(reason, ERR_INVALID, "only setting a policy takes limits or a dry run");
     }
     return request->which == RETENTION_LIST ? 0 : policy_check(&request->policy, reason);
@@ -142,9 +143,11 @@ static int fill_retention(struct asked *asked, const struct weir_retention_actio
                    .events = action.events,
                    .bytes = action.bytes,
                    .last = action.last,
-                   .keep_ms = action.keep_ms},
+                   .keep_ms = action.keep_ms,
+                   .keep_after_done_ms = action.keep_after_done_ms},
         .is_dry_run = action.is_dry_run,
         .lists_done_by = action.kind == WEIR_RETENTION_LIST,
+        .lists_after_done = action.kind == WEIR_RETENTION_LIST,
     };
     asked->is_once = action.kind != WEIR_RETENTION_LIST && !action.is_dry_run;
     err = keep_done_by(asked, &action, reason);

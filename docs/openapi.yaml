@@ -762,6 +762,10 @@ paths:
           in: query
           description: Keep events until all these subscriptions have finished them.
           schema: {type: array, items: {type: string, examples: [mail]}}
+        - name: keep-after-done
+          in: query
+          description: With done-by, keep events at least this long after they were finished.
+          schema: {$ref: "#/components/schemas/Duration"}
         - name: keep
           in: query
           description: With done-by, keep finished events until they are this old.
@@ -1256,6 +1260,7 @@ components:
         last: *integer_or_null
         done_by: {type: array, items: {type: string}}
         keep_ms: *integer_or_null
+        keep_after_done_ms: *integer
         obstacle: {type: string, description: Why done_by removes nothing now.}
     PolicyPreview:
       type: object

@@ -68,7 +68,9 @@ static void add_done_by(struct policy_words *words, const struct policy *policy)
         snprintf(words->text + length, sizeof words->text - length, "%s%.*s", start,
                  (int)name.length, (const char *)name.data);
     }
-    add_limit(words, "and are", policy->keep_ms, TIME_UNITS, " old");
+    add_limit(words, "then for", policy->keep_after_done_ms, TIME_UNITS, " more");
+    add_limit(words, policy->keep_after_done_ms != 0 ? "and until they are" : "and are",
+              policy->keep_ms, TIME_UNITS, " old");
 }
 
 struct policy_words policy_words(const struct policy *policy)
@@ -100,6 +102,7 @@ int policy_from_listed(const struct weir_policy *listed, struct buffer *names,
                                   .last = listed->last,
                                   .done_by = buffer_bytes(names),
                                   .keep_ms = listed->keep_ms,
+                                  .keep_after_done_ms = listed->keep_after_done_ms,
                                   .obstacle = bytes_from(listed->obstacle)};
     return 0;
 }
@@ -126,10 +129,14 @@ static bool allows(uint64_t limit, uint64_t other)
     return limit == 0 || (other != 0 && other <= limit);
 }
 
+// An event that was finished a day ago is also at least a day old.
 static bool allows_done_by(const struct policy *own, const struct policy *theirs)
 {
-    return own->done_by.length == 0 || (theirs->age_ms != 0 && theirs->age_ms <= own->keep_ms) ||
-           (bytes_equal(own->done_by, theirs->done_by) && theirs->keep_ms <= own->keep_ms);
+    uint64_t age_ms =
+        own->keep_ms > own->keep_after_done_ms ? own->keep_ms : own->keep_after_done_ms;
+    return own->done_by.length == 0 || (theirs->age_ms != 0 && theirs->age_ms <= age_ms) ||
+           (bytes_equal(own->done_by, theirs->done_by) && theirs->keep_ms <= age_ms &&
+            theirs->keep_after_done_ms <= own->keep_after_done_ms);
 }
 
 // Whether `rule` may remove an event that `other` keeps. A limit for all namespaces together is

@@ -22,6 +22,7 @@ enum {
     OPTION_LAST,
     OPTION_DONE_BY,
     OPTION_KEEP,
+    OPTION_KEEP_AFTER_DONE,
     OPTION_DRY_RUN,
     OPTION_JSON
 };
@@ -56,8 +57,13 @@ static const struct argp_option option_table[] = {
     {"last", OPTION_LAST, "N", 0, "Keep the last N events of each namespace (at most 65536)", 1},
     {"done-by", OPTION_DONE_BY, "NAME[,NAME]", 0,
      "Keep events until all these durable subscriptions have finished them", 1},
+    {"keep-after-done", OPTION_KEEP_AFTER_DONE, "DURATION", 0,
+     "With --done-by: keep events at least this long after they were finished", 1},
     {"keep", OPTION_KEEP, "DURATION", 0,
-     "With --done-by: keep finished events until they are this old", 1},
+     "With --done-by: keep finished events until their timestamp is this old", 1},
+    {"k", OPTION_KEEP, "DURATION", OPTION_HIDDEN, NULL, 1}, // released abbreviations
+    {"ke", OPTION_KEEP, "DURATION", OPTION_HIDDEN, NULL, 1},
+    {"kee", OPTION_KEEP, "DURATION", OPTION_HIDDEN, NULL, 1},
     {"dry-run", OPTION_DRY_RUN, NULL, 0, "Only count the events that would go now", 1},
     {"d", OPTION_DRY_RUN, NULL, OPTION_HIDDEN, NULL, 1}, // a released abbreviation
     {"yes", 'y', NULL, 0, "Do not ask; needed without a terminal", 1},
@@ -100,8 +106,9 @@ static void check_together(const struct options *options, struct argp_state *sta
     if (action->kind != WEIR_RETENTION_LIST && !action->pattern) {
         argp_error(state, "%s: missing pattern", options->word);
     }
-    if (action->keep_ms != 0 && action->done_by_count == 0) {
-        argp_error(state, "--keep needs --done-by; to remove by age alone, use --age");
+    if ((action->keep_ms != 0 || action->keep_after_done_ms != 0) && action->done_by_count == 0) {
+        argp_error(state, "%s needs --done-by; to remove by age alone, use --age",
+                   action->keep_ms != 0 ? "--keep" : "--keep-after-done");
     }
     if (action->kind == WEIR_RETENTION_SET && !has_limit) {
         argp_error(state, "set: missing limit: --age, --events, --bytes, --last or --done-by");
@@ -179,6 +186,9 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
     case OPTION_KEEP:
         set_duration(&action->keep_ms, argument, "--keep", state);
         return 0;
+    case OPTION_KEEP_AFTER_DONE:
+        set_duration(&action->keep_after_done_ms, argument, "--keep-after-done", state);
+        return 0;
     case OPTION_EVENTS:
         refuse_second(action->events, "--events", state);
         action->events = option_number(argument, 1, INT64_MAX, "--events", state);
@@ -236,7 +246,7 @@ static const struct argp retention_argp = {
            "Examples:\n"
            "  weir retention set '/metrics/**' --age 7d\n"
            "  weir retention set '/state/*' --last 1 --yes\n"
-           "  weir retention set '/jobs/**' --done-by mail,audit --keep 1d\n"
+           "  weir retention set '/jobs/**' --done-by mail,audit --keep-after-done 1d\n"
            "  weir retention set '**' --bytes 50G --dry-run",
     .children = connection_children,
 };
@@ -271,7 +281,9 @@ static int print_limit(struct output *output, uint64_t limit, const struct unit 
 // Names of subscriptions have no control characters.
 static int print_done_by(struct output *output, const struct policy *policy)
 {
-    const struct policy part = {.done_by = policy->done_by, .keep_ms = policy->keep_ms};
+    const struct policy part = {.done_by = policy->done_by,
+                                .keep_ms = policy->keep_ms,
+                                .keep_after_done_ms = policy->keep_after_done_ms};
     struct json_writer to = {.out = &output->buffer};
     json_write(&to, DETAIL_INDENT "keep ");
     json_write(&to, policy_words(&part).text);
@@ -335,7 +347,8 @@ static struct policy policy_of(const struct options *options)
                            .bytes = action->bytes,
                            .last = action->last,
                            .done_by = buffer_bytes(&options->names),
-                           .keep_ms = action->keep_ms};
+                           .keep_ms = action->keep_ms,
+                           .keep_after_done_ms = action->keep_after_done_ms};
 }
 
 static int print_change_json(struct output *output, const struct weir_retention_action *action,
@@ -386,7 +399,9 @@ static int request_action(const struct cli *cli, struct weir *weir,
     *result_out = NULL;
     int status = cli_result(cli, weir, err, ticket, result_out);
     if (action->done_by_count > 0 && *result_out && (*result_out)->err == WEIR_ERR_UNSUPPORTED) {
-        cli_say("no policy was set: --done-by needs nodes newer than 0.3.0, and format 3");
+        cli_say("no policy was set: %s, and format 3",
+                action->keep_after_done_ms != 0 ? "--keep-after-done needs nodes newer than 1.0.0"
+                                                : "--done-by needs nodes newer than 0.3.0");
     }
     return status;
 }

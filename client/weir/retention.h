@@ -69,6 +69,9 @@ struct weir_retention_action {
     const char *const *done_by;
     size_t done_by_count;
     uint64_t keep_ms; // with `done_by`: finished events stay until they are this old
+    // With `done_by`: events stay at least this long after they were finished. The result is
+    // WEIR_ERR_UNSUPPORTED unless all members are newer than 1.0.0.
+    uint64_t keep_after_done_ms;
 };
 
 // Lists, sets or deletes retention policies, which hold on all nodes. The result has `removed`.
@@ -102,6 +105,7 @@ struct weir_policy {
     size_t done_by_count;
     uint64_t keep_ms;
     struct weir_bytes obstacle; // for people: why `done_by` removes nothing now; may be empty
+    uint64_t keep_after_done_ms;
 };
 
 // RETENTION, from LIST: takes the next policy, like weir_result_event.

@@ -57,6 +57,7 @@ enum peer_ability {
     PEER_READS_ACCOUNTED = 1 << 7, // in HTTP cursors; cursor_gate.c decides
     PEER_READS_FORMAT_3 = 1 << 8,
     PEER_JUDGES_TRANSACTIONS = 1 << 9, // as a leader; of each link alone
+    PEER_KNOWS_SAFEGUARDS = 1 << 11,   // keep-after-done and the right to read; version_gate.c
 };
 #define PEER_ABILITIES ((uint32_t)(PEER_READS_CHUNK_1 | PEER_READS_LZ4 | PEER_COORDINATES))
 #define PEER_READS_ALL_FORMATS ((uint32_t)(PEER_READS_FORMAT_2 | PEER_READS_FORMAT_3))

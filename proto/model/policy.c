@@ -63,10 +63,11 @@ static int check_done_by(const struct policy *policy, struct reason *reason)
     struct bytes rest = policy->done_by;
     struct bytes name;
     if (rest.length == 0) {
-        return policy->keep_ms == 0
+        return policy->keep_ms == 0 && policy->keep_after_done_ms == 0
                    ? 0
                    : reason_set(reason, ERR_INVALID,
-                                "keep only delays done-by: name the subscriptions, or use an age");
+                                "%s only delays done-by: name the subscriptions, or use an age",
+                                policy->keep_ms != 0 ? "keep" : "keep-after-done");
     }
     if (namespace_is_system(policy->glob)) {
         return reason_set(reason, ERR_INVALID,
@@ -104,29 +105,37 @@ static int encode_done_by(const struct policy *policy, struct buffer *out)
 {
     assert(policy->done_by.length <= UINT16_MAX && policy->obstacle.length <= UINT16_MAX);
     uint8_t tail[TAIL_LENGTH];
+    uint8_t after_done[sizeof(uint64_t)];
+    store_be64(after_done, policy->keep_after_done_ms);
     store_be64(tail, policy->keep_ms);
     store_be16(tail + 8, (uint16_t)policy->done_by.length);
     store_be16(tail + 10, (uint16_t)policy->obstacle.length);
     bool has_failed = buffer_append(out, bytes_of(tail, sizeof tail)) ||
-                      buffer_append(out, policy->done_by) || buffer_append(out, policy->obstacle);
+                      buffer_append(out, policy->done_by) || buffer_append(out, policy->obstacle) ||
+                      (policy->keep_after_done_ms != 0 &&
+                       buffer_append(out, bytes_of(after_done, sizeof after_done)));
     return has_failed ? ERR_MEMORY : 0;
 }
 
 // Takes the part after the glob off the front of *rest. Returns false if it is cut.
-static bool take_done_by(struct bytes *rest, struct policy *policy)
+static bool take_done_by(struct bytes *rest, bool has_after_done, struct policy *policy)
 {
     if (rest->length < TAIL_LENGTH) {
         return false;
     }
     size_t names_length = load_be16(rest->data + 8);
     size_t obstacle_length = load_be16(rest->data + 10);
-    size_t used = TAIL_LENGTH + names_length + obstacle_length;
+    size_t used =
+        TAIL_LENGTH + names_length + obstacle_length + (has_after_done ? sizeof(uint64_t) : 0);
     if (used > rest->length) {
         return false;
     }
     policy->keep_ms = load_be64(rest->data);
     policy->done_by = bytes_of(rest->data + TAIL_LENGTH, names_length);
     policy->obstacle = bytes_of(rest->data + TAIL_LENGTH + names_length, obstacle_length);
+    if (has_after_done) {
+        policy->keep_after_done_ms = load_be64(rest->data + used - sizeof(uint64_t));
+    }
     *rest = bytes_of(rest->data + used, rest->length - used);
     return true;
 }
@@ -135,7 +144,8 @@ int policy_encode(const struct policy *policy, struct buffer *out)
 {
     assert(policy->glob.length <= UINT16_MAX);
     bool has_done_by = policy->done_by.length > 0;
-    uint8_t fixed[FIXED_LENGTH] = {POLICY_VERSION, has_done_by ? FLAG_DONE_BY : 0};
+    uint8_t flag = policy->keep_after_done_ms != 0 ? FLAG_AFTER_DONE : FLAG_DONE_BY;
+    uint8_t fixed[FIXED_LENGTH] = {POLICY_VERSION, has_done_by ? flag : 0};
     store_be16(fixed + 2, (uint16_t)policy->glob.length);
     store_be64(fixed + 4, policy->age_ms);
     store_be64(fixed + 12, policy->events);
@@ -169,7 +179,8 @@ int policy_next(struct bytes *rest, struct policy *policy_out)
     };
     size_t used = FIXED_LENGTH + policy.glob.length;
     struct bytes left = bytes_of(at + used, rest->length - used);
-    if ((at[1] & FLAG_DONE_BY) && !take_done_by(&left, &policy)) {
+    if ((at[1] & (FLAG_DONE_BY | FLAG_AFTER_DONE)) &&
+        !take_done_by(&left, at[1] & FLAG_AFTER_DONE, &policy)) {
         return ERR_INVALID;
     }
     struct reason ignored;

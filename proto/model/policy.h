@@ -4,7 +4,8 @@
 //
 // The encoding, big-endian: u8 version (1), u8 flags, u16 length of the glob, u64 age, u64
 // events, u64 bytes, u64 last, the glob. With flag 1 there follow: u64 keep, u16 length of
-// `done_by`, u16 length of `obstacle`, and these two. In an event, further bytes are ignored.
+// `done_by`, u16 length of `obstacle`, and these two. Flag 2 replaces flag 1, and adds
+// u64 keep-after-done at the end. In an event, further bytes are ignored.
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -23,9 +24,10 @@ struct policy {
     uint64_t bytes;  // of all matching namespaces together, uncompressed
     uint64_t last;   // events of each matching namespace
     // A view of subscription names, with separators between them. An event goes when all of these
-    // subscriptions have finished it, and it is `keep_ms` old.
+    // subscriptions finished it at least `keep_after_done_ms` ago, and it is `keep_ms` old.
     struct bytes done_by;
     uint64_t keep_ms;
+    uint64_t keep_after_done_ms;
     struct bytes obstacle; // a view; only in a list: why `done_by` removes nothing now, or empty
 };
 

@@ -453,3 +453,31 @@ int position_decode(struct bytes *rest, struct position *position)
     *rest = left;
     return 0;
 }
+
+// Appends the parts of the span that are in `position`, or those that are not.
+static int add_parts(struct position *out, struct done_range span, const struct position *position,
+                     bool wants_inside)
+{
+    while (span.first <= span.last) {
+        bool is_inside;
+        uint64_t count = position_run(position, span.actor, span.first, span.last, &is_inside);
+        if (is_inside == wants_inside &&
+            position_add(out, span.actor, span.first, span.first + count - 1)) {
+            return ERR_MEMORY;
+        }
+        span.first += count;
+    }
+    return 0;
+}
+
+int position_keep(struct position *position, const struct position *other, bool wants_inside)
+{
+    struct position kept = {0};
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < position_spans_count(position); i++) {
+        err = add_parts(&kept, position_span(position, i), other, wants_inside);
+    }
+    position_deinit(position);
+    *position = kept;
+    return err;
+}

@@ -34,6 +34,11 @@ int position_cover(struct position *position, const struct version_vector *vecto
 // What is done in either, into `to`. ERR_MEMORY leaves `to` with a part of it.
 int position_merge(struct position *to, const struct position *from) MUST_CHECK;
 
+// Keeps only the events that are inside `other`, or only those that are outside. ERR_MEMORY leaves
+// a part of them.
+int position_keep(struct position *position, const struct position *other,
+                  bool wants_inside) MUST_CHECK;
+
 // Takes out the events of that actor after `last`. Returns whether there were any.
 bool position_cut(struct position *position, struct event_id last);
 

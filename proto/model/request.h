@@ -429,9 +429,10 @@ enum retention_request_kind {
 
 struct request_retention {
     enum retention_request_kind which;
-    struct policy policy; // to be checked: policy_check
-    bool is_dry_run;      // SET: count the events that would go, and change nothing
-    bool lists_done_by;   // LIST: the client can read rows with `done_by`
+    struct policy policy;  // to be checked: policy_check
+    bool is_dry_run;       // SET: count the events that would go, and change nothing
+    bool lists_done_by;    // LIST: the client can read rows with `done_by`
+    bool lists_after_done; // LIST: and also rows with `keep_after_done_ms`
 };
 
 // `id` is the client's: unique among its open requests; a subscription keeps its id until its end.

@@ -176,6 +176,9 @@ void policy_json_write(struct json_writer *to, const struct policy *policy)
         json_write(to, "]");
         write_number(to, "keep_ms", policy->keep_ms, policy->keep_ms != 0);
     }
+    if (policy->keep_after_done_ms != 0) {
+        write_number(to, "keep_after_done_ms", policy->keep_after_done_ms, true);
+    }
     if (policy->obstacle.length > 0) {
         json_write_field(to, ",\"obstacle\":", policy->obstacle);
     }

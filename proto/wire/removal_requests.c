@@ -66,13 +66,21 @@ uint32_t unpack_retention_tail(struct unpack *unpack, uint32_t more,
             unpack_fail(unpack, ERR_INVALID, "done by", "is missing");
             return 0;
         }
-        return DONE_BY_ELEMENTS;
+        if (more == DONE_BY_ELEMENTS) {
+            return DONE_BY_ELEMENTS;
+        }
+        retention->policy.keep_after_done_ms = unpack_uint(unpack, UINT64_MAX, "keep after done");
+        return DONE_BY_ELEMENTS + 1;
     }
     if (retention->which != RETENTION_LIST || more == 0) {
         return 0;
     }
     retention->lists_done_by = unpack_bool(unpack, "lists done-by");
-    return 1;
+    if (more == 1) {
+        return 1;
+    }
+    retention->lists_after_done = unpack_bool(unpack, "lists keep-after-done");
+    return 2;
 }
 
 void unpack_parked(struct unpack *unpack, struct request_parked *parked)

@@ -585,7 +585,11 @@ static void pack_retention(struct pack *pack, const struct request *request, str
     const struct request_retention *retention = &request->retention;
     bool has_done_by = retention->which == RETENTION_SET && retention->policy.done_by.length > 0;
     bool lists_done_by = retention->which == RETENTION_LIST && retention->lists_done_by;
-    pack_envelope(pack, request, out, has_done_by ? DONE_BY_ELEMENTS : lists_done_by);
+    bool has_after_done = has_done_by && retention->policy.keep_after_done_ms != 0;
+    bool lists_after_done = lists_done_by && retention->lists_after_done;
+    pack_envelope(pack, request, out,
+                  has_done_by ? (uint32_t)DONE_BY_ELEMENTS + has_after_done
+                              : (uint32_t)lists_done_by + lists_after_done);
     pack_uint(pack, has_done_by ? RETENTION_SET_DONE_BY : (unsigned)retention->which);
     pack_text(pack, retention->policy.glob);
     pack_uint(pack, retention->policy.age_ms);
@@ -597,6 +601,11 @@ static void pack_retention(struct pack *pack, const struct request *request, str
         pack_text(pack, retention->policy.done_by);
         pack_uint(pack, retention->policy.keep_ms);
     } else if (lists_done_by) {
+        pack_bool(pack, true);
+    }
+    if (has_after_done) {
+        pack_uint(pack, retention->policy.keep_after_done_ms);
+    } else if (lists_after_done) {
         pack_bool(pack, true);
     }
 }

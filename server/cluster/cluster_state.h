@@ -544,3 +544,9 @@ void cluster_publish_majority(struct cluster *cluster);
 void cursor_gate_take_record(struct cluster *cluster, struct bytes key); // at the start
 // Opens or closes the gate. Returns true if its record must change.
 bool cursor_gate_look(struct cluster *cluster, struct replica_record *record_out);
+
+// --- version_gate.c ----------------------------------------------------------------------------
+
+// Returns true, with a reason, if the request sets something that a member is too old for.
+bool version_gate_refuses(const struct cluster *cluster, const struct request *request,
+                          struct reason *why);

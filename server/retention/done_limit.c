@@ -106,35 +106,6 @@ static int find_progress(const struct retention *retention, const struct policy 
                       (const char *)name.data);
 }
 
-// Appends the parts of the span that are in `position`, or those that are not.
-static int add_parts(struct position *out, struct done_range span, const struct position *position,
-                     bool wants_inside)
-{
-    while (span.first <= span.last) {
-        bool is_inside;
-        uint64_t count = position_run(position, span.actor, span.first, span.last, &is_inside);
-        if (is_inside == wants_inside &&
-            position_add(out, span.actor, span.first, span.first + count - 1)) {
-            return ERR_MEMORY;
-        }
-        span.first += count;
-    }
-    return 0;
-}
-
-// Keeps the events that are inside `other`, or those that are outside.
-static int keep_parts(struct position *position, const struct position *other, bool wants_inside)
-{
-    struct position kept = {0};
-    int err = 0;
-    for (uint32_t i = 0; err == 0 && i < position_spans_count(position); i++) {
-        err = add_parts(&kept, position_span(position, i), other, wants_inside);
-    }
-    position_deinit(position);
-    *position = kept;
-    return err;
-}
-
 // In the simulator's bug, all events below a finished one count as finished.
 static int close_gaps(struct position *done)
 {
@@ -165,7 +136,7 @@ static int keep_finished(const struct retention *retention, const struct policy 
         generations = hash64_keyed(bytes_of(key, sizeof key), generations);
         err = IS_PLANTED(PLANTED_DONE_BY_SKIPS_GAPS) ? close_gaps(&progress.done) : 0;
         if (err == 0 && events) {
-            err = keep_parts(events, &progress.done, true);
+            err = position_keep(events, &progress.done, true);
         }
         position_deinit(&progress.done);
         if (err) {
@@ -245,11 +216,14 @@ static int begin_pass(struct enforcement *enforcement)
     }
     int err = find_held(retention, &done->due);
     if (err == 0) {
-        err = keep_parts(&done->due, &done->examined, false);
-    }
-    if (err == 0) {
         err = keep_finished(retention, &enforcement->policy, &done->due, &done->generations,
                             &ignored);
+    }
+    if (err == 0 && enforcement->policy.keep_after_done_ms != 0) {
+        err = done_history_delay(enforcement, &done->due);
+    }
+    if (err == 0) {
+        err = position_keep(&done->due, &done->examined, false);
     }
     if (err) {
         end_walk(done);

@@ -140,6 +140,10 @@ bool done_limit_has_obstacle(const struct retention *retention, const struct pol
 bool done_limit_fits(const struct policy *policy, const struct subscription_definition *definition);
 void done_limit_deinit(struct done_limit *done);
 
+// Takes all events that are finished now, and leaves those that were finished `keep_after_done_ms`
+// ago (done_history.c). Unless it is a dry run, it notes the others for later. ERR_MEMORY.
+int done_history_delay(const struct enforcement *enforcement, struct position *finished) MUST_CHECK;
+
 void last_limit_init(struct enforcement *enforcement);
 int last_limit_step(struct enforcement *enforcement, struct event_writer *writer) MUST_CHECK;
 // Counts the events that all limits of a dry run take together.

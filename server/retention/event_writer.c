@@ -86,3 +86,14 @@ void event_writer_submit(struct event_writer *writer, struct service *service)
     };
     service_append(service, &writer->append, APPEND_OF_RETENTION);
 }
+
+void event_writer_submit_record(struct event_writer *writer, struct service *service,
+                                struct append_record record)
+{
+    assert(!writer->is_writing && writer->count == 0);
+    writer->is_writing = true;
+    writer->record = record;
+    writer->append =
+        (struct append){.kind = APPEND_RECORDS, .records = &writer->record, .records_count = 1};
+    service_append(service, &writer->append, APPEND_OF_RETENTION);
+}

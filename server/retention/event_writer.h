@@ -19,6 +19,7 @@ struct event_writer {
     struct buffer events;
     struct buffer runs; // struct append_run
     struct buffer data; // scratch
+    struct append_record record;
     struct append append;
 };
 
@@ -44,3 +45,7 @@ bool event_writer_is_full(const struct event_writer *writer);
 
 // The writer must have an event, and must be left alone until `done` is called.
 void event_writer_submit(struct event_writer *writer, struct service *service);
+
+// Stores a record of this node instead of events. The bytes must stay until `done` is called.
+void event_writer_submit_record(struct event_writer *writer, struct service *service,
+                                struct append_record record);

@@ -265,12 +265,17 @@ uint32_t policies_find_naming(void *context, struct bytes name,
     return count;
 }
 
-static int append_row(const struct enforcement *enforcement, bool lists_done_by,
+static int append_row(const struct enforcement *enforcement, const struct request_retention *asked,
                       struct buffer *rows)
 {
     struct policy row = enforcement->policy;
     struct reason obstacle;
-    if (!lists_done_by) {
+    if (row.keep_after_done_ms != 0 && !asked->lists_after_done) {
+        row.keep_after_done_ms = 0;
+        row.obstacle = bytes_of_text("only after --keep-after-done, which this client cannot "
+                                     "show: upgrade the client");
+    }
+    if (!asked->lists_done_by) {
         row.done_by.length = 0;
     } else if (done_limit_has_obstacle(enforcement->retention, &row, &obstacle)) {
         row.obstacle = bytes_of_text(obstacle.text);
@@ -278,14 +283,15 @@ static int append_row(const struct enforcement *enforcement, bool lists_done_by,
     return policy_encode(&row, rows);
 }
 
-int policies_list(const struct retention *retention, struct bytes name, bool lists_done_by,
+int policies_list(const struct retention *retention, const struct request_retention *asked,
                   struct buffer *rows)
 {
+    const struct bytes name = asked->policy.glob;
     LIST_FOR_EACH(&retention->policies.entries, link)
     {
         const struct enforcement *enforcement = entry_of(link)->enforcement;
         bool is_listed = enforcement && (name.length == 0 || glob_matches(enforcement->glob, name));
-        if (is_listed && append_row(enforcement, lists_done_by, rows)) {
+        if (is_listed && append_row(enforcement, asked, rows)) {
             return ERR_MEMORY;
         }
     }

@@ -253,8 +253,7 @@ static void begin_request(struct retention *retention, struct call *call)
 
 static void answer_list(struct retention *retention, struct call *call)
 {
-    const struct request_retention *asked = &call->request.retention;
-    if (policies_list(retention, asked->policy.glob, asked->lists_done_by, &call->rows)) {
+    if (policies_list(retention, &call->request.retention, &call->rows)) {
         retention_refuse(retention, call, WIRE_BUSY, TEXT_NO_MEMORY);
     } else {
         send_reply(retention, call);

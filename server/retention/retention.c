@@ -4,6 +4,7 @@
 
 #include "proto/model/policy.h"
 #include "proto/model/subscription_event.h"
+#include "server/durable/progress.h"
 #include "server/retention/retention_state.h"
 
 int retention_new(struct service *service, const struct replica *replica, struct groups *groups,
@@ -27,6 +28,12 @@ int retention_new(struct service *service, const struct replica *replica, struct
     parked_copies_init(retention);
     lost_removals_init(retention);
     superseded_init(retention);
+    int err = done_histories_init(retention);
+    if (err) {
+        retention_free(retention);
+        return err;
+    }
+    groups_set_policy_finder(groups, policies_find_naming, retention);
     *retention_out = retention;
     return 0;
 }
@@ -39,6 +46,7 @@ void retention_free(struct retention *retention)
     assert(list_is_empty(&retention->removes) && list_is_empty(&retention->policy_requests));
     assert(list_is_empty(&retention->erases) && list_is_empty(&retention->unparks));
     policies_deinit(retention);
+    done_histories_deinit(retention);
     keeper_deinit(retention);
     parked_copies_deinit(retention);
     lost_removals_deinit(retention);
@@ -53,6 +61,7 @@ int retention_take_event(struct retention *retention, struct bytes name, struct 
         parked_copies_note_parking(retention);
     } else if (namespace_is_subscription(name)) {
         retention->superseded.events_count++;
+        return done_histories_take_event(retention, name, id, data);
     } else if (bytes_equal(name, bytes_of_text(RETENTION_NAMESPACE))) {
         return policies_take_event(retention, id, data);
     } else if (bytes_equal(name, bytes_of_text(REMOVALS_NAMESPACE))) {
@@ -87,6 +96,7 @@ void retention_turn(struct retention *retention, bool is_repairing)
         policies_turn(retention);
     }
     policy_requests_turn(retention);
+    done_histories_turn(retention);
     keeper_turn(retention);
     pacer_turn(retention);
 }

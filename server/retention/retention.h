@@ -18,7 +18,8 @@ struct subscription_definition;
 struct version_vector;
 
 // The caller raises `heard` to the events that it has passed to retention_take_event. That vector
-// and the replica must outlive the result, and the groups its last turn. ERR_MEMORY.
+// and the replica must outlive the result, and the groups its last turn. ERR_MEMORY, or an error
+// of the store.
 int retention_new(struct service *service, const struct replica *replica, struct groups *groups,
                   const struct version_vector *heard, struct retention **retention_out) MUST_CHECK;
 void retention_free(struct retention *retention); // NULL is fine; nothing may be in the store

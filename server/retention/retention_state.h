@@ -62,6 +62,14 @@ struct policies {
     bool is_refolding;         // an entry may have an outdated policy
 };
 
+// When the events of the policies with `keep_after_done_ms` were finished (done_history.c).
+struct done_histories {
+    struct list_node list;
+    struct instant save_at; // INSTANT_NEVER while the record is recent enough
+    struct buffer record;
+    struct event_writer writer;
+};
+
 struct keeper {
     enum { KEEPER_RESTING, KEEPER_CATCHING_UP, KEEPER_WORKING } stage;
     struct instant due; // of the next round, or of the end of catching up
@@ -169,6 +177,7 @@ struct retention {
     struct policies policies;
     struct list_node enforcements;    // one for each policy in force
     struct list_node policy_requests; // under way
+    struct done_histories done_histories;
     struct keeper keeper;
     struct pacer pacer;
     struct expiry expiry;
@@ -227,8 +236,8 @@ int policies_take_removal(struct retention *retention, struct bytes data) MUST_C
 
 bool policies_have(const struct retention *retention, struct bytes glob);
 // Appends the policies in force, sorted by glob. ERR_MEMORY.
-// With a name, only the policies that match this namespace.
-int policies_list(const struct retention *retention, struct bytes name, bool lists_done_by,
+// If the request has a glob, only the policies that match it as a namespace.
+int policies_list(const struct retention *retention, const struct request_retention *asked,
                   struct buffer *rows) MUST_CHECK;
 // A policy_finder (progress.h), whose context is the retention.
 uint32_t policies_find_naming(void *context, struct bytes name,
@@ -239,6 +248,16 @@ void policies_turn(struct retention *retention);
 
 // Returns false while a change of a policy may be in the log and unread.
 bool policies_are_known(const struct retention *retention);
+
+// --- done_history.c ------------------------------------------------------------------------------
+
+// Reads the record, so it must be called at the start, before any event. Errors of store_records.
+int done_histories_init(struct retention *retention) MUST_CHECK;
+// Takes an event of a subscription's namespace. ERR_MEMORY.
+int done_histories_take_event(struct retention *retention, struct bytes space, struct event_id id,
+                              struct bytes data) MUST_CHECK;
+void done_histories_turn(struct retention *retention);
+void done_histories_deinit(struct retention *retention);
 
 // --- policy_requests.c ---------------------------------------------------------------------------
 

@@ -9,7 +9,8 @@ from http_requests import ask, post
 from metrics import scrape, wait_for
 from released import Programs, each_format_2_version
 from resp_client import Resp
-from weir_test import CLI, Server, expect, expect_equal, main, slow_test, test, wait_until
+from weir_test import CLI, SERVER, Server
+from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 
 USAGE = 2
 REMOVED = "weir_unfinished_events_removed_total"
@@ -240,6 +241,7 @@ def wrong_policies_are_refused(folder):
     server = Server(folder)
     for options in (
         ("--keep", "1d"),
+        ("--age", "1d", "--keep-after-done", "1d"),
         ("--age", "1d", "--keep", "1d"),
         ("--done-by", "a,"),
         ("--done-by", "a/b"),
@@ -277,6 +279,52 @@ def an_old_node_refuses_done_by_and_an_old_client_lists_it(folder, version):
     set_policy(new, "--last", "1", pattern="/state/*")
     listed = new.weir("retention", "list", "--output", "json", program=programs.weir).json_lines()
     expect_equal([policy["pattern"] for policy in listed], ["/jobs/**", "/state/*"])
+
+
+@test
+def keep_after_done_holds_a_finished_job_whatever_its_age(folder: str) -> None:
+    server = Server(folder)
+    create(server, "mail")
+    server.produce("/jobs/a", "1", "2")
+    said = set_policy(server, "--done-by", "mail", "--keep-after-done", "1h", "--kee", "1ms").stdout
+    expect("by mail, then for 1 hour more, and until they are 1 milli" in said, "the answer", said)
+    finish(server, "mail", "1")
+    wait_for_keeper(server)
+    expect_equal(data(server), ["1", "2"])
+    admin = {"Authorization": f"Bearer {server.weir('access', 'add', 'a', '--admin').lines[0]}"}
+    ask(server, "PUT", "/retention?pattern=/jobs/**&done-by=mail&keep-after-done=200ms", b"", admin)
+    wait_left(server, "2")
+    listed = server.weir("retention", "list", "--output", "json").json_lines()[-1]
+    expect_equal(listed["keep_after_done_ms"], 200)
+    expect_equal(ask(server, "GET", "/retention?namespace=/jobs/a").json(), listed)
+
+
+@slow_test
+def version_1_0_0_never_enforces_a_policy_without_its_keep_after_done(folder: str) -> None:
+    old = Programs("c074c96")
+    options = ("--done-by", "mail", "--keep-after-done", "1h")
+    with Cluster(folder, 2, start=False) as cluster:
+        cluster[2].program = old.server
+        cluster.start()
+        create(cluster[1], "mail")
+        set_policy(cluster[1], "--done-by", "mail")
+        for node in cluster.nodes.values():
+            said = set_policy(node, *options, status=None)
+            expect(said.status != 0 and "newer than 1.0.0" in said.stderr, "no refusal", said)
+        cluster[2].program = SERVER
+        cluster[2].restart()
+        wait_until(lambda: set_policy(cluster[2], *options, status=None).status == 0, "the policy")
+        said = cluster[2].weir("retention", "list", program=old.weir).stdout
+        expect("--keep-after-done" in said, "the list of the old command", said)
+        cluster.wait_equal()
+        for node in cluster.nodes.values():
+            node.stop()
+            node.program = old.server
+        cluster.start()
+        cluster[1].produce("/jobs/a", "1")
+        work(cluster[1], "mail")
+        wait_for_keeper(cluster[1])
+        expect_equal(data(cluster[1]), ["1"])
 
 
 # --- Unfinished jobs -----------------------------------------------------------------------------

@@ -103,6 +103,7 @@ int http_retention(struct http *http, struct http_request *asked)
         .id = http->request_id,
         .retention = {.which = RETENTION_LIST,
                       .lists_done_by = true,
+                      .lists_after_done = true,
                       .policy.glob = name ? name->value : (struct bytes){0}},
     };
     int err = http_parameters_end(http, &asked->target);

@@ -44,6 +44,10 @@ static int read_limits(struct http *http, struct http_target *target, struct buf
         err = http_duration_read(http, target, "keep", 1, AGE_MS_MAX, &policy->keep_ms);
     }
     if (err == 0) {
+        err = http_duration_read(http, target, "keep-after-done", 1, AGE_MS_MAX,
+                                 &policy->keep_after_done_ms);
+    }
+    if (err == 0) {
         err = read_done_by(http, target, names);
     }
     policy->done_by = buffer_bytes(names);

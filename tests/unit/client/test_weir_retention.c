@@ -153,7 +153,7 @@ END_TEST
 START_TEST(policies_are_listed_until_a_row_is_cut)
 {
     const struct weir_retention_action list = {sizeof list, WEIR_RETENTION_LIST};
-    const struct policy sent = {bytes_of_text("/a/**"), 1, 2, 3, 4, bytes_of_text("a/bc"), 5,
+    const struct policy sent = {bytes_of_text("/a/**"), 1, 2, 3, 4, bytes_of_text("a/bc"), 5, 6,
                                 bytes_of_text("why")};
     const struct weir_policy *policy;
     struct buffer rows = {0};
@@ -169,7 +169,8 @@ START_TEST(policies_are_listed_until_a_row_is_cut)
     ck_assert(policy->age_ms == 1 && policy->events == 2 && policy->bytes == 3);
     ck_assert_uint_eq(policy->last, 4);
     ck_assert(policy->done_by_count == 2 && policy->done_by[1].length == 2);
-    ck_assert(policy->keep_ms == 5 && policy->obstacle.length == 3);
+    ck_assert(policy->keep_ms == 5 && policy->keep_after_done_ms == 6 &&
+              policy->obstacle.length == 3);
     ck_assert_int_eq(weir_result_policy(result, &policy), WEIR_ERR_CORRUPT);
     buffer_deinit(&rows);
     cluster_deinit(&cluster);

@@ -19,6 +19,7 @@ function describeLimits(policy) {
     policy.bytes && bytes(policy.bytes),
     policy.last && `last ${count(policy.last)} each`,
     policy.done_by && `until done by ${policy.done_by.join(" and ")}`,
+    policy.keep_after_done_ms && `then ${duration(policy.keep_after_done_ms)} more`,
     policy.keep_ms && `and ${duration(policy.keep_ms)} old`,
     policy.obstacle && `but ${policy.obstacle}`,
   ].filter(Boolean).join(", ");

@@ -99,6 +99,7 @@
  * @property {number | null} last
  * @property {string[]} [done_by]
  * @property {number | null} [keep_ms]
+ * @property {number} [keep_after_done_ms]
  * @property {string} [obstacle]
  */
 

@@ -282,6 +282,8 @@ static void assert_same_retention(const struct request_retention *a,
     ck_assert_uint_eq(a->policy.last, b->policy.last);
     assert_same_bytes(a->policy.done_by, b->policy.done_by);
     ck_assert_uint_eq(a->policy.keep_ms, b->policy.keep_ms);
+    ck_assert_uint_eq(a->policy.keep_after_done_ms, b->policy.keep_after_done_ms);
+    ck_assert_int_eq(a->lists_after_done, b->lists_after_done);
     ck_assert_int_eq(a->lists_done_by, b->lists_done_by);
     ck_assert_int_eq(a->is_dry_run, b->is_dry_run);
 }

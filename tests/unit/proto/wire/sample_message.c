@@ -329,6 +329,8 @@ static void sample_retention(struct sample *sample, struct request_retention *re
     retention->policy.done_by = bytes_of_text(has_done_by ? "mail/audit" : "");
     retention->policy.keep_ms = has_done_by ? number(sample, 64) : 0;
     retention->lists_done_by = retention->which == RETENTION_LIST && toss(sample);
+    retention->policy.keep_after_done_ms = has_done_by && toss(sample) ? number(sample, 64) : 0;
+    retention->lists_after_done = retention->lists_done_by && toss(sample);
 }
 
 static void sample_take(struct sample *sample, struct request_take *take)
