@@ -257,19 +257,24 @@ export type Expiry = number | Date | "never";
 /** Each list has namespaces and whole subtrees, such as "/orders/7" and "/orders/**". */
 export interface RightsOptions extends Abortable {
   produce?: string | readonly string[];
+  /** It may read these, but not use durable subscriptions. */
+  read?: string | readonly string[];
   consume?: string | readonly string[];
   trim?: string | readonly string[];
+  /** Each right is one namespace, even if it has `*` in it. */
+  literal?: boolean;
   monitor?: boolean;
   /** It may derive tokens. Only a token that was added with this right can have it. */
   delegate?: boolean;
   admin?: boolean;
-  /** The token may stand in a URL. It must expire, and either produce or consume. */
+  /** The token may stand in a URL. It must expire, and either produce or read. */
   url?: boolean;
 }
 
 export interface Token {
   name: string;
   produce: string[];
+  read?: string[];
   consume: string[];
   trim: string[];
   monitor: boolean;
@@ -298,6 +303,7 @@ export interface PolicyOptions extends Abortable {
   last?: number;
   doneBy?: string | readonly string[];
   keep?: number;
+  keepAfterDone?: number;
 }
 
 export interface Policy {
@@ -308,6 +314,7 @@ export interface Policy {
   last: number | undefined;
   doneBy?: string[];
   keepMs?: number;
+  keepAfterDoneMs?: number;
   /** Why `doneBy` removes nothing now. */
   obstacle?: string;
 }
@@ -372,6 +379,8 @@ export interface Subscription {
   atOpenLimit: boolean;
   attached?: Record<string, string | number>[];
   gone?: Record<string, unknown>;
+  /** After a reset that has skipped unfinished events. A policy may remove `removed` of them. */
+  skipped?: { events: number; removed: number; atLeast: boolean; text: string };
 }
 
 export interface BlobOptions extends Abortable {
@@ -461,8 +470,12 @@ export class Aggregate<State> {
 /** Each right is a name or a subtree (`/orders/**`). */
 export interface DeriveOptions {
   produce?: string | readonly string[];
+  read?: string | readonly string[];
+  /** The same as `read`, because a derived token cannot use durable subscriptions. */
   consume?: string | readonly string[];
   trim?: string | readonly string[];
+  /** Each right is one namespace, whatever a visitor's id has put into it. */
+  literal?: boolean;
   /** In milliseconds, at most 7 days. The default is 10 minutes. */
   lifetime?: number;
 }

@@ -50,6 +50,8 @@ def manages_tokens_and_policies(folder, package):
     call("set_token_expiry", "shop", "never")
     changes = {"produce": [], "consume": ["/c"], "monitor": True, "expires": None}
     expect_equal(call("tokens", expired=True)[1], shop | changes, "the changed token")
+    call("set_token_rights", "shop", read="/c/**", literal=True)
+    expect_equal(call("tokens")[1]["read"], ["/c/\\*\\*"], "a literal name")
     expect_equal(call("remove_token", "shop")["everywhere"], True)
     call("remove_token", "shop", error="NotFound")
 
@@ -61,6 +63,8 @@ def manages_tokens_and_policies(folder, package):
     limits = {"age_ms": 3600_000, "events": 7, "bytes": 9000, "last": None, "keep_ms": 60_000}
     expect_equal(policy, policy | limits | {"done_by": ["mail"]}, "the policy")
     expect_equal(call("policies", "/b"), [], "policies of another namespace")
+    call("set_policy", "/a", done_by="mail", keep_after_done=60)
+    expect_equal(call("policies", "/a")[0]["keep_after_done_ms"], 60_000)
     call("delete_policy", "/a")
     call("delete_policy", "/a", error="NotFound")
 

@@ -9,7 +9,8 @@ const LENGTH_MAX = 4096;
 const LIFETIME_MS_MAX = 7 * 24 * 3600 * 1000;
 const ENTRIES_MAX = 32;
 const NAME_BYTES_MAX = 1024;
-const RIGHT = /^(?!\/\$)([^*?[\\\p{Cc}\p{Cs}]+|([^*?[\\\p{Cc}\p{Cs}]*\/)?\*\*)$/u;
+const NAME = /^(?!\/\$)([^*?[\\\p{Cc}\p{Cs}]|\\[*?[\\])+$/u;
+const SUBTREE = /^(?!\/\$)([^*?[\\\p{Cc}\p{Cs}]*\/)?\*\*$/u;
 // WebCrypto imports a seed only inside PKCS #8 (RFC 8410).
 const PKCS8_HEAD = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
 
@@ -46,34 +47,36 @@ async function keysOf(subtle, maker) {
   return latest.keys;
 }
 
-/** @param {string | readonly string[]} rights @returns {number[][]} */
-function encodeEntries(rights) {
-  const list = [rights].flat();
+/** @param {string[]} list @param {boolean} literal @returns {number[][]} */
+function encodeEntries(list, literal) {
   if (list.length > ENTRIES_MAX) {
     throw new RangeError(`a list of rights has at most ${ENTRIES_MAX} names and subtrees`);
   }
   return list.map((right) => {
     checkText(right, "a right");
-    const text = bytesOfText(right);
-    if (text.length > NAME_BYTES_MAX || !RIGHT.test(right)) {
+    const written = literal ? right.replace(/[*?[\\]/g, "\\$&") : right;
+    const text = bytesOfText(written.replace(/\\(.)/g, "$1"));
+    const isName = NAME.test(written);
+    if (text.length > NAME_BYTES_MAX || !(isName || SUBTREE.test(written))) {
       throw new TypeError("a right is a name or a whole subtree outside /$, such as /orders/7 or " +
         `/orders/**, not ${JSON.stringify(right.slice(0, 100))}`);
     }
-    return [right.endsWith("**") ? 0 : 1, text.length >> 8, text.length & 255, ...text];
+    return [isName ? 1 : 0, text.length >> 8, text.length & 255, ...text];
   });
 }
 
 /** @param {string} maker @param {import("../index.js").DeriveOptions} options */
 export async function deriveToken(maker, options) {
   checkText(maker, "the maker");
-  checkOptions(options, "produce consume trim lifetime");
-  const { produce = [], consume = [], trim = [], lifetime = 600000 } = options;
+  checkOptions(options, "produce read consume trim literal lifetime");
+  const { produce = [], read = [], consume = [], trim = [], literal, lifetime = 600000 } = options;
   if (typeof lifetime !== "number" || !(lifetime >= 1 && lifetime <= LIFETIME_MS_MAX)) {
     throw new RangeError("the lifetime of a derived token must be from 1 ms to 7 days");
   }
-  const [produced, consumed, trimmed] = [produce, consume, trim].map(encodeEntries);
+  const [produced, consumed, trimmed] = [[produce], [consume, read], [trim]].map(
+    (lists) => encodeEntries(lists.flat(), Boolean(literal)));
   if (produced.length + consumed.length + trimmed.length === 0) {
-    throw new TypeError("a derived token needs rights: pass produce or consume");
+    throw new TypeError("a derived token needs rights: pass produce or read");
   }
   const { subtle } = await webCrypto();
   const { privateKey, publicKey } = await keysOf(subtle, maker.trim());

@@ -8,8 +8,8 @@ import {
 /** @typedef {import("../index.js").Weir} Declared */
 
 const PAGE_ROWS = 1000;
-const RIGHTS = "produce consume trim monitor delegate admin url";
-const LIMITS = "age events bytes last doneBy keep";
+const RIGHTS = "produce read consume trim monitor delegate admin url literal";
+const LIMITS = "age events bytes last doneBy keep keepAfterDone";
 const TIMES = ["expires", "timestamp", "not_before"];
 
 /**
@@ -50,9 +50,10 @@ function expiryText(expires) {
 function policyTarget(pattern, options) {
   checkText(pattern, "the pattern");
   checkOptions(options, `${LIMITS} signal`);
-  const { age, events, bytes, last, doneBy, keep } = options;
+  const { age, events, bytes, last, doneBy, keep, keepAfterDone } = options;
   return withParameters("/retention", {
     pattern, age: duration(age), events, bytes, last, "done-by": doneBy, keep: duration(keep),
+    "keep-after-done": duration(keepAfterDone),
   });
 }
 

@@ -18,7 +18,8 @@ ENTRIES_MAX = 32
 NAME_BYTES_MAX = 1024
 
 PLAIN = r"[^*?\[\\\x00-\x1f\x7f-\x9f]"
-RIGHT = re.compile(rf"(?!/\$)({PLAIN}+|({PLAIN}*/)?\*\*)")
+SPECIAL = r"[*?\[\\]"
+RIGHT = re.compile(rf"(?!/\$)((?P<name>({PLAIN}|\\{SPECIAL})+)|({PLAIN}*/)?\*\*)")
 
 
 @functools.lru_cache(maxsize=16)
@@ -31,17 +32,17 @@ def signing_key(maker: str) -> SigningKey:
     return SigningKey(hmac.digest(secret, b"weir: key for derived tokens", "sha256"))
 
 
-def encode_entries(rights: str | Iterable[str]) -> list[bytes]:
+def encode_entries(rights: str | Iterable[str], literal: bool) -> list[bytes]:
     entries = []
     for right in [rights] if isinstance(rights, str) else rights:
-        if not RIGHT.fullmatch(right) or len(text := right.encode()) > NAME_BYTES_MAX:
+        written = re.sub(SPECIAL, r"\\\g<0>", right) if literal else right
+        found = RIGHT.fullmatch(written)
+        if not found or len(text := re.sub(r"\\(.)", r"\1", written).encode()) > NAME_BYTES_MAX:
             raise ValueError(
                 "a right is a name or a whole subtree outside /$, such as /orders/7 or /orders/**, "
                 f"not {right[:100]!r}"
             )
-        entries.append(struct.pack(">?H", not right.endswith("**"), len(text)) + text)
-    if len(entries) > ENTRIES_MAX:
-        raise ValueError(f"a list of rights has at most {ENTRIES_MAX} names and subtrees")
+        entries.append(struct.pack(">?H", bool(found["name"]), len(text)) + text)
     return entries
 
 
@@ -49,22 +50,28 @@ def derive_token(
     maker: str,
     *,
     produce: str | Iterable[str] = (),
+    read: str | Iterable[str] = (),
     consume: str | Iterable[str] = (),
     trim: str | Iterable[str] = (),
+    literal: bool = False,
     lifetime: Duration = 600,
 ) -> str:
     """Returns a short-lived token for HTTP, signed by `maker`, a token with the right --delegate.
 
-    Each right is a name or a subtree ("/orders/**"). No node is asked: nodes refuse the token when
-    it is used, if the maker lacks one of its rights. Raises ValueError.
+    Each right is a name or a subtree ("/orders/**"). With `literal`, each is one name, whatever a
+    visitor's id has put into it. `read` and `consume` mean the same here. No node is asked: nodes
+    refuse the token when it is used, if the maker lacks one of its rights. Raises ValueError.
     """
     key = signing_key(maker.strip())
     lifetime_ms = seconds_of(lifetime) * 1000
     if not 1 <= lifetime_ms <= LIFETIME_MS_MAX:
         raise ValueError("the lifetime of a derived token must be from 1 ms to 7 days")
-    produced, consumed, trimmed = map(encode_entries, (produce, consume, trim))
+    produced, trimmed = encode_entries(produce, literal), encode_entries(trim, literal)
+    consumed = encode_entries(consume, literal) + encode_entries(read, literal)
+    if max(map(len, (produced, consumed, trimmed))) > ENTRIES_MAX:
+        raise ValueError(f"a list of rights has at most {ENTRIES_MAX} names and subtrees")
     if not (produced or consumed or trimmed):
-        raise ValueError("a derived token needs rights: pass produce= or consume=")
+        raise ValueError("a derived token needs rights: pass produce= or read=")
     now_ms = time.time_ns() // 1_000_000
     body = struct.pack(">B16sQQ", 1, key.public[:16], now_ms, now_ms + round(lifetime_ms))
     body += bytes([0, len(produced), len(consumed)]) + b"".join(produced + consumed)

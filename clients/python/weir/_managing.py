@@ -33,6 +33,7 @@ class NewToken(Change):
 class Token(TypedDict):
     name: str
     produce: list[str]
+    read: NotRequired[list[str]]
     consume: list[str]
     trim: list[str]
     monitor: bool
@@ -50,6 +51,7 @@ class Policy(TypedDict):
     last: int | None
     done_by: NotRequired[list[str]]
     keep_ms: NotRequired[int | None]
+    keep_after_done_ms: NotRequired[int]
     obstacle: NotRequired[str]
 
 
@@ -111,6 +113,7 @@ class Subscription(TypedDict):
     at_open_limit: bool
     attached: NotRequired[list[dict[str, Any]]]
     gone: NotRequired[dict[str, Any] | None]
+    skipped: NotRequired[dict[str, Any]]
 
 
 class Pages:
@@ -159,9 +162,10 @@ def _listed(names: str | Iterable[str]) -> list[str]:
 
 
 def _rights(
-    lists: Mapping[str, str | Iterable[str]], flags: Mapping[str, bool]
+    lists: Mapping[str, str | Iterable[str]], flags: Mapping[str, bool], literal: bool
 ) -> dict[str, object]:
-    return {**{right: _listed(names) for right, names in lists.items()}, **flags}
+    listed = {right: _listed(names) for right, names in lists.items()}
+    return {**listed, **flags, "literal": literal or None}  # nodes of 1.0.0 refuse even false
 
 
 def _expiry_text(expires: Expiry) -> str | None:
@@ -226,12 +230,14 @@ class Managing:
         name: str,
         *,
         produce: str | Iterable[str] = (),
+        read: str | Iterable[str] = (),
         consume: str | Iterable[str] = (),
         trim: str | Iterable[str] = (),
         monitor: bool = False,
         delegate: bool = False,
         admin: bool = False,
         url: bool = False,
+        literal: bool = False,
         expires: Expiry = "never",
     ) -> NewToken:
         """Makes a token with the rights of `weir access add`. Raises Conflict if the name is taken.
@@ -239,8 +245,9 @@ class Managing:
         `expires` is a duration from now, a time, or "never".
         """
         rights = _rights(
-            {"produce": produce, "consume": consume, "trim": trim},
+            {"produce": produce, "read": read, "consume": consume, "trim": trim},
             {"monitor": monitor, "delegate": delegate, "admin": admin, "url": url},
+            literal,
         )
         request = _request("POST", _token_path(name), **rights, expires=_expiry_text(expires))
         remedy = "its secret is lost, so remove the token if it exists, and add it again"
@@ -251,17 +258,20 @@ class Managing:
         name: str,
         *,
         produce: str | Iterable[str] = (),
+        read: str | Iterable[str] = (),
         consume: str | Iterable[str] = (),
         trim: str | Iterable[str] = (),
         monitor: bool = False,
         delegate: bool = False,
         admin: bool = False,
         url: bool = False,
+        literal: bool = False,
     ) -> Change:
         """Replaces all rights of a token, also for the clients that use it now."""
         rights = _rights(
-            {"produce": produce, "consume": consume, "trim": trim},
+            {"produce": produce, "read": read, "consume": consume, "trim": trim},
             {"monitor": monitor, "delegate": delegate, "admin": admin, "url": url},
+            literal,
         )
         request = _request("PUT", _token_path(name) + "/rights", **rights)
         return cast(Change, await self._change(request))
@@ -290,10 +300,12 @@ class Managing:
         last: int | None = None,
         done_by: str | Iterable[str] = (),
         keep: Duration | None = None,
+        keep_after_done: Duration | None = None,
     ) -> Change:
         """Replaces the pattern's policy. All nodes then remove the events beyond it, for good."""
+        durations = {"age": age, "keep": keep, "keep_after_done": keep_after_done}
         request = _policy_request(
-            pattern, age, keep, done_by, events=events, bytes=bytes, last=last
+            pattern, durations, done_by, events=events, bytes=bytes, last=last
         )
         return cast(Change, await self._change(request))
 
@@ -307,10 +319,12 @@ class Managing:
         last: int | None = None,
         done_by: str | Iterable[str] = (),
         keep: Duration | None = None,
+        keep_after_done: Duration | None = None,
     ) -> PolicyPreview:
         """Counts the events that `set_policy` would remove now, and changes nothing."""
+        durations = {"age": age, "keep": keep, "keep_after_done": keep_after_done}
         request = _policy_request(
-            pattern, age, keep, done_by, events=events, bytes=bytes, last=last, dry_run=True
+            pattern, durations, done_by, events=events, bytes=bytes, last=last, dry_run=True
         )
         timeout = self._cluster.timeout  # a node is silent while it counts
         return cast(PolicyPreview, await Attempts(self._cluster, timeout, timeout).call(request))
@@ -323,12 +337,11 @@ class Managing:
 
 def _policy_request(
     pattern: str,
-    age: Duration | None,
-    keep: Duration | None,
+    durations: Mapping[str, Duration | None],
     done_by: str | Iterable[str],
     **others: object,
 ) -> Request:
-    times = {"age": duration_text(age), "keep": duration_text(keep)}
+    times = {name: duration_text(duration) for name, duration in durations.items()}
     return _request(
         "PUT", "/retention", pattern=pattern, done_by=_listed(done_by), **times, **others
     )

@@ -171,7 +171,7 @@ const commands = {
 
   // Calls any method, with the names and units of Python. An iterator becomes a list.
   async manage({ method, arguments: given, options }) {
-    const isDuration = (key) => ["age", "keep", "expires"].includes(key);
+    const isDuration = (key) => ["age", "keep", "keep_after_done", "expires"].includes(key);
     const entries = Object.entries(options).map(([key, value]) =>
       [camelCase(key), isDuration(key) ? milliseconds(value) : value]);
     const value = await weir[camelCase(method)](...given, Object.fromEntries(entries));
