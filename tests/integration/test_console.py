@@ -286,6 +286,8 @@ def change_a_subscription(browser, server, url):
     ask(server, "GET", "/subscriptions/%3Cb%3Email", status=404)
     browser.click("[name=confirm]", "Create")
     browser.click("#reset")
+    enter(browser, "start", "end")
+    browser.wait_for(".plan", "skips 10 unfinished jobs")
     enter(browser, "start", "beginning")
     browser.wait_for(".plan", "701 stored events")
     wait_until(lambda: lag() == 10, "the lag before the reset", 60)

@@ -166,6 +166,10 @@ def finished_jobs_cause_no_question_at_any_node(folder: str) -> None:
             taken = post(node, "/subscriptions/mail/next?wait=10s", status=200).json()
             post(node, f"/subscriptions/mail/ack?lease={taken['events'][0]['lease']}", status=200)
             expect_equal(change(node, "reset", "mail", "--from", "end").stderr, "")
+        [job] = cluster[1].produce("/jobs/a", "2")
+        cluster.wait_equal()
+        for start in ("--from", job), ("--since", "1h"):
+            expect_equal(change(cluster[2], "reset", "mail", *start).stderr, "", str(start))
 
 
 @slow_test
