@@ -61,6 +61,7 @@ cli_library = static_library(
     'common/losses.c',
     'common/option_values.c',
     'common/output.c',
+    'common/position_check.c',
     'common/print_event.c',
     'common/progress.c',
     'common/status_text.c',

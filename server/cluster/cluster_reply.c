@@ -193,17 +193,48 @@ static int fill_texts(struct cluster *cluster, struct reply_cluster *status, str
     return 0;
 }
 
+// The part of the status that any client may see: how far the ids of each member have gone.
+static int fill_counters(struct cluster *cluster, struct reply_cluster *status, struct buffer *rows)
+{
+    struct reason why = {0};
+    status->may_produce = replica_may_produce(cluster->replica, &why);
+    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
+        struct replica_member member;
+        replica_member_at(cluster->replica, i, &member);
+        const struct cluster_row row = {
+            .actor = member.actor,
+            .state = row_state(member.state),
+            .flags = member.is_self ? (uint32_t)CLUSTER_ROW_SELF : 0,
+            .held = member.held,
+            .claimed = member.claimed,
+            .promised = member.is_self ? store_clock(cluster->node->store) : member.promised,
+        };
+        if (!member.is_series && cluster_row_append(rows, &row)) {
+            return ERR_MEMORY;
+        }
+    }
+    status->members = buffer_bytes(rows);
+    return 0;
+}
+
+static int fill_whole(struct cluster *cluster, struct reply_cluster *status, struct buffer *rows)
+{
+    fill_numbers(cluster, status);
+    fill_voters(cluster, status);
+    return fill_texts(cluster, status, rows);
+}
+
 // ERR_MEMORY.
 static int fill_answer(struct cluster *cluster, struct call *call)
 {
     const struct identity *identity = node_identity(cluster->node);
+    const struct request_cluster *request = &call->request.cluster;
     struct reply_cluster *status = &call->reply.cluster_status;
-    if (fill_texts(cluster, status, &call->rows)) {
+    bool is_brief = request->which == CLUSTER_STATUS && request->is_forced;
+    if ((is_brief ? fill_counters : fill_whole)(cluster, status, &call->rows)) {
         return ERR_MEMORY;
     }
-    fill_numbers(cluster, status);
-    fill_voters(cluster, status);
-    if (call->request.cluster.which == CLUSTER_VERIFY) {
+    if (request->which == CLUSTER_VERIFY) {
         status->checksum = replica_checksum(cluster->replica);
     }
     status->cluster_name = bytes_of_text(identity->cluster_name);

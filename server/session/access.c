@@ -317,6 +317,10 @@ const struct denial *access_refuses(const struct session *session, const struct 
     if (session->derived && request_type_of(request->kind)->rights_offset != 0) {
         return &NEEDS_ORDINARY_TOKEN;
     }
+    if (is_monitoring && request->kind == REQUEST_CLUSTER && request->cluster.is_forced &&
+        !session->derived) {
+        return NULL; // the answer has only states and counters
+    }
     if (is_monitoring) {
         return session_may_monitor(session) || asks_for_own_policies(session, request)
                    ? NULL

@@ -113,7 +113,9 @@ TABLE = {
     + ["proto/model/glob.h"]  # which policies overlap
     # Signing needs no client.
     + ["proto/model/derived_token.h", "proto/model/rights_text.h", "proto/model/token.h"],
-    "client-cli/common": PROGRAM + ["proto/model/number_range.h"],  # notices name numbers
+    "client-cli/common": PROGRAM
+    + ["proto/model/number_range.h"]  # notices name numbers
+    + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # positions are checked
     "client-cli/archive": COMMAND
     + ["client-cli/bucket/bucket.h"]
     + ["proto/model/accounted.h"]  # whether a reader knows of earlier removals

@@ -662,6 +662,7 @@ unit_tests += {
       'common/connection_options',
       'common/export_marks',
       'common/line_source',
+      'common/position_check',
       'common/print_event',
       'common/text_decoder',
       'consume/cursor_file',

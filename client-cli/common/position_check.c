@@ -1,0 +1,200 @@
+// An entry of a position is harmless once the actor's next id lies above it. That is so if the
+// actor has issued that id, or has promised to stay above it, as after a restart or a restore. Only
+// the actor's own node knows that neither is true; any other node may simply not have heard yet.
+
+#include "client-cli/common/position_check.h"
+
+#include <inttypes.h>
+
+#include "proto/base/limits.h"
+#include "proto/model/resume_cursor.h"
+
+enum { CATCH_UP_MS = 1000, REQUEST_TIMEOUT_MS = 30000 };
+
+// --- Judging -----------------------------------------------------------------------------------
+
+static bool is_living(const struct weir_member *member)
+{
+    return member->state == WEIR_MEMBER_ACTIVE || member->state == WEIR_MEMBER_JOINING;
+}
+
+static bool has_passed(const struct weir_member *member, uint64_t counter)
+{
+    return member->held >= counter || member->claimed >= counter || member->promised >= counter;
+}
+
+static enum position_verdict judge_member(const struct weir_member *member, uint64_t counter,
+                                          const struct position_witness *witness)
+{
+    if (!is_living(member) || has_passed(member, counter)) {
+        return POSITION_REACHED;
+    }
+    return member->is_self && witness->may_produce ? POSITION_AHEAD : POSITION_NODE_LAGS;
+}
+
+// Numbered events have an actor that is not a member, and take their ids from the members' clocks.
+// With a retired member, such an actor may have been retired too.
+static enum position_verdict judge_unlisted(uint64_t counter,
+                                            const struct position_witness *witness)
+{
+    for (size_t i = 0; i < witness->members_count; i++) {
+        const struct weir_member *member = &witness->members[i];
+        if (!is_living(member) || has_passed(member, counter)) {
+            return POSITION_REACHED;
+        }
+    }
+    bool is_alone = witness->members_count == 1 && witness->may_produce;
+    return is_alone ? POSITION_AHEAD : POSITION_NODE_LAGS;
+}
+
+static enum position_verdict judge_entry(const struct version_entry *entry,
+                                         const struct position_witness *witness)
+{
+    if (version_vector_get(witness->held, entry->actor) >= entry->counter) {
+        return POSITION_REACHED;
+    }
+    for (size_t i = 0; i < witness->members_count; i++) {
+        if (witness->members[i].actor == entry->actor) {
+            return judge_member(&witness->members[i], entry->counter, witness);
+        }
+    }
+    return judge_unlisted(entry->counter, witness);
+}
+
+struct position_finding position_judge(const struct version_vector *position,
+                                       const struct position_witness *witness)
+{
+    struct position_finding finding = {.verdict = POSITION_REACHED};
+    for (uint32_t i = 0; i < position->count; i++) {
+        const struct version_entry *entry = &position->entries[i];
+        enum position_verdict verdict = judge_entry(entry, witness);
+        if (verdict <= finding.verdict) {
+            continue;
+        }
+        finding.verdict = verdict;
+        finding.actor = entry->actor;
+        reason_set(&finding.cause, 0, "the position covers event %" PRIu64 ".%u, which %s",
+                   entry->counter, entry->actor,
+                   verdict == POSITION_AHEAD ? "that actor's own node has not issued"
+                                             : "has not reached this node");
+    }
+    return finding;
+}
+
+// --- Asking ------------------------------------------------------------------------------------
+
+// The result may be a refusal.
+static int await_result(struct weir *weir, int err, uint64_t ticket,
+                        const struct weir_result **result_out, struct reason *reason)
+{
+    int outcome = err != 0 ? err : weir_wait_result(weir, ticket, REQUEST_TIMEOUT_MS, result_out);
+    if (outcome == 0 || outcome == WEIR_WOKEN) {
+        return outcome;
+    }
+    return outcome > 0 ? reason_set(reason, ERR_TIMEOUT, "the node has not answered in time")
+                       : reason_set(reason, outcome, "%s", weir_reason_text(weir));
+}
+
+static int read_answer(const struct weir_result *result, struct version_vector *held,
+                       struct buffer *members)
+{
+    const char *cursor = "@";
+    int err = weir_result_cursor(result, &cursor);
+    if (err < 0 || (err = version_vector_parse(bytes_of_text(cursor), held, NULL)) != 0) {
+        return err;
+    }
+    const struct weir_member *member;
+    while ((err = weir_result_member(result, &member)) == 0) {
+        if (buffer_append(members, bytes_of(member, sizeof *member)) != 0) {
+            return ERR_MEMORY;
+        }
+    }
+    return err < 0 ? err : 0;
+}
+
+static int ask_node(struct weir *weir, const struct version_vector *position,
+                    struct position_finding *finding_out, struct reason *reason)
+{
+    const struct weir_cluster_action action = {
+        .size = sizeof action, .kind = WEIR_CLUSTER_STATUS, .is_forced = true};
+    const struct weir_result *result = NULL;
+    uint64_t ticket = 0;
+    int err = weir_cluster(weir, &action, NULL, &ticket);
+    int outcome = await_result(weir, err, ticket, &result, reason);
+    if (outcome != 0) {
+        return outcome;
+    }
+    if (result->err == WEIR_ERR_DENIED || result->err == WEIR_ERR_UNSUPPORTED) {
+        *finding_out = (struct position_finding){.verdict = POSITION_REACHED};
+        return 0; // an old node, or one with --read-only
+    }
+    if (result->err != 0) {
+        return reason_set(reason, result->err, "%s", result->text);
+    }
+    struct version_vector held = {0};
+    struct buffer members = {0};
+    err = read_answer(result, &held, &members);
+    if (err == 0) {
+        const struct position_witness witness = {
+            .held = &held,
+            .members = (const void *)members.data,
+            .members_count = members.length / sizeof *witness.members,
+            .may_produce = result->cluster->may_produce,
+        };
+        *finding_out = position_judge(position, &witness);
+    }
+    version_vector_deinit(&held);
+    buffer_deinit(&members);
+    return err == 0 ? 0 : reason_set(reason, err, "%s", err_text(err));
+}
+
+// Returns early if the events arrive. The wait also lets a node up to 1.0.0 that has just started
+// make its first promise.
+static int await_position(struct weir *weir, const struct version_vector *position,
+                          struct reason *reason)
+{
+    struct buffer cursor = {0};
+    if (version_vector_format(position, &cursor) != 0 ||
+        buffer_append(&cursor, bytes_of("", 1)) != 0) {
+        buffer_deinit(&cursor);
+        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    }
+    const struct weir_request_options options = {.size = sizeof options,
+                                                 .after = (const char *)cursor.data,
+                                                 .after_timeout_ms = CATCH_UP_MS,
+                                                 .never_moves = true};
+    const struct weir_id unlikely = {.counter = 1, .actor = ACTORS_MAX};
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_get(weir, unlikely, &options, &ticket);
+    buffer_deinit(&cursor);
+    return await_result(weir, err, ticket, &result, reason);
+}
+
+static int check_vector(struct weir *weir, const struct version_vector *position,
+                        struct position_finding *finding_out, struct reason *reason)
+{
+    struct position_finding first;
+    int outcome = ask_node(weir, position, &first, reason);
+    if (outcome != 0) {
+        return outcome;
+    }
+    if (first.verdict == POSITION_REACHED) {
+        *finding_out = first;
+        return 0;
+    }
+    outcome = await_position(weir, position, reason);
+    return outcome != 0 ? outcome : ask_node(weir, position, finding_out, reason);
+}
+
+int position_check(struct weir *weir, const char *cursor, struct position_finding *finding_out,
+                   struct reason *reason)
+{
+    struct version_vector position = {0};
+    int outcome = resume_cursor_parse(bytes_of_text(cursor), &position, NULL, reason);
+    if (outcome == 0) {
+        outcome = check_vector(weir, &position, finding_out, reason);
+    }
+    version_vector_deinit(&position);
+    return outcome;
+}

@@ -1,0 +1,41 @@
+// Whether a cluster has reached the position from which a link, an archive or a backup continues.
+//
+// A position can come from a clone of the cluster, or from before a wipe. If an actor has yet to
+// issue the ids that the position covers, its next events would be skipped.
+#pragma once
+
+#include "client/weir.h"
+#include "proto/base/err.h"
+#include "proto/model/version_vector.h"
+
+enum position_verdict {
+    POSITION_REACHED,   // go on. Also if the actor is retired, or its ids have jumped past it
+    POSITION_NODE_LAGS, // this node cannot tell: ask again later, or ask another node
+    POSITION_AHEAD,     // of the actor's own node: stop until a reset, and move no bookmark there
+};
+
+struct position_finding {
+    enum position_verdict verdict;
+    uint16_t actor;      // whose entry is not reached; 0 with POSITION_REACHED
+    struct reason cause; // a clause for people, without a remedy. For a lag it does not vary
+};
+
+// Asks the connected node about a cursor, which may have accounted removals. Call it after each
+// connection, before the bookmark moves. It needs no right, and takes no notice from the client.
+// Unless the position is reached, it waits a second for the events. Nodes up to 1.0.0 answer only
+// tokens that may monitor; without an answer the position counts as reached.
+// Returns 0, WEIR_WOKEN, or an error of libweir with a reason; ERR_INVALID: not a cursor.
+int position_check(struct weir *weir, const char *cursor, struct position_finding *finding_out,
+                   struct reason *reason) MUST_CHECK;
+
+// The answer of a node to position_check.
+struct position_witness {
+    const struct version_vector *held;
+    const struct weir_member *members;
+    size_t members_count;
+    bool may_produce; // so the node knows how far its own ids have gone
+};
+
+// The decision of position_check, without I/O.
+struct position_finding position_judge(const struct version_vector *position,
+                                       const struct position_witness *witness);
