@@ -3,6 +3,7 @@
 
 #include "client-cli/bucket/s3_answer.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -79,6 +80,34 @@ void s3_refusal_parse(struct bytes xml, struct s3_refusal *out)
     (void)copy_element(xml, "Message", out->message, sizeof out->message);
     (void)copy_element(xml, "Region", out->region, sizeof out->region);
     (void)copy_element(xml, "ServerTime", out->time, sizeof out->time);
+}
+
+static struct bytes skip_space(struct bytes text)
+{
+    while (text.length > 0 && isspace(text.data[0])) {
+        text = bytes_of(text.data + 1, text.length - 1);
+    }
+    return text;
+}
+
+static bool begins_with(struct bytes text, const char *start)
+{
+    return text.length >= strlen(start) && memcmp(text.data, start, strlen(start)) == 0;
+}
+
+bool s3_is_error(struct bytes xml)
+{
+    struct bytes declaration;
+    xml = skip_space(xml);
+    if (begins_with(xml, "<?xml") && skip_past(&xml, "?>", &declaration)) {
+        xml = skip_space(xml);
+    }
+    return begins_with(xml, "<Error");
+}
+
+bool s3_is_blank(struct bytes text)
+{
+    return skip_space(text).length == 0;
 }
 
 static int add_entries(struct bytes xml, bool are_folders, const char *prefix,

@@ -15,6 +15,12 @@ struct s3_refusal {
 
 void s3_refusal_parse(struct bytes xml, struct s3_refusal *out);
 
+// Whether the text is an error document, perhaps after white space and an XML declaration.
+bool s3_is_error(struct bytes xml);
+
+// Whether the text has only white space, which a store may send to keep the connection open.
+bool s3_is_blank(struct bytes text);
+
 // Adds the entries that the query selects to `out`, with `prefix` removed from their keys. Sets
 // the token of the next page, which is empty after the last. ERR_CORRUPT: the text is not a whole
 // page; `out` may have grown. ERR_MEMORY.

@@ -87,6 +87,9 @@ static int judge_refusal(const struct s3_verdict *verdict, const struct s3_reque
                           "out of AWS_ENDPOINT_URL",
                           verdict->location);
     }
+    if (request->is_conditional && has_code(&refusal, "PreconditionFailed")) {
+        return BUCKET_EXISTS;
+    }
     if (request->is_conditional && (status == 501 || has_code(&refusal, "NotImplemented"))) {
         return S3_NO_CONDITIONS;
     }
@@ -95,13 +98,16 @@ static int judge_refusal(const struct s3_verdict *verdict, const struct s3_reque
         refusal.message[0] && !credentials_appear_in(verdict->credentials, refusal.message);
     snprintf(said, sizeof said, "%ld%s%s%s%.80s", status, refusal.code[0] ? " " : "", refusal.code,
              quotes ? ", " : "", quotes ? refusal.message : "");
-    if (is_temporary(status, &refusal)) {
-        return reason_set(reason, ERR_CONNECT, "%s: the store is unavailable (%s)",
-                          verdict->location, said);
-    }
-    int outcome = blame_setting(verdict, exchange, &refusal, reason);
+    int outcome =
+        is_temporary(status, &refusal) ? 0 : blame_setting(verdict, exchange, &refusal, reason);
     if (outcome != 0) {
         return outcome;
+    }
+    // The store failed after it had sent the status. Amazon's libraries repeat such a request.
+    bool is_late = status == 200 && refusal.code[0] && !has_code(&refusal, "AccessDenied");
+    if (is_late || is_temporary(status, &refusal)) {
+        return reason_set(reason, ERR_CONNECT, "%s: the store is unavailable (%s)",
+                          verdict->location, said);
     }
     if (!refusal.code[0]) {
         return reason_set(reason, ERR_INVALID,
@@ -126,6 +132,18 @@ static int judge_refusal(const struct s3_verdict *verdict, const struct s3_reque
                       action, said);
 }
 
+// A successful put or delete has no body, and no object of weir looks like an error document.
+static bool is_success(const struct s3_request *request, const struct http_exchange *exchange)
+{
+    long status = exchange->status;
+    struct bytes body = buffer_bytes(&exchange->body);
+    if (request->method[0] != 'G') {
+        return (status == 200 || status == 204) && s3_is_blank(body);
+    }
+    return status == 200 ? !s3_is_error(body)
+                         : request->length > 0 && (status == 206 || status == 416);
+}
+
 int s3_verdict_of(const struct s3_verdict *verdict, const struct s3_request *request,
                   const struct http_exchange *exchange, struct reason *reason)
 {
@@ -147,12 +165,10 @@ int s3_verdict_of(const struct s3_verdict *verdict, const struct s3_request *req
     case HTTP_NO_MEMORY:
         return ERR_MEMORY;
     }
-    long status = exchange->status;
-    if (status == 200 || (status == 204 && request->method[0] != 'G') ||
-        (request->length > 0 && (status == 206 || status == 416))) {
+    if (is_success(request, exchange)) {
         return 0;
     }
-    if (status == 412 && request->is_conditional) {
+    if (exchange->status == 412 && request->is_conditional) {
         return BUCKET_EXISTS;
     }
     return judge_refusal(verdict, request, exchange, reason);

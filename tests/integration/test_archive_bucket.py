@@ -168,6 +168,20 @@ def an_import_fails_if_a_file_expires_while_it_runs(folder):
         expect("1 file is missing after" in result.stderr, "it does not name the gap", result)
 
 
+@test
+def a_put_that_fails_with_status_200_does_not_move_the_bookmark(folder):
+    server = Server(folder)
+    export = ("export", "s3://acme/a", "--bookmark", "export.clicks", *CLICKS)
+    with S3Server() as s3:
+        server.produce("/clicks/a", "1")
+        s3.inject((200, b"<Error><Code>InternalError</Code></Error>"), "PUT", FILE)
+        server.weir(*export, env=s3.env(AWS_MAX_ATTEMPTS="1"), status=3)
+        shown = server.weir("subscriptions", "show", "export.clicks", "--output", "json")
+        expect_equal(shown.json_lines()[0]["cursor"], "@", "the bookmark")
+        server.weir(*export, env=s3.env())
+        expect_equal(data_of(events_in(s3)), ["1"])
+
+
 def as_administrator(node, *arguments):
     return run_weir("--socket", os.path.join(node.data, "socket"), *arguments, seconds=LIMIT)
 

@@ -76,6 +76,31 @@ def faults_are_retried_and_a_stored_put_is_recognised(folder):
 
 
 @test
+def an_error_in_an_answer_with_status_200_is_a_failure(folder):
+    data = write(folder, "data", b"some data")
+    head = b' \n<?xml version="1.0" encoding="UTF-8"?>\n'
+    late = (200, head + b"<Error><Code>InternalError</Code></Error>")
+    denied = (200, b"<Error><Code>AccessDenied</Code></Error>")
+    with S3Server() as s3:
+        for method, key, *step in (
+            ("PUT", "k", "put", "k", data),
+            ("GET", "k", "get", "k"),
+            ("GET", "^$", "list", "", "", "0"),
+            ("DELETE", "k", "delete", "k"),
+        ):
+            answers = [(late, 3, "200 InternalError"), (denied, 1, "denies access")]
+            if method != "GET":
+                answers.append(((200, b"<html>Please log in</html>"), 1, "not as S3 does"))
+            for answer, status, said in answers:
+                s3.inject(answer, method, key)
+                once = s3.env(AWS_MAX_ATTEMPTS="1")
+                expect_said(run(s3.url(), *step, env=once, status=status), said)
+            fault = s3.inject(late, method, key)
+            run(s3.url(), *step, env=s3.env())
+            expect_equal((fault.hits, s3.names()), (1, [] if method == "DELETE" else ["k"]))
+
+
+@test
 def fetches_run_sixteen_at_a_time_and_arrive_in_order(folder):
     with S3Server() as s3:
         s3.objects = {f"k{i}": b"%d" % i * 1000 for i in range(50)}
