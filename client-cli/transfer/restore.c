@@ -18,6 +18,7 @@
 #include "client-cli/common/format_options.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/transfer/backup_objects.h"
+#include "proto/text/moment.h"
 
 enum { OPTION_DATA_DIR = 0x200, OPTION_JOIN, OPTION_UNTIL, OPTION_SHORT_USAGE };
 
@@ -25,7 +26,7 @@ struct options {
     struct format_options common;
     char *data_dir;
     bool joins;
-    bool has_until;
+    const char *until;   // as it was given; NULL: the last point
     bool is_until_exact; // it has milliseconds, like the times of points that weir prints
     uint64_t until_ms;
     struct bucket_options bucket;
@@ -56,7 +57,7 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
         return 0;
     case OPTION_UNTIL:
         options->until_ms = moment_of_option(argument, "--until", state);
-        options->has_until = true;
+        options->until = argument;
         options->is_until_exact = strchr(argument, ':') && strchr(argument, '.');
         return 0;
     case OPTION_SHORT_USAGE:
@@ -66,7 +67,7 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
         state->child_inputs[1] = &options->bucket;
         return format_options_parse(key, argument, state);
     case ARGP_KEY_END:
-        if (options->joins && options->has_until) {
+        if (options->joins && options->until) {
             argp_error(state, "--until cannot be used with --join: the other members would send "
                               "everything later again, also the removals");
         }
@@ -285,7 +286,7 @@ static int restore_files(const struct cli *cli, const struct options *options)
     int status = cli_status(err);
     if (err) {
         cli_say("%s", reason.text);
-    } else if (options->has_until) {
+    } else if (options->until) {
         cli_say("%s has no points, only the state of the run that began at %s: restore that "
                 "without --until. `weir backup --follow' makes points",
                 dir.path, backup_time(source.list.time_ms).text);
@@ -309,7 +310,7 @@ static int restore_point(const struct cli *cli, const struct options *options,
         cli_say("warning: this point lacks events that were damaged on the node, and the later "
                 "events of their actors");
     }
-    if (status == 0 && options->has_until) {
+    if (status == 0 && options->until) {
         cli_say("warning: everything after %s is undone: removed tokens work again, erased events "
                 "are back, and later numbers will be issued again",
                 backup_time(point->time_ms).text);
@@ -333,12 +334,33 @@ static struct backup_head previous_point(struct bucket *bucket, const struct bac
     return outcome == 0 || outcome == ERR_CORRUPT ? head : (struct backup_head){0};
 }
 
+// Either mistake can restore a point after the event that was to be undone.
+static void warn_of_time(const struct options *options)
+{
+    uint64_t now_ms = moment_now_ms();
+    uint64_t readings_ms[2];
+    if (options->until_ms > now_ms) {
+        cli_say("warning: --until '%s' is %s, which is in the future, so it may undo nothing: "
+                "check the date and the time zone",
+                options->until, backup_time(options->until_ms).text);
+    }
+    if (moment_is_ambiguous(options->until, now_ms, readings_ms)) {
+        cli_say("warning: the clocks were changed around '%s', so it can mean %s or %s. Using %s; "
+                "for the other, give that time to --until",
+                options->until, backup_time(readings_ms[0]).text, backup_time(readings_ms[1]).text,
+                backup_time(options->until_ms).text);
+    }
+}
+
 static int restore_objects(const struct cli *cli, const struct options *options)
 {
     struct source source = {0};
     struct backup_head found = {0};
     struct reason reason = {0};
-    uint64_t until_ms = options->has_until ? options->until_ms : UINT64_MAX;
+    uint64_t until_ms = options->until ? options->until_ms : UINT64_MAX;
+    if (options->until) {
+        warn_of_time(options);
+    }
     int err = bucket_open(cli, options->common.argument, &options->bucket, &source.bucket, &reason);
     err =
         err ? err

@@ -71,6 +71,12 @@ static bool parse_clock(const char *text, uint64_t now_ms, struct tm *out)
     return true;
 }
 
+static bool parse_local(const char *text, uint64_t now_ms, struct tm *out)
+{
+    return parse_day(text, now_ms, out) || parse_clock(text, now_ms, out) ||
+           parse_date(text, "", out);
+}
+
 bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ms_out)
 {
     uint64_t ago_ms;
@@ -92,8 +98,7 @@ bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ms_out)
         return true;
     }
     bool is_utc = parse_date(text, " UTC", &local);
-    if (!is_utc && !parse_day(text, now_ms, &local) && !parse_clock(text, now_ms, &local) &&
-        !parse_date(text, "", &local)) {
+    if (!is_utc && !parse_local(text, now_ms, &local)) {
         return false;
     }
     struct calendar calendar = calendar_of(&local);
@@ -102,6 +107,36 @@ bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ms_out)
         return false;
     }
     *ms_out = (uint64_t)seconds * 1000;
+    return true;
+}
+
+// The seconds by which local time is ahead of UTC.
+static int64_t zone_offset_at(int64_t seconds)
+{
+    time_t time = (time_t)seconds;
+    struct tm local;
+    return localtime_r(&time, &local) ? local.tm_gmtoff : 0;
+}
+
+// Reads the time with the offsets of the day before and the day after. Usually just one fits.
+bool moment_is_ambiguous(const char *text, uint64_t now_ms, uint64_t readings_ms_out[2])
+{
+    enum { DAY_SECONDS = 24 * 3600 };
+    struct tm local;
+    if (!parse_local(text, now_ms, &local)) {
+        return false;
+    }
+    struct calendar calendar = calendar_of(&local);
+    int64_t wall = calendar_seconds(&calendar);
+    int64_t before = zone_offset_at(wall - DAY_SECONDS);
+    int64_t after = zone_offset_at(wall + DAY_SECONDS);
+    bool fits_before = zone_offset_at(wall - before) == before;
+    bool fits_after = zone_offset_at(wall - after) == after;
+    if (before == after || fits_before != fits_after || wall < DAY_SECONDS) {
+        return false;
+    }
+    readings_ms_out[0] = (uint64_t)(wall - (before > after ? before : after)) * 1000;
+    readings_ms_out[1] = (uint64_t)(wall - (before > after ? after : before)) * 1000;
     return true;
 }
 

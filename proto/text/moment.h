@@ -17,6 +17,10 @@
 // seconds: UTC milliseconds.
 bool moment_parse(const char *text, uint64_t now_ms, uint64_t *ms_out);
 
+// Whether `text` is a local time that a change of clocks repeats or skips. Then it gives both
+// readings in UTC milliseconds, the earlier one first.
+bool moment_is_ambiguous(const char *text, uint64_t now_ms, uint64_t readings_ms_out[2]);
+
 // Whether `text` is a moment that depends on the clock, such as "10m" or "today".
 bool moment_is_relative(const char *text);
 
