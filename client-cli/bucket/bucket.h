@@ -29,6 +29,7 @@ struct bucket_options {
     bool is_only_writer;
     // Set by the command.
     bool writes;         // create the directory, or check that the store has conditional puts
+    bool may_be_full;    // that check waits for the first put, so that deleting works without it
     bool is_private;     // only the owner may read new files and directories
     bool follows;        // once open, retry through an outage without end, and say so on stderr
     bool is_retried;     // once open, the caller tries again after ERR_CONNECT, so give no advice

@@ -37,6 +37,7 @@ struct s3 {
     struct http_client *client;
     uint32_t attempts_max;
     bool has_answered; // so the settings are right, and an outage is worth waiting for
+    bool is_probed;
     bool has_conditions;
     struct http_exchange ahead[BUCKET_FETCHES_MAX]; // a ring, for the first keys of the queue
     size_t ahead_first;
@@ -196,10 +197,30 @@ static int refuse_without_conditions(const struct bucket *bucket, struct reason 
                       bucket->location);
 }
 
+// A store with conditions refuses the second put of one key, or already the first.
+static int probe_conditions(struct bucket *bucket, struct reason *reason)
+{
+    struct s3 *s3 = bucket->state;
+    struct s3_request request = {.method = "PUT", .key = PROBE_KEY, .is_conditional = true};
+    s3_request_set_body(&request, bytes_of_text("weir checks conditional puts with this object\n"));
+    int outcome = run_request(bucket, &request, NULL, reason);
+    outcome = outcome ? outcome : run_request(bucket, &request, NULL, reason);
+    s3->has_conditions = outcome == BUCKET_EXISTS;
+    if (outcome >= 0 && !s3->has_conditions && !bucket->options.is_only_writer) {
+        return refuse_without_conditions(bucket, reason);
+    }
+    s3->is_probed = outcome >= 0;
+    return outcome < 0 ? outcome : 0;
+}
+
 static int put_into_s3(struct bucket *bucket, const char *key, struct bytes data,
                        struct reason *reason)
 {
     const struct s3 *s3 = bucket->state;
+    int err = s3->is_probed ? 0 : probe_conditions(bucket, reason);
+    if (err) {
+        return err;
+    }
     if (!s3->has_conditions) {
         int outcome = get_from_s3(bucket, key, 1, NULL, reason);
         if (outcome != BUCKET_MISSING) {
@@ -347,21 +368,6 @@ static int read_number(const char *name, uint32_t *number_io, struct reason *rea
     return 0;
 }
 
-// A store with conditions refuses the second put of one key, or already the first.
-static int probe_conditions(struct bucket *bucket, struct reason *reason)
-{
-    struct s3 *s3 = bucket->state;
-    struct s3_request request = {.method = "PUT", .key = PROBE_KEY, .is_conditional = true};
-    s3_request_set_body(&request, bytes_of_text("weir checks conditional puts with this object\n"));
-    int outcome = run_request(bucket, &request, NULL, reason);
-    outcome = outcome ? outcome : run_request(bucket, &request, NULL, reason);
-    s3->has_conditions = outcome == BUCKET_EXISTS;
-    if (outcome >= 0 && !s3->has_conditions && !bucket->options.is_only_writer) {
-        return refuse_without_conditions(bucket, reason);
-    }
-    return outcome < 0 ? outcome : 0;
-}
-
 static int open_s3(struct bucket *bucket, struct reason *reason)
 {
     struct s3 *s3 = calloc(1, sizeof *s3);
@@ -389,6 +395,10 @@ static int open_s3(struct bucket *bucket, struct reason *reason)
                    : credentials_from_environment(&s3->credentials, reason)) ||
         (err = http_client_open(&settings, &s3->client, reason))) {
         return err;
+    }
+    if (bucket->options.may_be_full) { // a wrong setting must still show now
+        err = get_from_s3(bucket, PROBE_KEY, 1, NULL, reason);
+        return err < 0 ? err : 0;
     }
     return bucket->options.writes ? probe_conditions(bucket, reason) : 0;
 }

@@ -8,7 +8,7 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/transfer/backup_fetch.h"
 #include "client-cli/transfer/backup_follower.h"
-#include "client-cli/transfer/backup_objects.h"
+#include "client-cli/transfer/backup_position.h"
 #include "client-cli/transfer/backup_writer.h"
 #include "client-cli/transfer/freshness.h"
 #include "proto/text/parse.h"
@@ -26,6 +26,7 @@ enum {
     OPTION_KEEP,
     OPTION_LIST,
     OPTION_STALE,
+    OPTION_RESET,
 };
 enum { EVERY_MS = 10000, EVERY_MS_MIN = 10, RENEW_MS_MIN = 1000 };
 
@@ -34,7 +35,7 @@ struct options {
     struct backup_plan plan;
     uint64_t stale_ms;
     bool has_every;
-    bool has_generations; // --renew or --keep
+    bool has_generations; // --renew, --keep or --reset
     bool verifies;
     bool lists;
 };
@@ -49,7 +50,12 @@ static const struct argp_option option_table[] = {
      "(default: 7d)",
      0},
     {"keep", OPTION_KEEP, "AGE", 0,
-     "delete a generation this long after the next one became complete (default: 7d)", 0},
+     "delete a generation this long after the next one became complete. The location remembers it "
+     "(default for a new one: 7d)",
+     0},
+    {"reset", OPTION_RESET, NULL, 0,
+     "if the backup has stopped because it is ahead of the node, begin a new generation", 0},
+    {"yes", 'y', NULL, 0, "with --reset: do not ask; needed without a terminal", 0},
     {"list", OPTION_LIST, NULL, 0,
      "show the generations, with their first and last points; needs no node", 0},
     {"stale", OPTION_STALE, "AGE", 0,
@@ -59,6 +65,8 @@ static const struct argp_option option_table[] = {
     {"verify", OPTION_VERIFY, NULL, 0, "read the backup and check every byte; needs no node", 0},
     {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 0},
     {"o", OPTION_OUTPUT, "FORMAT", OPTION_HIDDEN, NULL, 0}, // short for it in 0.2.0
+    {"r", OPTION_RENEW, "AGE", OPTION_HIDDEN, NULL, 0},     // both short for --renew in 1.0.0
+    {"re", OPTION_RENEW, "AGE", OPTION_HIDDEN, NULL, 0},
     {0},
 };
 
@@ -81,7 +89,7 @@ static void check_options(const struct options *options, struct argp_state *stat
         argp_error(state, "use either --list or --verify");
     } else if ((options->verifies || options->lists) &&
                (plan->follows || options->has_generations)) {
-        argp_error(state, "%s only reads: leave out --follow, --renew and --keep",
+        argp_error(state, "%s only reads: leave out --follow, --renew, --keep and --reset",
                    options->lists ? "--list" : "--verify");
     } else if (options->has_every && !plan->follows) {
         argp_error(state, "--every needs --follow");
@@ -89,6 +97,8 @@ static void check_options(const struct options *options, struct argp_state *stat
         argp_error(state, "--stale needs --list");
     } else if (plan->follows && plan->renew_ms == 0) {
         argp_error(state, "--renew now is for a single run, which may run beside --follow");
+    } else if (plan->follows && plan->resets) {
+        argp_error(state, "--reset is for a single run, which may run beside --follow");
     }
 }
 
@@ -114,8 +124,15 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
         options->has_generations = true;
         return 0;
     case OPTION_KEEP:
-        plan->keep_ms = option_age_ms(argument, 0, "--keep", state);
+        plan->keep.ms = option_age_ms(argument, 0, "--keep", state);
+        plan->keep.origin = BACKUP_KEEP_GIVEN;
         options->has_generations = true;
+        return 0;
+    case OPTION_RESET:
+        plan->resets = options->has_generations = true;
+        return 0;
+    case 'y':
+        plan->is_sure = true;
         return 0;
     case OPTION_LIST:
         options->lists = true;
@@ -196,13 +213,27 @@ static int append_to_file(struct backup_fetch *fetch, struct bytes chunks, uint6
     return writer->length < enough ? 0 : backup_fetch_save(fetch, end_file);
 }
 
+static int check_position(const struct backup_fetch *fetch, const struct backup_source *source,
+                          const char *path, struct position_finding *finding_out)
+{
+    int status = backup_position_check(fetch->list, source, fetch->cli, fetch->weir, finding_out);
+    if (status != 0 || finding_out->verdict != POSITION_AHEAD) {
+        return status;
+    }
+    cli_say("the backup in %s is ahead of this node: %s. " BACKUP_AHEAD_CAUSES ". Name a new "
+            "directory, and keep this one: it has events that this node lacks",
+            path, finding_out->cause.text);
+    return STATUS_FAILURE;
+}
+
 static int add_events(const struct cli *cli, const struct options *options, struct weir *weir,
                       const struct backup_source *source, bool *is_lost_out)
 {
     const char *path = options->common.argument;
     struct backup_writer writer;
     struct reason reason = {0};
-    bool is_partial;
+    struct position_finding position;
+    bool is_partial = false;
     int err = backup_writer_open(&writer, path, &source->cluster, source->cluster_name, &reason);
     if (err) {
         return say_reason(&reason, err);
@@ -213,7 +244,8 @@ static int add_events(const struct cli *cli, const struct options *options, stru
                                  .list = &writer.list,
                                  .append = append_to_file,
                                  .context = &writer};
-    int outcome = backup_fetch_all(&fetch, source, &is_partial);
+    int outcome = check_position(&fetch, source, path, &position);
+    outcome = outcome != 0 ? outcome : backup_fetch_all(&fetch, source, &is_partial);
     *is_lost_out = fetch.obstacle == BACKUP_NODE_LOST;
     if (fetch.obstacle == BACKUP_NODE_DIFFERS) {
         cli_say("the backup in %s ends with event %" PRIu64 ".%u, and this node does not continue "
@@ -234,7 +266,10 @@ static int add_events(const struct cli *cli, const struct options *options, stru
         outcome = backup_summary_print(cli, options->common.format, &summary);
     }
     backup_writer_close(&writer);
-    return outcome == 0 && is_partial ? STATUS_FAILURE : outcome;
+    if (outcome != 0) {
+        return outcome;
+    }
+    return is_partial ? STATUS_FAILURE : backup_position_status(&position);
 }
 
 static int add_what_node_has(const struct cli *cli, const struct options *options,
@@ -262,7 +297,10 @@ static int add_from_node(const struct cli *cli, const struct options *options, b
         status = add_what_node_has(cli, options, weir, is_lost_out);
     }
     weir_free(weir);
-    return status != 0 ? status : freshness_status(&freshness, "backup");
+    if (status != 0 && status != STATUS_NOT_CURRENT) {
+        return status;
+    }
+    return freshness_status(&freshness, "backup") != 0 ? STATUS_NOT_CURRENT : status;
 }
 
 static int add_files(const struct cli *cli, const struct options *options)
@@ -287,7 +325,7 @@ static int run_backup(struct cli *cli, int argc, char **argv)
         .common = {.connection = &cli->connection,
                    .missing = "directory for the backup",
                    .only = ": backup takes one directory"},
-        .plan = {.every_ms = EVERY_MS, .renew_ms = WEEK_MS, .keep_ms = WEEK_MS},
+        .plan = {.every_ms = EVERY_MS, .renew_ms = WEEK_MS, .keep.ms = WEEK_MS},
     };
     struct backup_plan *plan = &options.plan;
     command_parse(&command_backup, argc, argv, &options, &options.common.format);
@@ -303,7 +341,7 @@ static int run_backup(struct cli *cli, int argc, char **argv)
     if (!plan->follows && !options.has_generations && !backup_has_objects(plan->location)) {
         return add_files(cli, &options);
     }
-    plan->bucket.writes = plan->bucket.is_private = true;
+    plan->bucket.writes = plan->bucket.is_private = plan->bucket.may_be_full = true;
     plan->bucket.is_retried = plan->follows;
     return backup_follow(cli, plan);
 }

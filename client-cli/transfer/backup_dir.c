@@ -198,3 +198,12 @@ int backup_dir_open_file(const struct backup_dir *dir, uint32_t number, int flag
     backup_file_name(number, name);
     return openat(dir->fd, name, flags | O_CLOEXEC, 0600);
 }
+
+uint64_t backup_list_bytes(const struct backup_list *list)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < list->files_count; i++) {
+        bytes += list->files[i].length;
+    }
+    return bytes;
+}

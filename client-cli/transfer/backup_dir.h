@@ -39,3 +39,6 @@ int backup_dir_write(const struct backup_dir *dir, const char *name, const struc
 // Opens a file of chunks; its name goes to `name`. -1: see errno.
 int backup_dir_open_file(const struct backup_dir *dir, uint32_t number, int flags,
                          char name[BACKUP_FILE_NAME_LENGTH + 1]);
+
+// Of all files in the list.
+uint64_t backup_list_bytes(const struct backup_list *list);

@@ -10,77 +10,18 @@
 // A follower that loses a put goes on from the winner's object, and stands by for as long as new
 // objects appear. So neither a manual run nor the late put of a killed process stops it.
 
-#include "client-cli/transfer/backup_follower.h"
-
 #include <inttypes.h>
-#include <poll.h>
-#include <stdio.h>
-#include <sys/timerfd.h>
-#include <unistd.h>
 
-#include "client-cli/common/administrator.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/confirm.h"
 #include "client-cli/common/option_values.h"
-#include "client-cli/transfer/backup_chain.h"
-#include "client-cli/transfer/backup_fetch.h"
-#include "client-cli/transfer/backup_pruner.h"
-#include "client-cli/transfer/freshness.h"
+#include "client-cli/transfer/backup_follower_state.h"
 
 #define OBJECT_BYTES (8 * MIB) // about, unless one produce is larger
 
 enum {
     IDLE_MS = 10 * 60 * 1000, // between points without new events
     REVIEW_MS = 3600 * 1000,  // between checks that all objects still exist
-    COMPARE_MS = 60 * 1000,   // between comparisons with members that have problems
-    LAST_POINT_SECONDS = 10,  // after a signal; the systemd unit waits for 15
-    LAST_RUNS_MAX = 10,
-    RETRY_MS_MIN = 100,
-    RETRY_MS_MAX = 10 * 1000,
-};
-
-// How a run has ended, beside its exit status.
-enum ending {
-    ENDING_PLAIN,
-    ENDING_AGAIN,   // not a failure: the next run follows at once
-    ENDING_RIVAL,   // not a failure: another process adds the points
-    ENDING_LOST,    // the node has gone
-    ENDING_REFUSED, // waiting is unlikely to help
-};
-
-// Whether the node lacks events of the generation that is being replaced.
-enum shortage {
-    SHORTAGE_NONE,
-    SHORTAGE_PASSING, // another member may have them
-    SHORTAGE_FINAL,
-};
-
-struct follower {
-    const struct cli *cli;
-    const struct backup_plan *plan;
-    struct bucket *bucket;
-    struct backup_pruner pruner;
-    struct backup_chain current; // closed: the location must be read
-    struct backup_chain next;    // open while it is filled to replace `current`
-    struct backup_list owner;    // names the cluster of the backup, if it has one
-    uint64_t renew_up_to;        // --renew now: the newest generation at the start
-    uint64_t looked_ms;          // UTC, when it last looked for a newer generation
-    struct instant review_at;
-
-    struct connection_addresses addresses;
-    size_t first_address;
-    struct freshness freshness;
-    struct instant compare_at;
-    char compared[CONNECTION_ADDRESS_SIZE]; // the address that `freshness` is about
-
-    struct instant next_run;
-    enum ending ending;
-    enum shortage shortage;    // as last reported for `next`
-    struct backup_held broken; // where the node did not continue a generation last
-    uint64_t log_bytes;
-    struct backup_summary added; // by this process, to the newest generation
-    bool has_begun;              // a run has succeeded
-    bool has_met_rival;
-    bool is_stopping; // the run adds only to the current generation
 };
 
 static bool is_open(const struct backup_chain *chain)
@@ -195,11 +136,15 @@ static int read_location(struct follower *follower, struct reason *reason)
                        "%s is not empty and has no backup: name a new or empty location", location);
     }
     err = err ? err : open_chains(follower, &generations, reason);
+    if (!err && generations.count == 0 && follower->pruner.keep.origin == BACKUP_KEEP_RECORDED) {
+        follower->pruner.keep.origin = BACKUP_KEEP_DEFAULT;
+    }
     if (follower->renew_up_to == 0 && generations.count > 0 && follower->looked_ms == 0) {
         follower->renew_up_to = generations.numbers[generations.count - 1];
     }
     backup_generations_deinit(&generations);
     follower->pruner.due_ms = 0;
+    follower->keep_at = clock_now();
     follower->review_at = instant_add(clock_now(), duration_ms(REVIEW_MS));
     if (err) {
         close_chains(follower);
@@ -309,76 +254,83 @@ static void renew_if_due(struct follower *follower)
 
 // --- The node ----------------------------------------------------------------------------------
 
-// Compares the node with the other members, and may replace *weir by a better node.
-static int compare_node(struct follower *follower, const struct cli *cli, struct weir **weir)
-{
-    struct freshness *freshness = &follower->freshness;
-    const struct freshness_report before = freshness->report;
-    if (before.problems > 0 && !instant_reached(follower->compare_at, clock_now()) &&
-        strcmp(follower->compared, weir_address(*weir)) == 0) {
-        return 0; // it would wait for the same members again
-    }
-    int status = freshness_check(freshness, cli, true, weir);
-    if (status != 0) {
-        return status;
-    }
-    snprintf(follower->compared, sizeof follower->compared, "%s", weir_address(*weir));
-    follower->compare_at = instant_add(clock_now(), duration_ms(COMPARE_MS));
-    for (size_t i = 0; follower->addresses.count > 1 && i < follower->addresses.count; i++) {
-        if (strcmp(follower->addresses.list[i], freshness->cli.connection.hosts[0]) == 0) {
-            follower->first_address = i;
-        }
-    }
-    if (follower->plan->follows && strcmp(before.text, freshness->report.text) != 0) {
-        if (freshness->report.problems > 0) {
-            cli_say("newer events may be missing in the backup: %s. See `weir cluster status'",
-                    freshness->report.text);
-        } else {
-            cli_remark(cli, "the node has the events of all members again");
-        }
-    }
-    return 0;
-}
-
-// Tells a wrong token from an outage, also if the backup lacks nothing and no fetch follows.
-static int check_rights(struct follower *follower, struct weir *weir)
-{
-    const struct weir_result *result;
-    uint64_t ticket = 0;
-    int outcome = weir_strand(weir, ACTORS_MAX, COUNTER_MAX, NULL, &ticket); // no such chunk
-    outcome = outcome != 0 ? outcome : weir_wait_result(weir, ticket, -1, &result);
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(follower->cli);
-    }
-    if (outcome != 0) {
-        follower->ending = outcome == WEIR_ERR_DENIED ? ENDING_REFUSED : ENDING_LOST;
-        return cli_failed(weir, outcome);
-    }
-    if (result->err != WEIR_ERR_DENIED) {
-        return 0;
-    }
-    cli_say("%s", result->text);
-    follower->ending = ENDING_REFUSED;
-    return STATUS_FAILURE;
-}
-
 // The caller frees *weir_out in any case.
 static int connect_node(struct follower *follower, struct weir **weir_out)
 {
-    const struct connection_addresses *addresses = &follower->addresses;
-    struct cli cli = *follower->cli;
-    const char *access;
-    for (size_t i = 0; addresses->count > 1 && i < addresses->count; i++) {
-        cli.connection.hosts[i] = addresses->list[(follower->first_address + i) % addresses->count];
-        cli.connection.hosts_count = cli.connection.addresses_count = i + 1;
+    int status = backup_node_connect(&follower->node, !follower->has_begun, weir_out);
+    if (status != 0 && follower->node.failure != BACKUP_NODE_UNAVAILABLE) {
+        follower->ending =
+            follower->node.failure == BACKUP_NODE_GONE ? ENDING_LOST : ENDING_REFUSED;
     }
-    *weir_out = NULL;
-    int status = administrator_open(&cli, true, &access, weir_out);
-    if (status == STATUS_FAILURE) {
-        follower->ending = ENDING_REFUSED;
+    return status;
+}
+
+// Stops at a generation that is ahead of the node. --reset gives the generation up instead.
+static int stop_or_reset(struct follower *follower, const struct backup_chain *chain,
+                         const char *cause)
+{
+    const struct backup_plan *plan = follower->plan;
+    uint64_t generation = chain->head.generation;
+    struct reason reason = {0};
+    follower->ending = ENDING_REFUSED;
+    if (!plan->resets) {
+        cli_say("%s is ahead of this node: %s. " BACKUP_AHEAD_CAUSES ". Give each clone a location "
+                "of its own, or begin a new generation from this node with `weir backup --reset'",
+                plan->location, cause);
+        int err = backup_stop_mark(follower->bucket, generation, &reason);
+        return err ? bucket_failed(follower->cli, err, &reason) : STATUS_FAILURE;
     }
-    status = status != 0 || follower->has_begun ? status : check_rights(follower, *weir_out);
-    return status != 0 ? status : compare_node(follower, &cli, weir_out);
+    cli_say("generation %" PRIu64 " has events that this node lacks. If you need them, restore it "
+            "with --until %s before --keep deletes it",
+            generation, backup_time(chain->head.time_ms).text);
+    int status = confirm(follower->cli, "replace that generation?", plan->is_sure);
+    if (status != 0) {
+        return status;
+    }
+    abandon_chain(follower, chain);
+    follower->ending = ENDING_AGAIN;
+    return STATUS_FAILURE;
+}
+
+// For a node that differs from the generation. After a stop, that no longer passes for a restore.
+static int check_earlier_stop(struct follower *follower, const struct backup_chain *chain)
+{
+    struct reason reason = {0};
+    int outcome = backup_stop_find(follower->bucket, chain->head.generation, &reason);
+    if (outcome != 0) {
+        return outcome == BUCKET_MISSING ? 0 : store_failed(follower, outcome, &reason);
+    }
+    return stop_or_reset(follower, chain, "a run was stopped for that, and no reset has followed");
+}
+
+// A node that only lags can still add the events of the other actors.
+static int check_position(struct follower *follower, const struct backup_chain *chain,
+                          struct weir *weir, const struct backup_source *source)
+{
+    struct position_finding finding;
+    int status = backup_position_check(&chain->saved, source, follower->cli, weir, &finding);
+    if (status != 0) {
+        return status;
+    }
+    bool lags = finding.verdict == POSITION_NODE_LAGS;
+    if (finding.verdict == POSITION_AHEAD || (lags && follower->plan->resets)) {
+        return stop_or_reset(follower, chain, finding.cause.text);
+    }
+    if (chain == &follower->current && follower->ending != ENDING_RIVAL) {
+        if (follower->plan->follows && finding.actor != follower->position.actor) {
+            (void)backup_position_status(&finding);
+        }
+        follower->position = finding;
+    }
+    follower->node.first_address += lags; // the actor's own node can tell
+    bool differs = !lags && backup_position_exceeds(&chain->saved, source);
+    return differs ? check_earlier_stop(follower, chain) : 0;
+}
+
+static bool may_lack_events(const struct follower *follower)
+{
+    return follower->node.freshness.report.problems > 0 ||
+           follower->position.verdict != POSITION_REACHED;
 }
 
 // --- Adding a point ----------------------------------------------------------------------------
@@ -387,6 +339,22 @@ struct filling {
     struct follower *follower;
     struct backup_chain *chain;
 };
+
+static int record_keep(struct follower *follower)
+{
+    struct reason reason = {0};
+    if (!instant_reached(follower->keep_at, clock_now())) {
+        return 0;
+    }
+    int err = backup_keep_save(&follower->pruner.keep, follower->cli, follower->bucket, &reason);
+    if (err) {
+        follower->may_be_full = true;
+        return store_failed(follower, err, &reason);
+    }
+    follower->keep_at = instant_add(clock_now(), duration_ms(REVIEW_MS));
+    follower->pruner.due_ms = 0; // another run may have shortened it
+    return 0;
+}
 
 static int commit_object(struct follower *follower, struct backup_chain *chain,
                          enum backup_mark mark)
@@ -401,13 +369,14 @@ static int commit_object(struct follower *follower, struct backup_chain *chain,
         return STATUS_FAILURE;
     }
     if (outcome != 0) {
+        follower->may_be_full = true;
         return store_failed(follower, outcome, &reason);
     }
     if (chain == newest_chain(follower)) {
         follower->added.events += events;
         follower->added.new_bytes += bytes;
     }
-    return 0;
+    return record_keep(follower);
 }
 
 static int commit_unfinished(struct backup_fetch *fetch)
@@ -438,9 +407,10 @@ static int append_chunks(struct backup_fetch *fetch, struct bytes chunks, uint64
     return status;
 }
 
-// A new generation helps only if the node differs from the backup, and not from itself.
-static void meet_obstacle(struct follower *follower, const struct backup_chain *chain,
-                          const struct backup_fetch *fetch)
+// A new generation helps only if the node differs from the backup, and not from itself. Returns
+// an exit status that replaces that of the fetch, or 0.
+static int meet_obstacle(struct follower *follower, const struct backup_chain *chain,
+                         const struct backup_fetch *fetch)
 {
     bool is_repeated = chain->head.first_ms == 0 && fetch->broken.actor == follower->broken.actor &&
                        fetch->broken.last == follower->broken.last;
@@ -448,6 +418,10 @@ static void meet_obstacle(struct follower *follower, const struct backup_chain *
         follower->ending = ENDING_LOST;
     } else if (fetch->obstacle == BACKUP_NODE_DIFFERS && chain->head.number > 0 &&
                !fetch->has_continued && !is_repeated) {
+        int status = check_earlier_stop(follower, chain);
+        if (status != 0) {
+            return status;
+        }
         cli_say("generation %" PRIu64 " ends with event %" PRIu64 ".%u, and this node does not "
                 "continue from there: it was restored or repaired. That generation may have events "
                 "that no node has: restore it with --until %s before --keep deletes it",
@@ -461,6 +435,7 @@ static void meet_obstacle(struct follower *follower, const struct backup_chain *
                 ": see `weir cluster status', or use another node",
                 fetch->broken.actor, fetch->broken.last);
     }
+    return 0;
 }
 
 static int check_cluster(struct follower *follower, const struct backup_chain *chain,
@@ -487,7 +462,7 @@ static int check_cluster(struct follower *follower, const struct backup_chain *c
 static int commit_point(struct follower *follower, struct backup_chain *chain, bool is_partial)
 {
     const struct backup_head *head = &chain->head;
-    bool is_current = !is_partial && follower->freshness.report.problems == 0;
+    bool is_current = !is_partial && !may_lack_events(follower);
     bool is_same = chain->pending.length == 0 && head->point != 0 && head->point == head->number &&
                    head->is_partial == is_partial &&
                    (!is_current || head->current_ms == head->point_ms);
@@ -534,8 +509,8 @@ static int fetch_point(struct follower *follower, struct backup_chain *chain, st
     int status = backup_fetch_all(&fetch, source, &is_partial);
     bucket_set_progress(follower->bucket, NULL);
     if (status != 0) {
-        meet_obstacle(follower, chain, &fetch);
-        return status;
+        int stopped = meet_obstacle(follower, chain, &fetch);
+        return stopped != 0 ? stopped : status;
     }
     bool had_point = chain->head.first_ms != 0;
     status = commit_point(follower, chain, is_partial);
@@ -559,7 +534,7 @@ static enum shortage check_shortage(struct follower *follower, const struct back
         return follower->shortage = SHORTAGE_NONE;
     }
     // With a partial point, a restore takes the new generation already.
-    bool waits = follower->freshness.report.problems > 0 && follower->next.head.point == 0;
+    bool waits = may_lack_events(follower) && follower->next.head.point == 0;
     if (waits && follower->shortage != SHORTAGE_PASSING) {
         cli_say("generation %" PRIu64 " must wait: this node lacks event %" PRIu64 ".%u, which "
                 "generation %" PRIu64 " has. Use another node, or see `weir cluster status'",
@@ -579,8 +554,11 @@ static int add_point(struct follower *follower, struct backup_chain *chain, stru
     struct backup_source source;
     int status = backup_source_ask(&source, follower->cli, weir);
     status = status ? status : check_cluster(follower, chain, &source);
-    if (status == 0 && chain == &follower->next &&
-        check_shortage(follower, &source) == SHORTAGE_PASSING) {
+    status = status ? status : check_position(follower, chain, weir, &source);
+    if (status == 0 && follower->ending == ENDING_RIVAL) {
+        status = record_keep(follower);
+    } else if (status == 0 && chain == &follower->next &&
+               check_shortage(follower, &source) == SHORTAGE_PASSING) {
         chain->may_lag = true; // no put would tell us that a rival has completed it
     } else if (status == 0) {
         status = fetch_point(follower, chain, weir, &source);
@@ -589,18 +567,20 @@ static int add_point(struct follower *follower, struct backup_chain *chain, stru
     return status;
 }
 
+// A standby also asks its node, because the rival may be saving a clone.
 static int run_once(struct follower *follower)
 {
     struct weir *weir;
     follower->ending = ENDING_PLAIN;
+    follower->may_be_full = false;
     int status = prepare_chains(follower);
-    if (status != 0 || follower->ending == ENDING_RIVAL) {
+    if (status != 0) {
         return status;
     }
     status = connect_node(follower, &weir);
     struct instant began = clock_now();
     status = status ? status : add_point(follower, &follower->current, weir);
-    bool may_renew = status == 0 && !follower->is_stopping;
+    bool may_renew = status == 0 && !follower->is_stopping && follower->ending != ENDING_RIVAL;
     if (may_renew) {
         renew_if_due(follower);
     }
@@ -620,7 +600,7 @@ static int run_once(struct follower *follower)
     return status;
 }
 
-static int prune(struct follower *follower)
+int follower_prune(struct follower *follower)
 {
     struct reason reason = {0};
     bool was_whole = follower->pruner.damaged == 0; // a store that spoils all must not be filled
@@ -635,148 +615,29 @@ static int prune(struct follower *follower)
             abandon_chain(follower, &follower->current);
         }
     } else if (err && !*follower->cli->signal) {
-        cli_say("the backup is current, but an old generation was not deleted: %s",
+        cli_say("%san old generation was not deleted: %s",
+                follower->may_be_full ? "" : "the backup is current, but ",
                 reason.text[0] ? reason.text : err_text(err));
     }
     return *follower->cli->signal ? cli_status_of_signal(follower->cli) : cli_status(err);
 }
 
-// --- Once, and without end ---------------------------------------------------------------------
-
-static int add_once(struct follower *follower)
+// Stores report in many ways that they are full, so any failed put lets overdue generations go.
+int follower_run(struct follower *follower)
 {
-    size_t others = follower->addresses.count - 1;
     int status = run_once(follower);
-    while (!*follower->cli->signal &&
-           (follower->ending == ENDING_AGAIN || (follower->ending == ENDING_LOST && others > 0))) {
-        if (follower->ending == ENDING_LOST) {
-            cli_say("connecting again");
-            follower->first_address++;
-            others--;
-        }
-        status = run_once(follower);
-    }
-    if (follower->ending == ENDING_LOST) {
-        cli_say("run the same command again, perhaps with another node: it continues from here");
-    }
-    if (status != 0) {
-        return *follower->cli->signal ? cli_status_of_signal(follower->cli) : status;
-    }
-    struct backup_summary summary = follower->added;
-    summary.list = &follower->current.saved;
-    summary.bytes = follower->current.head.bytes;
-    summary.files = follower->current.head.number;
-    status = backup_summary_print(follower->cli, follower->plan->format, &summary);
-    status = status ? status : prune(follower);
-    return status ? status : freshness_status(&follower->freshness, "backup");
-}
-
-static void wait_until(const struct cli *cli, struct instant until)
-{
-    struct pollfd wake = {.fd = cli->wake_fd, .events = POLLIN};
-    while (!*cli->signal && !instant_reached(until, clock_now())) {
-        (void)poll(&wake, 1, (int)clock_timeout_ms(until));
-    }
-}
-
-static void note_success(struct follower *follower, bool had_failed)
-{
-    const struct backup_head *head = &follower->current.head;
-    if (follower->ending == ENDING_RIVAL) {
-        if (!follower->has_met_rival) {
-            cli_remark(follower->cli, "another weir backup adds to %s: standing by while it does",
-                       bucket_location(follower->bucket));
-        }
-        follower->has_met_rival = true;
-    } else {
-        if (!follower->has_begun || had_failed) {
-            cli_remark(follower->cli, "following: generation %" PRIu64 " has a point of %s",
-                       head->generation, backup_time(head->point_ms).text);
-        }
-        follower->has_begun = true;
-        (void)prune(follower);
-    }
-}
-
-// A refusal at the start is a mistake in the setup. Later it may pass, so the follower waits.
-static int add_without_end(struct follower *follower)
-{
-    const struct cli *cli = follower->cli;
-    int64_t retry_ms = 0;
-    while (!*cli->signal) {
-        follower->next_run =
-            instant_add(clock_now(), duration_ms((int64_t)follower->plan->every_ms));
-        int status = run_once(follower);
-        if (*cli->signal || follower->ending == ENDING_AGAIN) {
-            continue;
-        }
-        if (status == 0 || follower->ending == ENDING_RIVAL) {
-            note_success(follower, retry_ms > 0);
-            retry_ms = 0;
-            wait_until(cli, follower->next_run);
-            continue;
-        }
-        if (follower->ending == ENDING_REFUSED && !follower->has_begun &&
-            !follower->has_met_rival) {
-            return status;
-        }
-        if (retry_ms == 0) {
-            cli_say("the backup has stopped following; trying again until it works");
-        }
-        retry_ms = retry_ms == 0 ? RETRY_MS_MIN : retry_ms * 2;
-        retry_ms = retry_ms < RETRY_MS_MAX ? retry_ms : RETRY_MS_MAX;
-        follower->first_address++;
-        wait_until(cli, instant_add(clock_now(), duration_ms(retry_ms)));
-    }
-    return cli_status_of_signal(cli);
-}
-
-// It does not stand by for a rival, which may have been a single run that has ended long ago.
-static int run_last(struct follower *follower)
-{
-    follower->has_met_rival = false;
-    int status = run_once(follower);
-    for (int runs = 1; follower->ending == ENDING_RIVAL && runs < LAST_RUNS_MAX; runs++) {
-        status = run_once(follower);
+    uint64_t deleted = follower->pruner.deleted;
+    if (follower->may_be_full && !follower->is_stopping && follower_prune(follower) == 0 &&
+        follower->pruner.deleted > deleted) {
+        follower->ending = ENDING_AGAIN;
     }
     return status;
 }
 
-// In `cli`, which the follower and its bucket use, a timer takes the place of the signal.
-static void add_last_point(struct follower *follower, struct cli *cli)
+void follower_deinit(struct follower *follower)
 {
-    const struct cli before = *cli;
-    const sig_atomic_t no_signal = 0;
-    const struct itimerspec limit = {.it_value.tv_sec = LAST_POINT_SECONDS};
-    int timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
-    cli->signal = &no_signal;
-    cli->wake_fd = timer;
-    follower->is_stopping = true;
-    if (timer >= 0 && timerfd_settime(timer, 0, &limit, NULL) == 0 && run_last(follower) == 0) {
-        cli_remark(cli, "stopped; the last point is of %s",
-                   backup_time(follower->current.head.point_ms).text);
-    } else {
-        cli_say("stopped without a last point: run `weir backup' to save the newest events");
-    }
-    *cli = before;
-    if (timer >= 0) {
-        close(timer);
-    }
-}
-
-int backup_follow(const struct cli *cli, const struct backup_plan *plan)
-{
-    struct cli own = *cli;
-    struct follower follower = {
-        .cli = &own, .plan = plan, .pruner.keep_ms = plan->keep_ms, .next_run = INSTANT_NEVER};
-    connection_options_addresses(&cli->connection, &follower.addresses);
-    int status = plan->follows ? add_without_end(&follower) : add_once(&follower);
-    if (plan->follows && *cli->signal && follower.current.head.point != 0) {
-        add_last_point(&follower, &own);
-    }
-    close_chains(&follower);
-    backup_pruner_deinit(&follower.pruner);
-    backup_list_deinit(&follower.owner);
-    bucket_close(follower.bucket);
-    return status;
+    close_chains(follower);
+    backup_pruner_deinit(&follower->pruner);
+    backup_list_deinit(&follower->owner);
+    bucket_close(follower->bucket);
 }

@@ -1,6 +1,7 @@
 // Adding points to a backup of objects, once or without end, and renewing its generations.
 #pragma once
 
+#include "client-cli/transfer/backup_keep.h"
 #include "client-cli/transfer/backup_report.h"
 
 struct backup_plan {
@@ -10,7 +11,9 @@ struct backup_plan {
     bool follows;
     uint64_t every_ms;
     uint64_t renew_ms; // after a generation's first point; 0: once, now
-    uint64_t keep_ms;  // see backup_pruner.h
+    struct backup_keep keep;
+    bool resets;  // replace a generation that is ahead of the node
+    bool is_sure; // without a question
 };
 
 // Returns the exit status, after saying what is wrong.

@@ -9,6 +9,8 @@
 #include "client-cli/transfer/backup_walk.h"
 #include "proto/text/backup_object.h"
 
+#define BACKUP_KEEP_FOLDER "keep/" // see backup_keep.h
+
 // Whether the location is a bucket, or a directory with a generation.
 bool backup_has_objects(const char *location);
 
@@ -23,7 +25,7 @@ struct backup_generations {
     uint32_t *numbers; // ascending
     size_t count;
     bool has_files;  // the location has the list of a backup without points
-    bool has_others; // it has anything but generations
+    bool has_others; // it has anything but generations and records of --keep
 };
 
 // Replaces the contents of `out`.

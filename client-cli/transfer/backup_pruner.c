@@ -11,6 +11,7 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/transfer/backup_position.h"
 
 enum { PAUSE_MS = 3600 * 1000 };
 enum { DELETES_MIN = 4 }; // a follower without spare time still deletes faster than it adds
@@ -74,6 +75,27 @@ static int choose_check(struct backup_pruner *pruner, struct bucket *bucket,
     return reason_set(reason, ERR_NOT_FOUND, "the newer generation was deleted a moment ago");
 }
 
+// `replaced_ms` is UINT64_MAX if no generation has been replaced.
+static int find_due_ms(struct backup_pruner *pruner, struct bucket *bucket, uint64_t replaced_ms,
+                       struct reason *reason)
+{
+    uint64_t keep_ms;
+    pruner->due_ms = UINT64_MAX;
+    if (replaced_ms == UINT64_MAX) {
+        return 0;
+    }
+    int err = backup_keep_find(&pruner->keep, bucket, &keep_ms, reason);
+    if (!err && keep_ms == BACKUP_KEEP_UNKNOWN) {
+        cli_say(
+            "%s has no record of its --keep, so no old generation is deleted: run `weir backup' "
+            "once with --keep (earlier versions had the default 7d)",
+            bucket_location(bucket));
+    } else if (!err) {
+        pruner->due_ms = replaced_ms + keep_ms;
+    }
+    return err;
+}
+
 // Chooses the oldest generation if it is due, and otherwise sets the time to look again.
 static int choose_generation(struct backup_pruner *pruner, struct bucket *bucket,
                              struct reason *reason)
@@ -98,7 +120,7 @@ static int choose_generation(struct backup_pruner *pruner, struct bucket *bucket
     if (!err && replaced_ms != UINT64_MAX) {
         err = raise_to_object(bucket, oldest, extent.last, &replaced_ms, reason);
     }
-    pruner->due_ms = replaced_ms == UINT64_MAX ? UINT64_MAX : replaced_ms + pruner->keep_ms;
+    err = err ? err : find_due_ms(pruner, bucket, replaced_ms, reason);
     if (!err && moment_now_ms() >= pruner->due_ms) {
         pruner->generation = oldest;
         pruner->left = extent.last;
@@ -148,6 +170,19 @@ static int continue_check(struct backup_pruner *pruner, struct bucket *bucket,
     return outcome;
 }
 
+static int delete_last(struct backup_pruner *pruner, struct bucket *bucket, struct reason *reason)
+{
+    uint64_t generation = pruner->generation;
+    int outcome = pruner->left == 1 ? backup_stop_find(bucket, generation, reason) : BUCKET_MISSING;
+    outcome = outcome == 0 ? backup_stop_delete(bucket, generation, reason) : outcome;
+    if (outcome < 0) {
+        return outcome;
+    }
+    int err = bucket_delete(bucket, backup_key(generation, pruner->left).text, reason);
+    pruner->deleted += !err;
+    return err;
+}
+
 void backup_pruner_deinit(struct backup_pruner *pruner)
 {
     backup_reading_deinit(&pruner->check);
@@ -172,7 +207,7 @@ int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struc
             err = continue_check(pruner, bucket, deadline, reason);
             continue;
         }
-        err = bucket_delete(bucket, backup_key(pruner->generation, pruner->left).text, reason);
+        err = delete_last(pruner, bucket, reason);
         progress_update(&progress, ++deleted, clock_now());
         if (!err && --pruner->left == 0) {
             progress_clear(&progress);

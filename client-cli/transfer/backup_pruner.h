@@ -1,17 +1,18 @@
 // Deleting the generations of a backup that a newer one has replaced for long enough.
 #pragma once
 
-#include "client-cli/transfer/backup_objects.h"
+#include "client-cli/transfer/backup_keep.h"
 
-// Zero-initialised, with `keep_ms` set, is ready for use.
+// Zero-initialised, with `keep` set, is ready for use.
 struct backup_pruner {
-    uint64_t keep_ms;    // after the first point of a newer generation
+    struct backup_keep keep; // after the first point of a newer generation
     uint64_t due_ms;     // UTC; nothing is deleted before. Set it to 0 when a generation is added
     uint64_t generation; // that is being deleted; 0: none
     uint64_t left;       // the highest number that it may still have
     struct backup_reading check; // of the newest generation with a point; deleting waits for it
     uint64_t check_first_ms;     // tells that generation from a later one with the same number
     uint64_t damaged;            // the generation in which the last check has found damage; 0: none
+    uint64_t deleted;            // objects, in all
 };
 
 void backup_pruner_deinit(struct backup_pruner *pruner);

@@ -9,8 +9,7 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/output.h"
 #include "client-cli/common/status_text.h"
-#include "client-cli/transfer/backup_objects.h"
-#include "client-cli/transfer/backup_writer.h"
+#include "client-cli/transfer/backup_keep.h"
 
 enum { CLOCK_ERROR_MS_MAX = 15 * 60 * 1000 }; // as S3 allows
 
@@ -226,6 +225,7 @@ struct showing {
     struct output output;
     int err; // of the output
     size_t rows;
+    uint64_t keep_ms;
     struct backup_head newest; // names the point that a restore would take
     bool is_damaged;           // that point cannot be restored
     uint64_t current_ms;       // of the newest generation that has such a point
@@ -262,11 +262,15 @@ static void add_row(struct showing *showing, const struct backup_head *head, boo
     }
     int err = 0;
     if (showing->format == FORMAT_JSON) {
-        err =
-            output_text(output,
-                        "{\"generation\":%" PRIu64 ",\"first_point\":%s,\"last_point\":%s,"
-                        "\"objects\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"state\":\"%s\"}\n",
-                        head->generation, first.text, last.text, head->number, head->bytes, state);
+        char keep[24] = "null";
+        if (showing->keep_ms != BACKUP_KEEP_UNKNOWN) {
+            snprintf(keep, sizeof keep, "%" PRIu64, showing->keep_ms);
+        }
+        err = output_text(
+            output,
+            "{\"generation\":%" PRIu64 ",\"first_point\":%s,\"last_point\":%s,"
+            "\"objects\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"state\":\"%s\",\"keep_ms\":%s}\n",
+            head->generation, first.text, last.text, head->number, head->bytes, state, keep);
     } else {
         if (showing->rows++ == 0) {
             err = output_text(output, "%-10s  %-24s  %-24s  %8s  %10s  %s\n", "GENERATION",
@@ -339,6 +343,7 @@ static int show_objects(struct showing *showing, const char *location,
     struct bucket *bucket = NULL;
     int err = bucket_open(showing->cli, location, options, &bucket, reason);
     err = err ? err : backup_generations_require(bucket, &generations, reason);
+    err = err ? err : backup_keep_find(&(struct backup_keep){0}, bucket, &showing->keep_ms, reason);
     for (size_t i = 0; !err && i < generations.count; i++) {
         err = show_generation(showing, bucket, generations.numbers[i], reason);
     }
@@ -380,13 +385,16 @@ static int judge_age(const struct showing *showing, uint64_t stale_ms)
 int backup_show(const struct cli *cli, const char *location, const struct bucket_options *options,
                 enum format format, uint64_t stale_ms)
 {
-    struct showing showing = {.cli = cli, .format = format};
+    struct showing showing = {.cli = cli, .format = format, .keep_ms = BACKUP_KEEP_UNKNOWN};
     struct reason reason = {0};
     output_init(&showing.output, cli->signal);
     int err = backup_has_objects(location) ? show_objects(&showing, location, options, &reason)
                                            : show_files(&showing, location, &reason);
     int status = err ? files_failed(cli, err, &reason) : output_end(&showing.output, showing.err);
     if (status == 0 && showing.output.is_terminal && format != FORMAT_JSON) {
+        if (showing.keep_ms != BACKUP_KEEP_UNKNOWN) {
+            cli_remark(cli, "the location has --keep %s", backup_keep_text(showing.keep_ms).text);
+        }
         cli_remark(cli, "only `weir backup --verify' checks the contents of all objects");
     }
     output_deinit(&showing.output);

@@ -26,15 +26,6 @@ static int fail_to_write(const struct backup_writer *writer, const char *name,
                       writer->dir.path, name, strerror(errno));
 }
 
-uint64_t backup_list_bytes(const struct backup_list *list)
-{
-    uint64_t bytes = 0;
-    for (uint32_t i = 0; i < list->files_count; i++) {
-        bytes += list->files[i].length;
-    }
-    return bytes;
-}
-
 static uint32_t next_number(const struct backup_writer *writer)
 {
     const struct backup_list *list = &writer->list;

@@ -30,6 +30,3 @@ int backup_writer_end_file(struct backup_writer *writer, struct reason *reason) 
 
 // Makes everything durable, and then the list, which counts from now on. ERR_IO, ERR_MEMORY.
 int backup_writer_finish(struct backup_writer *writer, struct reason *reason) MUST_CHECK;
-
-// Of all files in the list.
-uint64_t backup_list_bytes(const struct backup_list *list);

@@ -27,7 +27,7 @@ URL = "s3://acme/weir"
 
 
 def heads(s3):
-    return [head_of(s3.objects[name]) for name in s3.names()]
+    return [head_of(s3.objects[name]) for name in s3.names("weir/0")]
 
 
 def wait_for_backup(node, s3):
@@ -131,7 +131,7 @@ def a_garbled_listing_is_not_damage(folder):
         s3.inject((200, b"<html>"), "GET", "^$", skip=1)
         result = node.weir("backup", URL, env=s3.env(), status=FAILED, seconds=LONG)
         expect("does not answer with a listing" in result.stderr, "not said", result)
-        expect_equal(s3.names(), ["weir/000001/0000000001"], "objects")
+        expect_equal(s3.names("weir/0"), ["weir/000001/0000000001"], "objects")
 
 
 def kill_at_request(s3, number, start, is_done):
@@ -273,7 +273,7 @@ def events_at(folder, time_ms, env):
 def expect_points_are_states(folder, s3, states, env):
     """Points with the same strands have the same events, so the first of them stands for all."""
     checked, position = set(), {}
-    for name in s3.names():
+    for name in s3.names("weir/0"):
         head = head_of(s3.objects[name])
         strands = (head["generation"], *re.findall(rb"(?m)^held .*$", s3.objects[name]))
         if head["point"] != head["number"] or strands in checked:
@@ -306,7 +306,7 @@ def every_point_is_a_state_of_a_node_despite_kills_rivals_and_changes_of_node(fo
 
         def has_everything():
             ends = re.findall(r"(\d+)\.(\d+)", cluster.running()[0].cursor())
-            last = s3.objects[s3.names()[-1]]
+            last = s3.objects[s3.names("weir/0")[-1]]
             return all(f"held {actor} {counter} ".encode() in last for counter, actor in ends)
 
         followers = [start(0), start(1)]

@@ -158,6 +158,7 @@ def a_list_fails_when_the_last_point_is_stale(folder):
     last = add_point(node, path)
     (row,) = generations(path)
     expected = {"generation": 1, "first_point": first, "last_point": last["timestamp"]}
+    expected["keep_ms"] = 7 * 86400000
     expect_equal(row, {**expected, "objects": 2, "bytes": last["bytes"], "state": "complete"})
     files = os.path.join(folder, "files")
     node.weir("backup", files)
@@ -207,7 +208,7 @@ def a_new_generation_lacks_removed_events_and_the_old_one_is_deleted_later(folde
     expect_equal(numbers(path), [1, 2], "generations")
     expect_equal(len(restored_events(folder, path, "--until", old["timestamp"])), 501, "events")
     add_point(node, path, "--keep", "0s")
-    expect_equal(os.listdir(path), ["000002"], "generations")
+    expect_equal(sorted(os.listdir(path)), ["000002", "keep"], "generations")
     expect_equal(data(restored_events(folder, path)), ["1"], "events")
 
 
@@ -291,7 +292,7 @@ def a_node_that_lacks_saved_events_does_not_replace_their_generation(folder):
         expect_said(result, "generation 2 must wait")
         cluster.wait_ready(LONG)
         cluster[2].weir("cluster", "retire", "1", "--yes", "--force", seconds=LONG)
-        result = cluster[2].weir(*renew[:4], seconds=LONG)
+        result = cluster[2].weir(*renew[:5], "7d", seconds=LONG)
         until = re.search(r"no member has: restore it with --until (\S+)", result.stderr)
         expect(until, "the loss is not said", result)
         expect_equal(numbers(path), [1, 2], "generations")

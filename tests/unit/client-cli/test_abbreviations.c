@@ -55,7 +55,7 @@ static const struct {
     {&command_retention, "k|eep"},
     {&command_backup,
      "c|a he|lp ho|st i|nsecure o|utput po|rt q|uiet s|ocket tl|s to|ken-file u|sage verb|ose "
-     "veri|fy vers|ion"},
+     "veri|fy vers|ion r|enew"},
     {&command_restore,
      "c|a d|ata-dir he|lp ho|st i|nsecure j|oin po|rt q|uiet s|ocket tl|s to|ken-file us|age "
      "verb|ose vers|ion"},
