@@ -138,6 +138,8 @@ cli_library = static_library(
     'subscriptions/unpark.c',
     'transfer/archive_export.c',
     'transfer/archive_import.c',
+    'transfer/archive_start.c',
+    'transfer/archive_stop.c',
     'transfer/backup.c',
     'transfer/backup_chain.c',
     'transfer/backup_dir.c',

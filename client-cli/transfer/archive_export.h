@@ -12,6 +12,8 @@ struct archive_export_options {
     const struct patterns *patterns;
     bool skips_links; // events in LINK_FOLDER are left out
     bool follows;
+    bool resets;          // lift a stop (archive_stop.h)
+    bool is_sure;         // without a question
     uint64_t every_ms;    // the longest time between two files while events come
     const char *bookmark; // the name of a durable subscription; NULL: none
 };

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client-cli/common/position_check.h"
 #include "proto/model/resume_cursor.h"
 
 enum { REQUEST_TIMEOUT_MS = 30000 };
@@ -36,8 +37,25 @@ static struct owner owner_of(const struct bookmark *bookmark)
     return owner;
 }
 
-// ERR_NOT_FOUND: the subscription does not exist.
-static int check_owner(const struct bookmark *bookmark, struct weir *weir, struct reason *reason)
+// A position passes all events of the subscription's patterns, so the archive must have each.
+static bool has_further_pattern(const struct weir_definition *definition,
+                                const struct patterns *archived)
+{
+    for (size_t i = 0; i < definition->patterns_count; i++) {
+        size_t j = 0;
+        while (j < archived->count && strcmp(archived->texts[j], definition->patterns[i]) != 0) {
+            j++;
+        }
+        if (j == archived->count) {
+            return true;
+        }
+    }
+    return definition->patterns_count == 0 || definition->names_count > 0;
+}
+
+// Reads the subscription, which is valid until the next request. ERR_NOT_FOUND: it does not exist.
+static int read_own(const struct bookmark *bookmark, struct weir *weir,
+                    const struct weir_subscription_row **row_out, struct reason *reason)
 {
     const struct weir_result *result = NULL;
     const struct weir_subscription_row *row;
@@ -51,7 +69,9 @@ static int check_owner(const struct bookmark *bookmark, struct weir *weir, struc
         return reason_set(reason, ERR_CORRUPT, "the node's answer cannot be read");
     }
     const char *key = row->definition->key_attribute;
-    if (key && strcmp(key, owner_of(bookmark).text) == 0) {
+    if (key && strcmp(key, owner_of(bookmark).text) == 0 &&
+        !has_further_pattern(row->definition, bookmark->patterns)) {
+        *row_out = row;
         return 0;
     }
     return reason_set(reason, ERR_INVALID,
@@ -62,8 +82,42 @@ static int check_owner(const struct bookmark *bookmark, struct weir *weir, struc
 
 int bookmark_check(const struct bookmark *bookmark, struct weir *weir, struct reason *reason)
 {
-    int err = bookmark->name ? check_owner(bookmark, weir, reason) : 0;
+    const struct weir_subscription_row *row;
+    int err = bookmark->name ? read_own(bookmark, weir, &row, reason) : 0;
     return err == ERR_NOT_FOUND ? 0 : err;
+}
+
+int bookmark_covers(const struct bookmark *bookmark, struct weir *weir, struct bytes cursor,
+                    bool *covers_out, struct reason *reason)
+{
+    const struct weir_subscription_row *row = NULL;
+    int err = bookmark->name ? read_own(bookmark, weir, &row, reason) : 0;
+    if (err != 0 && err != ERR_NOT_FOUND && err != ERR_INVALID) {
+        return err;
+    }
+    struct version_vector position = {0};
+    struct version_vector wanted = {0};
+    struct reason ignored;
+    *covers_out = row &&
+                  version_vector_parse(bytes_of_text(row->cursor), &position, &ignored) == 0 &&
+                  resume_cursor_parse(cursor, &wanted, NULL, &ignored) == 0 &&
+                  version_vector_includes(&position, &wanted);
+    version_vector_deinit(&position);
+    version_vector_deinit(&wanted);
+    return 0;
+}
+
+// The client may have changed nodes since it read the events.
+static int check_reached(struct weir *weir, const char *cursor, struct reason *reason)
+{
+    struct position_finding finding;
+    int outcome = position_check(weir, cursor, &finding, reason);
+    if (outcome != 0) {
+        return outcome < 0 ? outcome : reason_set(reason, ERR_CLOSED, "interrupted");
+    }
+    return finding.verdict == POSITION_REACHED
+               ? 0
+               : reason_set(reason, ERR_BUSY, "%s", finding.cause.text);
 }
 
 static int reset_or_create(const struct bookmark *bookmark, struct weir *weir,
@@ -71,7 +125,8 @@ static int reset_or_create(const struct bookmark *bookmark, struct weir *weir,
 {
     const struct weir_result *result = NULL;
     uint64_t ticket = 0;
-    int err = check_owner(bookmark, weir, reason);
+    const struct weir_subscription_row *row;
+    int err = read_own(bookmark, weir, &row, reason);
     if (err != 0 && err != ERR_NOT_FOUND) {
         return err;
     }
@@ -100,9 +155,9 @@ int bookmark_move(struct bookmark *bookmark, struct weir *weir, const char *curs
         .start = WEIR_START_CURSOR,
         .start_cursor = bare,
     };
-    int err = reset_or_create(bookmark, weir, &definition, reason);
-    if (err == ERR_DENIED) { // a rival may have created it between our two requests
-        err = reset_or_create(bookmark, weir, &definition, reason);
+    int err = check_reached(weir, bare, reason);
+    if (err == 0 && (err = reset_or_create(bookmark, weir, &definition, reason)) == ERR_DENIED) {
+        err = reset_or_create(bookmark, weir, &definition, reason); // a rival may have created it
     }
     free(bare);
     bookmark->has_failed = err != 0;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "client-cli/common/option_values.h"
+#include "proto/base/bytes.h"
 #include "proto/base/err.h"
 
 struct bookmark {
@@ -13,10 +14,15 @@ struct bookmark {
 };
 
 // Resets the subscription to the cursor, or creates it there. Waits for a limited time. Fails with
-// an error of libweir and a reason; ERR_INVALID: the subscription is not this archive's.
+// an error of libweir and a reason; ERR_INVALID: the subscription is not this archive's;
+// ERR_BUSY: the node has not reached the cursor.
 int bookmark_move(struct bookmark *bookmark, struct weir *weir, const char *cursor,
                   struct reason *reason) MUST_CHECK;
 
 // Fails as a move would, but changes nothing.
 int bookmark_check(const struct bookmark *bookmark, struct weir *weir,
                    struct reason *reason) MUST_CHECK;
+
+// Finds out whether this archive's bookmark exists, and has reached the cursor. Errors of libweir.
+int bookmark_covers(const struct bookmark *bookmark, struct weir *weir, struct bytes cursor,
+                    bool *covers_out, struct reason *reason) MUST_CHECK;

@@ -18,12 +18,13 @@
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/common/position_check.h"
 #include "client-cli/common/whole_file.h"
 #include "client-cli/consume/consumer.h"
 #include "client-cli/transfer/archive_export.h"
 #include "client-cli/transfer/freshness.h"
 
-enum { OPTION_FOLLOW = 0x200, OPTION_EVERY, OPTION_BOOKMARK };
+enum { OPTION_FOLLOW = 0x200, OPTION_EVERY, OPTION_BOOKMARK, OPTION_RESET };
 enum { EVERY_MS_DEFAULT = 60000, EVERY_MS_MIN = 10 };
 
 struct options {
@@ -55,6 +56,9 @@ static const struct argp_option option_table[] = {
      "Move this durable subscription to the end of the archive, for `weir retention set "
      "--done-by' and for alerts. NAME begins with '" ARCHIVE_BOOKMARK_PREFIX "'. Needs -n",
      0},
+    {"reset", OPTION_RESET, NULL, 0,
+     "Continue an archive that was stopped because it was ahead of a clone of this cluster", 0},
+    {"yes", 'y', NULL, 0, "With --reset: do not ask; needed without a terminal", 0},
     {0},
 };
 
@@ -64,6 +68,7 @@ static void check_archive(const struct options *options, struct argp_state *stat
     const char *used = archive->follows                      ? "--follow"
                        : archive->every_ms > 0               ? "--every"
                        : archive->bookmark                   ? "--bookmark"
+                       : archive->resets                     ? "--reset"
                        : archive->bucket.is_only_writer      ? "--only-writer"
                        : archive->bucket.credentials_command ? "--credentials-command"
                                                              : NULL;
@@ -72,6 +77,9 @@ static void check_archive(const struct options *options, struct argp_state *stat
                    "%s needs an archive: s3://BUCKET/PREFIX, or a directory with a slash at "
                    "its end",
                    used);
+    }
+    if (archive->resets && archive->follows) {
+        argp_error(state, "--reset is for a single run: leave out --follow");
     }
     if (archive->bookmark && options->patterns.count == 0) {
         argp_error(state, "--bookmark needs -n: give the pattern of the policy, or '**' for all");
@@ -110,6 +118,12 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case OPTION_BOOKMARK:
         options->archive.bookmark = option_bookmark(argument, state);
+        return 0;
+    case OPTION_RESET:
+        options->archive.resets = true;
+        return 0;
+    case 'y':
+        options->archive.is_sure = true;
         return 0;
     case ARGP_KEY_END:
         check_archive(options, state);
@@ -251,6 +265,28 @@ static int sync_file(const char *path, const struct place *place)
     return status;
 }
 
+// At a node that only lags, the export goes on, and the comparison of the members reports the lag.
+static int check_position(const struct cli *cli, struct weir *weir, const char *cursor)
+{
+    struct position_finding finding;
+    struct reason reason = {0};
+    int outcome = position_check(weir, cursor, &finding, &reason);
+    if (outcome == WEIR_WOKEN) {
+        return cli_status_of_signal(cli);
+    }
+    if (outcome != 0) {
+        cli_say("%s", reason.text);
+        return cli_status(outcome);
+    }
+    if (finding.verdict == POSITION_AHEAD) {
+        cli_say("the file is ahead of this cluster, so it would skip new events: %s. It comes from "
+                "a clone of this cluster, or the node was reverted: export to a new file",
+                finding.cause.text);
+        return STATUS_FAILURE;
+    }
+    return 0;
+}
+
 // A new export begins with the cluster that its ids belong to.
 static int begin_export(const struct cli *cli, struct place *place, uint64_t *events_out)
 {
@@ -269,6 +305,9 @@ static int begin_export(const struct cli *cli, struct place *place, uint64_t *ev
         return status;
     }
     status = freshness_check(&place->freshness, cli, false, &weir);
+    if (status == 0 && place->cursor) {
+        status = check_position(cli, weir, place->cursor);
+    }
     if (status != 0) {
         weir_free(weir);
         return status;
