@@ -72,6 +72,7 @@ node_sources = files(
   'cluster/access_requests.c',
   'cluster/access_seed.c',
   'cluster/cluster.c',
+  'cluster/cluster_counters.c',
   'cluster/cluster_counts.c',
   'cluster/cluster_groups.c',
   'cluster/cluster_health.c',

@@ -10,21 +10,6 @@
 
 // --- The state as an answer --------------------------------------------------------------------
 
-static uint8_t row_state(enum member_state state)
-{
-    switch (state) {
-    case MEMBER_ACTIVE:
-        return CLUSTER_ACTIVE;
-    case MEMBER_JOINING:
-        return CLUSTER_JOINING;
-    case MEMBER_RETIRING:
-        return CLUSTER_RETIRING;
-    case MEMBER_GONE:
-        return CLUSTER_RETIRED;
-    }
-    return CLUSTER_ACTIVE;
-}
-
 static uint8_t row_verdict(const struct replica_member *member)
 {
     switch (member->verified) {
@@ -100,7 +85,7 @@ static int row_append(struct cluster *cluster, uint32_t index, struct buffer *ou
     const struct cluster_row row = {
         .node = member.node,
         .actor = member.actor,
-        .state = row_state(member.state),
+        .state = cluster_row_state(member.state),
         .verdict = row_verdict(&member),
         .flags = (member.is_self ? (uint32_t)CLUSTER_ROW_SELF : 0) |
                  (member.is_connected ? (uint32_t)CLUSTER_ROW_CONNECTED : 0) |
@@ -193,30 +178,6 @@ static int fill_texts(struct cluster *cluster, struct reply_cluster *status, str
     return 0;
 }
 
-// The part of the status that any client may see: how far the ids of each member have gone.
-static int fill_counters(struct cluster *cluster, struct reply_cluster *status, struct buffer *rows)
-{
-    struct reason why = {0};
-    status->may_produce = replica_may_produce(cluster->replica, &why);
-    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
-        struct replica_member member;
-        replica_member_at(cluster->replica, i, &member);
-        const struct cluster_row row = {
-            .actor = member.actor,
-            .state = row_state(member.state),
-            .flags = member.is_self ? (uint32_t)CLUSTER_ROW_SELF : 0,
-            .held = member.held,
-            .claimed = member.claimed,
-            .promised = member.is_self ? store_clock(cluster->node->store) : member.promised,
-        };
-        if (!member.is_series && cluster_row_append(rows, &row)) {
-            return ERR_MEMORY;
-        }
-    }
-    status->members = buffer_bytes(rows);
-    return 0;
-}
-
 static int fill_whole(struct cluster *cluster, struct reply_cluster *status, struct buffer *rows)
 {
     fill_numbers(cluster, status);
@@ -231,7 +192,7 @@ static int fill_answer(struct cluster *cluster, struct call *call)
     const struct request_cluster *request = &call->request.cluster;
     struct reply_cluster *status = &call->reply.cluster_status;
     bool is_brief = request->which == CLUSTER_STATUS && request->is_forced;
-    if ((is_brief ? fill_counters : fill_whole)(cluster, status, &call->rows)) {
+    if ((is_brief ? cluster_fill_counters : fill_whole)(cluster, status, &call->rows)) {
         return ERR_MEMORY;
     }
     if (request->which == CLUSTER_VERIFY) {

@@ -484,6 +484,15 @@ enum wire_error cluster_upgrade_begin(struct cluster *cluster, bool *has_risen_o
 bool cluster_upgrade_waits(const struct cluster *cluster);
 void cluster_upgrade_describe(const struct cluster *cluster, struct reason *text_out);
 
+// --- cluster_counters.c ------------------------------------------------------------------------
+
+// Returns the state as a row of a CLUSTER answer has it.
+uint8_t cluster_row_state(enum member_state state);
+
+// Fills the answer to a forced STATUS. Its members point into `rows`. ERR_MEMORY.
+int cluster_fill_counters(struct cluster *cluster, struct reply_cluster *status,
+                          struct buffer *rows) MUST_CHECK;
+
 // --- cluster_reply.c ---------------------------------------------------------------------------
 
 // Answers a CLUSTER request, or gives it to the replica. Takes over the call.

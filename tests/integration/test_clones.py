@@ -10,6 +10,7 @@ from cluster import Cluster
 from data_files import copy_data
 from s3_server import S3Server
 from weir_test import Result, Server, expect, expect_equal, main, test, wait_until
+from wire import CLUSTER, Connection
 
 FAILED, USAGE, NOT_CURRENT = 1, 2, 9
 SALES = ("-n", "/sales/**", "--bookmark", "export.sales")
@@ -207,6 +208,16 @@ def a_reverted_node_goes_on(folder: str) -> None:
     node.weir("export", archive, *SALES)
     expect_equal(data_of(events_of(archive)), ["1", "lost", "2"])
     says(node.weir("backup", path), "beginning generation 2")
+
+
+@test
+def the_status_that_needs_no_right_has_no_addresses_or_versions(folder: str) -> None:
+    node = Server(folder)
+    node.produce("/sales/1", "1")
+    with Connection(node) as connection:
+        whole, brief = (connection.ask(CLUSTER, 0, 0, 0, 0, forced) for forced in (False, True))
+    for detail in f":{node.port}", "weir ":
+        expect(detail in str(whole) and detail not in str(brief), detail, whole, brief)
 
 
 @test
