@@ -64,18 +64,20 @@ bool rejoining_take_command(struct replica *replica, const struct replica_comman
     return true;
 }
 
-// Returns 0 if all candidates are taken.
-static uint16_t pick_own_actor(const struct replica *replica)
+static bool is_actor_taken(const struct replica *replica, uint16_t actor)
 {
-    uint32_t actor = replica->actor;
-    for (uint32_t i = 0; i < OWN_ACTOR_MAX; i++) {
-        actor = (actor + OWN_ACTOR_STEP - 1) % OWN_ACTOR_MAX + 1;
-        if (!membership_of_actor(&replica->members, (uint16_t)actor) &&
-            !consent_of(&replica->joining, (uint16_t)actor)) {
-            return (uint16_t)actor;
-        }
+    return membership_of_actor(&replica->members, actor) || consent_of(&replica->joining, actor);
+}
+
+// Several nodes may admit themselves at once, so no two of them may get the same first choice.
+// Returns 0 if this attempt finds no free actor.
+static uint16_t pick_own_actor(struct replica *replica)
+{
+    uint32_t actor = (uint32_t)replica->actor + OWN_ACTOR_STEP;
+    if (actor > OWN_ACTOR_MAX || is_actor_taken(replica, (uint16_t)actor)) {
+        actor = OWN_ACTOR_MAX - (uint32_t)random_below(&replica->random, OWN_ACTOR_MAX / 2);
     }
-    return 0;
+    return is_actor_taken(replica, (uint16_t)actor) ? 0 : (uint16_t)actor;
 }
 
 static void admit_this_node(struct replica *replica)

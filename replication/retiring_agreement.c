@@ -147,24 +147,45 @@ static void renew_answers(struct replica *replica, bool is_waiting)
     }
 }
 
-// Whether the members that have agreed can complete this node's leave, and keep their majority.
-static bool can_others_continue(const struct replica *replica, struct reason *why_not)
+// Returns a voter that accepts no events, if the others are a majority only with the subject.
+static uint16_t find_needed_voter(const struct replica *replica)
 {
     const struct round *round = &replica->retiring.agreement.round;
     const struct voters *voters = &replica->series.term.voters;
+    if (replica->series.open == 0 || !voters_find(voters, round->actor)) {
+        return 0;
+    }
+    bool is_subject_able = round->actor == replica->actor;
+    uint32_t able = !is_subject_able && voters_find(voters, replica->actor);
+    uint16_t unable = 0;
+    for (uint32_t i = 0; i < round->count; i++) {
+        const struct round_member *member = &round->members[i];
+        const struct link *link = link_of_node(replica, &member->node);
+        bool is_able = member->is_answered && !member->cannot_issue &&
+                       !(link && (link->note_flags & NOTE_CANNOT_STORE));
+        if (member->actor == round->actor) {
+            is_subject_able = is_able;
+        } else if (voters_find(voters, member->actor)) {
+            able += is_able;
+            unable = is_able ? unable : member->actor;
+        }
+    }
+    return is_subject_able && able < voters_majority(voters) ? unable : 0;
+}
+
+// Whether the members that have agreed can complete this node's leave.
+static bool can_complete_leave(const struct replica *replica, struct reason *why_not)
+{
+    const struct round *round = &replica->retiring.agreement.round;
     if (rejoining_former_actor(replica) != 0) {
         (void)reason_set(why_not, 0, "its former actor %u is not retired yet",
                          (unsigned)rejoining_former_actor(replica));
         return false;
     }
-    uint32_t able = 0;
-    uint32_t able_voters = 0;
-    uint16_t unable = 0;
-    uint16_t unable_voter = 0;
+    bool can_retire = false;
     for (uint32_t i = 0; i < round->count; i++) {
         const struct round_member *member = &round->members[i];
         const struct link *link = link_of_node(replica, &member->node);
-        bool is_voter = replica->series.open != 0 && voters_find(voters, member->actor);
         if (retiring_is_fenced(replica, member->actor)) { // older versions do not object to this
             (void)reason_set(why_not, 0, "actor %u is being retired: finish that first",
                              (unsigned)member->actor);
@@ -175,19 +196,28 @@ static bool can_others_continue(const struct replica *replica, struct reason *wh
                              (unsigned)member->actor);
             return false;
         }
-        able += !member->cannot_issue;
-        able_voters += is_voter && !member->cannot_issue;
-        unable = member->cannot_issue ? member->actor : unable;
-        unable_voter = is_voter && member->cannot_issue ? member->actor : unable_voter;
+        can_retire |= !member->cannot_issue;
     }
-    bool loses_majority = unable_voter != 0 && voters_find(voters, replica->actor) &&
-                          able_voters < voters_majority(voters);
-    if (able == 0 || loses_majority) {
-        (void)reason_set(why_not, 0, "actor %u accepts no events: see weir cluster status",
-                         (unsigned)(loses_majority ? unable_voter : unable));
+    if (!can_retire) {
+        (void)reason_set(why_not, 0, "no other member accepts events: see weir cluster status");
+    }
+    return can_retire;
+}
+
+static bool can_others_continue(const struct replica *replica, bool is_leave,
+                                struct reason *why_not)
+{
+    if (is_leave && !can_complete_leave(replica, why_not)) {
         return false;
     }
-    return true;
+    unsigned needed = find_needed_voter(replica);
+    if (needed != 0) {
+        (void)reason_set(why_not, 0,
+                         "actor %u accepts no events, so the voters would lose their majority: see "
+                         "weir cluster status",
+                         needed);
+    }
+    return needed == 0;
 }
 
 static bool has_absent_member(const struct replica *replica)
@@ -275,7 +305,7 @@ bool agreement_tick(struct replica *replica)
         return false;
     }
     bool is_agreed = round_is_complete(replica, round, false) &&
-                     (!is_leave || can_others_continue(replica, &agreement->objection));
+                     can_others_continue(replica, is_leave, &agreement->objection);
     agreement->awaits_handover =
         is_agreed && is_leave && replica->series.leading.phase != LEADING_NOT;
     struct instant until = instant_add(agreement->since, replica_timeout(replica, RETIRE_WAIT_MS));
@@ -284,7 +314,7 @@ bool agreement_tick(struct replica *replica)
     } else if (!is_agreed && instant_reached(until, replica->now)) {
         refuse_command(replica, is_leave);
     } else if (!is_agreed) {
-        renew_answers(replica, is_leave && round_is_complete(replica, round, false));
+        renew_answers(replica, round_is_complete(replica, round, false));
         if (is_large(replica) && has_room(replica)) {
             links_dial_awaited(replica, round);
         }
