@@ -64,7 +64,7 @@ static struct numbered_request *request_new(struct session *session, uint64_t id
 static void submit_barrier(struct session *session, uint64_t id)
 {
     const struct rights *rights = session->rights;
-    if (rights && rights->consume.count == 0 && rights->produce.count == 0) {
+    if (rights && rights->consume.count + rights->read.count + rights->produce.count == 0) {
         session_answer_error(session, id, WIRE_DENIED,
                              "this token has no right to consume or produce: ask an administrator");
         return;

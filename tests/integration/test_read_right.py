@@ -55,6 +55,7 @@ def a_reader_reads_but_uses_no_durable_subscription(folder: str) -> None:
         env, header = {"WEIR_TOKEN": token}, bearer(token)
         for words in ("get", event), ("last", "-n", "/jobs/a"), ("namespaces",):
             expect("/jobs/a" in server.weir(*words, env=env).stdout, f"{words} shows nothing")
+        ask(server, "GET", "/events/jobs/a?linearizable", None, header)
         ask(server, "GET", "/events/secret", None, header, 403)
         for target in "mail/next", "mail/reset?from=end":
             said = post(server, f"/subscriptions/{target}", b"", header, 403).json()
