@@ -420,7 +420,8 @@ int weir_result_skipped(const struct weir_result *result, const struct weir_skip
     asked->skipped = (struct weir_skipped){.events = jobs.events,
                                            .removed = jobs.removed,
                                            .is_at_least = jobs.is_at_least,
-                                           .has_policy = jobs.has_policy};
+                                           .has_policy = jobs.has_policy,
+                                           .is_from_checkpoint = jobs.is_from_checkpoint};
     *skipped_out = &asked->skipped;
     return 0;
 }

@@ -100,8 +100,11 @@ int weir_subscriptions_change(struct weir *weir, const struct weir_change *chang
     if (err != 0) {
         return weir_refused(weir, err, &reason);
     }
-    return ask(weir, KINDS[read.kind], read.is_dry_run ? CHANGE_DRY_RUN : CHANGE_COUNTED, read.name,
-               (struct bytes){0}, read.definition, options, ticket_out);
+    enum change_mode mode = read.is_dry_run         ? CHANGE_DRY_RUN
+                            : read.must_be_harmless ? CHANGE_HARMLESS
+                                                    : CHANGE_COUNTED;
+    return ask(weir, KINDS[read.kind], mode, read.name, (struct bytes){0}, read.definition, options,
+               ticket_out);
 }
 
 static_assert(WEIR_PARKED_IDS_MAX == (int)PARKED_IDS_MAX, "the node takes as many");

@@ -12,8 +12,8 @@ enum { QUESTION_SIZE = 1024 };
 
 struct preview {
     bool is_supported; // nodes up to 1.0.0 cannot count
-    bool is_stale;     // the node has counted jobs that the coordinator knows to be finished
     struct skipped_jobs jobs;
+    uint64_t stale_events; // counted by the node, but the coordinator knows them to be finished
     struct reason text;
 };
 
@@ -74,8 +74,8 @@ static int find_preview(const struct cli *cli, struct weir *weir,
                                           .has_policy = skipped->has_policy};
     reason_set(&preview->text, 0, "%s", result->remark ? result->remark : "");
     if (change.kind == WEIR_CHANGE_RESET && skipped->events > 0 && !skipped->is_at_least &&
-        has_no_lag(weir, change.name)) {
-        *preview = (struct preview){.is_supported = true, .is_stale = true};
+        skipped->is_from_checkpoint && has_no_lag(weir, change.name)) {
+        *preview = (struct preview){.is_supported = true, .stale_events = preview->jobs.events};
     }
     return *cli->signal ? cli_status_of_signal(cli) : 0;
 }
@@ -98,6 +98,11 @@ static int print_preview(struct output *output, enum format format, const struct
     return output_end(output, to.err);
 }
 
+static bool may_lose_jobs(const struct skipped_jobs *jobs)
+{
+    return jobs->removed > 0 || (jobs->has_policy && jobs->is_at_least);
+}
+
 static int confirm_change(const struct cli *cli, const struct change_options *options,
                           const struct preview *preview)
 {
@@ -114,7 +119,7 @@ static int confirm_change(const struct cli *cli, const struct change_options *op
                  name);
         return confirm(cli, question, options->is_sure);
     }
-    if (jobs->removed == 0 && !(jobs->has_policy && jobs->is_at_least)) {
+    if (!may_lose_jobs(jobs)) {
         return 0;
     }
     snprintf(question, sizeof question, "For subscription \"%s\", %s. Continue?", name,
@@ -145,9 +150,14 @@ static int apply_change(const struct cli *cli, struct weir *weir,
     static const char *const VERBS[] = {[WEIR_CHANGE_CREATE] = "created",
                                         [WEIR_CHANGE_RESET] = "reset",
                                         [WEIR_CHANGE_DELETE] = "deleted"};
-    const struct weir_change *change = &options->change;
+    struct weir_change checked = options->change;
+    const struct weir_change *change = &checked;
     const struct weir_result *result = NULL;
+    const struct weir_skipped *skipped;
     uint64_t ticket = 0;
+    // Jobs may have arrived since the dry run, and nobody has confirmed their loss.
+    checked.must_be_harmless =
+        !options->is_sure && !may_lose_jobs(&preview->jobs) && preview->stale_events == 0;
     int err = preview->is_supported
                   ? weir_subscriptions_change(weir, change, &options->request, &ticket)
                   : ask_older_node(weir, options, &ticket);
@@ -158,7 +168,9 @@ static int apply_change(const struct cli *cli, struct weir *weir,
     if (result->err != 0) {
         return report_refusal(change->name, result);
     }
-    if (result->remark && !preview->is_stale) {
+    bool is_stale = preview->stale_events > 0 && weir_result_skipped(result, &skipped) == 0 &&
+                    skipped->events == preview->stale_events;
+    if (result->remark && !is_stale) {
         cli_say("%s: %s", change->name, result->remark);
     }
     if (options->format == FORMAT_JSON) {

@@ -238,6 +238,7 @@ struct weir_change {
     const char *name;
     const struct weir_definition *definition; // as for the functions above; DELETE: NULL
     bool is_dry_run;                          // only count, and change nothing
+    bool must_be_harmless; // WEIR_ERR_INVALID if a policy would remove unfinished events
 };
 
 // Does the same as the three functions above, and counts the unfinished events that the change
@@ -247,12 +248,12 @@ WEIR_API int weir_subscriptions_change(struct weir *weir, const struct weir_chan
                                        const struct weir_request_options *options,
                                        uint64_t *ticket_out) WEIR_MUST_CHECK;
 
-// Unless the node coordinates the subscription, it counts from the last checkpoint.
 struct weir_skipped {
     uint64_t events;
-    uint64_t removed; // those of them that a policy with `done_by` may then remove
-    bool is_at_least; // the count ended early, or the node lacks events before the start
-    bool has_policy;  // a policy removes the events that the subscription has finished
+    uint64_t removed;        // those of them that a policy with `done_by` may then remove
+    bool is_at_least;        // the count ended early, or the node lacks events before the start
+    bool has_policy;         // a policy removes the events that the subscription has finished
+    bool is_from_checkpoint; // the node does not coordinate it, so the counts may be too high
 };
 
 // SUBSCRIPTIONS, from weir_subscriptions_change: gives the count, which lives as long as the

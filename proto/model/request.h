@@ -340,8 +340,9 @@ enum subscriptions_request_kind {
 // How a creation, reset or deletion treats the jobs that it gives up (skipped_jobs.h).
 enum change_mode {
     CHANGE_PLAIN = 0,
-    CHANGE_COUNTED = 1, // the reply counts them
-    CHANGE_DRY_RUN = 2, // the same, and nothing is changed
+    CHANGE_COUNTED = 1,  // the reply counts them
+    CHANGE_DRY_RUN = 2,  // the same, and nothing is changed
+    CHANGE_HARMLESS = 3, // counted, and refused if a policy would remove unfinished jobs
 };
 
 // On the wire, the mode is a part of `which`, so that older nodes refuse a dry run.

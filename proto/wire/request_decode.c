@@ -557,7 +557,7 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     uint64_t mode = which / CHANGE_MODE_FACTOR;
     which %= CHANGE_MODE_FACTOR;
     if (which > SUBSCRIPTIONS_DELETE ||
-        mode > (which < SUBSCRIPTIONS_CREATE ? CHANGE_PLAIN : CHANGE_DRY_RUN)) {
+        mode > (which < SUBSCRIPTIONS_CREATE ? CHANGE_PLAIN : CHANGE_HARMLESS)) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
         return;
     }

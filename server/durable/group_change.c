@@ -31,11 +31,12 @@ struct change {
     struct append_run run;
     struct buffer event;
     enum change_mode mode;
-    struct skipped_jobs *skipped; // the caller's, so it is valid only until the answer
-    struct lag_bounds bounds;     // of the running count
-    bool is_in_store;             // being read, counted or appended
-    bool waits;                   // for another creation of that name
-    groups_done *done;            // NULL: answered
+    struct skipped_jobs *skipped;    // the caller's, so it is valid only until the answer
+    struct skipped_jobs own_skipped; // if the caller wants no count
+    struct lag_bounds bounds;        // of the running count
+    bool is_in_store;                // being read, counted or appended
+    bool waits;                      // for another creation of that name
+    groups_done *done;               // NULL: answered
     void *context;
 };
 
@@ -222,6 +223,14 @@ static void skipped_counted(void *context, int err, uint64_t events)
         change_end(change, ERR_NOT_FOUND, reason.text);
     } else if (change->mode == CHANGE_DRY_RUN) {
         change_end(change, 0, "");
+    } else if (change->mode == CHANGE_HARMLESS && change->skipped->removed > 0) {
+        reason_set(&reason, ERR_INVALID,
+                   "nothing was done: this start lets a policy remove %" PRIu64
+                   " unfinished job%s for good. Choose an earlier start, or use weir subscriptions "
+                   "%s with --yes",
+                   change->skipped->removed, change->skipped->removed == 1 ? "" : "s",
+                   change->kind == SUBSCRIPTION_CREATED ? "create" : "reset");
+        change_end(change, ERR_INVALID, reason.text);
     } else {
         change_write(change);
     }
@@ -267,7 +276,9 @@ static void count_and_write(struct change *change)
     bool is_deletion = change->kind == SUBSCRIPTION_DELETED;
     uint32_t count = groups_find_policies(change->groups, change_name(change),
                                           is_deletion ? NULL : &change->definition, patterns);
-    *change->skipped = (struct skipped_jobs){.has_policy = count > 0};
+    const struct durable *durable = durable_find(change->groups, change_name(change));
+    *change->skipped = (struct skipped_jobs){.has_policy = count > 0,
+                                             .is_from_checkpoint = durable && !durable->hosting};
     if (count > 0 && !is_deletion) {
         begin_count(change, patterns, count, removed_counted);
     } else {
@@ -465,7 +476,6 @@ void groups_order_change(struct groups *groups, const struct change_order *order
 {
     const struct subscription_definition *definition = order->definition;
     struct subscription_definition before;
-    assert(order->mode == CHANGE_PLAIN || order->skipped);
     if (is_answered(groups, order->kind, order->name, done, context)) {
         return;
     }
@@ -479,7 +489,7 @@ void groups_order_change(struct groups *groups, const struct change_order *order
         return;
     }
     change->mode = order->mode;
-    change->skipped = order->skipped;
+    change->skipped = order->skipped ? order->skipped : &change->own_skipped;
     change->done = done;
     change->context = context;
     if (order->kind == SUBSCRIPTION_DELETED) {
@@ -495,8 +505,14 @@ void groups_change(struct groups *groups, enum subscription_event_kind kind, str
                    const struct subscription_definition *definition,
                    const struct request_start *start, groups_done *done, void *context)
 {
-    const struct change_order order = {
-        .kind = kind, .name = name, .definition = definition, .start = start};
+    struct filter_entry patterns[PATTERNS_MAX];
+    bool may_lose_jobs =
+        kind == SUBSCRIPTION_CREATED && groups_find_policies(groups, name, NULL, patterns) > 0;
+    const struct change_order order = {.kind = kind,
+                                       .name = name,
+                                       .definition = definition,
+                                       .start = start,
+                                       .mode = may_lose_jobs ? CHANGE_HARMLESS : CHANGE_PLAIN};
     groups_order_change(groups, &order, done, context);
 }
 

@@ -159,14 +159,14 @@ struct change_order {
     const struct subscription_definition *definition; // CREATED; a reset keeps the definition
     const struct request_start *start;                // CREATED, RESET
     enum change_mode mode;
-    struct skipped_jobs *skipped; // gets the count unless the mode is PLAIN; must stay until `done`
+    struct skipped_jobs *skipped; // NULL, or gets the count unless PLAIN; must stay until `done`
 };
 
 // Creating a subscription that exists changes nothing: the result is 0, and `text` says so.
 void groups_order_change(struct groups *groups, const struct change_order *order, groups_done *done,
                          void *context);
 
-// The same without a count.
+// The same for a consumer, which nobody can ask: a creation is CHANGE_HARMLESS.
 void groups_change(struct groups *groups, enum subscription_event_kind kind, struct bytes name,
                    const struct subscription_definition *definition,
                    const struct request_start *start, groups_done *done, void *context);

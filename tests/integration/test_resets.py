@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Moves of durable subscriptions that give up jobs: who may make them, and what is said of them."""
 
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from cluster import Cluster
@@ -80,6 +81,8 @@ def deleting_and_creating_again_says_what_goes(folder: str) -> None:
         expect("gives up 5 unfinished jobs; the policy of /jobs/** waits" in said, "no count", said)
     create = ("create", "mail", "-n", "/jobs/**", "--from", "end")
     expect("remove 3 of them" in change(server, *create, status=USAGE).stderr, "no count")
+    said = server.weir("consume", "--subscription", *create[1:], status=None)
+    expect(said.status != 0 and "remove 3 unfinished jobs" in said.stderr, "a consumer", said)
     expect_equal(change(server, "create", "other", "--from", "end").stderr, "")
     expect_equal(change(server, *create, "--attr", "a=b", "--dry-run").stdout[:3], "no ")
     made = ask(server, "PUT", "/subscriptions/mail?namespace=/jobs/**&from=end", status=201)
@@ -170,6 +173,23 @@ def finished_jobs_cause_no_question_at_any_node(folder: str) -> None:
         cluster.wait_equal()
         for start in ("--from", job), ("--since", "1h"):
             expect_equal(change(cluster[2], "reset", "mail", *start).stderr, "", str(start))
+
+
+@test
+def a_reset_beside_a_producer_loses_no_job_without_yes(folder: str) -> None:
+    server, _ = start_queue(folder)
+    set_policy(server)
+    server.weir_start("consume", "--subscription", "mail", "--output", "raw")
+    with Resp(server.port) as redis, ThreadPoolExecutor(1) as pool:
+        words = ("reset", "mail", "--from", "end")
+        resets = pool.submit(lambda: [change(server, *words, status=None) for _ in range(40)])
+        for _ in range(20000):
+            if resets.done():
+                break
+            redis.call("XADD", "/jobs/r", "*", "a", "b")
+        said = [result for result in resets.result() if result.status == 0]
+    expect(not any("for good" in result.stderr for result in said), "a loss", said)
+    expect("for good" not in "".join(server.process.stderr.lines()), "a loss in the log")
 
 
 @slow_test

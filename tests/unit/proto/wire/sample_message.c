@@ -134,9 +134,10 @@ static void sample_subscriptions(struct sample *sample, struct request_subscript
     subscriptions->after = after(sample);
     subscriptions->which =
         (enum subscriptions_request_kind)random_below(&sample->random, SUBSCRIPTIONS_DELETE + 1);
-    subscriptions->mode = subscriptions->which < SUBSCRIPTIONS_CREATE
-                              ? CHANGE_PLAIN
-                              : (enum change_mode)random_below(&sample->random, CHANGE_DRY_RUN + 1);
+    subscriptions->mode =
+        subscriptions->which < SUBSCRIPTIONS_CREATE
+            ? CHANGE_PLAIN
+            : (enum change_mode)random_below(&sample->random, CHANGE_HARMLESS + 1);
     subscriptions->name = bytes_up_to(sample, 256);
     subscriptions->after_name = bytes_up_to(sample, 256);
     subscriptions->rights = toss(sample) ? bytes_up_to(sample, 300) : (struct bytes){0};
