@@ -31,6 +31,7 @@ int copier_init(struct copier *copier, const struct copier_config *config, struc
         .config = *config,
         .subscribed_at = INSTANT_NEVER,
         .still_since = INSTANT_NEVER,
+        .lags_since = INSTANT_NEVER,
         .bookmark_at = now,
     };
     snprintf(copier->name, sizeof copier->name, LINK_FOLDER "/%s", config->rules.name);
@@ -55,6 +56,7 @@ void copier_deinit(struct copier *copier)
     free(copier->sent_cursor);
     buffer_deinit(&copier->sent_json);
     free(copier->bookmark);
+    version_vector_deinit(&copier->review.start);
 }
 
 // --- Failures ----------------------------------------------------------------------------------
@@ -71,6 +73,7 @@ static bool is_news(uint64_t *last, const char *text)
 void copier_start_over(struct copier *copier, struct instant at)
 {
     link_batch_clear(&copier->batch);
+    copier->skipped = copier->missed = 0;
     copier->obstacle = (struct copier_obstacle){0};
     copier->subscribed_at = INSTANT_NEVER;
     copier->step = COPIER_CONNECT;
@@ -128,13 +131,38 @@ static int append_position_parts(struct copier *copier)
     return buffer_append(&copier->parts, bytes_of(parts, length));
 }
 
+static bool is_batch_end_chosen(const struct copier *copier)
+{
+    const struct link_batch *batch = &copier->batch;
+    return copier->batch_end && batch->count > 0 && batch->chosen == batch->count;
+}
+
 // Returns the cursor after the chosen copies, or NULL without memory. The caller frees it.
 static char *cursor_after_chosen(const struct copier *copier)
 {
-    const struct link_batch *batch = &copier->batch;
-    return copier->batch_end && batch->count > 0 && batch->chosen == batch->count
+    return is_batch_end_chosen(copier)
                ? strdup(copier->batch_end)
-               : link_batch_raise_cursor(batch, copier->next.cursor);
+               : link_batch_raise_cursor(&copier->batch, copier->next.cursor);
+}
+
+// Counts only the events and notices that this cursor passes, because the others may come again.
+static void count_up_to_chosen(const struct copier *copier, struct link_report *report)
+{
+    report->skipped += link_batch_count_skipped(&copier->batch);
+    if (is_batch_end_chosen(copier)) {
+        report->skipped += copier->skipped;
+        report->missed += copier->missed;
+    }
+}
+
+// The target has stored the chosen copies, or the link skips them.
+static int pass_chosen(struct copier *copier)
+{
+    count_up_to_chosen(copier, &copier->next.report);
+    if (is_batch_end_chosen(copier)) {
+        copier->skipped = copier->missed = 0;
+    }
+    return copier_set_text(&copier->next.cursor, copier->sent_cursor);
 }
 
 // The reason that a position gives for being stuck, or "". Copies prove that an obstacle is gone,
@@ -147,8 +175,10 @@ static const char *stuck_text(const struct copier *copier, bool has_copies)
 static int prepare_transaction(struct copier *copier, struct instant now)
 {
     buffer_clear(&copier->parts);
+    bool keeps_numbers = !copier->next.report.renumbering.name[0];
     if (append_position_parts(copier) != 0 ||
-        link_batch_choose(&copier->batch, copier->pace.bytes_max, &copier->parts) != 0) {
+        link_batch_choose(&copier->batch, copier->pace.bytes_max, keeps_numbers, &copier->parts) !=
+            0) {
         return ERR_MEMORY;
     }
     free(copier->sent_cursor);
@@ -158,14 +188,13 @@ static int prepare_transaction(struct copier *copier, struct instant now)
     }
     struct link_position position = copier->next;
     position.cursor = copier->sent_cursor;
+    count_up_to_chosen(copier, &position.report);
     snprintf(position.stuck, sizeof position.stuck, "%s",
              stuck_text(copier, copier->batch.chosen > 0));
     memcpy(position.partial, copier->stall.cut_off, sizeof position.partial);
     buffer_clear(&copier->sent_json);
     struct json_writer to = {.out = &copier->sent_json};
-    json_write(&to, "{");
     link_position_write(&position, &to);
-    json_write(&to, "}");
     assert(to.err == 0 || to.err == ERR_MEMORY);
     copier->sent_draft = (struct weir_draft){
         .size = sizeof copier->sent_draft,
@@ -193,7 +222,8 @@ static int choose_step(struct copier *copier, struct instant now)
     }
     if (copier->batch.count > 0 || instant_reached(copier->write_at, now) ||
         strcmp(stuck_text(copier, false), copier->stored.stuck) != 0 ||
-        strcmp(copier->stall.cut_off, copier->stored.partial) != 0) {
+        strcmp(copier->stall.cut_off, copier->stored.partial) != 0 ||
+        !link_report_equals(&copier->next.report, &copier->stored.report)) {
         return prepare_transaction(copier, now);
     }
     struct instant bookmark_at = is_bookmark_behind(copier) ? copier->bookmark_at : INSTANT_NEVER;
@@ -240,23 +270,33 @@ bool copier_has_room(const struct copier *copier)
            copier->batch.count < LINK_BATCH_COPIES_MAX;
 }
 
-static void meet_misfit(struct copier *copier, struct weir_id id, struct weir_bytes name,
-                        const char *why)
+static void wait_at_event(struct copier *copier, struct weir_id id, struct weir_bytes name,
+                          const char *why, const char *advice)
 {
     char shown[NAME_SHOWN_SIZE];
     message_format(shown, sizeof shown, "%.*s", (int)name.length, (const char *)name.data);
-    if (copier->config.skips_misfits) {
-        copier_say(copier, COPIER_WARNING, "skipped event %" PRIu64 ".%u of %s: %s", id.counter,
-                   id.actor, shown, why);
-        copier->next.stuck[0] = '\0';
-        return;
-    }
     copier->obstacle.status = 0;
     message_format(copier->obstacle.text, sizeof copier->obstacle.text,
-                   "cannot copy event %" PRIu64 ".%u of %s: %s. Mend the cause, remove the event "
-                   "at the source, or use --on-misfit skip",
-                   id.counter, id.actor, shown, why);
+                   "cannot copy event %" PRIu64 ".%u of %s: %s. %s", id.counter, id.actor, shown,
+                   why, advice);
     utf8_clean(copier->obstacle.text);
+}
+
+// Returns whether the event is skipped.
+static bool meet_misfit(struct copier *copier, struct weir_id id, struct weir_bytes name,
+                        const char *why)
+{
+    if (!copier->config.skips_misfits) {
+        wait_at_event(copier, id, name, why,
+                      "Mend the cause, remove the event at the source, or use --on-misfit skip");
+        return false;
+    }
+    char shown[NAME_SHOWN_SIZE];
+    message_format(shown, sizeof shown, "%.*s", (int)name.length, (const char *)name.data);
+    copier_say(copier, COPIER_WARNING, "skipped event %" PRIu64 ".%u of %s: %s", id.counter,
+               id.actor, shown, why);
+    copier->next.stuck[0] = '\0';
+    return true;
 }
 
 int copier_on_event(struct copier *copier, const struct weir_event *event,
@@ -267,16 +307,25 @@ int copier_on_event(struct copier *copier, const struct weir_event *event,
     struct link_copy copy;
     struct reason reason;
     int outcome = copier_echo_make_copy(copier, event, original, utc_ms, &copy, &reason);
-    if (outcome == LINK_COPY_MISFIT) {
-        meet_misfit(copier, event->id, event->name, reason.text);
+    if (outcome < 0 || outcome == LINK_COPY_LEFT_OUT) {
+        return outcome < 0 ? outcome : 0;
     }
-    return outcome == 0 ? link_batch_take(&copier->batch, &copy) : outcome < 0 ? outcome : 0;
+    copier->next.report.is_unmatched = false;
+    if (outcome == LINK_COPY_MISFIT) {
+        copier->skipped += meet_misfit(copier, event->id, event->name, reason.text);
+        return 0;
+    }
+    copy.skipped = copier->skipped;
+    copier->skipped = 0;
+    return link_batch_take(&copier->batch, &copy);
 }
 
 int copier_on_gone(struct copier *copier, const struct weir_gone *gone)
 {
     assert(copier_has_room(copier));
-    if (!gone->has_others && link_folder_has(gone->names.data, gone->names.length)) {
+    if (!gone->has_others &&
+        (link_folder_has(gone->names.data, gone->names.length) ||
+         link_coverage_includes(&copier->next.earlier, gone->names, gone->up_to))) {
         return 0;
     }
     struct buffer notice = {0};
@@ -285,6 +334,7 @@ int copier_on_gone(struct copier *copier, const struct weir_gone *gone)
         return ERR_MEMORY;
     }
     const char *text = (const char *)notice.data;
+    copier->missed++;
     if (copier->config.fails_on_gone) {
         copier->obstacle.status = STATUS_GONE;
         message_format(copier->obstacle.text, sizeof copier->obstacle.text,
@@ -311,10 +361,25 @@ static void note_working(struct copier *copier)
     copier->setbacks = 0;
 }
 
+// The older events of new patterns are copied, and a position must say so. A restored source never
+// reaches the former cursor if its backup was older.
+static int end_catching_up(struct copier *copier, const char *cursor, struct instant now)
+{
+    if (!copier->stored.is_catching_up) {
+        return 0;
+    }
+    copier->write_at = now;
+    bool may_cut = copier->source.former_count > 0 && !copier->is_lagging;
+    return may_cut ? link_coverage_cut(&copier->next.earlier, cursor) : 0;
+}
+
 int copier_on_collected(struct copier *copier, const char *cursor, bool has_caught_up,
                         struct instant now)
 {
     assert(copier->step == COPIER_COLLECT);
+    if (has_caught_up && end_catching_up(copier, cursor, now) != 0) {
+        return ERR_MEMORY;
+    }
     int err;
     if (copier->obstacle.text[0]) {
         err = copier_set_text(&copier->batch_end, NULL);
@@ -323,6 +388,9 @@ int copier_on_collected(struct copier *copier, const char *cursor, bool has_caug
     } else {
         // Events that are left out cause no transaction, or two directions would wake each other.
         err = copier_set_text(&copier->next.cursor, cursor);
+        copier->next.report.skipped += copier->skipped;
+        copier->next.report.missed += copier->missed;
+        copier->skipped = copier->missed = 0;
         if (has_caught_up) {
             copier->next.stuck[0] = '\0';
             note_working(copier);
@@ -365,6 +433,9 @@ static int on_stored(struct copier *copier, uint64_t version, struct instant now
     }
     link_pace_note_stored(&copier->pace, copier->batch.chosen_bytes,
                           (struct duration){now.ns - copier->sent_at.ns});
+    if (pass_chosen(copier) != 0) {
+        return ERR_MEMORY;
+    }
     link_batch_drop_chosen(&copier->batch);
     copier->version = version;
     copier->has_waited = false;
@@ -373,15 +444,19 @@ static int on_stored(struct copier *copier, uint64_t version, struct instant now
         copier->config.is_reset ? INSTANT_NEVER : instant_add(now, copier->config.heartbeat);
     link_position_deinit(&copier->stored);
     copier->stored = copier->next;
+    copier->stored.earlier = (struct link_coverage){0};
     snprintf(copier->stored.stuck, sizeof copier->stored.stuck, "%s", stuck_text(copier, false));
     memcpy(copier->stored.partial, copier->stall.cut_off, sizeof copier->stored.partial);
     copier->stored.cursor = copier->sent_cursor;
     copier->stored.patterns = strdup(copier->next.patterns);
     copier->sent_cursor = NULL;
+    char *former_cursor = NULL;
     if (!copier->stored.patterns ||
-        copier_set_text(&copier->next.cursor, copier->stored.cursor) != 0) {
+        link_coverage_raise(&copier->next.earlier, copier->next.cursor, &former_cursor) != 0) {
         return ERR_MEMORY;
     }
+    copier->stored.is_catching_up = former_cursor != NULL;
+    free(former_cursor);
     return choose_step(copier, now);
 }
 
@@ -392,21 +467,67 @@ static const char *without_part(const char *text)
     return end ? end + strlen(": ") : text;
 }
 
-static int on_copies_refused(struct copier *copier, const char *text, struct instant now)
+// The only chosen copy was refused. `pattern` is as for copier_on_rights_checked.
+static int on_misfit_found(struct copier *copier, const char *why, const char *pattern,
+                           struct instant now)
 {
-    const struct link_copy *misfit = link_batch_blame_chosen(&copier->batch);
-    if (!misfit) {
-        return choose_step(copier, now);
+    const struct link_copy *misfit = &copier->batch.copies[copier->batch.first];
+    struct weir_bytes name = weir_text(link_copy_original_name(misfit, &copier->config.rules));
+    if (pattern) {
+        char advice[LINK_STUCK_SIZE / 2];
+        message_format(advice, sizeof advice,
+                       "The right is missing for all of '%s', so --on-misfit skip does not apply. "
+                       "Correct the prefix, the pattern or the token",
+                       pattern);
+        wait_at_event(copier, misfit->original, name, why, advice);
     }
-    const char *name = link_copy_original_name(misfit, &copier->config.rules);
-    meet_misfit(copier, misfit->original, weir_text(name), without_part(text));
-    if (!copier->config.skips_misfits) {
+    if (pattern || !meet_misfit(copier, misfit->original, name, why)) {
         link_batch_clear(&copier->batch);
         return choose_step(copier, now);
     }
+    int err = pass_chosen(copier);
+    copier->next.report.skipped++;
     link_batch_skip_misfit(&copier->batch);
-    int err = copier_set_text(&copier->next.cursor, copier->sent_cursor);
     return err != 0 ? err : choose_step(copier, now);
+}
+
+static int on_copies_refused(struct copier *copier, const struct weir_produced *answer,
+                             struct instant now)
+{
+    if (!link_batch_blame_chosen(&copier->batch)) {
+        return choose_step(copier, now);
+    }
+    if (answer->err == WEIR_ERR_DENIED && copier->config.skips_misfits) {
+        reason_set(&copier->denial, 0, "%s", without_part(answer->text));
+        copier->step = COPIER_CHECK_RIGHTS;
+        return 0;
+    }
+    return on_misfit_found(copier, without_part(answer->text), NULL, now);
+}
+
+int copier_on_rights_checked(struct copier *copier, const char *pattern, struct instant now)
+{
+    assert(copier->step == COPIER_CHECK_RIGHTS);
+    return on_misfit_found(copier, copier->denial.text, pattern, now);
+}
+
+// Until the first difference, each part expects the version that keeps its numbers. So the
+// difference is stored in the same transaction as the copy, and no crash can hide it.
+static void note_renumbering(struct copier *copier, const struct weir_part *part, uint64_t number)
+{
+    if (part->expect != WEIR_EXPECT_VERSION) {
+        return;
+    }
+    struct link_renumbering *renumbering = &copier->next.report.renumbering;
+    *renumbering = (struct link_renumbering){.from = part->version + 1, .to = number};
+    snprintf(renumbering->name, sizeof renumbering->name, "%s", part->drafts[0].name);
+    char text[LINK_STUCK_SIZE];
+    link_renumbering_describe(renumbering, text);
+    copier_say_once(copier, COPIER_WARNING,
+                    "%s. The source has removed events there, the link has left some out, or the "
+                    "target has other events there. Snapshots and versions from the source do not "
+                    "fit the copies; " ATTRIBUTE_ORIGINAL_NUMBER " has the source's numbers",
+                    text);
 }
 
 static int on_plain_only(struct copier *copier, uint32_t part, struct instant now)
@@ -417,6 +538,7 @@ static int on_plain_only(struct copier *copier, uint32_t part, struct instant no
         copier_say(copier, COPIER_WARNING,
                    "%s has only plain events at the target, so its copies get no numbers", name);
     }
+    note_renumbering(copier, &parts[part], 0);
     link_batch_make_plain(&copier->batch, name);
     return choose_step(copier, now);
 }
@@ -462,8 +584,13 @@ int copier_on_answer(struct copier *copier, const struct weir_produced *answer, 
                               (struct duration){now.ns - copier->sent_at.ns});
     }
     if (answer->is_plain_only && blames_copies &&
-        parts[answer->failed_part].expect == WEIR_EXPECT_ANY) {
+        parts[answer->failed_part].expect != WEIR_EXPECT_NO_NUMBER) {
         return on_plain_only(copier, answer->failed_part, now);
+    }
+    if (answer->err == WEIR_ERR_CONFLICT && blames_copies &&
+        parts[answer->failed_part].expect == WEIR_EXPECT_VERSION) {
+        note_renumbering(copier, &parts[answer->failed_part], answer->version + 1);
+        return choose_step(copier, now);
     }
     if (answer->err == WEIR_ERR_CONFLICT && answer->version != copier->version) {
         copier->conflicts++;
@@ -472,7 +599,7 @@ int copier_on_answer(struct copier *copier, const struct weir_produced *answer, 
     }
     if (blames_copies && (answer->err == WEIR_ERR_INVALID || answer->err == WEIR_ERR_LIMIT ||
                           answer->err == WEIR_ERR_DENIED)) {
-        return on_copies_refused(copier, answer->text, now);
+        return on_copies_refused(copier, answer, now);
     }
     on_failed(copier, answer, now);
     return 0;

@@ -5,25 +5,28 @@
 #pragma once
 
 #include "client-cli/common/link_name.h"
+#include "client-cli/common/position_check.h"
 #include "client-cli/link/link_batch.h"
 #include "client-cli/link/link_pace.h"
 #include "client-cli/link/link_position.h"
 
 #define LINK_RIGHT_ADVICE "the token needs --link %s (weir access add)"
 
-struct version_vector;
-
 enum copier_step {
     COPIER_CONNECT,       // close both connections; at `until`, open them: copier_on_connected
     COPIER_READ_POSITION, // at `until`, read it linearizably at the target: copier_on_position
     COPIER_READ_BOOKMARK, // at the source: copier_on_bookmark
-    COPIER_SUBSCRIBE,     // from `next.cursor`, or if that is NULL from the start that the user
-                          // has chosen: copier_on_subscribed
+    COPIER_REVIEW,        // a first run or a reset: copier_on_start_found, copier_accepts_finding,
+                          // the counts in `review`, copier_on_twins, and copier_on_reviewed
+    COPIER_SUBSCRIBE,     // ask copier_accepts_finding; from `next.cursor`: copier_on_subscribed
     COPIER_COLLECT,       // ask copier_begin_probe. Wait for notices, but not beyond `until`:
                           // copier_on_event, _gone, _waiting, _caught_up and _probe, and then
                           // copier_on_collected
     COPIER_SEND,          // `parts` as a transaction, within `timeout_ms`: copier_on_answer
-    COPIER_MOVE_BOOKMARK, // to `stored.cursor`: copier_on_bookmark_moved
+    COPIER_CHECK_RIGHTS,  // for the one chosen copy, which was denied: copier_on_rights_checked
+    COPIER_MOVE_BOOKMARK, // ask copier_accepts_bookmark; to `stored.cursor`, unless the node lags:
+                          // copier_on_bookmark_moved
+    COPIER_HALT_BOOKMARK, // ask the same; change only its key: copier_on_bookmark_halted
     COPIER_STOP,          // with the exit status `status`
 };
 
@@ -32,6 +35,9 @@ enum copier_tone { COPIER_REMARK, COPIER_WARNING };
 // What to do with an event that the target has produced, and has lost in a restore or a wipe.
 enum copier_on_lost { COPIER_LOST_WAIT, COPIER_LOST_RETURN, COPIER_LOST_SKIP };
 
+// What a reset does with the older events of new patterns.
+enum copier_older { COPIER_OLDER_REFUSE, COPIER_OLDER_COPY, COPIER_OLDER_SKIP };
+
 struct copier_config {
     struct link_copy_rules rules;
     const char *const *patterns;
@@ -39,6 +45,8 @@ struct copier_config {
     const char *start; // for messages: "the beginning"
     bool is_reset;     // write one position with the present options, and stop
     bool has_start;    // a reset replaces the cursor
+    bool only_reviews; // a reset stops before it writes
+    enum copier_older older;
     bool skips_misfits;
     bool fails_on_gone;
     enum copier_on_lost on_lost;
@@ -47,10 +55,16 @@ struct copier_config {
     struct duration heartbeat;
     uint64_t seed;
     void (*say)(void *context, enum copier_tone tone, const char *text);
+    int (*confirm)(void *context); // asks before a reset; returns 0 or the exit status
     void *context;
 };
 
-enum { COPIER_FORMER_MAX = 16, COPIER_SAID_MAX = 64 };
+enum {
+    COPIER_FORMER_MAX = 16,
+    COPIER_SAID_MAX = 64,
+    COPIER_OWNER_SIZE = 64,
+    COPIER_ROUTES_MAX = 4096
+};
 
 // The uuids of a cluster, and of those from whose backups it was restored.
 struct copier_cluster {
@@ -86,6 +100,24 @@ struct copier_stall {
     struct link_pace pace;         // only for the pauses between nodes
 };
 
+struct copier_bookmark {
+    const char *cursor;
+    const char *patterns; // as in a position
+    const char *key;      // the attribute that is its group key, or NULL
+};
+
+// The events that a first run or a reset would skip, or store twice.
+struct copier_review {
+    struct version_vector start;
+    bool counts_passed;
+    uint64_t passed;             // events before the start that the link has not copied
+    bool has_more;               // the count was cut short
+    char first_passed[96];       // a namespace
+    char twins[LINK_STUCK_SIZE]; // a message about an event that both clusters have; or empty
+    bool would_double;           // that event lies after the start
+    bool is_confirmed;           // the operator has agreed
+};
+
 struct copier {
     enum copier_step step;
     struct instant until;
@@ -106,6 +138,10 @@ struct copier {
     uint32_t setbacks;  // failed reads and batches since the link last worked
     uint64_t remarked;  // hash of the last text that may recur while it works
     bool has_told_loss; // of the present target
+    struct copier_review review;
+    bool is_lagging;           // the source's node has not reached the position
+    struct instant lags_since; // INSTANT_NEVER: a node with a majority has reached it since
+    bool checked_routes[COPIER_ROUTES_MAX]; // by the hash of `copied-via`: the target had no twin
 
     // The position that the target holds.
     uint64_t version;            // of the position's namespace
@@ -115,8 +151,11 @@ struct copier {
     // The next position, and the copies that are stored with it.
     struct link_position next; // its cursor is the place where the batch begins
     struct link_batch batch;
-    char *batch_end; // the cursor after the batch; NULL if an obstacle follows it
+    char *batch_end;  // the cursor after the batch; NULL if an obstacle follows it
+    uint64_t skipped; // events after the last copy of the batch, which `next` does not count yet
+    uint64_t missed;  // the same for the notices in the whole batch
     struct copier_obstacle obstacle;
+    struct reason denial; // for COPIER_CHECK_RIGHTS
     char *sent_cursor;
     struct buffer sent_json;
     struct weir_draft sent_draft;
@@ -128,6 +167,7 @@ struct copier {
 
     char *bookmark; // the cursor to which it was last moved; NULL: unknown
     struct instant bookmark_at;
+    char other_owner[COPIER_OWNER_SIZE]; // for people: from whom a reset takes it; or empty
     bool has_waited; // since the target confirmed `stored`, so a reset may have replaced that
 };
 
@@ -148,8 +188,21 @@ void copier_on_connected(struct copier *copier, const struct copier_cluster *sou
 int copier_on_position(struct copier *copier, uint64_t version, const struct weir_event *newest,
                        struct copier_time time) MUST_CHECK;
 
-// `cursor` is NULL if there is no bookmark.
-int copier_on_bookmark(struct copier *copier, const char *cursor, struct instant now) MUST_CHECK;
+// `bookmark` is NULL if the source has none, also in copier_accepts_bookmark.
+int copier_on_bookmark(struct copier *copier, const struct copier_bookmark *bookmark,
+                       struct instant now) MUST_CHECK;
+
+// `cursor` is the start that the user has chosen, or NULL if `next.cursor` is set already.
+int copier_on_start_found(struct copier *copier, const char *cursor) MUST_CHECK;
+
+// Both clusters have the event of which one has this copy. `id` is its id at the source.
+void copier_on_twins(struct copier *copier, const struct link_lineage *copy, struct weir_id id);
+void copier_on_reviewed(struct copier *copier);
+
+// Whether the step goes on at the source's node, of which the finding tells how far it has reached
+// `next`. If not, it sets another step.
+bool copier_accepts_finding(struct copier *copier, const struct position_finding *finding,
+                            struct instant now);
 
 // `cursor` is the place where the subscription begins.
 int copier_on_subscribed(struct copier *copier, const char *cursor, struct instant now) MUST_CHECK;
@@ -164,6 +217,16 @@ bool copier_has_room(const struct copier *copier);
 // Whether the caller must get the event with this id from the target, before it reports `event`.
 bool copier_needs_original(const struct copier *copier, const struct weir_event *event,
                            struct weir_id *id_out);
+
+// Whether the event is a copy that another link has made from the target.
+bool copier_is_echo(const struct copier *copier, const struct weir_event *event);
+
+// Whether the caller must look for a twin at the target, and report the result to
+// copier_on_twin_checked. If a twin exists, it does not report `event`.
+bool copier_needs_twin_check(const struct copier *copier, const struct weir_event *event,
+                             struct link_lineage *copy_out);
+void copier_on_twin_checked(struct copier *copier, const struct weir_event *event,
+                            const struct link_lineage *copy, bool has_twin);
 
 // `original` is NULL unless the copier has needed it, and the target has it.
 int copier_on_event(struct copier *copier, const struct weir_event *event,
@@ -186,6 +249,20 @@ int copier_on_collected(struct copier *copier, const char *cursor, bool has_caug
 // If libweir has refused the parts, the answer has only `err` and `text`, and `is_local` is set.
 int copier_on_answer(struct copier *copier, const struct weir_produced *answer, bool is_local,
                      struct instant now) MUST_CHECK;
+
+// `pattern` is one for which the token has no right at all, or NULL.
+int copier_on_rights_checked(struct copier *copier, const char *pattern,
+                             struct instant now) MUST_CHECK;
+
+// Whether the link may change this bookmark. If not, COPIER_MOVE_BOOKMARK becomes another step.
+bool copier_accepts_bookmark(struct copier *copier, const struct copier_bookmark *bookmark,
+                             struct instant now);
+
+// The group key that the bookmark gets in this step.
+void copier_bookmark_key(const struct copier *copier, char out[COPIER_OWNER_SIZE]);
+
+// `failure` is NULL if the bookmark was changed, or belongs to another target.
+void copier_on_bookmark_halted(struct copier *copier, const char *failure);
 
 // `failure` is NULL if the bookmark has moved.
 int copier_on_bookmark_moved(struct copier *copier, const char *failure,

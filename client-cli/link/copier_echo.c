@@ -9,12 +9,18 @@
 // If another link has made it, copying it would be an echo. Clusters on cloned disks share their
 // uuid, so at a local target only the original itself proves that. A remote token may lack the
 // right to read the original, so there the uuid must do.
+//
+// An event that has passed several links may have reached the target on another route, or have
+// begun there. Looking that up is slow, so the link does it for the first event of each route.
 
 #include <assert.h>
 #include <inttypes.h>
 
+#include "client-cli/common/views.h"
 #include "client-cli/link/copier_state.h"
+#include "proto/base/hash.h"
 #include "proto/base/message.h"
+#include "proto/base/utf8.h"
 #include "proto/model/version_vector.h"
 
 // Whether the backup of a restored target had reached the original. If the target lacks that event,
@@ -53,6 +59,53 @@ bool copier_needs_original(const struct copier *copier, const struct weir_event 
                                           : !copier->config.is_target_remote;
 }
 
+bool copier_is_echo(const struct copier *copier, const struct weir_event *event)
+{
+    struct link_origin origin;
+    return is_doubtful(copier, event, &origin) && origin.kind == LINK_ORIGIN_OTHER_LINK;
+}
+
+static size_t route_slot(struct weir_bytes route)
+{
+    return hash64(bytes_from(route)) % COPIER_ROUTES_MAX;
+}
+
+bool copier_needs_twin_check(const struct copier *copier, const struct weir_event *event,
+                             struct link_lineage *copy_out)
+{
+    if (copier->config.rules.into[0]) {
+        return false;
+    }
+    struct weir_bytes route = link_copy_route(event);
+    return route.length > 0 && !copier->checked_routes[route_slot(route)] &&
+           link_copy_read_lineage(&copier->config.rules, event, copy_out) &&
+           !copier_is_echo(copier, event) &&
+           !link_coverage_has(&copier->next.earlier, event->name, event->id);
+}
+
+void copier_echo_describe_twins(const struct link_lineage *copy, struct weir_id id,
+                                char out[LINK_STUCK_SIZE])
+{
+    message_format(out, LINK_STUCK_SIZE,
+                   "the target already has event %" PRIu64 ".%u of %s, through other links (%s). "
+                   "Links that form a circle store events twice: retire one of them, or use "
+                   "patterns that do not overlap. If this link replaces those, start it after "
+                   "their last event",
+                   id.counter, id.actor, copy->name, copy->route);
+    utf8_clean(out);
+}
+
+void copier_on_twin_checked(struct copier *copier, const struct weir_event *event,
+                            const struct link_lineage *copy, bool has_twin)
+{
+    assert(!copier->obstacle.text[0]);
+    if (has_twin) {
+        copier_echo_describe_twins(copy, event->id, copier->obstacle.text);
+    } else {
+        copier->checked_routes[route_slot(link_copy_route(event))] = true;
+    }
+}
+
 // Returns whether the event goes back to the target.
 static bool meet_lost(struct copier *copier, struct weir_id id)
 {
@@ -83,6 +136,7 @@ static bool meet_lost(struct copier *copier, struct weir_id id)
                    id.counter, id.actor);
     }
     copier->has_told_loss = true;
+    copier->skipped += action == COPIER_LOST_SKIP;
     return action == COPIER_LOST_RETURN;
 }
 
@@ -92,6 +146,9 @@ int copier_echo_make_copy(struct copier *copier, const struct weir_event *event,
 {
     assert(!copier->obstacle.text[0]);
     const struct link_copy_rules *rules = &copier->config.rules;
+    if (link_coverage_has(&copier->next.earlier, event->name, event->id)) {
+        return LINK_COPY_LEFT_OUT;
+    }
     struct link_origin origin;
     if (is_doubtful(copier, event, &origin)) {
         bool is_at_target = original && original->timestamp_ms == origin.timestamp_ms;

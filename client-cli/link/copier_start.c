@@ -27,6 +27,8 @@ void copier_on_connected(struct copier *copier, const struct copier_cluster *sou
         link_position_deinit(&copier->stored);
         (void)!copier_set_text(&copier->next.cursor, NULL);
         (void)!copier_set_text(&copier->bookmark, NULL);
+        link_coverage_deinit(&copier->next.earlier);
+        memset(copier->checked_routes, 0, sizeof copier->checked_routes);
         copier->has_told_loss = false;
     }
     if (strcmp(copier->source.id, source->id) != 0) {
@@ -60,16 +62,6 @@ static void stand_by(struct copier *copier, bool has_moved, struct instant now)
     copier_start_over(copier, now);
 }
 
-static bool is_or_was(const struct copier_cluster *cluster, const char *id)
-{
-    for (size_t i = 0; i < cluster->former_count; i++) {
-        if (strcmp(cluster->former[i], id) == 0) {
-            return true;
-        }
-    }
-    return strcmp(cluster->id, id) == 0;
-}
-
 static void refuse_source(struct copier *copier, struct instant now)
 {
     char text[COPIER_TEXT_SIZE];
@@ -92,7 +84,7 @@ static bool check_stored(struct copier *copier, struct instant now)
 {
     const struct link_position *stored = &copier->stored;
     const struct link_position *own = &copier->next;
-    bool is_foreign = !is_or_was(&copier->source, stored->source);
+    bool is_foreign = !copier_cluster_is_or_was(&copier->source, stored->source);
     if (is_foreign && copier->source.may_lack_former) {
         copier_fail(copier, STATUS_FAILURE,
                     "the source's node is catching up, and cannot tell yet whether its cluster was "
@@ -112,8 +104,7 @@ static bool check_stored(struct copier *copier, struct instant now)
     link_position_show_patterns(stored->patterns, patterns);
     copier_stop(copier, STATUS_FAILURE,
                 "the options have changed: so far the link has copied %s%s%s. Use those again, or "
-                "run `weir link reset' with the new options; added patterns then get no older "
-                "events",
+                "run `weir link reset' with the new options",
                 patterns, stored->into[0] ? " into " : " without a prefix", stored->into);
     return false;
 }
@@ -127,6 +118,19 @@ static void warn_if_bare(struct copier *copier)
                         "the source may have lost events of which the target has copies. With "
                         "--bare, the link can neither tell that nor return them");
     }
+}
+
+// `next` takes over the parts of the stored position that last longer than one transaction.
+static int inherit_stored(struct copier *copier)
+{
+    struct link_position *stored = &copier->stored;
+    link_coverage_deinit(&copier->next.earlier);
+    copier->next.earlier = stored->earlier;
+    stored->earlier = (struct link_coverage){0};
+    copier->next.report = stored->report;
+    return copier->config.is_reset
+               ? copier_review_remember(copier, stored->patterns, stored->cursor)
+               : 0;
 }
 
 static int go_on_from_stored(struct copier *copier, uint64_t age_ms, struct instant now)
@@ -146,8 +150,9 @@ static int go_on_from_stored(struct copier *copier, uint64_t age_ms, struct inst
     if (!copier->config.is_reset && strcmp(copier->stored.stuck, copier->stall.overdue) != 0) {
         memcpy(copier->next.stuck, copier->stored.stuck, sizeof copier->next.stuck);
     }
-    copier->step = COPIER_SUBSCRIBE;
-    return copier_set_text(&copier->next.cursor, copier->stored.cursor);
+    copier->step = copier->config.is_reset ? COPIER_READ_BOOKMARK : COPIER_SUBSCRIBE;
+    int err = inherit_stored(copier);
+    return err != 0 ? err : copier_set_text(&copier->next.cursor, copier->stored.cursor);
 }
 
 static int take_position(struct copier *copier, const struct weir_event *event,
@@ -179,14 +184,35 @@ static int take_position(struct copier *copier, const struct weir_event *event,
 
 static void say_first_run(struct copier *copier)
 {
-    copier_say_once(copier, COPIER_REMARK, "the target has no position; starting at %s",
-                    copier->config.start);
+    const struct copier_config *config = &copier->config;
+    if (strcmp(config->start, "the beginning") == 0) {
+        copier_say_once(copier, COPIER_REMARK, "the target has no position; starting at %s",
+                        config->start);
+        return;
+    }
+    copier_say_once(copier, COPIER_WARNING,
+                    "the target has no position; starting at %s. Earlier events are not copied, "
+                    "but a policy with --done-by " LINK_BOOKMARK_PREFIX "%s removes them too",
+                    config->start, config->rules.name);
+}
+
+// A reset with a start needs no position, but a valid one tells which events are copied.
+static int read_replaced(struct copier *copier, const struct weir_event *event)
+{
+    struct reason ignored;
+    int err = link_position_parse(bytes_from(event->data), &copier->stored, &ignored);
+    if (err == 0 && copier_cluster_is_or_was(&copier->source, copier->stored.source)) {
+        return inherit_stored(copier);
+    }
+    link_position_deinit(&copier->stored);
+    return err == ERR_MEMORY ? err : 0;
 }
 
 // An unconfirmed first position may have been lost. Its cursor is kept, because "the end" has moved
 // since.
-static int begin_at_start(struct copier *copier)
+static int begin_at_start(struct copier *copier, const struct weir_event *replaced)
 {
+    link_position_deinit(&copier->stored);
     if (copier->config.is_reset && !copier->config.has_start) {
         copier_stop(copier, STATUS_NOT_FOUND,
                     "nothing was reset, because the target has no position. If the target was "
@@ -194,23 +220,19 @@ static int begin_at_start(struct copier *copier)
                     "needs no reset");
         return 0;
     }
-    copier->step = COPIER_SUBSCRIBE;
     if (!copier->config.is_reset && copier->next.cursor && copier->version == 0) {
-        return 0;
+        return copier_review_begin(copier);
     }
-    // The bookmark tells whether the link has run before. The start would then skip events, or a
-    // remote address may lead to a wrong cluster.
-    if (!copier->config.is_reset && (copier->config.has_start || copier->config.is_target_remote)) {
-        copier->step = COPIER_READ_BOOKMARK;
-    } else if (!copier->config.is_reset) {
-        say_first_run(copier);
-    }
-    return copier_set_text(&copier->next.cursor, NULL);
+    // The bookmark tells whether the link has run before, and into which target.
+    copier->step = COPIER_READ_BOOKMARK;
+    link_coverage_deinit(&copier->next.earlier);
+    int err = replaced ? read_replaced(copier, replaced) : 0;
+    return err != 0 ? err : copier_set_text(&copier->next.cursor, NULL);
 }
 
 static int replace_removed(struct copier *copier, uint64_t version, struct instant now)
 {
-    if (version == copier->version && copier->stored.cursor) {
+    if (version == copier->version && copier->stored.cursor && !copier->config.is_reset) {
         copier_say_once(copier, COPIER_WARNING,
                         "the position at the target was removed; this process still knows it. Keep "
                         "policies and `weir rm' away from " LINK_FOLDER);
@@ -227,7 +249,7 @@ static int replace_removed(struct copier *copier, uint64_t version, struct insta
         return 0;
     }
     copier->step = COPIER_READ_BOOKMARK;
-    return 0;
+    return copier_set_text(&copier->next.cursor, NULL);
 }
 
 int copier_on_position(struct copier *copier, uint64_t version, const struct weir_event *newest,
@@ -240,12 +262,11 @@ int copier_on_position(struct copier *copier, uint64_t version, const struct wei
     }
     bool has_event = newest && newest->number > 0 && newest->number >= version;
     version = has_event ? newest->number : version;
-    bool starts_anew = version == 0 || (copier->config.is_reset && copier->config.has_start);
+    bool starts_anew = version == 0 || copier_review_has_new_start(copier);
     copier->write_at = time.now;
     int err;
     if (starts_anew) {
-        link_position_deinit(&copier->stored);
-        err = begin_at_start(copier);
+        err = begin_at_start(copier, has_event ? newest : NULL);
     } else {
         err = has_event ? take_position(copier, newest, time)
                         : replace_removed(copier, version, time.now);
@@ -270,36 +291,49 @@ static void refuse_target(struct copier *copier, struct instant now)
     copier_fail(copier, STATUS_FAILURE, text, now);
 }
 
-int copier_on_bookmark(struct copier *copier, const char *cursor, struct instant now)
+static int go_on_from_bookmark(struct copier *copier, const struct copier_bookmark *bookmark)
+{
+    if (copier->version == 0) {
+        copier_say_once(copier, COPIER_WARNING,
+                        "the target has no position, but this link has run before; going on from "
+                        "the bookmark. For another start, " ADVICE_FROM);
+    } else {
+        copier_say_once(copier, COPIER_WARNING,
+                        "the position at the target was removed; going on from the bookmark, so "
+                        "the events of the last minute may be copied twice. Keep policies and "
+                        "`weir rm' away from " LINK_FOLDER);
+    }
+    if (copier_review_remember(copier, bookmark->patterns, bookmark->cursor) != 0 ||
+        copier_set_text(&copier->next.cursor, bookmark->cursor) != 0) {
+        return ERR_MEMORY;
+    }
+    return copier_review_begin(copier);
+}
+
+int copier_on_bookmark(struct copier *copier, const struct copier_bookmark *bookmark,
+                       struct instant now)
 {
     assert(copier->step == COPIER_READ_BOOKMARK);
-    if (copier->version == 0 && cursor && copier->config.is_target_remote) {
+    const struct copier_config *config = &copier->config;
+    if (copier->version == 0 && bookmark && config->is_target_remote && !config->is_reset) {
         refuse_target(copier, now);
         return 0;
     }
-    if (copier->version == 0) {
-        if (cursor) {
-            copier_say_once(
-                copier, COPIER_WARNING,
-                "the target has no position, but this link has run before; going on from "
-                "the bookmark. For another start, " ADVICE_FROM);
-        } else {
-            say_first_run(copier);
-        }
-        copier->step = COPIER_SUBSCRIBE;
-        return copier_set_text(&copier->next.cursor, cursor);
+    if (!copier_accepts_bookmark(copier, bookmark, now)) {
+        return 0;
     }
-    if (!cursor) {
+    if (config->is_reset && (config->has_start || copier->stored.cursor)) {
+        return copier_review_begin(copier);
+    }
+    if (copier->version == 0 && !(bookmark && config->has_start)) {
+        say_first_run(copier);
+        return copier_review_begin(copier);
+    }
+    if (!bookmark) {
         copier_stop(
             copier, STATUS_FAILURE,
             "the position at the target was removed, and the source has no bookmark: " ADVICE_FROM);
         return 0;
     }
-    copier_say_once(
-        copier, COPIER_WARNING,
-        "the position at the target was removed; going on from the bookmark, so the events "
-        "of the last minute may be copied twice. Keep policies and `weir rm' away "
-        "from " LINK_FOLDER);
-    copier->step = COPIER_SUBSCRIBE;
-    return copier_set_text(&copier->next.cursor, cursor);
+    return go_on_from_bookmark(copier, bookmark);
 }

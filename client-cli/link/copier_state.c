@@ -19,6 +19,16 @@ int copier_set_text(char **text, const char *value)
     return 0;
 }
 
+bool copier_cluster_is_or_was(const struct copier_cluster *cluster, const char *id)
+{
+    for (size_t i = 0; i < cluster->former_count; i++) {
+        if (strcmp(cluster->former[i], id) == 0) {
+            return true;
+        }
+    }
+    return strcmp(cluster->id, id) == 0;
+}
+
 struct duration copier_interval(const struct copier *copier, int64_t usual_ms)
 {
     struct duration usual = duration_ms(usual_ms);

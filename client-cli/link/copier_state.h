@@ -24,6 +24,26 @@ struct duration copier_interval(const struct copier *copier, int64_t usual_ms);
 // Replaces *text by a copy of `value`, which may be NULL. ERR_MEMORY.
 int copier_set_text(char **text, const char *value) MUST_CHECK;
 
+bool copier_cluster_is_or_was(const struct copier_cluster *cluster, const char *id);
+
+// Whether this is a reset with --from or --since.
+static inline bool copier_review_has_new_start(const struct copier *copier)
+{
+    return copier->config.is_reset && copier->config.has_start;
+}
+
+// Adds the events of a position or a bookmark to `next.earlier`. ERR_MEMORY.
+int copier_review_remember(struct copier *copier, const char *patterns,
+                           const char *cursor) MUST_CHECK;
+
+// Sets the step COPIER_REVIEW. `next.earlier` must have all events that are known to be copied.
+// ERR_MEMORY.
+int copier_review_begin(struct copier *copier) MUST_CHECK;
+
+// Writes the problem and the remedy. `id` is the event's id at the source.
+void copier_echo_describe_twins(const struct link_lineage *copy, struct weir_id id,
+                                char out[LINK_STUCK_SIZE]);
+
 // Forgets all stalls, because the source is a new one.
 void copier_stall_clear(struct copier *copier);
 void copier_stall_note_subscribed(struct copier *copier);

@@ -5,17 +5,21 @@
 
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/random.h>
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/option_values.h"
-#include "client-cli/link/link_end.h"
+#include "client-cli/common/views.h"
+#include "client-cli/link/direction_voice.h"
+#include "client-cli/link/link_review.h"
+#include "client-cli/link/link_rights.h"
+#include "client-cli/link/link_twin.h"
 
 enum {
     SILENCE_MIN_MS = 20000,
     PINGS_PER_HEARTBEAT = 5,
     PING_DELAY_MS = 5000,
-    SUBSCRIBE_TIMEOUT_MS = 30000,
     TARGET_CHECK_MS = 2000,
 };
 
@@ -24,19 +28,11 @@ struct direction {
     struct copier copier;
     struct link_end source;
     struct link_end target;
-    uint64_t subscription;
+    struct link_rights rights;
     char bookmark[sizeof LINK_BOOKMARK_PREFIX + LINK_NAME_BYTES_MAX];
 };
 
 // The steps below return 0, WEIR_WOKEN or ERR_MEMORY.
-
-static void print_message(void *context, enum copier_tone tone, const char *text)
-{
-    const struct direction_config *config = ((const struct direction *)context)->config;
-    if (tone == COPIER_WARNING || !config->cli->connection.is_quiet) {
-        cli_say("link %s, %s: %s", config->copier.rules.name, config->word, text);
-    }
-}
 
 // Reports an outcome of the end that is not 0.
 static int report_failure(struct direction *direction, const struct link_end *end, int outcome)
@@ -78,6 +74,24 @@ static int connect_ends(struct direction *direction)
     return 0;
 }
 
+// The process that runs the link may belong to a clone of the source, and not to the source itself.
+static int check_rival(struct direction *direction)
+{
+    struct copier *copier = &direction->copier;
+    if (strcmp(copier->stored.source, copier->source.id) != 0) {
+        return 0;
+    }
+    struct position_finding finding;
+    int outcome = link_end_check_position(&direction->source, copier->stored.cursor, &finding);
+    if (outcome != 0) {
+        return report_failure(direction, &direction->source, outcome);
+    }
+    if (finding.verdict == POSITION_AHEAD) {
+        (void)copier_accepts_finding(copier, &finding, clock_now());
+    }
+    return 0;
+}
+
 static int read_position(struct direction *direction)
 {
     struct copier *copier = &direction->copier;
@@ -97,111 +111,154 @@ static int read_position(struct direction *direction)
         return report_failure(direction, &direction->target, outcome);
     }
     const struct copier_time time = {.now = clock_now(), .utc_ms = moment_now_ms()};
-    return copier_on_position(copier, version, newest, time);
+    int err = copier_on_position(copier, version, newest, time);
+    bool stands_by = copier->step == COPIER_READ_POSITION;
+    return err == 0 && stands_by ? check_rival(direction) : err;
 }
 
+// A token that may not use subscriptions can still copy.
 static int read_bookmark(struct direction *direction)
 {
     const struct weir_subscription_row *row;
     int outcome = link_end_show(&direction->source, direction->bookmark, &row);
-    return outcome != 0
-               ? report_failure(direction, &direction->source, outcome)
-               : copier_on_bookmark(&direction->copier, row ? row->cursor : NULL, clock_now());
+    if (outcome != 0 && outcome != WEIR_ERR_DENIED) {
+        return report_failure(direction, &direction->source, outcome);
+    }
+    if (!row) {
+        return copier_on_bookmark(&direction->copier, NULL, clock_now());
+    }
+    const struct weir_definition *definition = row->definition;
+    char *patterns =
+        definition->patterns_count > 0
+            ? link_position_join_patterns(definition->patterns, definition->patterns_count)
+            : strdup("");
+    const struct copier_bookmark bookmark = {row->cursor, patterns, definition->key_attribute};
+    int err =
+        patterns ? copier_on_bookmark(&direction->copier, &bookmark, clock_now()) : ERR_MEMORY;
+    free(patterns);
+    return err;
+}
+
+// Without a cursor, the bookmark keeps its place. The copier may refuse it, and change the step.
+static int write_bookmark(struct direction *direction, const char *cursor)
+{
+    struct copier *copier = &direction->copier;
+    const struct weir_subscription_row *row;
+    int outcome = link_end_show(&direction->source, direction->bookmark, &row);
+    const struct copier_bookmark found = {.key = row ? row->definition->key_attribute : NULL};
+    if (outcome != 0 || !copier_accepts_bookmark(copier, row ? &found : NULL, clock_now())) {
+        return outcome;
+    }
+    char *start = strdup(cursor ? cursor : row ? row->cursor : "@");
+    if (!start) {
+        return ERR_MEMORY;
+    }
+    char key[COPIER_OWNER_SIZE];
+    copier_bookmark_key(copier, key);
+    const struct weir_definition definition = {
+        .size = sizeof definition,
+        .patterns = copier->config.patterns,
+        .patterns_count = copier->config.patterns_count,
+        .key = WEIR_KEY_ATTRIBUTE,
+        .key_attribute = key,
+        .start = WEIR_START_CURSOR,
+        .start_cursor = start,
+    };
+    outcome = link_end_move_bookmark(&direction->source, direction->bookmark, row, &definition);
+    free(start);
+    return outcome;
+}
+
+// Checks the position up to which events count as copied.
+static int check_position(struct direction *direction, struct position_finding *finding_out)
+{
+    const struct link_position *next = &direction->copier.next;
+    char *raised;
+    if (link_coverage_raise(&next->earlier, next->cursor, &raised) != 0) {
+        return ERR_MEMORY;
+    }
+    const char *cursor = raised ? raised : next->cursor;
+    int outcome = link_end_check_position(&direction->source, cursor, finding_out);
+    free(raised);
+    return outcome;
 }
 
 static int move_bookmark(struct direction *direction)
 {
     struct copier *copier = &direction->copier;
-    const struct weir_definition definition = {
-        .size = sizeof definition,
-        .patterns = copier->config.patterns,
-        .patterns_count = copier->config.patterns_count,
-        .start = WEIR_START_CURSOR,
-        .start_cursor = copier->stored.cursor,
-    };
-    int outcome = link_end_move_bookmark(&direction->source, direction->bookmark, &definition,
-                                         copier->bookmark == NULL);
-    if (outcome == WEIR_WOKEN) {
+    struct position_finding finding = {.verdict = POSITION_REACHED};
+    int outcome = copier->is_lagging ? check_position(direction, &finding) : 0;
+    if (outcome == 0 && !copier_accepts_finding(copier, &finding, clock_now())) {
+        return 0;
+    }
+    if (outcome == 0 && copier->is_lagging) {
+        return copier_on_bookmark_moved(copier, finding.cause.text, clock_now());
+    }
+    if (outcome == 0) {
+        outcome = write_bookmark(direction, copier->stored.cursor);
+        if (outcome == WEIR_ERR_DENIED) { // a rival may have created it between the two requests
+            outcome = write_bookmark(direction, copier->stored.cursor);
+        }
+    }
+    if (outcome == WEIR_WOKEN || outcome == ERR_MEMORY || copier->step != COPIER_MOVE_BOOKMARK) {
         return outcome;
     }
     const char *failure = outcome != 0 ? direction->source.failure : NULL;
     return copier_on_bookmark_moved(copier, failure, clock_now());
 }
 
-// Takes the source's next notice. WEIR_LATE, or the outcomes of an end. The end of the subscription
-// is an error.
-static int next_notice(struct link_end *source, struct instant until,
-                       const struct weir_notice **notice_out)
+static int halt_bookmark(struct direction *direction)
 {
-    int outcome = weir_next(source->weir, notice_out);
-    if (outcome == WEIR_NOTHING) {
-        outcome = weir_wait_next(source->weir, clock_timeout_ms(until), notice_out);
+    int outcome = write_bookmark(direction, NULL);
+    if (outcome == WEIR_WOKEN || outcome == ERR_MEMORY) {
+        return outcome;
     }
-    if (outcome != 0) {
-        return outcome > 0 ? outcome
-                           : link_end_fail(source, outcome, weir_reason_text(source->weir));
-    }
-    if ((*notice_out)->kind != WEIR_NOTICE_END) {
-        return 0;
-    }
-    const struct weir_end *end = (*notice_out)->end;
-    return end->err < 0 ? link_end_fail(source, end->err, end->text)
-                        : link_end_fail(source, ERR_CLOSED, "the node has ended the subscription");
-}
-
-static int read_cursor(struct direction *direction, const char **cursor_out)
-{
-    int outcome = weir_resume_cursor(direction->source.weir, direction->subscription, cursor_out);
-    return outcome == 0 || outcome == ERR_MEMORY
-               ? outcome
-               : link_end_fail(&direction->source, ERR_CORRUPT, "the subscription has no cursor");
+    copier_on_bookmark_halted(&direction->copier, outcome != 0 ? direction->source.failure : NULL);
+    return 0;
 }
 
 static int subscribe_source(struct direction *direction)
 {
     struct copier *copier = &direction->copier;
     struct link_end *source = &direction->source;
-    struct weir_subscribe_options options = direction->config->subscribe;
-    options.size = sizeof options;
-    options.patterns = copier->config.patterns;
-    options.patterns_count = copier->config.patterns_count;
-    if (copier->next.cursor) {
-        options.start = WEIR_START_CURSOR;
-        options.start_cursor = copier->next.cursor;
-        options.start_time_ms = 0;
-    }
-    int outcome = weir_subscribe(source->weir, &options, &direction->subscription);
+    struct position_finding finding;
+    int outcome = check_position(direction, &finding);
     if (outcome != 0) {
-        link_end_fail(source, outcome, weir_reason_text(source->weir));
+        return report_failure(direction, source, outcome);
     }
-    struct instant until = instant_add(clock_now(), duration_ms(SUBSCRIBE_TIMEOUT_MS));
-    const struct weir_notice *notice = NULL;
-    while (outcome == 0 && (!notice || notice->kind != WEIR_NOTICE_SUBSCRIBED)) {
-        outcome = next_notice(source, until, &notice);
+    if (!copier_accepts_finding(copier, &finding, clock_now())) {
+        return 0;
     }
-    if (outcome == WEIR_LATE) {
-        outcome = link_end_fail(source, ERR_TIMEOUT, "the node has not answered in time");
-    }
+    const struct weir_subscribe_options options = {
+        .patterns = copier->config.patterns,
+        .patterns_count = copier->config.patterns_count,
+        .order = direction->config->subscribe.order,
+        .start = WEIR_START_CURSOR,
+        .start_cursor = copier->next.cursor,
+    };
     const char *cursor = NULL;
+    outcome = link_end_subscribe(source, options);
     if (outcome == 0) {
-        outcome = read_cursor(direction, &cursor);
+        outcome = link_end_read_cursor(source, &cursor);
     }
     return outcome != 0 ? report_failure(direction, source, outcome)
                         : copier_on_subscribed(copier, cursor, clock_now());
 }
 
 // A first position or a reset ties the link to the two clusters that happen to be connected.
-static int check_and_subscribe(struct direction *direction)
+static int review_start(struct direction *direction)
 {
-    bool ties = direction->copier.version == 0 || direction->copier.config.is_reset;
     struct link_end *ends[] = {&direction->source, &direction->target};
-    for (size_t i = 0; ties && i < 2; i++) {
+    for (size_t i = 0; i < 2; i++) {
         int outcome = link_end_check_addresses(ends[i]);
         if (outcome != 0) {
             return report_failure(direction, ends[i], outcome);
         }
     }
-    return subscribe_source(direction);
+    const struct link_end *failed;
+    int outcome =
+        link_review(ends[0], ends[1], &direction->copier, direction->config->subscribe, &failed);
+    return outcome != 0 ? report_failure(direction, failed, outcome) : 0;
 }
 
 static int send_probe(struct link_end *source)
@@ -233,12 +290,23 @@ static int take_mark(struct direction *direction, const struct weir_mark *mark)
 // Returns the outcomes of the target's end, or ERR_MEMORY.
 static int take_event(struct direction *direction, const struct weir_event *event, uint64_t utc_ms)
 {
-    const struct weir_event *original = NULL;
+    struct copier *copier = &direction->copier;
+    struct link_lineage copy;
     struct weir_id id;
-    int outcome = copier_needs_original(&direction->copier, event, &id)
+    if (copier_needs_twin_check(copier, event, &copy)) {
+        int outcome = link_twin_find(&direction->target, &copier->config.rules, &copy, &id);
+        if (outcome == 0) {
+            copier_on_twin_checked(copier, event, &copy, !id_is_none(id));
+        }
+        if (outcome != 0 || !id_is_none(id)) {
+            return outcome;
+        }
+    }
+    const struct weir_event *original = NULL;
+    int outcome = copier_needs_original(copier, event, &id)
                       ? link_end_get(&direction->target, id, &original)
                       : 0;
-    return outcome != 0 ? outcome : copier_on_event(&direction->copier, event, original, utc_ms);
+    return outcome != 0 ? outcome : copier_on_event(copier, event, original, utc_ms);
 }
 
 // Waits for the first notice, and then takes only those that have arrived.
@@ -258,7 +326,7 @@ static int collect_notices(struct direction *direction)
          taken++) {
         const struct weir_notice *notice;
         struct instant until = taken == 0 ? first_until : (struct instant){0};
-        outcome = next_notice(&direction->source, until, &notice);
+        outcome = link_end_next_notice(&direction->source, until, &notice);
         if (outcome != 0) {
             break;
         }
@@ -278,7 +346,7 @@ static int collect_notices(struct direction *direction)
     }
     const char *cursor = NULL;
     if (outcome == 0 || outcome == WEIR_LATE) {
-        outcome = read_cursor(direction, &cursor);
+        outcome = link_end_read_cursor(&direction->source, &cursor);
     }
     return outcome != 0 ? report_failure(direction, &direction->source, outcome)
                         : copier_on_collected(copier, cursor, has_caught_up, clock_now());
@@ -305,6 +373,16 @@ static int send_parts(struct direction *direction)
     return copier_on_answer(copier, &answer, err != 0, clock_now());
 }
 
+static int check_rights(struct direction *direction)
+{
+    struct copier *copier = &direction->copier;
+    const struct link_copy *copy = &copier->batch.copies[copier->batch.first];
+    const char *pattern;
+    int outcome = link_rights_find_denied(&direction->rights, copy, &pattern);
+    return outcome != 0 ? report_failure(direction, direction->rights.failed, outcome)
+                        : copier_on_rights_checked(copier, pattern, clock_now());
+}
+
 static int do_step(struct direction *direction)
 {
     switch (direction->copier.step) {
@@ -314,14 +392,20 @@ static int do_step(struct direction *direction)
         return read_position(direction);
     case COPIER_READ_BOOKMARK:
         return read_bookmark(direction);
+    case COPIER_REVIEW:
+        return review_start(direction);
     case COPIER_SUBSCRIBE:
-        return check_and_subscribe(direction);
+        return subscribe_source(direction);
     case COPIER_COLLECT:
         return collect_notices(direction);
     case COPIER_SEND:
         return send_parts(direction);
+    case COPIER_CHECK_RIGHTS:
+        return check_rights(direction);
     case COPIER_MOVE_BOOKMARK:
         return move_bookmark(direction);
+    case COPIER_HALT_BOOKMARK:
+        return halt_bookmark(direction);
     case COPIER_STOP:
         break;
     }
@@ -349,6 +433,8 @@ int direction_run(const struct direction_config *config)
     direction.source.silence_ms = source_silence_ms(config);
     direction.target.options = config->target;
     direction.target.silence_ms = INT32_MAX; // each request has its own time limit
+    direction.rights = (struct link_rights){
+        .source = &direction.source, .target = &direction.target, .copier = &direction.copier};
     snprintf(direction.bookmark, sizeof direction.bookmark, LINK_BOOKMARK_PREFIX "%s",
              config->copier.rules.name);
     struct copier_config copier = config->copier;
@@ -357,14 +443,16 @@ int direction_run(const struct direction_config *config)
     copier.has_several_sources = sources.count > 1;
     copier.is_target_remote = config->target->is_remote;
     copier.seed = seed;
-    copier.say = print_message;
-    copier.context = &direction;
+    copier.say = direction_voice_say;
+    copier.confirm = direction_voice_confirm;
+    copier.context = &direction.config;
     int outcome = copier_init(&direction.copier, &copier, clock_now());
+    direction.copier.review.is_confirmed = config->is_reviewed;
     while (outcome == 0 && direction.copier.step != COPIER_STOP) {
         outcome = do_step(&direction);
     }
     if (outcome < 0) {
-        print_message(&direction, COPIER_WARNING, err_text(outcome));
+        direction_voice_say(copier.context, COPIER_WARNING, err_text(outcome));
     }
     int status = outcome < 0 ? STATUS_NO_RESOURCES : direction.copier.status;
     link_end_close(&direction.source);

@@ -7,10 +7,12 @@
 struct direction_config {
     const struct cli *cli;
     const char *word;            // for messages: "send" or "receive"
-    struct copier_config copier; // without `seed`, `say`, `context` and the facts of addresses
+    struct copier_config copier; // without `seed`, the callbacks and the facts of addresses
     const struct connection_options *source;
     const struct connection_options *target;
     struct weir_subscribe_options subscribe; // only the order and the start are used
+    bool is_sure;                            // a reset does not ask
+    bool is_reviewed;                        // an earlier run with `only_reviews` has asked already
     int wake_fd;                             // ends the direction when it is readable
 };
 

@@ -7,13 +7,11 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "client-cli/common/confirm.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/link/direction.h"
 #include "client-cli/link/link_end.h"
 #include "client-cli/link/link_list.h"
-#include "proto/base/message.h"
 #include "proto/model/glob.h"
 
 enum {
@@ -34,6 +32,7 @@ enum {
     OPTION_ON_LOST,
     OPTION_HEARTBEAT,
     OPTION_STALE,
+    OPTION_OLDER,
 };
 enum { ACTION_RUN, ACTION_RESET, ACTION_LIST };
 enum { SEND, RECEIVE, DIRECTIONS_COUNT };
@@ -81,7 +80,11 @@ static const struct argp_option option_table[] = {
      1},
     {"heartbeat", OPTION_HEARTBEAT, "DURATION", 0,
      "How often an idle link writes its position (default: 5m)", 1},
-    {"yes", 'y', NULL, 0, "reset with a new start: do not ask; needed without a terminal", 1},
+    {"older", OPTION_OLDER, "ACTION", 0,
+     "reset: if new patterns match older events, copy or skip them (default: refuse)", 1},
+    {"yes", 'y', NULL, 0,
+     "reset with a new start, or that takes over a bookmark: do not ask; needed without a terminal",
+     1},
 
     {NULL, 0, NULL, 0, "The remote cluster:", 2},
     {"remote", OPTION_REMOTE, "HOST[,...]", 0, "Its nodes, as HOST or HOST:PORT", 2},
@@ -220,6 +223,11 @@ static error_t parse_copy_option(int key, char *argument, struct argp_state *sta
     case OPTION_ON_LOST:
         options->copier.on_lost = parse_on_lost(argument, state);
         break;
+    case OPTION_OLDER:
+        options->copier.older = parse_choice(argument, "--older", "copy", "skip", state)
+                                    ? COPIER_OLDER_SKIP
+                                    : COPIER_OLDER_COPY;
+        break;
     case OPTION_HEARTBEAT:
         options->copier.heartbeat = duration_ms(
             (int64_t)option_duration_ms(argument, HEARTBEAT_MIN_MS, "--heartbeat", state));
@@ -237,6 +245,9 @@ static void check_together(const struct options *options, struct argp_state *sta
     bool receives = options->patterns[RECEIVE].count > 0;
     if (options->is_sure && options->action != ACTION_RESET) {
         argp_error(state, "--yes is only for reset");
+    } else if (options->copier.older != COPIER_OLDER_REFUSE &&
+               (options->action != ACTION_RESET || options->copier.has_start)) {
+        argp_error(state, "--older is only for a reset without --from or --since");
     } else if (options->action == ACTION_LIST) {
         if (options->has_copy_option || options->connection->has_on_gone) {
             argp_error(state, "list takes only --stale, --output and the local cluster's options");
@@ -311,7 +322,7 @@ static const struct argp link_argp = {
                 "list [NAME] [--stale DURATION]",
     .doc = "Copy namespaces between this cluster and another one, each event exactly once.\v"
            "run    copy until it is stopped; it waits for a line or a node for ever\n"
-           "reset  accept new patterns or a new prefix, or set a new start\n"
+           "reset  accept new patterns or prefixes, set a new start, or take over a bookmark\n"
            "list   show the links that copy into this cluster\n\n"
            "Examples:\n"
            "  weir link run shop7 --remote hub --send '/sales/**' --send-into /shops/7\n"
@@ -351,6 +362,7 @@ static size_t make_workers(const struct cli *cli, const struct options *options,
             .source = i == SEND ? &cli->connection : &options->remote,
             .target = i == SEND ? &options->remote : &cli->connection,
             .subscribe = options->subscribe,
+            .is_sure = options->is_sure,
             .wake_fd = wake_fd,
         };
     }
@@ -396,35 +408,30 @@ static int run_link(const struct cli *cli, const struct options *options)
     return status != 0 ? status : cli_status_of_signal(cli);
 }
 
-static int confirm_new_start(const struct cli *cli, const struct options *options)
+static int reset_direction(const struct cli *cli, struct direction_config *config,
+                           bool only_reviews)
 {
-    enum weir_start start = options->subscribe.start;
-    bool is_first = start == WEIR_START_BEGINNING;
-    char question[LINK_STUCK_SIZE];
-    message_format(question, sizeof question, "let link %s %s from %.200s? %s", options->name,
-                   options->patterns[SEND].count > 0 ? "send" : "receive", options->copier.start,
-                   is_first ? "Events that the target already has are then stored twice."
-                   : start == WEIR_START_END
-                       ? "Events that are not copied yet are then skipped for good."
-                       : "Earlier events that are not copied yet are then skipped for good, and "
-                         "later ones that the target already has are stored twice.");
-    return confirm(cli, question, options->is_sure);
+    config->copier.only_reviews = only_reviews;
+    int status = direction_run(config);
+    config->is_reviewed = true;
+    return *cli->signal ? cli_status_of_signal(cli) : status;
 }
 
+// The second direction is reviewed before the first is reset, so that a refusal changes nothing. A
+// direction that is being added has no position yet.
 static int reset_link(const struct cli *cli, const struct options *options)
 {
     struct worker workers[DIRECTIONS_COUNT];
     size_t count = make_workers(cli, options, cli->wake_fd, workers);
-    int status = options->copier.has_start ? confirm_new_start(cli, options) : 0;
-    size_t missing = 0; // a direction that is being added has no position yet
-    for (size_t i = 0; status == 0 && i < count; i++) {
-        status = direction_run(&workers[i].config);
-        status = *cli->signal ? cli_status_of_signal(cli) : status;
-        if (status == STATUS_NOT_FOUND && ++missing < count) {
-            status = 0;
-        }
+    int second = count > 1 ? reset_direction(cli, &workers[1].config, true) : STATUS_NOT_FOUND;
+    if (second != 0 && second != STATUS_NOT_FOUND) {
+        return second;
     }
-    return status;
+    int first = reset_direction(cli, &workers[0].config, false);
+    if (second != 0 || (first != 0 && first != STATUS_NOT_FOUND)) {
+        return first;
+    }
+    return reset_direction(cli, &workers[1].config, false);
 }
 
 // A running link would retry for ever, but at its start a missing or malformed file is a mistake.

@@ -53,22 +53,31 @@ int link_batch_take(struct link_batch *batch, struct link_copy *copy)
 }
 
 // Plain copies share a part whatever their namespaces; numbered ones need one namespace.
-static bool share_part(const struct link_copy *a, const struct link_copy *b)
+static bool continues_part(const struct link_copy *last, const struct link_copy *copy,
+                           bool keeps_numbers)
 {
-    return a->is_numbered == b->is_numbered &&
-           (!a->is_numbered || strcmp(a->draft.name, b->draft.name) == 0);
+    if (last->number == 0 || copy->number == 0) {
+        return last->number == copy->number;
+    }
+    return strcmp(last->draft.name, copy->draft.name) == 0 &&
+           (!keeps_numbers || copy->number == last->number + 1);
 }
 
-static int append_parts(const struct link_batch *batch, struct buffer *parts)
+static int append_parts(const struct link_batch *batch, bool keeps_numbers, struct buffer *parts)
 {
     for (size_t start = 0, end = 0; start < batch->chosen; start = end) {
         const struct link_copy *copies = batch->copies + batch->first;
-        while (end < batch->chosen && share_part(&copies[start], &copies[end])) {
+        do {
             end++;
-        }
+        } while (end < batch->chosen &&
+                 continues_part(&copies[end - 1], &copies[end], keeps_numbers));
+        uint64_t number = copies[start].number;
         const struct weir_part part = {
             .size = sizeof part,
-            .expect = copies[start].is_numbered ? WEIR_EXPECT_ANY : WEIR_EXPECT_NO_NUMBER,
+            .expect = number == 0     ? WEIR_EXPECT_NO_NUMBER
+                      : keeps_numbers ? WEIR_EXPECT_VERSION
+                                      : WEIR_EXPECT_ANY,
+            .version = number > 0 && keeps_numbers ? number - 1 : 0,
             .drafts = batch->drafts + start,
             .drafts_count = end - start,
         };
@@ -79,7 +88,8 @@ static int append_parts(const struct link_batch *batch, struct buffer *parts)
     return 0;
 }
 
-int link_batch_choose(struct link_batch *batch, size_t bytes_max, struct buffer *parts)
+int link_batch_choose(struct link_batch *batch, size_t bytes_max, bool keeps_numbers,
+                      struct buffer *parts)
 {
     assert(bytes_max > 0 && batch->suspects <= batch->count);
     size_t count_max = batch->suspects > 0 ? (batch->suspects + 1) / 2 : batch->count;
@@ -90,7 +100,16 @@ int link_batch_choose(struct link_batch *batch, size_t bytes_max, struct buffer 
         batch->drafts[batch->chosen++] = copy->draft;
         batch->chosen_bytes += copy->bytes;
     }
-    return append_parts(batch, parts);
+    return append_parts(batch, keeps_numbers, parts);
+}
+
+uint64_t link_batch_count_skipped(const struct link_batch *batch)
+{
+    uint64_t skipped = 0;
+    for (size_t i = 0; i < batch->chosen; i++) {
+        skipped += batch->copies[batch->first + i].skipped;
+    }
+    return skipped;
 }
 
 char *link_batch_raise_cursor(const struct link_batch *batch, const char *cursor)
@@ -147,6 +166,6 @@ void link_batch_make_plain(struct link_batch *batch, const char *name)
 {
     for (size_t i = 0; i < batch->count; i++) {
         struct link_copy *copy = &batch->copies[batch->first + i];
-        copy->is_numbered &= strcmp(copy->draft.name, name) != 0;
+        copy->number = strcmp(copy->draft.name, name) == 0 ? 0 : copy->number;
     }
 }

@@ -29,8 +29,13 @@ int link_batch_take(struct link_batch *batch, struct link_copy *copy) MUST_CHECK
 
 // Chooses the copies of the next transaction: at least one if there is any, and no further one
 // after `bytes_max` is reached. Appends their parts (struct weir_part), which are valid until the
-// batch changes. ERR_MEMORY.
-int link_batch_choose(struct link_batch *batch, size_t bytes_max, struct buffer *parts) MUST_CHECK;
+// batch changes. With `keeps_numbers`, a part expects the version at which its copies get the
+// numbers of their originals. ERR_MEMORY.
+int link_batch_choose(struct link_batch *batch, size_t bytes_max, bool keeps_numbers,
+                      struct buffer *parts) MUST_CHECK;
+
+// Returns how many events were skipped before and between the chosen copies.
+uint64_t link_batch_count_skipped(const struct link_batch *batch);
 
 // Returns the cursor, raised to cover the originals of the chosen copies, or NULL without memory.
 // The caller frees it.

@@ -12,7 +12,7 @@
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/views.h"
 #include "client-cli/produce/event_identity.h"
-#include "proto/base/limits.h"
+#include "proto/base/message.h"
 #include "proto/model/ttl.h"
 #include "proto/text/calendar.h"
 
@@ -198,7 +198,8 @@ static int fill_copy(struct link_copy *copy, const struct link_copy_rules *rules
         .memory = attributes,
         .original = event->id,
         .bytes = bytes,
-        .is_numbered = event->number > 0,
+        .number = event->number,
+        .has_added_slash = needs_slash,
     };
     return 0;
 }
@@ -298,6 +299,51 @@ bool link_copy_read_origin(const struct link_copy_rules *rules, const struct wei
            parse_origin(from, origin_out);
 }
 
+struct weir_bytes link_copy_route(const struct weir_event *event)
+{
+    struct weir_bytes route = weir_text("");
+    size_t position = 0;
+    struct weir_attribute attribute;
+    while (weir_event_attribute(event, &position, &attribute) == 0) {
+        route = has_key(&attribute, ATTRIBUTE_COPIED_VIA) ? attribute.value : route;
+    }
+    return route;
+}
+
+bool link_copy_is_left_out(const struct link_copy_rules *rules, const struct weir_event *event)
+{
+    return link_folder_has(event->name.data, event->name.length) ||
+           (rules->has_both_directions &&
+            find_passage(bytes_from(link_copy_route(event)), rules->name) == PASSED_LAST);
+}
+
+bool link_copy_has_passed(const struct link_copy_rules *rules, const struct weir_event *event)
+{
+    return find_passage(bytes_from(link_copy_route(event)), rules->name) != PASSED_NEVER;
+}
+
+bool link_copy_read_lineage(const struct link_copy_rules *rules, const struct weir_event *event,
+                            struct link_lineage *lineage_out)
+{
+    struct weir_bytes route = link_copy_route(event);
+    struct weir_attribute id;
+    struct weir_attribute time;
+    char text[WEIR_ID_TEXT_SIZE];
+    if (route.length == 0 || link_copy_has_passed(rules, event) ||
+        weir_event_find(event, ATTRIBUTE_ORIGINAL_ID, &id) != 0 || id.value.length >= sizeof text ||
+        weir_event_find(event, ATTRIBUTE_ORIGINAL_TIME, &time) != 0) {
+        return false;
+    }
+    snprintf(text, sizeof text, "%.*s", (int)id.value.length, (const char *)id.value.data);
+    lineage_out->id = event->id;
+    snprintf(lineage_out->name, sizeof lineage_out->name, "%.*s", (int)event->name.length,
+             (const char *)event->name.data);
+    message_format(lineage_out->route, sizeof lineage_out->route, "%.*s", (int)route.length,
+                   (const char *)route.data);
+    return weir_id_parse(text, &lineage_out->original, NULL) == 0 &&
+           timestamp_parse(bytes_from(time.value), &lineage_out->original_ms);
+}
+
 void link_copy_deinit(struct link_copy *copy)
 {
     free(copy->memory);
@@ -306,5 +352,5 @@ void link_copy_deinit(struct link_copy *copy)
 const char *link_copy_original_name(const struct link_copy *copy,
                                     const struct link_copy_rules *rules)
 {
-    return copy->draft.name + strlen(rules->into);
+    return copy->draft.name + strlen(rules->into) + copy->has_added_slash;
 }

@@ -3,6 +3,7 @@
 
 #include "client/weir.h"
 #include "proto/base/err.h"
+#include "proto/base/limits.h"
 
 #define ATTRIBUTE_COPIED_VIA "copied-via"
 #define ATTRIBUTE_COPIED_FROM "copied-from"
@@ -31,12 +32,23 @@ struct link_origin {
     } kind;
 };
 
+// A copy that other links have made, and its first original.
+struct link_lineage {
+    struct weir_id id;
+    char name[NAMESPACE_BYTES_MAX + 1];
+    char route[96]; // its `copied-via`, shortened
+    struct weir_id original;
+    uint64_t original_ms;
+};
+
 struct link_copy {
     struct weir_draft draft; // points into `memory`
     void *memory;
     struct weir_id original;
-    size_t bytes; // about its size on the wire
-    bool is_numbered;
+    size_t bytes;         // about its size on the wire
+    uint64_t number;      // of the original; 0: the copy is a plain event
+    uint64_t skipped;     // events between the copy before it and this one
+    bool has_added_slash; // after the prefix
 };
 
 enum {
@@ -59,6 +71,19 @@ void link_copy_deinit(struct link_copy *copy);
 // Whether the event is a copy of one of these kinds, and names its origin.
 bool link_copy_read_origin(const struct link_copy_rules *rules, const struct weir_event *event,
                            struct link_origin *origin_out);
+
+// Whether link_copy_init returns LINK_COPY_LEFT_OUT.
+bool link_copy_is_left_out(const struct link_copy_rules *rules, const struct weir_event *event);
+
+// Whether `copied-via` has this link's name.
+bool link_copy_has_passed(const struct link_copy_rules *rules, const struct weir_event *event);
+
+// Whether the event is a copy that has never passed this link, and names its first original.
+bool link_copy_read_lineage(const struct link_copy_rules *rules, const struct weir_event *event,
+                            struct link_lineage *lineage_out);
+
+// Returns the last `copied-via`, which is empty for an original.
+struct weir_bytes link_copy_route(const struct weir_event *event);
 
 // The namespace of the original.
 const char *link_copy_original_name(const struct link_copy *copy,

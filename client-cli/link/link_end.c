@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "client-cli/common/clock.h"
 #include "proto/base/message.h"
 #include "proto/model/token.h"
 
@@ -164,7 +165,9 @@ int link_end_open(struct link_end *end)
 bool link_end_is_lost(struct link_end *end)
 {
     const struct weir_notice *notice;
-    int outcome = weir_wait_next(end->weir, 0, &notice);
+    int outcome;
+    while ((outcome = weir_wait_next(end->weir, 0, &notice)) == 0 && notice->subscription != 0) {
+    }
     return outcome < 0 || (outcome == 0 && notice->kind == WEIR_NOTICE_DISCONNECTED);
 }
 
@@ -173,6 +176,7 @@ void link_end_close(struct link_end *end)
     version_vector_deinit(&end->held);
     weir_free(end->weir);
     end->weir = NULL;
+    end->subscription = 0;
 }
 
 int link_end_check_addresses(struct link_end *end)
@@ -311,35 +315,84 @@ static bool has_patterns_of(const struct weir_definition *a, const struct weir_d
     return true;
 }
 
-static int delete_if_different(struct link_end *end, const char *name,
-                               const struct weir_definition *wanted)
+static bool is_same_bookmark(const struct weir_definition *a, const struct weir_definition *b)
 {
-    const struct weir_subscription_row *row;
-    int outcome = link_end_show(end, name, &row);
-    if (outcome != 0 || !row ||
-        (has_patterns_of(row->definition, wanted) && has_patterns_of(wanted, row->definition))) {
-        return outcome;
-    }
-    const struct weir_result *result;
-    uint64_t ticket = 0;
-    int err = weir_subscriptions_delete(end->weir, name, NULL, &ticket);
-    return link_end_result(end, err, ticket, &result);
+    return has_patterns_of(a, b) && has_patterns_of(b, a) && a->key == WEIR_KEY_ATTRIBUTE &&
+           strcmp(a->key_attribute, b->key_attribute) == 0;
 }
 
 int link_end_move_bookmark(struct link_end *end, const char *name,
-                           const struct weir_definition *definition, bool checks)
+                           const struct weir_subscription_row *row,
+                           const struct weir_definition *definition)
 {
-    int outcome = checks ? delete_if_different(end, name, definition) : 0;
-    if (outcome != 0) {
-        return outcome;
-    }
+    assert(definition->key == WEIR_KEY_ATTRIBUTE);
     const struct weir_result *result;
     uint64_t ticket = 0;
-    int err = weir_subscriptions_reset(end->weir, name, definition, NULL, &ticket);
-    outcome = link_end_result(end, err, ticket, &result);
-    if (outcome != WEIR_ERR_NOT_FOUND) {
-        return outcome;
+    if (row) {
+        bool stays = is_same_bookmark(row->definition, definition);
+        int err = stays ? weir_subscriptions_reset(end->weir, name, definition, NULL, &ticket)
+                        : weir_subscriptions_delete(end->weir, name, NULL, &ticket);
+        int outcome = link_end_result(end, err, ticket, &result);
+        if (outcome != WEIR_ERR_NOT_FOUND && (stays || outcome != 0)) {
+            return outcome;
+        }
     }
-    err = weir_subscriptions_create(end->weir, name, definition, NULL, &ticket);
+    int err = weir_subscriptions_create(end->weir, name, definition, NULL, &ticket);
     return link_end_result(end, err, ticket, &result);
+}
+
+int link_end_next_notice(struct link_end *end, struct instant until,
+                         const struct weir_notice **notice_out)
+{
+    const struct weir_notice *notice;
+    do {
+        int outcome = weir_next(end->weir, &notice);
+        if (outcome == WEIR_NOTHING) {
+            outcome = weir_wait_next(end->weir, clock_timeout_ms(until), &notice);
+        }
+        if (outcome != 0) {
+            return outcome > 0 ? outcome : link_end_fail(end, outcome, weir_reason_text(end->weir));
+        }
+    } while (notice->subscription != 0 && notice->subscription != end->subscription);
+    *notice_out = notice;
+    if (notice->kind != WEIR_NOTICE_END || notice->end->reason == WEIR_END_REACHED) {
+        return 0;
+    }
+    return notice->end->err < 0
+               ? link_end_fail(end, notice->end->err, notice->end->text)
+               : link_end_fail(end, ERR_CLOSED, "the node has ended the subscription");
+}
+
+int link_end_subscribe(struct link_end *end, struct weir_subscribe_options options)
+{
+    assert(end->subscription == 0);
+    options.size = sizeof options;
+    int outcome = weir_subscribe(end->weir, &options, &end->subscription);
+    if (outcome != 0) {
+        return link_end_fail(end, outcome, weir_reason_text(end->weir));
+    }
+    struct instant until = instant_add(clock_now(), duration_ms(REQUEST_TIMEOUT_MS));
+    const struct weir_notice *notice = NULL;
+    while (outcome == 0 && (!notice || notice->kind != WEIR_NOTICE_SUBSCRIBED)) {
+        outcome = link_end_next_notice(end, until, &notice);
+    }
+    return outcome == WEIR_LATE
+               ? link_end_fail(end, ERR_TIMEOUT, "the node has not answered in time")
+               : outcome;
+}
+
+int link_end_read_cursor(struct link_end *end, const char **cursor_out)
+{
+    int outcome = weir_resume_cursor(end->weir, end->subscription, cursor_out);
+    return outcome == 0 || outcome == ERR_MEMORY
+               ? outcome
+               : link_end_fail(end, ERR_CORRUPT, "the subscription has no cursor");
+}
+
+int link_end_check_position(struct link_end *end, const char *cursor,
+                            struct position_finding *finding_out)
+{
+    struct reason reason = {0};
+    int outcome = position_check(end->weir, cursor, finding_out, &reason);
+    return outcome < 0 ? link_end_fail(end, outcome, reason.text) : outcome;
 }

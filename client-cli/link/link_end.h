@@ -12,7 +12,8 @@ struct link_end {
     int wake_fd;
     size_t first; // the address that is tried first, modulo their number
 
-    struct weir *weir; // NULL: closed
+    struct weir *weir;     // NULL: closed
+    uint64_t subscription; // 0: it has none
     struct copier_cluster cluster;
     struct version_vector held;    // by the node, at the last link_end_read_newest
     char failure[LINK_STUCK_SIZE]; // why the last call has failed
@@ -52,7 +53,23 @@ int link_end_get(struct link_end *end, struct weir_id id,
 int link_end_show(struct link_end *end, const char *name,
                   const struct weir_subscription_row **row_out) MUST_CHECK;
 
-// Resets a durable subscription to the start of the definition, or creates it. With `checks`, one
-// that selects other events is replaced.
+// Resets a durable subscription to the start of the definition, or creates it. `row` is the result
+// of link_end_show. A subscription with other patterns or another key is replaced.
 int link_end_move_bookmark(struct link_end *end, const char *name,
-                           const struct weir_definition *definition, bool checks) MUST_CHECK;
+                           const struct weir_subscription_row *row,
+                           const struct weir_definition *definition) MUST_CHECK;
+
+// Begins the end's subscription, and waits until the node serves it. It sets `options.size`.
+int link_end_subscribe(struct link_end *end, struct weir_subscribe_options options) MUST_CHECK;
+
+// Takes the next notice that is not one of an earlier subscription. Also returns WEIR_LATE. The end
+// of the subscription is an error, unless that has reached its stop.
+int link_end_next_notice(struct link_end *end, struct instant until,
+                         const struct weir_notice **notice_out) MUST_CHECK;
+
+// The cursor after the notices so far, as from weir_resume_cursor.
+int link_end_read_cursor(struct link_end *end, const char **cursor_out) MUST_CHECK;
+
+// As position_check.
+int link_end_check_position(struct link_end *end, const char *cursor,
+                            struct position_finding *finding_out) MUST_CHECK;

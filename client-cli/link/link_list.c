@@ -38,10 +38,32 @@ static int print_json(struct listing *listing, const struct link_row *row)
                       row->time, row->age_ms);
     if (row->is_valid) {
         json_write(&to, ",");
-        link_position_write(&row->position, &to);
+        link_position_write_row(&row->position, &to);
     }
     json_write(&to, "}\n");
     return to.err;
+}
+
+static int print_report(struct output *output, const struct link_position *position)
+{
+    const struct link_report *report = &position->report;
+    if ((position->is_catching_up &&
+         output_text(output, "\n  catching up with the older events of new patterns") != 0) ||
+        (report->is_unmatched && output_text(output, "\n  no event has matched yet") != 0) ||
+        (report->skipped > 0 &&
+         output_text(output, "\n  skipped %" PRIu64 " event%s", report->skipped,
+                     report->skipped == 1 ? "" : "s") != 0) ||
+        (report->missed > 0 &&
+         output_text(output, "\n  missed events that the source had removed, %" PRIu64 " time%s",
+                     report->missed, report->missed == 1 ? "" : "s") != 0)) {
+        return ERR_MEMORY;
+    }
+    if (!report->renumbering.name[0]) {
+        return 0;
+    }
+    char text[LINK_STUCK_SIZE];
+    link_renumbering_describe(&report->renumbering, text);
+    return status_append_labelled(&output->buffer, "\n  ", weir_text(text));
 }
 
 static int print_human(struct listing *listing, const struct link_row *row)
@@ -67,7 +89,8 @@ static int print_human(struct listing *listing, const struct link_row *row)
         status_append_labelled(&output->buffer, "\n  ", weir_text(why)) != 0) {
         return ERR_MEMORY;
     }
-    return output_text(output, "\n");
+    int err = row->is_valid ? print_report(output, position) : 0;
+    return err != 0 ? err : output_text(output, "\n");
 }
 
 static int print_link(struct listing *listing, const struct weir_event *event)

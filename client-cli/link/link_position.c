@@ -1,13 +1,22 @@
 // Any holder of the link's token can write a position, so every member is checked when it is read.
+//
+// Version 1.0.0 ignores the members that it does not know, so it would copy the events in `earlier`
+// again. While the link is catching up, the position therefore has an extra pattern, at which that
+// version stops. Its `cursor` is then the former one, and `older_cursor` has the real one.
 
 #include "client-cli/link/link_position.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/base/message.h"
 #include "proto/base/utf8.h"
 #include "proto/text/json_members.h"
+#include "proto/text/parse.h"
+
+#define CATCHING_UP_PATTERN "(older events, which need a newer weir)"
 
 struct position_reader {
     struct link_position *position;
@@ -19,6 +28,7 @@ void link_position_deinit(struct link_position *position)
 {
     free(position->cursor);
     free(position->patterns);
+    link_coverage_deinit(&position->earlier);
     *position = (struct link_position){0};
 }
 
@@ -38,17 +48,68 @@ static int read_text(struct bytes value, char *out, size_t size, struct reason *
     return 0;
 }
 
+static int read_number(struct bytes value, uint64_t *out, struct reason *reason)
+{
+    char text[sizeof "18446744073709551615"];
+    bool is_valid =
+        read_text(value, text, sizeof text, NULL) == 0 && parse_number(text, 0, UINT64_MAX, out);
+    return is_valid ? 0 : reason_set(reason, ERR_INVALID, "one of its numbers is not valid");
+}
+
+// The value is a cursor, a space and a pattern.
+static int read_earlier(struct bytes value, struct link_coverage *earlier, struct reason *reason)
+{
+    const uint8_t *space = value.length > 0 ? memchr(value.data, ' ', value.length) : NULL;
+    if (!space) {
+        return reason_set(reason, ERR_INVALID, "an earlier cursor lacks its pattern");
+    }
+    size_t length = (size_t)(space - value.data);
+    return link_coverage_add(earlier, bytes_of(space + 1, value.length - length - 1),
+                             bytes_of(value.data, length), reason);
+}
+
+static int read_report_member(struct link_report *report, struct bytes name, struct bytes value,
+                              struct reason *reason)
+{
+    struct link_renumbering *renumbering = &report->renumbering;
+    if (bytes_equal(name, bytes_of_text("skipped"))) {
+        return read_number(value, &report->skipped, reason);
+    }
+    if (bytes_equal(name, bytes_of_text("missed"))) {
+        return read_number(value, &report->missed, reason);
+    }
+    if (bytes_equal(name, bytes_of_text("renumbered"))) {
+        return read_text(value, renumbering->name, sizeof renumbering->name, reason);
+    }
+    if (bytes_equal(name, bytes_of_text("renumbered_from"))) {
+        return read_number(value, &renumbering->from, reason);
+    }
+    if (bytes_equal(name, bytes_of_text("renumbered_to"))) {
+        return read_number(value, &renumbering->to, reason);
+    }
+    if (bytes_equal(name, bytes_of_text("unmatched"))) {
+        report->is_unmatched = bytes_equal(value, bytes_of_text("true"));
+    }
+    return 0;
+}
+
 static int read_member(void *context, struct bytes name, struct bytes value)
 {
     struct position_reader *reader = context;
     struct link_position *position = reader->position;
-    if (bytes_equal(name, bytes_of_text("cursor"))) {
+    bool is_older = bytes_equal(name, bytes_of_text("older_cursor"));
+    if (is_older || (bytes_equal(name, bytes_of_text("cursor")) && !position->is_catching_up)) {
+        position->is_catching_up = is_older;
         free(position->cursor);
         position->cursor = strndup((const char *)value.data, value.length);
         return position->cursor ? 0 : ERR_MEMORY;
     }
     if (bytes_equal(name, bytes_of_text("patterns"))) {
-        return append_line(&reader->patterns, value);
+        bool is_real = !bytes_equal(value, bytes_of_text(CATCHING_UP_PATTERN));
+        return is_real ? append_line(&reader->patterns, value) : 0;
+    }
+    if (bytes_equal(name, bytes_of_text("earlier"))) {
+        return read_earlier(value, &position->earlier, reader->reason);
     }
     if (bytes_equal(name, bytes_of_text("source"))) {
         return read_text(value, position->source, sizeof position->source, reader->reason);
@@ -65,7 +126,7 @@ static int read_member(void *context, struct bytes name, struct bytes value)
     if (bytes_equal(name, bytes_of_text("partial"))) {
         return read_text(value, position->partial, sizeof position->partial, reader->reason);
     }
-    return 0;
+    return read_report_member(&position->report, name, value, reader->reason);
 }
 
 // Turns the buffer into a C string. NULL without memory.
@@ -95,11 +156,29 @@ int link_position_parse(struct bytes data, struct link_position *position, struc
     return err == 0 ? 0 : reason_set(reason, err, "its cursor is not valid: %s", why.text);
 }
 
-void link_position_write(const struct link_position *position, struct json_writer *to)
+static void write_report(const struct link_report *report, struct json_writer *to)
+{
+    const struct link_renumbering *renumbering = &report->renumbering;
+    json_write_format(to, ",\"skipped\":%" PRIu64 ",\"missed\":%" PRIu64, report->skipped,
+                      report->missed);
+    if (report->is_unmatched) {
+        json_write(to, ",\"unmatched\":true");
+    }
+    if (renumbering->name[0]) {
+        json_write_field(to, ",\"renumbered\":", bytes_of_text(renumbering->name));
+        json_write_format(to, ",\"renumbered_from\":%" PRIu64 ",\"renumbered_to\":%" PRIu64,
+                          renumbering->from, renumbering->to);
+    }
+}
+
+static void write_members(const struct link_position *position, const char *former_cursor,
+                          struct json_writer *to)
 {
     json_write_field(to, "\"source\":", bytes_of_text(position->source));
-    json_write_field(to, ",\"cursor\":", bytes_of_text(position->cursor));
-    json_write(to, ",\"patterns\":[");
+    json_write_field(
+        to, ",\"cursor\":", bytes_of_text(former_cursor ? former_cursor : position->cursor));
+    json_write(to,
+               former_cursor ? ",\"patterns\":[\"" CATCHING_UP_PATTERN "\"," : ",\"patterns\":[");
     for (const char *line = position->patterns; *line;) {
         size_t length = strcspn(line, "\n");
         json_write_field(to, line == position->patterns ? "" : ",", bytes_of(line, length));
@@ -114,6 +193,76 @@ void link_position_write(const struct link_position *position, struct json_write
     if (position->partial[0]) {
         json_write_field(to, ",\"partial\":", bytes_of_text(position->partial));
     }
+    write_report(&position->report, to);
+}
+
+static void write_earlier(const struct link_coverage *earlier, struct json_writer *to)
+{
+    struct buffer text = {0};
+    for (size_t i = 0; to->err == 0 && i < earlier->count; i++) {
+        buffer_clear(&text);
+        if (version_vector_format(&earlier->entries[i].cursor, &text) != 0 ||
+            buffer_append(&text, bytes_of_text(" ")) != 0 ||
+            buffer_append(&text, bytes_of_text(earlier->entries[i].pattern)) != 0) {
+            to->err = ERR_MEMORY;
+        }
+        json_write_field(to, i == 0 ? ",\"earlier\":[" : ",", buffer_bytes(&text));
+    }
+    json_write(to, earlier->count > 0 ? "]" : "");
+    buffer_deinit(&text);
+}
+
+void link_position_write(const struct link_position *position, struct json_writer *to)
+{
+    char *former_cursor = NULL;
+    if (link_coverage_raise(&position->earlier, position->cursor, &former_cursor) != 0) {
+        to->err = ERR_MEMORY;
+    }
+    json_write(to, "{");
+    write_members(position, former_cursor, to);
+    if (former_cursor) {
+        json_write_field(to, ",\"older_cursor\":", bytes_of_text(position->cursor));
+    }
+    write_earlier(&position->earlier, to);
+    json_write(to, "}");
+    free(former_cursor);
+}
+
+void link_position_write_row(const struct link_position *position, struct json_writer *to)
+{
+    write_members(position, NULL, to);
+    json_write(to, position->is_catching_up ? ",\"catching_up\":true" : "");
+}
+
+bool link_position_has_pattern(const struct link_position *position, const char *pattern)
+{
+    for (const char *line = position->patterns; *line;) {
+        size_t length = strcspn(line, "\n");
+        if (bytes_equal(bytes_of(line, length), bytes_of_text(pattern))) {
+            return true;
+        }
+        line += length + 1;
+    }
+    return false;
+}
+
+bool link_report_equals(const struct link_report *a, const struct link_report *b)
+{
+    return a->skipped == b->skipped && a->missed == b->missed &&
+           a->is_unmatched == b->is_unmatched && a->renumbering.from == b->renumbering.from;
+}
+
+void link_renumbering_describe(const struct link_renumbering *renumbering,
+                               char out[LINK_STUCK_SIZE])
+{
+    char number[sizeof "number 18446744073709551615"] = "no number";
+    if (renumbering->to > 0) {
+        snprintf(number, sizeof number, "number %" PRIu64, renumbering->to);
+    }
+    message_format(out, LINK_STUCK_SIZE,
+                   "numbers differ from the source's, first in %s: the copy of number %" PRIu64
+                   " has %s",
+                   renumbering->name, renumbering->from, number);
 }
 
 static int compare_texts(const void *a, const void *b)

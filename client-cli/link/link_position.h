@@ -2,12 +2,27 @@
 // event in /.links/NAME, in the same transaction as the copies.
 #pragma once
 
-#include "client/weir.h"
+#include "client-cli/link/link_coverage.h"
 #include "proto/base/bytes.h"
 #include "proto/base/limits.h"
 #include "proto/text/json_writer.h"
 
 enum { LINK_RUN_SIZE = 17, LINK_STUCK_SIZE = 480 };
+
+// The first copy that got another number than its original has.
+struct link_renumbering {
+    char name[NAMESPACE_BYTES_MAX + 1]; // at the target; empty if all numbers are the same
+    uint64_t from;
+    uint64_t to; // 0: the copy is a plain event
+};
+
+// How the copies differ from the source, since the first run or the last reset.
+struct link_report {
+    uint64_t skipped;  // events, by --on-misfit or --on-lost
+    uint64_t missed;   // notices that events were removed before they were copied
+    bool is_unmatched; // no event has matched the patterns
+    struct link_renumbering renumbering;
+};
 
 // Zero-initialised is empty. All texts are C strings.
 struct link_position {
@@ -18,6 +33,11 @@ struct link_position {
     char run[LINK_RUN_SIZE];            // the process that wrote it; empty after a reset
     char stuck[LINK_STUCK_SIZE];        // why the link cannot go on; empty if it can
     char partial[LINK_STUCK_SIZE];      // why the source may deliver only some events; or empty
+    struct link_report report;
+    // The events of former patterns that are copied. They may lie after `cursor`, and the link then
+    // is catching up with the older events of its new patterns.
+    struct link_coverage earlier;
+    bool is_catching_up; // set by link_position_parse, and not written
 };
 
 void link_position_deinit(struct link_position *position);
@@ -27,8 +47,19 @@ void link_position_deinit(struct link_position *position);
 int link_position_parse(struct bytes data, struct link_position *position,
                         struct reason *reason) MUST_CHECK;
 
-// Writes the members of the JSON object, without its braces.
+// Writes the data of such an event.
 void link_position_write(const struct link_position *position, struct json_writer *to);
+
+// Writes the members of a row of `weir link list`, without braces.
+void link_position_write_row(const struct link_position *position, struct json_writer *to);
+
+bool link_position_has_pattern(const struct link_position *position, const char *pattern);
+
+bool link_report_equals(const struct link_report *a, const struct link_report *b);
+
+// Writes a sentence for people. The namespace is not made safe for a terminal.
+void link_renumbering_describe(const struct link_renumbering *renumbering,
+                               char out[LINK_STUCK_SIZE]);
 
 // Returns the patterns in the form of a position, or NULL without memory. The caller frees it.
 char *link_position_join_patterns(const char *const *patterns, size_t count);

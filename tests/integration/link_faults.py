@@ -10,6 +10,7 @@ healed, and each node must hold exactly the events that belong there, in their w
 """
 
 import contextlib
+import functools
 import os
 import random
 import shutil
@@ -143,6 +144,7 @@ class Site:
             self.line.set_target(node.number, node.port)
         self.token_file = os.path.join(self.node.folder, "token")
         self.token_name = ""
+        self.send = (*SEND, "--send-into", f"/shops/{number}")
         self.links: list[Process | None] = [None] * (2 if number == 1 else 1)
         self.is_frozen = False
         self.is_wiped = False  # and its link is not reset yet
@@ -157,8 +159,8 @@ class Site:
         remote = ",".join(f"127.0.0.1:{port}" for port in self.line.ports.values())
         return self.node.weir_start(
             *("link", action, self.name, "--remote", remote, "--heartbeat", "1s"),
-            *("--remote-token-file", self.token_file, "--send-into", f"/shops/{self.number}"),
-            *("--order", "stable" if self.number == 3 else "arrival", *SEND, *options),
+            *("--remote-token-file", self.token_file),
+            *("--order", "stable" if self.number == 3 else "arrival", *options),
         )
 
     def supervise(self) -> None:
@@ -166,11 +168,11 @@ class Site:
         for index, link in enumerate(self.links):
             if link and not link.is_running() and link.wait() != -signal.SIGKILL:
                 said = link.stderr.text()
-                asks = link.wait() == FAILURE and "source was wiped" in said
+                asks = link.wait() == FAILURE and " was wiped" in said
                 expect(asks and self.is_wiped, f"{self.name}'s link exits with {link.wait()}", said)
                 self.has_asked_for_reset = True
             if not (link and link.is_running()) and not self.has_asked_for_reset:
-                self.links[index] = self.start_link("run", *RECEIVE)
+                self.links[index] = self.start_link("run", *self.send, *RECEIVE)
 
     def kill_links(self) -> None:
         for link in filter(None, self.links):
@@ -330,7 +332,9 @@ class LinkRun:
             yield
         site.kill_links()
         site.links = [None] * len(site.links)
-        yield from repeat_steps(lambda: site.start_link("reset", "--from", "beginning", "--yes"))
+        for direction in (site.send, RECEIVE):
+            options = (*direction, "--from", "beginning", "--yes")
+            yield from repeat_steps(functools.partial(site.start_link, "reset", *options))
         self.log(f"the link of {site.name} is reset")
         site.is_wiped = site.has_asked_for_reset = False
 

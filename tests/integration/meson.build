@@ -76,6 +76,7 @@ integration_tests = {
   'leaving': 300,
   'lifecycle': 180,
   'link': 720,
+  'link_losses': 480,
   'link_needs': 480,
   'links': 240,
   'llhttp': 300,

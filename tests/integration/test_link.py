@@ -5,97 +5,47 @@ import contextlib
 import json
 import os
 import resource
-import shutil
-import signal
 
-from cluster import Cluster, Member
+from cluster import Cluster
 from fault_proxy import FaultProxy
 from link_faults import run_links
+from link_tools import (
+    FAILURE,
+    GONE,
+    NO_RESOURCES,
+    NOT_FOUND,
+    SALES,
+    SECONDS,
+    USAGE,
+    arguments,
+    bookmark,
+    data,
+    end,
+    expect_stop,
+    link,
+    position,
+    produce_numbered,
+    reset_to,
+    restore,
+    start,
+    wait_for,
+    wait_for_state,
+)
 from weir_test import (
     REDUCED,
     ROOT,
-    SERVER,
     Skip,
     expect,
     expect_equal,
     main,
-    run_weir,
     slow_test,
     test,
     test_seed,
     wait_until,
 )
 
-FAILURE, USAGE, NOT_FOUND, GONE, NO_RESOURCES = 1, 2, 5, 12, 13
-SALES = ("--send", "/sales/**", "--send-into", "/shop")
 REGIONS = ("--send", "/x", "--receive", "/x")
 WELL = ("link", "list", "--stale", "1h")
-SECONDS = 90
-
-
-def start(folder, name):
-    node = Member(os.path.join(folder, name))
-    node.start_with()
-    wait_until(node.may_produce, f"{name} has founded its cluster", SECONDS)
-    return node
-
-
-def arguments(action, hub, *options):
-    """`hub` is a node, or a list of ports."""
-    ports = hub if isinstance(hub, list) else [hub.port]
-    remote = ("--remote", ",".join(f"127.0.0.1:{port}" for port in ports))
-    return ("link", action, "shop", *remote, "--heartbeat", "500ms", *options)
-
-
-def link(site, hub, *options, **more):
-    return site.weir_start(*arguments("run", hub, *options), **more)
-
-
-def reset_to(site, hub, where, *options):
-    site.weir(*arguments("reset", hub, *options, "--from", where, "--yes"))
-
-
-def produce_numbered(node, namespace, *options):
-    """The first numbered event of a cluster waits for its voters."""
-    numbered = ("--expect", "0", "--timeout", f"{SECONDS}s")
-    node.weir("produce", "-n", namespace, *options, *numbered, seconds=SECONDS + 10)
-
-
-def data(node, pattern, **more):
-    return node.weir("consume", "-n", pattern, "--output", "raw", **more).lines
-
-
-def wait_for(node, pattern, expected, **more):
-    wait_until(lambda: len(data(node, pattern, **more)) >= len(expected), "the copies", SECONDS)
-    expect_equal(data(node, pattern, **more), expected)
-
-
-def position(node):
-    rows = node.weir("link", "list", "--output", "json").json_lines()
-    return rows[0] if rows else {}
-
-
-def wait_for_state(node, state, words=""):
-    def has_state():
-        row = position(node)
-        return row.get("state") == state and words in row.get(state, "")
-
-    wait_until(has_state, f"the state {state} {words}", 2 * SECONDS)
-
-
-def bookmark(node):
-    shown = node.weir("subscriptions", "show", "link.shop", "--output", "json", status=None)
-    return json.loads(shown.stdout) if shown.status == 0 else None
-
-
-def end(process):
-    process.signal(signal.SIGTERM)
-    expect_equal(process.wait(SECONDS), 128 + signal.SIGTERM, "exit status")
-
-
-def expect_stop(process, status, words):
-    expect_equal(process.wait(SECONDS), status, process.stderr.text())
-    expect(words in process.stderr.text(), "another message", process.stderr.text())
 
 
 @test
@@ -242,15 +192,6 @@ def other_options_or_a_wiped_source_need_a_reset(folder):
     wait_for(hub, "/shop/**", ["one", "two", "three"])
 
 
-def restore(node, backup):
-    node.stop(SECONDS)
-    shutil.rmtree(node.data)
-    path = os.path.dirname(SERVER) + ":" + os.environ["PATH"]
-    run_weir("restore", backup, "--data-dir", node.data, env={"PATH": path})
-    node.start_with()
-    wait_until(node.may_produce, "the restored node", SECONDS)
-
-
 @test
 def a_link_goes_on_after_a_restore_of_its_source(folder):
     site, hub = start(folder, "site"), start(folder, "hub")
@@ -356,6 +297,7 @@ def each_region_in_turn_is_wiped_and_gets_all_events_back(folder):
         east = start(folder, f"{action}-east")
         held = data(west, "/x")
         reset_to(east, west, "beginning", "--send", "/x")
+        reset_to(east, west, "beginning", "--receive", "/x")
         process = link(east, west, *REGIONS, "--on-lost", action)
         process.stderr.wait_line(f"receive: the target has lost .*--on-lost {action}", SECONDS)
         wait_for(east, "/x", old)
@@ -425,6 +367,8 @@ def a_link_that_began_at_the_end_skips_nothing_for_a_wiped_target(folder):
     end(process)
     hub.produce("/sales/a", "backlog")
     wiped = start(folder, "wiped")
+    expect_stop(link(wiped, hub, *options), FAILURE, "the bookmark's cursor")
+    reset_to(wiped, hub, bookmark(hub)["cursor"], *options[:2])
     link(wiped, hub, *options)
     wait_for(wiped, "/sales/**", ["backlog"])
 

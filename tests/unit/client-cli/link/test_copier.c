@@ -66,6 +66,11 @@ static void say_nothing(void *context, enum copier_tone tone, const char *text)
 {
 }
 
+static int always_agree(void *context)
+{
+    return 0;
+}
+
 static void start(struct world *world, struct process *process)
 {
     static const char *const PATTERNS[] = {"/a"};
@@ -78,6 +83,7 @@ static void start(struct world *world, struct process *process)
         .heartbeat = duration_ms(300000),
         .seed = random_u64(&world->random),
         .say = say_nothing,
+        .confirm = always_agree,
     };
     process->awaited = 0;
     require(world, copier_init(&process->copier, &config, world->now) == 0, "no memory");
@@ -150,6 +156,19 @@ static void send_request(struct world *world, struct process *process)
     process->awaited = request->serial;
 }
 
+// The position counts each misfit that its cursor has passed, once.
+static void check_skipped(struct world *world)
+{
+    struct link_position position = {0};
+    uint64_t cursor[ACTORS];
+    require(world, link_position_parse(bytes_of_text(world->position), &position, NULL) == 0,
+            "a bad position");
+    parse_cursor(world, position.cursor, cursor);
+    require(world, position.report.skipped == cursor[0] / MISFIT_EVERY + cursor[1] / MISFIT_EVERY,
+            "a misfit is not counted once");
+    link_position_deinit(&position);
+}
+
 static void deliver(struct world *world, struct request *request)
 {
     struct weir_produced answer = {.text = "refused", .version = world->version};
@@ -160,6 +179,7 @@ static void deliver(struct world *world, struct request *request)
     } else {
         world->version++;
         memcpy(world->position, request->position, TEXT_SIZE);
+        check_skipped(world);
         for (size_t i = 0; i < request->copies_count; i++) {
             uint64_t *copied = &world->copied[request->copies[i].actor - 1];
             *copied = next_wanted(*copied);
@@ -205,8 +225,15 @@ static int do_step(struct world *world, struct process *process)
                    ? copier_on_position(copier, world->version, world->version ? &position : NULL,
                                         (struct copier_time){.now = world->now})
                    : 0;
+    case COPIER_READ_BOOKMARK:
+        return copier_on_bookmark(copier, NULL, world->now);
+    case COPIER_REVIEW:
+        require(world, copier_on_start_found(copier, copier->next.cursor ? NULL : "@") == 0,
+                "memory");
+        copier_on_reviewed(copier);
+        return 0;
     case COPIER_SUBSCRIBE:
-        parse_cursor(world, copier->next.cursor ? copier->next.cursor : "@", process->read);
+        parse_cursor(world, copier->next.cursor, process->read);
         format_cursor(process->read, cursor);
         return copier_on_subscribed(copier, cursor, world->now);
     case COPIER_COLLECT:
@@ -214,9 +241,11 @@ static int do_step(struct world *world, struct process *process)
     case COPIER_SEND:
         send_request(world, process);
         return 0;
+    case COPIER_CHECK_RIGHTS:
+        return copier_on_rights_checked(copier, NULL, world->now);
     case COPIER_MOVE_BOOKMARK:
         return move_bookmark(world, copier);
-    case COPIER_READ_BOOKMARK:
+    case COPIER_HALT_BOOKMARK:
     case COPIER_STOP:
         break;
     }
@@ -417,10 +446,14 @@ START_TEST(a_run_of_misfits_is_skipped_without_sending_the_batch_again_for_each)
     const struct weir_produced refusal = {
         .err = WEIR_ERR_DENIED, .text = "refused", .has_failed_part = true, .failed_part = 1};
     size_t sent = 0;
-    while (copier->step == COPIER_SEND) {
-        sent += copier->batch.chosen;
-        ck_assert_int_eq(copier_on_answer(copier, &refusal, false, world.now), 0);
+    while (copier->batch.count > 0) {
+        sent += copier->step == COPIER_SEND ? copier->batch.chosen : 0;
+        ck_assert_int_eq(copier->step == COPIER_SEND
+                             ? copier_on_answer(copier, &refusal, false, world.now)
+                             : copier_on_rights_checked(copier, NULL, world.now),
+                         0);
     }
+    ck_assert_uint_eq(copier->next.report.skipped, MISFITS);
     ck_assert_str_eq(copier->next.cursor, "@500.1");
     ck_assert_uint_lt(sent, 4 * (size_t)MISFITS);
     copier_deinit(copier);

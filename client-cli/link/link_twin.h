@@ -1,0 +1,16 @@
+// Finds events that both clusters of a link have, although this link has not copied them. Such
+// twins prove that other links connect the two clusters, so this link would store events twice.
+#pragma once
+
+#include "client-cli/link/link_end.h"
+
+// Looks at the end for the twin of a copy from the other end: its first original, or another copy
+// of that. *id_out is zeros if the end has no twin, or if the token may not read it. All functions
+// have the outcomes of an end.
+int link_twin_find(struct link_end *end, const struct link_copy_rules *rules,
+                   const struct link_lineage *copy, struct weir_id *id_out) MUST_CHECK;
+
+// Takes some of the newest copies of the link's patterns at each end, and reports their twins at
+// the other end to copier_on_twins. After an error, *failed_out is the end that has failed.
+int link_twin_compare_ends(struct link_end *source, struct link_end *target, struct copier *copier,
+                           const struct link_end **failed_out) MUST_CHECK;
