@@ -58,6 +58,40 @@ int part_check(const struct step *part, struct reason *reason)
     return 0;
 }
 
+// 20261121, which the hour, minute and second may follow.
+static bool is_compact_date(uint64_t number)
+{
+    for (int fields = 0; fields < 3 && number > 99999999; fields++) {
+        number /= 100;
+    }
+    uint64_t year = number / 10000;
+    uint64_t month = number / 100 % 100;
+    uint64_t day = number % 100;
+    return year >= 2010 && year < 2100 && month >= 1 && month <= 12 && day >= 1 && day <= 31;
+}
+
+// In seconds, milliseconds or microseconds. Nanoseconds exceed SEQUENCE_MAX.
+static bool is_unix_time(uint64_t number)
+{
+    const uint64_t year_2010 = 1262304000;
+    const uint64_t year_2100 = 4102444800;
+    while (number >= year_2100) {
+        number /= 1000;
+    }
+    return number >= year_2010;
+}
+
+bool part_takes_time_for_number(const struct step *part, uint64_t version)
+{
+    uint64_t bound = part->number;
+    if (part->kind != PART_TRIM_BEFORE || bound <= version + 1) {
+        return false;
+    }
+    // Programs write the limit of an integer type, such as 2147483647, to remove all events.
+    bool is_limit = (bound & (bound + 1)) == 0 || (bound & (bound - 1)) == 0;
+    return !is_limit && (is_unix_time(bound) || is_compact_date(bound));
+}
+
 int part_reason(struct reason *reason, int err, uint32_t index, uint32_t count, struct bytes name,
                 const char *format, ...)
 {
@@ -125,6 +159,12 @@ void transaction_explain_conflict(struct bytes steps, struct bytes results, stru
         part_reason(reason, 0, index, count, part.name,
                     "the namespace " TEXT_HAS_PLAIN_ONLY "; nothing was stored. Use a new "
                     "namespace for numbered events, or a part without an expectation");
+    } else if (part.kind == PART_TRIM_BEFORE) {
+        part_reason(reason, 0, index, count, part.name,
+                    "nothing was changed: before takes an event's number, but %" PRIu64
+                    " looks like a time, and the version is %" PRIu64
+                    ". For a time, use `weir rm --before`; to remove all events, keep 0",
+                    part.number, result.number);
     } else if (part.expect == EXPECT_EXISTS) {
         part_reason(reason, 0, index, count, part.name,
                     "the namespace is at version 0: it was expected to exist, but has no numbered "

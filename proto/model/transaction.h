@@ -8,6 +8,10 @@
 // kind does not use are zero. ERR_INVALID or ERR_LIMIT, with a reason.
 int part_check(const struct step *part, struct reason *reason) MUST_CHECK;
 
+// Whether the part is a trim whose bound lies beyond the version, and reads as a date from 2010 to
+// 2099. It would remove all events, so the leader refuses it.
+bool part_takes_time_for_number(const struct step *part, uint64_t version);
+
 // Sets the reason to "part 2 of 4 (/a): " and the text. `index` counts from 0; the name may be
 // empty, and is left out if it is not a valid namespace. Returns `err`.
 int part_reason(struct reason *reason, int err, uint32_t index, uint32_t count, struct bytes name,

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
+#include "proto/model/transaction.h"
 #include "server/numbered/leader_state.h"
 
 enum { LOOK_AHEAD_STEPS_MAX = 32 * FETCH_QUESTIONS_MAX };
@@ -189,7 +190,8 @@ bool leader_parts_judge(const struct leader *leader, struct leader_request *requ
             continue;
         }
         bool is_plain = has_only_plain_events(step->row);
-        if (is_plain || !judge_is_expected(part->expect, part->number, version)) {
+        if (is_plain || !judge_is_expected(part->expect, part->number, version) ||
+            part_takes_time_for_number(part, version)) {
             const struct step_result result = {is_plain ? STEP_PLAIN_ONLY : STEP_CONFLICT, version};
             step_result_encode(&result, request->results + (size_t)i * STEP_RESULT_LENGTH);
             request->verdict =

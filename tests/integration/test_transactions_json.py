@@ -373,5 +373,27 @@ def the_command_advises_to_upgrade_a_released_node(folder):
     send(server, [append("/a", 0, "x")], 404)
 
 
+@test
+def a_trim_whose_bound_is_a_time_is_refused(folder):
+    def trim(before):
+        parts = [{"namespace": "/b", "events": [{"data": 1}]}]
+        return json.dumps([*parts, {"namespace": "/a", "trim": {"before": before}}])
+
+    with Cluster(folder, 2) as cluster:
+        post(cluster[1], "/events/a?expect=0&split=lines", "1\n2\n")
+        times = [1_600_000_000 * 1000**unit for unit in range(3)] + [20261121, 20261121103000]
+        for node in cluster.running():
+            for time in times:
+                refusal = post(node, "/transactions", trim(time), status=400).json()
+                expect(refusal["part"] == 1 and "keep 0" in refusal["detail"], time, refusal)
+        post(node, "/transactions", trim(1_600_000_000 * 1000**3), status=400)
+        said = node.weir("transact", stdin=trim(times[0]), status=1).stderr
+        expect("looks like a time, and the version is 2" in said, "the command's error", said)
+        expect_equal(len(node.events("--linearizable")), 2, "events")
+        for bound in (3, 999_999_999, 10**9, 2**31 - 1, 2**32, 10**12, 2**53 - 1):
+            post(node, "/transactions", trim(bound))
+        expect_equal(node.events("-n", "/a"), [], "events after a trim of all")
+
+
 if __name__ == "__main__":
     main()
