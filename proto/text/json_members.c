@@ -26,7 +26,7 @@ static int visit_value(const char *name, json_t *value, json_member_found *found
     return found(context, bytes_of_text(name), text);
 }
 
-static int visit_object(json_t *object, json_member_found *found, void *context,
+static int visit_object(json_t *object, bool tells_nulls, json_member_found *found, void *context,
                         struct reason *reason)
 {
     const char *name;
@@ -35,19 +35,23 @@ static int visit_object(json_t *object, json_member_found *found, void *context,
     {
         bool is_list = json_is_array(value);
         size_t count = is_list ? json_array_size(value) : !json_is_null(value);
-        for (size_t i = 0; i < count; i++) {
-            int result = visit_value(name, is_list ? json_array_get(value, i) : value, found,
-                                     context, reason);
-            if (result != 0) {
-                return result;
-            }
+        int result = 0;
+        if (count == 0 && tells_nulls) {
+            result = found(context, bytes_of_text(name), (struct bytes){0});
+        }
+        for (size_t i = 0; result == 0 && i < count; i++) {
+            result = visit_value(name, is_list ? json_array_get(value, i) : value, found, context,
+                                 reason);
+        }
+        if (result != 0) {
+            return result;
         }
     }
     return 0;
 }
 
-int json_members_read(struct bytes text, json_member_found *found, void *context,
-                      struct reason *reason)
+static int read_members(struct bytes text, bool tells_nulls, json_member_found *found,
+                        void *context, struct reason *reason)
 {
     json_error_t error;
     if (text.length > JSON_MEMBERS_BYTES_MAX) {
@@ -59,11 +63,23 @@ int json_members_read(struct bytes text, json_member_found *found, void *context
     if (!object && json_error_code(&error) == json_error_out_of_memory) {
         return ERR_MEMORY;
     }
-    int result = json_is_object(object) ? visit_object(object, found, context, reason)
+    int result = json_is_object(object) ? visit_object(object, tells_nulls, found, context, reason)
                                         : reason_set(reason, ERR_INVALID, "not a JSON object%s%s",
                                                      object ? "" : ": ", object ? "" : error.text);
     json_decref(object);
     return result;
+}
+
+int json_members_read(struct bytes text, json_member_found *found, void *context,
+                      struct reason *reason)
+{
+    return read_members(text, false, found, context, reason);
+}
+
+int json_members_read_with_nulls(struct bytes text, json_member_found *found, void *context,
+                                 struct reason *reason)
+{
+    return read_members(text, true, found, context, reason);
 }
 
 bool json_has_more_values(struct bytes text, size_t max)

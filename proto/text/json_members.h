@@ -14,6 +14,10 @@ typedef int json_member_found(void *context, struct bytes name, struct bytes val
 int json_members_read(struct bytes text, json_member_found *found, void *context,
                       struct reason *reason) MUST_CHECK;
 
+// The same, but also calls `found` for null and for an empty array. The value's data is NULL then.
+int json_members_read_with_nulls(struct bytes text, json_member_found *found, void *context,
+                                 struct reason *reason) MUST_CHECK;
+
 // Whether a JSON text may have more than `max` values. Ask before jansson reads a long text: a
 // value of 3 bytes can take 80 times as much memory.
 bool json_has_more_values(struct bytes text, size_t max);

@@ -222,5 +222,23 @@ def a_change_says_that_a_member_lacks_it(folder):
             expect(not answer["everywhere"] and "actor" in answer["text"], target, answer["text"])
 
 
+@test
+def null_is_refused_for_a_dry_run_and_for_an_unknown_key_of_a_removal_or_move(folder):
+    node = Server(folder)
+    call = Administrator(node)
+    policy = {"pattern": "/a", "age": "1ms"}
+    call("PUT", "/subscriptions/s", {"namespace": "/a", "attempts": None}, 201)
+    for nothing in (None, []):
+        for key in ("dry_run", "dry-run", "dryRun"):
+            call("PUT", "/retention", policy | {key: nothing}, 400)
+        for target in ("reset?from=end", "discard?id=1.1", "retry?id=1.1", "replay"):
+            refusal = call("POST", f"/subscriptions/s/{target}", {"dry_run": nothing}, 400)
+            expect("unknown parameter 'dry-run'" in refusal["detail"], target, refusal)
+    for mistyped in (0, "", "no", {}, 0.5):
+        call("PUT", "/retention", policy | {"dry_run": mistyped}, 400)
+    expect_equal(call("GET", "/retention")["policies"], [], "policies")
+    call("PUT", "/retention", policy | {"events": None, "done_by": []})  # as the packages send it
+
+
 if __name__ == "__main__":
     main()

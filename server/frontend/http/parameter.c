@@ -15,14 +15,16 @@ const struct http_parameter *http_parameter_next(struct http_target *target, con
                                                  const struct http_parameter *before)
 {
     size_t i = before != NULL ? (size_t)(before - target->parameters) + 1 : 0;
-    while (i < target->parameters_count && !bytes_are(target->parameters[i].name, name)) {
-        i++;
+    for (; i < target->parameters_count; i++) {
+        struct http_parameter *parameter = &target->parameters[i];
+        if (bytes_are(parameter->name, name)) {
+            parameter->is_taken = true;
+            if (!parameter->is_null) {
+                return parameter;
+            }
+        }
     }
-    if (i == target->parameters_count) {
-        return NULL;
-    }
-    target->parameters[i].is_taken = true;
-    return &target->parameters[i];
+    return NULL;
 }
 
 int http_parameters_end(struct http *http, const struct http_target *target)
@@ -106,6 +108,14 @@ int http_flag_read(struct http *http, struct http_target *target, const char *na
 int http_strict_flag_read(struct http *http, struct http_target *target, const char *name,
                           bool *out)
 {
+    for (unsigned i = 0; i < target->parameters_count; i++) {
+        if (target->parameters[i].is_null && bytes_are(target->parameters[i].name, name)) {
+            return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                       "%s: nothing was changed, because the value is null or an "
+                                       "empty list; write true or false, or leave it out",
+                                       name);
+        }
+    }
     const struct http_parameter *flag = http_parameter_find(target, name);
     if (flag != NULL && flag->value.data != NULL && flag->value.length == 0) {
         return http_answer_problem(http, &HTTP_BAD_PARAMETER,
@@ -299,15 +309,14 @@ static int add_member(void *context, struct bytes name, struct bytes value)
     for (size_t i = name_at; i < kept->length; i++) {
         kept->data[i] = kept->data[i] == '_' ? '-' : kept->data[i];
     }
-    parameter->value = keep_text(kept, value);
+    parameter->is_null = value.data == NULL;
+    parameter->value = parameter->is_null ? value : keep_text(kept, value);
     return 0;
 }
 
-int http_body_parameters_read(struct http *http, struct http_request *request,
-                              json_member_found *lease_found, void *context)
+static int read_body(struct body_reading reading, struct http_request *request, bool keeps_nulls)
 {
     enum { NAME_ROOM = 16 }; // a list repeats its name for each value
-    struct body_reading reading = {http, &request->target, lease_found, context};
     struct reason reason;
     size_t length = request->body.length;
     if (length == 0) {
@@ -317,11 +326,26 @@ int http_body_parameters_read(struct http *http, struct http_request *request,
     int err = buffer_reserve(&request->target.body_text,
                              length + (size_t)HTTP_PARAMETERS_MAX * NAME_ROOM);
     if (err == 0) {
-        err = json_members_read(request->body, add_member, &reading, &reason);
+        err = keeps_nulls
+                  ? json_members_read_with_nulls(request->body, add_member, &reading, &reason)
+                  : json_members_read(request->body, add_member, &reading, &reason);
     }
     if (err != ERR_INVALID && err != ERR_LIMIT) {
         return err;
     }
-    return http_answer_problem(http, err == ERR_LIMIT ? &HTTP_TOO_LARGE : &HTTP_BAD_REQUEST,
+    return http_answer_problem(reading.http, err == ERR_LIMIT ? &HTTP_TOO_LARGE : &HTTP_BAD_REQUEST,
                                "the body: %s", reason.text);
+}
+
+int http_body_parameters_read(struct http *http, struct http_request *request,
+                              json_member_found *lease_found, void *context)
+{
+    const struct body_reading reading = {http, &request->target, lease_found, context};
+    return read_body(reading, request, false);
+}
+
+int http_strict_body_read(struct http *http, struct http_request *request)
+{
+    const struct body_reading reading = {.http = http, .target = &request->target};
+    return read_body(reading, request, true);
 }

@@ -71,3 +71,6 @@ int http_namespace_read(struct http *http, struct http_request *request,
 // instead, if that is not NULL. ERR_MEMORY.
 int http_body_parameters_read(struct http *http, struct http_request *request,
                               json_member_found *lease_found, void *context) MUST_CHECK;
+// The same for a request that removes or moves something. A member that is null or [] is an error
+// if its name is unknown, or if it is a strict flag.
+int http_strict_body_read(struct http *http, struct http_request *request) MUST_CHECK;

@@ -30,7 +30,7 @@ static int read_ids(struct http *http, struct http_target *target, const char *n
 // An empty list is usually an empty selection, and must not mean all events.
 static int read_selection(struct http *http, struct http_request *asked, struct buffer *ids)
 {
-    int err = http_body_parameters_read(http, asked, NULL, NULL);
+    int err = http_strict_body_read(http, asked);
     if (err == 0) {
         err = read_ids(http, &asked->target, "ids", ids);
     }

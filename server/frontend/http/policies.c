@@ -78,7 +78,7 @@ int http_policy_set(struct http *http, struct http_request *asked)
 {
     struct request_retention change = {.which = RETENTION_SET};
     struct buffer names = {0};
-    int err = http_body_parameters_read(http, asked, NULL, NULL);
+    int err = http_strict_body_read(http, asked);
     if (err == 0) {
         err = read_limits(http, &asked->target, &names, &change.policy);
     }

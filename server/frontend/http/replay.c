@@ -69,7 +69,7 @@ int http_replay(struct http *http, struct http_request *asked)
     replay->limit = UINT64_MAX;
     int err = http_subscription_name_read(http, asked, &replay->name);
     if (err == 0) {
-        err = http_body_parameters_read(http, asked, NULL, NULL);
+        err = http_strict_body_read(http, asked);
     }
     if (err == 0) {
         err = http_number_read(http, &asked->target, "limit", 1, INT64_MAX, &replay->limit);

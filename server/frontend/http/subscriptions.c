@@ -62,7 +62,9 @@ static int read_change(struct http *http, struct http_request *asked,
                        struct request_subscriptions *change, struct http_definition_text *text)
 {
     struct managing *managing = http->kept;
-    int err = http_body_parameters_read(http, asked, NULL, NULL);
+    int err = change->which == SUBSCRIPTIONS_RESET
+                  ? http_strict_body_read(http, asked)
+                  : http_body_parameters_read(http, asked, NULL, NULL);
     if (err == 0) {
         err = http_start_read(http, &asked->target, text, &change->start);
     }

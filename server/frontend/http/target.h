@@ -8,6 +8,7 @@ enum { HTTP_PARAMETERS_MAX = 256 };
 struct http_parameter {
     struct bytes name;
     struct bytes value; // data NULL: no "=" behind the name
+    bool is_null;       // null or [] in a body: it counts as absent, but its name must be known
     bool is_taken;      // by what it is meant for (parameter.h)
 };
 
