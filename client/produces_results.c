@@ -29,6 +29,7 @@ static void fill(const struct outgoing *outgoing, const struct ticket *entry, ui
     produced->nodes_durable = outgoing->nodes_durable;
     produced->is_not_after_parent = outgoing->remarks & REMARK_NOT_AFTER_PARENT;
     produced->is_replicas_late = outgoing->remarks & REMARK_REPLICAS_LATE;
+    produced->is_mixed = outgoing->remarks & REMARK_MIXED;
 }
 
 bool produces_take(struct produces *produces, struct weir_produced *produced_out,

@@ -359,6 +359,7 @@ static int on_end(struct weir *weir, struct standing *standing, const struct not
         enum weir_end_reason reason =
             reply->end.reason == END_STOPPED ? WEIR_END_STOPPED : WEIR_END_REACHED;
         standing_end(standing, reason, 0, (struct bytes){0});
+        standing->end.has_skipped_plain = reply->end.remarks & REMARK_MIXED;
     }
     weir->ends_due++;
     return hand_out_end(weir, standing);

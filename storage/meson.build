@@ -9,6 +9,7 @@ storage_sources = files(
   'identity.c',
   'key_tally.c',
   'mend.c',
+  'numbered_names.c',
   'port.c',
   'recent.c',
   'refusal.c',

@@ -5,6 +5,7 @@
 #include "storage/commit/lifetime.h"
 #include "storage/indexer/indexer.h"
 #include "storage/key_tally.h"
+#include "storage/numbered_names.h"
 #include "storage/read/readers.h"
 #include "storage/removal/gone.h"
 #include "storage/removal/sweep.h"
@@ -44,8 +45,9 @@ static struct store *store_new(const struct store_config *config, struct disk *l
     store->readers = readers_new(config->seed);
     store->indexer = indexer_new();
     store->keys = key_tally_new(config->index_bytes_max / 2, config->seed);
+    store->numbered_names = numbered_names_new(config->index_bytes_max / 16, config->seed);
     if (!store->gone || !store->keys || !store->ttl || !store->readers || !store->indexer ||
-        commit_init(store) != 0) {
+        !store->numbered_names || commit_init(store) != 0) {
         store_abandon(store);
         return NULL;
     }
@@ -62,6 +64,7 @@ void store_abandon(struct store *store)
     commit_deinit(store);
     readers_free(store->readers);
     key_tally_free(store->keys);
+    numbered_names_free(store->numbered_names);
     ttl_list_free(store->ttl);
     gone_free(store->gone);
     damage_deinit(&store->damage);
@@ -75,6 +78,11 @@ void store_abandon(struct store *store)
     pthread_mutex_destroy(&store->published.lock);
     pthread_mutex_destroy(&store->publishing);
     free(store);
+}
+
+struct numbered_names *store_numbered_names(struct store *store)
+{
+    return store->numbered_names;
 }
 
 int store_open(const struct store_config *config, struct disk *log, struct disk *index,

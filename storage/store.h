@@ -267,6 +267,9 @@ uint64_t store_next_due_ms(struct store *store);
 // Whether produce should wait because the indexer is too far behind. Any thread.
 bool store_is_congested(const struct store *store);
 
+// Returns the table of numbered_names.h, which the store owns. Any thread.
+struct numbered_names *store_numbered_names(struct store *store);
+
 // Whether the index is missing, or far behind because it is being rebuilt. Any thread.
 bool store_lacks_index(const struct store *store);
 
@@ -500,6 +503,7 @@ struct read {
     struct version_vector removals; // STRAND, CHUNK: see struct append; empty without thin chunks
     struct gone_report gone; // with tells_gone; a report ends the step, unless reads_past_reports
     uint64_t rows_serial;    // ROWS: includes the removals of every slot that the answers know
+    bool has_skipped_plain;  // CANONICAL: a read by number has passed a plain event of its name
 };
 // A step of LAST or NEIGHBOR, too, ends after a bounded amount of work: then it has found nothing
 // yet, and is not done.

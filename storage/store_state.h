@@ -164,9 +164,10 @@ struct store {
     struct readers *readers; // read/readers.h
     struct indexer *indexer; // indexer/indexer_state.h
     struct key_tally *keys;  // key_tally.h
-    struct gone *gone;       // removal/gone.h
-    struct ttl_list *ttl;    // removal/ttl_list.h
-    struct sweep *sweep;     // removal/sweep_state.h
+    struct numbered_names *numbered_names;
+    struct gone *gone;    // removal/gone.h
+    struct ttl_list *ttl; // removal/ttl_list.h
+    struct sweep *sweep;  // removal/sweep_state.h
 
     // Steps that read old chunks share it. The sweep holds it alone while it changes them.
     pthread_rwlock_t chunks_lock;

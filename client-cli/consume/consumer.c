@@ -537,6 +537,12 @@ static enum step on_end(struct consumer *consumer, const struct weir_end *end)
     if (step == STEP_ON && consumer->printed == 0 && !remark_on_plain(consumer)) {
         say_nothing_printed(consumer);
     }
+    if (step == STEP_ON && consumer->printed > 0 && end->has_skipped_plain) {
+        progress_clear(&consumer->progress);
+        cli_remark(consumer->cli,
+                   "the namespace has plain events, which a read by number skips: they were stored "
+                   "without --expect. To see them, read without --from-number");
+    }
     return step == STEP_ON ? done(consumer, STATUS_OK) : step;
 }
 

@@ -199,6 +199,19 @@ static void note_late(struct producer *producer, const struct weir_produced *pro
     producer->late += produced->count;
 }
 
+// A stream may never end, so the warning comes at once. `weir produce -d` has its own.
+static void note_mixed(struct producer *producer, const struct weir_produced *produced)
+{
+    if (!produced->is_mixed || producer->is_mixed) {
+        return;
+    }
+    producer->is_mixed = true;
+    if (producer->options->is_stream && !producer->options->is_quiet) {
+        progress_clear(&producer->progress);
+        cli_say(TEXT_MIXED_STORED "; --expect any gives them the next numbers");
+    }
+}
+
 static int on_stored(struct producer *producer, const struct weir_produced *produced)
 {
     producer->acknowledged += produced->count;
@@ -212,6 +225,7 @@ static int on_stored(struct producer *producer, const struct weir_produced *prod
         producer->has_remarked = true;
     }
     note_late(producer, produced);
+    note_mixed(producer, produced);
     producer->version = produced->version;
     producer->is_repeat = produced->is_repeat;
     struct produced_style style = {.is_json = producer->options->format == FORMAT_JSON,

@@ -13,6 +13,10 @@
 
 enum { PRODUCER_EVENTS_MAX = 1000000 }; // that can be in flight
 
+#define TEXT_MIXED_STORED                                                                          \
+    "plain events were stored in a numbered namespace: they get no numbers, so aggregates and "    \
+    "reads by number skip them"
+
 struct producer_options {
     enum format format;
     bool is_quiet;
@@ -64,6 +68,7 @@ struct producer {
     uint64_t repeated;         // events that were sent again and may be there twice
     bool has_repeated;         // some, at any time
     struct copies *copies;     // that hear of results; NULL: none
+    bool is_mixed;             // plain events went to a numbered namespace
     bool has_remarked;         // that something is not ordered after its parent
     int status;                // of the first thing that went wrong, or 0
     struct reason said;        // of what was refused last

@@ -12,6 +12,7 @@
 #include "client-cli/common/views.h"
 #include "client-cli/produce/name_slips.h"
 #include "client-cli/produce/produce_file.h"
+#include "client-cli/produce/producer.h"
 #include "client-cli/produce/transaction_parts.h"
 
 enum {
@@ -300,6 +301,9 @@ static int transact(const struct cli *cli, const struct options *options, struct
     if (produced.err == 0) {
         if (has_slip) {
             cli_say("%s", slip.text);
+        }
+        if (produced.is_mixed && !cli->connection.is_quiet) {
+            cli_say(TEXT_MIXED_STORED "; give their part an expect, such as \"any\"");
         }
         if (produced.is_not_after_parent) {
             cli_say("an event is not ordered after its parent, which did not arrive here in time");

@@ -68,6 +68,7 @@ struct weir_end {
     // WEIR_ERR_GONE: the cursor from which a new subscription continues after the removed events.
     // NULL if that would skip other events: then use WEIR_ON_GONE_CONTINUE.
     const char *resume_cursor;
+    bool has_skipped_plain; // a read with `number_min` has passed plain events of its namespace
 };
 
 struct weir_connection {

@@ -90,6 +90,9 @@ struct weir_produced {
     uint32_t failed_part;                 // if has_failed_part: the index of the part to blame
     bool has_failed_part;
     bool is_plain_only; // that part is numbered, but its namespace has only plain events
+
+    // Plain events were stored in a numbered namespace, where reads by number skip them.
+    bool is_mixed;
 };
 
 typedef void weir_on_produced(struct weir *weir, const struct weir_produced *produced);

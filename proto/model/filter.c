@@ -625,8 +625,7 @@ static uint64_t positions_of_name(struct bytes name, struct bytes body, uint16_t
     return positions;
 }
 
-static uint64_t positions_of_names(struct filter_cache *cache, struct bytes plain_body,
-                                   uint16_t count)
+uint64_t filter_name_positions(struct filter_cache *cache, struct bytes plain_body, uint16_t count)
 {
     const struct filter *filter = cache->filter;
     if (filter->is_every_name && !filter->has_system) {
@@ -660,7 +659,7 @@ static uint64_t positions_of_names(struct filter_cache *cache, struct bytes plai
 uint64_t filter_positions(struct filter_cache *cache, struct bytes plain_body, uint16_t count)
 {
     assert(count <= CHUNK_EVENTS_MAX);
-    uint64_t positions = positions_of_names(cache, plain_body, count);
+    uint64_t positions = filter_name_positions(cache, plain_body, count);
     return filter_narrow(cache->filter, plain_body, count, positions);
 }
 

@@ -92,6 +92,9 @@ void filter_cache_free(struct filter_cache *cache);
 // Bit i set: event i of the plain body matches, but for its time. `count` is the chunk's.
 uint64_t filter_positions(struct filter_cache *cache, struct bytes plain_body, uint16_t count);
 
+// The same, but only the names count. filter_narrow does the rest.
+uint64_t filter_name_positions(struct filter_cache *cache, struct bytes plain_body, uint16_t count);
+
 // Those of `positions`, whose names match, that match, but for their time.
 uint64_t filter_narrow(const struct filter *filter, struct bytes plain_body, uint16_t count,
                        uint64_t positions);

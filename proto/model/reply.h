@@ -90,10 +90,11 @@ struct reply_hello {
     uint64_t restore_counter; // the strands of the latest backup end below it; 0: unknown
 };
 
-// Bits of reply_produced.remarks.
+// Bits of reply_produced.remarks. The END of a subscription may have REMARK_MIXED.
 enum produce_remark {
     REMARK_NOT_AFTER_PARENT = 1 << 0, // the parent was not here in time
     REMARK_REPLICAS_LATE = 1 << 1,    // fewer nodes than asked for hold it; nothing is undone
+    REMARK_MIXED = 1 << 2,            // plain events in a numbered namespace: stored, or skipped
 };
 
 struct reply_produced {
@@ -338,6 +339,7 @@ struct reply {
         struct {
             uint32_t reason;    // enum end_reason
             uint64_t delivered; // events
+            uint32_t remarks;
         } end;
     };
 };

@@ -303,6 +303,13 @@ static void unpack_mark(struct unpack *unpack, struct reply *reply)
     reply->mark.round = (struct bytes){0};
 }
 
+static void unpack_subscription_end(struct unpack *unpack, struct reply *reply)
+{
+    reply->end.reason = unpack_u32(unpack, "reason");
+    reply->end.delivered = unpack_u64(unpack, "delivered");
+    reply->end.remarks = 0;
+}
+
 // The kind's name and how many elements it has behind kind and id; NULL: unknown.
 static const char *describe(uint64_t kind, uint32_t *elements_out)
 {
@@ -415,8 +422,7 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
         unpack_mark(unpack, reply);
         return;
     case DELIVERY_END:
-        reply->end.reason = unpack_u32(unpack, "reason");
-        reply->end.delivered = unpack_u64(unpack, "delivered");
+        unpack_subscription_end(unpack, reply);
         return;
     }
 }
@@ -471,6 +477,8 @@ static uint32_t unpack_second_tail(struct unpack *unpack, struct reply *reply)
         unpack_gone(unpack, &reply->subscriptions.gone);
     } else if (reply->kind == REPLY_NAMESPACES) {
         reply->namespaces.flags = unpack_bin(unpack, "flags");
+    } else if (reply->kind == DELIVERY_END) {
+        reply->end.remarks = unpack_u32(unpack, "remarks");
     } else if (reply->kind == REPLY_STATUS) {
         unpack_status_tail(unpack, &reply->status);
     } else if (reply->kind == REPLY_HELLO && reply->hello.formers.length > 0) {

@@ -257,12 +257,16 @@ static void pack_subscribed(struct pack *pack, const struct reply *reply, struct
 
 static void pack_subscription_end(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
-    bool has_accounted = reply->accounted.length > 0;
-    pack_front(pack, reply, 2 + has_accounted, out);
+    bool has_remarks = reply->end.remarks != 0;
+    bool has_accounted = has_remarks || reply->accounted.length > 0;
+    pack_front(pack, reply, 2 + has_accounted + has_remarks, out);
     pack_uint(pack, reply->end.reason);
     pack_uint(pack, reply->end.delivered);
     if (has_accounted) {
         pack_bin(pack, reply->accounted);
+    }
+    if (has_remarks) {
+        pack_uint(pack, reply->end.remarks);
     }
 }
 

@@ -9,6 +9,7 @@
 #include "proto/model/format.h"
 #include "proto/model/rights.h"
 #include "proto/model/transaction.h"
+#include "server/session/mixed_events.h"
 #include "server/session/node.h"
 #include "server/session/numbered_request.h"
 #include "server/session/produce_check.h"
@@ -221,9 +222,10 @@ void numbered_flush(struct service *service)
 
 // --- Answering ---------------------------------------------------------------------------------
 
-// Answers a transaction that has met a namespace of plain events with the same error as a produce.
-// Returns whether it did.
-static bool refuse_if_plain_only(struct numbered_request *request)
+// The leader reports two faults as conflicts that no retry can resolve: a namespace of plain
+// events, and a trim whose bound is a time. Answers these with an error, and returns whether it
+// did.
+static bool refuse_if_hopeless(struct numbered_request *request)
 {
     if (request->error || request->verdict.outcome != OUTCOME_CONFLICT ||
         !steps_are_transaction(request->steps)) {
@@ -231,12 +233,13 @@ static bool refuse_if_plain_only(struct numbered_request *request)
     }
     const struct bytes results = bytes_of(request->results, numbered_results_length(request));
     uint32_t part = transaction_failed_part(results);
-    if (step_result_at(results, part).outcome != STEP_PLAIN_ONLY) {
+    bool is_plain_only = step_result_at(results, part).outcome == STEP_PLAIN_ONLY;
+    if (!is_plain_only && transaction_part_at(request->steps, part).kind != PART_TRIM_BEFORE) {
         return false;
     }
     struct reason reason;
     transaction_explain_conflict(request->steps, results, &reason);
-    request->error = WIRE_REFUSED;
+    request->error = is_plain_only ? WIRE_REFUSED : WIRE_INVALID_ARGUMENT;
     refuse_part(request->queued.session, request->queued.id, request->error, part, &reason);
     return true;
 }
@@ -258,7 +261,8 @@ static enum wire_error answer_request(struct numbered_request *request)
         request->text = NULL;
     } else if (!request->is_barrier) {
         answer.kind = REPLY_NUMBERED;
-        answer.remarks = request->queued.remarks;
+        answer.remarks =
+            request->queued.remarks | mixed_events_remark_on_verdict(session->service, request);
         answer.code = (uint32_t)numbered_results_length(request);
         answer.verdict = malloc(sizeof *answer.verdict + answer.code);
         if (!answer.verdict) {
@@ -285,7 +289,7 @@ static void record_verdict(const struct numbered_request *request)
 static void finish_request(struct numbered_request *request)
 {
     struct session *session = request->queued.session;
-    enum wire_error error = refuse_if_plain_only(request) ? WIRE_REFUSED : answer_request(request);
+    enum wire_error error = refuse_if_hopeless(request) ? WIRE_REFUSED : answer_request(request);
     session->service->numbered_count--;
     if (!request->error) {
         session->numbered_head = request->head;

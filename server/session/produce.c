@@ -9,6 +9,7 @@
 
 #include "proto/model/chunk.h"
 #include "server/session/import_record_check.h"
+#include "server/session/mixed_events.h"
 #include "server/session/node.h"
 #include "server/session/produce_check.h"
 #include "server/session/produce_queue.h"
@@ -89,6 +90,7 @@ static struct produce *produce_new(struct session *session, const struct request
                 .session = session,
                 .append = &produce->append,
                 .id = request->id,
+                .remarks = draft->may_be_mixed ? mixed_events_remark(service, events) : 0,
                 .memory_bytes = events.length,
                 .may_wait = produce_may_wait(session, request) || draft->has_parents,
             },

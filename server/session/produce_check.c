@@ -12,6 +12,7 @@
 #include "proto/model/ttl.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
+#include "storage/numbered_names.h"
 
 enum {
     PARENT_ACTORS_MAX = 64, // of how many actors one produce can await parents
@@ -87,6 +88,7 @@ static inline __attribute__((always_inline)) enum wire_error
 events_walk(struct service *service, const struct produce_input *input, const struct rights *rights,
             struct produce_draft *draft, struct reason *reason)
 {
+    const struct numbered_names *numbered = store_numbered_names(service->node->store);
     struct bytes allowed = {0}; // the last name that was looked for among them
     uint64_t data_bytes_max = input->data_bytes_max;
     uint32_t count = input->count;
@@ -122,6 +124,7 @@ events_walk(struct service *service, const struct produce_input *input, const st
                 return refuse_event(WIRE_DENIED, i, count, &why, reason);
             }
         }
+        draft->may_be_mixed |= numbered_names_may_have(numbered, event.name);
         size_t length = event.encoded.length;
         if (run.count == CHUNK_EVENTS_MAX ||
             (run.count > 0 && run.length + length > CHUNK_BODY_BYTES_CLOSE)) {

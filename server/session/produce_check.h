@@ -14,6 +14,7 @@ struct produce_draft {
     bool has_parents;     // some that are not here; in service->parents
     bool has_orphans;     // parents that cannot be awaited
     bool has_ttl;         // some events have a time to live
+    bool may_be_mixed;    // some namespaces may have numbered events
     bool is_system;       // the event is an import record
     struct bytes name;    // of a numbered produce or a transaction: of its first event, if any
     uint32_t steps_count; // with steps that are not parts, `name` is empty

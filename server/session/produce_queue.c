@@ -280,7 +280,7 @@ void produce_enqueue(struct queued_produce *queued, const struct request_after *
     struct session *session = queued->session;
     list_init(&queued->link);
     queued->arrived = session->service->now;
-    queued->remarks = draft->has_orphans ? REMARK_NOT_AFTER_PARENT : 0;
+    queued->remarks |= draft->has_orphans ? REMARK_NOT_AFTER_PARENT : 0;
     session->append_bytes += queued->memory_bytes;
     atomic_fetch_add_explicit(&session->service->node->append_bytes[queued->may_wait],
                               queued->memory_bytes, memory_order_relaxed);

@@ -141,6 +141,16 @@ void service_describe(struct service *service, struct reply *hello_out)
     };
 }
 
+bool service_lasting_cluster(struct service *service, struct uuid *cluster_out)
+{
+    const struct uuid *cluster = &node_identity(service->node)->cluster;
+    if (uuid_is_zero(cluster) || store_port_vector(service->port)->count == 0) {
+        return false;
+    }
+    *cluster_out = *cluster;
+    return true;
+}
+
 struct instant service_now(const struct service *service)
 {
     return service->env.now(service->env.context);

@@ -22,6 +22,7 @@ enum protocol { PROTOCOL_NATIVE, PROTOCOL_HTTP, PROTOCOL_PEER, PROTOCOL_RESP, PR
 struct number_page;
 struct node_env;
 struct service;
+struct uuid;
 struct session;
 struct store;
 struct identity;
@@ -69,6 +70,8 @@ bool service_is_fatal(const struct service *service, struct reason *fatal_out);
 
 // Fills REPLY_HELLO but for id, cursor, version and features.
 void service_describe(struct service *service, struct reply *hello_out);
+// Returns false if the node has no cluster yet, or no events, so that it may join another cluster.
+bool service_lasting_cluster(struct service *service, struct uuid *cluster_out);
 
 // Whether every member of the cluster reads HTTP cursors with accounted removals.
 bool service_members_read_accounted(const struct service *service);

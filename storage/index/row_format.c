@@ -34,6 +34,12 @@ void row_key_of_block(struct row_key *key, struct bytes name, uint64_t number, u
     key->length += BLOCK_SUFFIX_LENGTH;
 }
 
+struct bytes row_key_numbered_name(struct bytes key)
+{
+    bool is_run = key.length > 3 && key.data[0] == 'n' && load_be16(key.data + 1) <= key.length - 3;
+    return is_run ? bytes_of(key.data + 3, load_be16(key.data + 1)) : (struct bytes){0};
+}
+
 void row_key_of_producer(struct row_key *key, struct bytes name, struct bytes producer,
                          struct event_id id)
 {

@@ -51,6 +51,9 @@ void row_key_of_producer(struct row_key *key, struct bytes name, struct bytes pr
                          struct event_id id);
 void row_key_of_single_key(struct row_key *key, struct bytes name, struct bytes hash);
 
+// Returns the namespace in the key of a run or of a block of runs, or no bytes for another key.
+struct bytes row_key_numbered_name(struct bytes key);
+
 static inline struct bytes row_key_bytes(const struct row_key *key)
 {
     return bytes_of(key->bytes, key->length);

@@ -12,6 +12,7 @@
 
 #include "proto/base/planted.h"
 #include "storage/index/row_tail.h"
+#include "storage/numbered_names.h"
 
 static const struct bytes NEWEST_ROW_KEY = {.data = (const uint8_t *)"newest row", .length = 10};
 
@@ -30,6 +31,33 @@ int index_rows_load(struct index *index)
         atomic_store(&index->rows.has_any, true);
     }
     return result == DISK_NOT_FOUND ? 0 : result;
+}
+
+int index_list_numbered(struct index *index, struct buffer *next, size_t count_max,
+                        struct numbered_names *names)
+{
+    struct disk_iterator *rows;
+    int err = disk_iterator_open(index->disk, INDEX_ROWS, DISK_READ_POINT, &rows);
+    if (err) {
+        return err;
+    }
+    disk_iterator_seek(rows, next->length > 0 ? buffer_bytes(next) : bytes_of_text("n"));
+    buffer_clear(next);
+    for (size_t count = 0; disk_iterator_is_valid(rows); count++) {
+        struct bytes name = row_key_numbered_name(disk_iterator_key(rows));
+        if (name.length == 0) {
+            break;
+        }
+        if (count == count_max) {
+            err = buffer_append(next, disk_iterator_key(rows));
+            break;
+        }
+        numbered_names_add(names, name);
+        disk_iterator_next(rows);
+    }
+    err = err ? err : disk_iterator_status(rows);
+    disk_iterator_close(rows);
+    return err;
 }
 
 static int put(struct index *index, unsigned family, struct bytes key, const struct row *row)

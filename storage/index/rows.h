@@ -7,6 +7,7 @@
 
 struct disk_iterator;
 struct index;
+struct numbered_names;
 struct row_tail;
 
 // --- The indexing thread -----------------------------------------------------------------------
@@ -20,6 +21,11 @@ int index_show_rows(struct index *index) MUST_CHECK;
 // The last event of the newest chunk that has rows, perhaps above the index's state; the none id if
 // there are no rows.
 struct event_id index_newest_row(const struct index *index);
+
+// Adds the namespaces of up to `count_max` stored blocks of rows to `names`. It continues at the
+// key in `next`, which is empty at first, and again after the last row. Errors of row_reader_find.
+int index_list_numbered(struct index *index, struct buffer *next, size_t count_max,
+                        struct numbered_names *names) MUST_CHECK;
 
 // --- Any thread --------------------------------------------------------------------------------
 

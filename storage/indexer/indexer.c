@@ -15,11 +15,12 @@
 #include "storage/index/rows.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/key_tally.h"
+#include "storage/numbered_names.h"
 #include "storage/read/readers.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 
-enum { FLUSH_AFTER_MS = 1000, CHUNKS_PER_STEP = 256 };
+enum { FLUSH_AFTER_MS = 1000, CHUNKS_PER_STEP = 256, ROWS_PER_STEP = 4096 };
 
 // Positive outcomes of adding chunks.
 enum {
@@ -182,6 +183,16 @@ static int indexer_pass_again(struct store *store, uint64_t ordinal,
     return err ? err : index_pass(store->index, ordinal, header->actor, chunk_last(header));
 }
 
+static void indexer_note_names(struct store *store, const struct chunk_header *header,
+                               struct bytes body)
+{
+    if (header->actor >= SERIES_ACTOR_MIN) {
+        numbered_names_note_events(store->numbered_names, body);
+    } else {
+        (void)numbered_names_note_plain(store->numbered_names, body);
+    }
+}
+
 static int indexer_add_chunk(struct store *store, uint64_t ordinal,
                              const struct chunk_header *header, struct bytes chunk)
 {
@@ -203,6 +214,7 @@ static int indexer_add_chunk(struct store *store, uint64_t ordinal,
         uint32_t numbers[CHUNK_EVENTS_MAX];
         index_last_numbers(store->index, chunk_events(header), numbers);
         key_tally_note_chunk(store->keys, ordinal, header, body, numbers);
+        indexer_note_names(store, header, body);
         store->indexer->unflushed_events += chunk_events(header);
     }
     return result;
@@ -582,8 +594,24 @@ static bool indexer_step(struct store *store)
     return !index_wants_flush(store->index) || indexer_flush(store);
 }
 
+// Fills the table of numbered names with those of earlier runs, and returns whether more remain.
+// Only warnings depend on the table, so an error ends the listing.
+static bool indexer_list_numbered(struct store *store)
+{
+    struct numbered_listing *listing = &store->indexer->listing;
+    if (listing->is_done || !store_has_index(store)) {
+        return false;
+    }
+    listing->is_done =
+        event_id_is_none(index_newest_row(store->index)) ||
+        index_list_numbered(store->index, &listing->next, ROWS_PER_STEP, store->numbered_names) ||
+        listing->next.length == 0;
+    return !listing->is_done;
+}
+
 bool store_step_index(struct store *store)
 {
+    bool is_listing = indexer_list_numbered(store);
     bool has_rebuilt = index_rebuild_step(store);
     if (has_rebuilt && !store->indexer->rebuild.index && store_has_index(store)) {
         (void)indexer_flush(store); // the second index shows events that the first had not flushed
@@ -593,7 +621,7 @@ bool store_step_index(struct store *store)
     if (!has_surveyed) {
         indexer_count_system_names(store);
     }
-    return has_worked || has_rebuilt || has_surveyed;
+    return has_worked || has_rebuilt || has_surveyed || is_listing;
 }
 
 static bool is_due(const struct timespec *due)

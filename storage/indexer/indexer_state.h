@@ -3,6 +3,12 @@
 
 #include "storage/indexer/indexer.h"
 
+// The walk through the rows that were on the disk at the start.
+struct numbered_listing {
+    struct buffer next; // see index_list_numbered
+    bool is_done;
+};
+
 struct indexer {
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -19,6 +25,7 @@ struct indexer {
     atomic_bool is_catching_up; // far behind, but not because much is produced
     bool interrupted;
     struct buffer scratch;
+    struct numbered_listing listing;
     struct buffer chunk;           // what has left the recent blocks is read from the disk
     struct version_vector vector;  // scratch: what was published at the ordinal to reach
     unsigned losses;               // since the start

@@ -10,6 +10,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/model/chunk_prefix.h"
+#include "proto/model/numbered.h"
 #include "proto/model/slice.h"
 #include "storage/read/readers.h"
 #include "storage/read/source.h"
@@ -227,20 +228,33 @@ static int open_chunk_walk(struct open_chunk *open)
     return rest.length == 0 ? 0 : ERR_CORRUPT;
 }
 
+// Drops the events that fail the filter's conditions. The names at the chunk's positions match.
+static void open_chunk_narrow(struct open_chunk *open, struct read *read)
+{
+    if (!read->filter || !filter_has_conditions(read->filter)) {
+        return;
+    }
+    for (uint64_t left = open->positions; left != 0; left &= left - 1) {
+        unsigned i = (unsigned)__builtin_ctzll(left);
+        struct bytes encoded =
+            bytes_of(open->body.data + open->offsets[i], open->offsets[i + 1] - open->offsets[i]);
+        struct event event;
+        struct event_number number;
+        event_next_trusted(&encoded, &event);
+        if (!filter_accepts(read->filter, &event)) {
+            open->positions ^= (uint64_t)1 << i;
+            read->has_skipped_plain |=
+                filter_wants_only_numbered(read->filter) && !event_number_of(&event, &number);
+        }
+    }
+}
+
 // The index has told the positions, so the events after the last of them are not parsed, and mostly
 // not decompressed. The other events of a chunk are the main cost of reading one namespace.
-static int open_chunk_take_matches(struct open_chunk *open, struct bytes chunk,
-                                   const struct filter *filter)
+static int open_chunk_take_matches(struct open_chunk *open, struct bytes chunk)
 {
     unsigned count = 64 - (unsigned)__builtin_clzll(open->positions);
-    int result = chunk_body_prefix(&open->header, chunk, count, &open->body, open->offsets);
-    for (uint64_t left = open->positions; result == 0 && left != 0; left &= left - 1) {
-        unsigned i = (unsigned)__builtin_ctzll(left);
-        struct bytes event =
-            bytes_of(open->body.data + open->offsets[i], open->offsets[i + 1] - open->offsets[i]);
-        open->positions ^= (filter_narrow(filter, event, 1, 1) ^ 1) << i;
-    }
-    return result;
+    return chunk_body_prefix(&open->header, chunk, count, &open->body, open->offsets);
 }
 
 static void note_event_in(struct canonical *canonical, const struct chunk_header *header)
@@ -274,7 +288,7 @@ static int canonical_open_chunk(struct store *store, struct read *read,
     open->positions = chunk->positions;
     canonical->work += chunk->is_exact_match ? 0 : chunk_work(&chunk->header);
     int result = chunk->is_exact_match
-                     ? open_chunk_take_matches(open, chunk->chunk, read->filter)
+                     ? open_chunk_take_matches(open, chunk->chunk)
                      : chunk_body_prefix(&open->header, chunk->chunk, open->header.count,
                                          &open->body, open->offsets);
     if (result == ERR_CORRUPT) {
@@ -283,12 +297,13 @@ static int canonical_open_chunk(struct store *store, struct read *read,
     bool must_match = !chunk->is_exact_match && (is_system || !canonical->wants_all);
     if (result == 0 && must_match) {
         open->positions &=
-            filter_positions(canonical->cache, buffer_bytes(&open->body), open->header.count);
+            filter_name_positions(canonical->cache, buffer_bytes(&open->body), open->header.count);
     }
     if (result != 0) {
         open_chunk_release(canonical, open);
         return result;
     }
+    open_chunk_narrow(open, read);
     if (open->positions == 0) {
         result = read_pass(read, &open->header);
         open_chunk_release(canonical, open);

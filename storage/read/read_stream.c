@@ -4,6 +4,7 @@
 // takes these events, reads only the rest from the log, and stores both parts together.
 //
 // Nothing invalidates an entry. Instead, each use searches the removals since the previous use.
+// Streams with plain events are always read from the log, so that each read can report them.
 
 #include <assert.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 #include "proto/base/compress.h"
 #include "proto/base/planted.h"
 #include "proto/model/page_walk.h"
+#include "storage/numbered_names.h"
 #include "storage/read/gone_notice.h"
 #include "storage/read/readers.h"
 #include "storage/read/steps.h"
@@ -77,7 +79,9 @@ static bool load_init(struct stream_load *load, struct store *store, struct read
     *load = (struct stream_load){.store = store, .read = read, .has_limit = read->events_max > 0};
     if (read->state || !read->filter || filter_wants_system(read->filter) ||
         !filter_only_numbers(read->filter, &number_min, &load->number_max) ||
-        !filter_only_name(read->filter, &load->name) || !is_held(store, &read->upper)) {
+        !filter_only_name(read->filter, &load->name) ||
+        numbered_names_is_mixed(store->numbered_names, load->name) ||
+        !is_held(store, &read->upper)) {
         return false;
     }
     load->key = key_of(read, load->name, number_min, store->config.seed);
@@ -373,6 +377,7 @@ static void cache_step(struct stream_load *load)
         return;
     }
     cached->gone_serial = load->read->hides_by;
+    numbered_names_add(load->store->numbered_names, load->name); // the table may have forgotten it
     stream_cache_put(load->store->readers->streams, &load->key, cached);
     readers_fit_streams(load->store);
 }
@@ -401,7 +406,7 @@ int read_step_stream(struct store *store, struct read *read)
         return read_step_canonical(store, read);
     }
     int err = load_step(&load);
-    if (err == 0) {
+    if (err == 0 && !read->has_skipped_plain) {
         cache_step(&load);
     }
     cached_stream_deinit(&load.cached);

@@ -19,6 +19,7 @@ PART_OF_LOG = MODEL + [
     "storage/index/rows.h",
     "storage/key_tally.h",
     "storage/keys.h",
+    "storage/numbered_names.h",
     "storage/store.h",
     "storage/store_state.h",
     "storage/waiting.h",
@@ -50,14 +51,17 @@ TABLE = {
     "storage/removal": PART_OF_LOG
     + ["storage/indexer/indexer.h", "storage/read/index_choice.h", "storage/read/passage.h"],
     "storage/disk": BASE,
-    "storage/index": MODEL + ["storage/disk/disk.h", "storage/store.h", "storage/row_lookup.h"],
+    "storage/index": MODEL
+    + ["storage/disk/disk.h", "storage/store.h", "storage/row_lookup.h"]
+    + ["storage/numbered_names.h"],
     "replication": MODEL,
     "server/config": BASE,
     "server/log": BASE + ["server/session/node_env.h"],  # it implements the seam's log
     "server/durable/core": MODEL,
     "server/delivery": MODEL + ["storage/store.h"],
     "server/session": MODEL
-    + ["storage/store.h", "storage/identity.h", "storage/row_lookup.h", "server/delivery/"],
+    + ["storage/store.h", "storage/identity.h", "storage/row_lookup.h", "server/delivery/"]
+    + ["storage/numbered_names.h"],  # a produce asks it without a read
     "server/durable": MODEL
     + ["storage/store.h", "server/durable/core/group.h", "server/session/"]
     + ["replication/replica.h", "replication/fitness.h"],  # for the links that the cluster passes

@@ -14,6 +14,7 @@
 #include "proto/base/planted.h"
 #include "proto/base/utf8.h"
 #include "proto/model/namespace.h"
+#include "proto/model/uuid.h"
 #include "proto/text/calendar.h"
 #include "server/session/refusals.h"
 
@@ -46,6 +47,7 @@ static const char *status_text(unsigned status)
         {412, "Precondition Failed"},
         {413, "Content Too Large"},
         {415, "Unsupported Media Type"},
+        {421, "Misdirected Request"},
         {431, "Request Header Fields Too Large"},
         {500, "Internal Server Error"},
         {501, "Not Implemented"},
@@ -125,6 +127,19 @@ static const char *date_of(struct http *http)
     return http->date;
 }
 
+// A node without events may still give up its cluster for another, so clients must not learn it.
+static void write_cluster_header(const struct http *http, struct json_writer *to)
+{
+    char text[UUID_TEXT_LENGTH + 1] = "none";
+    struct uuid cluster;
+    if (service_lasting_cluster(http->config.service, &cluster)) {
+        uuid_format(&cluster, text);
+    }
+    json_write(to, "Weir-Cluster: ");
+    json_write(to, text);
+    json_write(to, "\r\n");
+}
+
 // `more`: the last headers, and the end of the head.
 static void out_head(struct http *http, unsigned status, const char *type, const char *more)
 {
@@ -136,6 +151,7 @@ static void out_head(struct http *http, unsigned status, const char *type, const
                       "HTTP/1.1 %u %s\r\nDate: %s\r\nX-Content-Type-Options: nosniff\r\n"
                       "Cache-Control: no-store\r\n",
                       status, status_text(status), date_of(http));
+    write_cluster_header(http, &to);
     if (type != NULL) {
         json_write(&to, "Content-Type: ");
         json_write(&to, type);

@@ -24,6 +24,7 @@ static const struct http_problem HTTP_REFUSED = {409, "refused"};
 static const struct http_problem HTTP_VERSION_CONFLICT = {412, "version_conflict"};
 static const struct http_problem HTTP_TOO_LARGE = {413, "too_large"};
 static const struct http_problem HTTP_WRONG_TYPE = {415, "wrong_type"};
+static const struct http_problem HTTP_WRONG_CLUSTER = {421, "wrong_cluster"};
 static const struct http_problem HTTP_HEAD_TOO_LARGE = {431, "head_too_large"};
 static const struct http_problem HTTP_NOT_IMPLEMENTED = {501, "not_implemented"};
 

@@ -7,6 +7,7 @@
 #include "proto/model/derived_token.h"
 #include "proto/model/token.h"
 #include "server/frontend/http/answer.h"
+#include "server/frontend/http/cluster_header.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/sender_check.h"
@@ -436,11 +437,12 @@ static int judge_name(struct http *http, struct bytes name)
 
 // --- Conditions --------------------------------------------------------------------------------
 
-// If-Match, If-None-Match and so on, and the If of WebDAV.
+// If-Match, If-None-Match and so on, and the If of WebDAV. The cluster is checked already.
 static bool is_condition(struct bytes name)
 {
     return http_name_is(name, "If") ||
-           (name.length > 3 && http_name_is(bytes_of(name.data, 3), "If-"));
+           (name.length > 3 && http_name_is(bytes_of(name.data, 3), "If-") &&
+            !http_name_is(name, HTTP_IF_CLUSTER));
 }
 
 // Whether the full answer to a GET satisfies the condition (RFC 9110, 13.1). Answers have neither
@@ -536,7 +538,12 @@ static int check_client(struct http *http, struct http_request *request)
 
 int http_gate(struct http *http, struct http_request *request)
 {
-    int err = check_client(http, request);
+    // The cluster comes first: its client must move on, whatever else a foreign node would refuse.
+    int err = http_cluster_check(http, &request->head);
+    if (err != 0) {
+        return err;
+    }
+    err = check_client(http, request);
     if (err != 0) {
         return err;
     }

@@ -6,6 +6,7 @@
 #include "proto/base/limits.h"
 #include "proto/base/list.h"
 #include "server/frontend/http/answer.h"
+#include "server/frontend/http/cluster_header.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/next_request.h"
 #include "server/frontend/http/parameter.h"
@@ -140,8 +141,8 @@ static bool http_is_idle(const struct frontend *frontend)
 // --- In ----------------------------------------------------------------------------------------
 
 // Headers of which a proxy could take one and we the other.
-static const char *const single[] = {"Host", "Origin", "Authorization", "Last-Event-ID",
-                                     "Transfer-Encoding"};
+static const char *const single[] = {
+    "Host", "Origin", "Authorization", "Last-Event-ID", "Transfer-Encoding", HTTP_IF_CLUSTER};
 
 // Answers what is wrong with the head; positive then.
 static int read_head(struct http *http, struct bytes message, bool is_new,

@@ -33,11 +33,16 @@ void http_notes_write(unsigned notes, uint32_t remarks, struct json_writer *to)
         {NOTE_DOT, "wildcards skip a name part that begins with a dot: read this namespace by its "
                    "name, or without a pattern"},
         {NOTE_ORPHAN, "not ordered after its parent, which did not arrive here in time"},
+        {NOTE_MIXED,
+         "plain events were stored in a numbered namespace: they get no numbers, so aggregates and "
+         "reads by number skip them. Send them with an expect, such as any"},
         {NOTE_LINES, "the body was stored as one event: for one per line, add ?split=lines"},
         {NOTE_ARRAY, "the body was stored as one event: for one per element, use ?split=array"},
         {NOTE_CLOUD, "the body was stored as it is: to unpack CloudEvents, add ?split=cloudevents"},
     };
     notes |= remarks & REMARK_NOT_AFTER_PARENT ? NOTE_ORPHAN : 0u;
+    notes |= remarks & REMARK_MIXED ? NOTE_MIXED : 0u;
+    json_write(to, notes & NOTE_MIXED ? ",\"mixed\":true" : "");
     bool has_remark = false;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         if (notes & texts[i].note) {

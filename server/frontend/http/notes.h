@@ -12,6 +12,7 @@ enum note {
     NOTE_ARRAY = 1 << 5,
     NOTE_CLOUD = 1 << 6,
     NOTE_DOT = 1 << 7,
+    NOTE_MIXED = 1 << 8,
 };
 
 // Returns NOTE_NO_SLASH and NOTE_DOT as they apply to a namespace, which may be empty.
@@ -21,5 +22,5 @@ unsigned http_notes_of_name(struct bytes name);
 unsigned http_notes_of_events(struct bytes events);
 
 // Writes a comma and the key `remark`, unless neither the notes nor the `remarks` of the reply
-// call for it.
+// call for it. REMARK_MIXED also gives the key `mixed`.
 void http_notes_write(unsigned notes, uint32_t remarks, struct json_writer *to);

@@ -45,6 +45,7 @@ struct http_stream {
     uint64_t events_since_cursor;   // written since the last cursor line
     uint64_t bytes_since_cursor;
     bool has_events;
+    bool has_skipped_plain; // known at the end
     struct http_raw raw;
     struct kept_notice gone;          // a JSON document tells all its notices as one, at its end
     struct http_backwards *backwards; // NULL: the events come from a subscription
@@ -206,6 +207,14 @@ static void put_gone(struct http_stream *stream, const struct gone_notice *notic
 
 enum place { PLACE_ON_THE_WAY, PLACE_CAUGHT_UP, PLACE_END };
 
+static void put_mixed_keys(const struct http_stream *stream, struct json_writer *to)
+{
+    if (stream->has_skipped_plain) {
+        json_write(to, "\"mixed\":true,\"remark\":\"the namespace has plain events, which a read "
+                       "by number skips: they were stored without an expect\",");
+    }
+}
+
 static void put_place(struct http_stream *stream, enum place place, struct json_writer *to)
 {
     static const char *const marks[] = {"heartbeat", "caught-up", "end"};
@@ -215,6 +224,7 @@ static void put_place(struct http_stream *stream, enum place place, struct json_
         json_write(to, "{\"mark\":\"");
         json_write(to, marks[place]);
         json_write(to, "\",");
+        put_mixed_keys(stream, to);
         put_cursor_key(stream, to);
     } else if (stream->options.format == HTTP_JSON) {
         json_write(to, place == PLACE_END ? "]," : "\n"); // white space means nothing there
@@ -224,6 +234,7 @@ static void put_place(struct http_stream *stream, enum place place, struct json_
             json_write(to, "},");
         }
         if (place == PLACE_END) {
+            put_mixed_keys(stream, to);
             put_cursor_key(stream, to);
         }
     } else if (place == PLACE_END) {
@@ -700,6 +711,7 @@ static void take_end(struct http *http, const struct reply *end)
     }
     struct json_writer to = http_piece(http);
     to.err = to.err != 0 ? to.err : err;
+    stream->has_skipped_plain = end->end.remarks & REMARK_MIXED;
     put_place(stream, PLACE_END, &to);
     http_piece_end(http, &to);
     http_end(http);

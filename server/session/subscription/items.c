@@ -198,6 +198,7 @@ void subscription_fill_last(struct subscription *subscription, struct session_it
         head->accounted = encode_accounted(subscription);
         head->end.reason = subscription->outcome.reason;
         head->end.delivered = subscription->output.delivered;
+        head->end.remarks = subscription->output.has_skipped_plain ? REMARK_MIXED : 0;
         return;
     }
     head->kind = REPLY_ERROR;

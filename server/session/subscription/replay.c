@@ -231,6 +231,7 @@ static void step_completed(struct subscription *subscription)
         wait_for_memory(subscription);
         return;
     }
+    subscription->output.has_skipped_plain |= read->has_skipped_plain;
     bool is_outdated = subscription->tails_version != subscription->session->service->tails_version;
     if (is_outdated && !subscription->numbers.check) {
         subscription_advance(subscription); // it reads the step again

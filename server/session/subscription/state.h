@@ -145,6 +145,7 @@ struct subscription_output {
     uint64_t delivered;
     uint64_t passed;
     uint64_t passed_told;
+    bool has_skipped_plain; // a read by number
     struct instant last_sent;
     struct duration heartbeat_every;
     struct timer heartbeat;

@@ -731,6 +731,7 @@ static void assert_same_reply_fields(const struct reply *a, const struct reply *
     case DELIVERY_END:
         ck_assert_uint_eq(a->end.reason, b->end.reason);
         ck_assert_uint_eq(a->end.delivered, b->end.delivered);
+        ck_assert_uint_eq(a->end.remarks, b->end.remarks);
         return;
     }
 }

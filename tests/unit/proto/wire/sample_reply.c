@@ -316,6 +316,7 @@ static void sample_reply_fields(struct sample *sample, enum reply_kind kind,
     case DELIVERY_END:
         reply_out->end.reason = number32(sample);
         reply_out->end.delivered = number(sample, 64);
+        reply_out->end.remarks = number32(sample);
         return;
     }
 }
