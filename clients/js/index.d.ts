@@ -18,6 +18,8 @@ export interface WeirOptions {
   token?: string;
   /** The time for which a call tries the nodes. Default: 30,000. */
   timeout?: number;
+  /** The uuid of the only cluster whose nodes it uses. Default: that of the first answer. */
+  cluster?: string;
   /** Called before each new attempt, with the failure and the node's URL. */
   onRetry?: (error: WeirError, url: string) => void;
 }
@@ -55,6 +57,8 @@ export interface Produced {
   number?: number;
   /** An earlier attempt, or an earlier call with this key, has stored the events. */
   repeated: boolean;
+  /** Plain events went to a numbered namespace, where loads skip them. */
+  mixed?: boolean;
   /** The events are stored, but something may be wrong. */
   remark?: string;
 }
@@ -84,6 +88,8 @@ export interface Committed {
   /** An earlier attempt, or an earlier call with this key, has stored it. `parts` is then empty. */
   repeated: boolean;
   parts: PartResult[];
+  /** Plain events went to a numbered namespace, where loads skip them. */
+  mixed?: boolean;
   /** The transaction is stored, but something may be wrong. */
   remark?: string;
 }
@@ -169,6 +175,8 @@ export interface AggregateOptions<State> {
   /** Returns the state after the event. */
   apply: (state: State, event: WeirEvent) => State;
   snapshots?: Snapshots<State>;
+  /** For a further kind of aggregate in the same namespaces: its snapshots go to FOLDER/NAME. */
+  name?: string;
 }
 
 export interface Loaded<State> {
@@ -464,6 +472,7 @@ export class Aggregate<State> {
   constructor(options: AggregateOptions<State>);
   readonly initial: () => State;
   readonly apply: (state: State, event: WeirEvent) => State;
+  readonly name: string | undefined;
   readonly snapshots: Snapshots<State> | undefined;
 }
 

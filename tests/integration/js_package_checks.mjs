@@ -67,7 +67,8 @@ const checks = {
   async last_reads_again_if_its_event_is_removed_meanwhile() {
     const lines = ['{"mark":"error","type":"urn:weir:gone","detail":"gone"}', '{"mark":"end"}'];
     const url = await listen((socket) => socket.once("data", () => {
-      socket.end(`HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n${lines.shift()}\n`);
+      const head = "HTTP/1.1 200 OK\r\nWeir-Cluster: none\r\nConnection: close\r\n\r\n";
+      socket.end(`${head}${lines.shift()}\n`);
     }));
     assert.equal(await new Weir(url).last("/a"), undefined);
     assert.deepEqual(lines, []);
@@ -488,6 +489,56 @@ const checks = {
     await assert.rejects(weir.putBlob(async function* () {
       yield Uint8Array.of(reads++);
     }), /changed/);
+  },
+
+  async stores_a_snapshot_only_if_it_decodes_to_the_same_state() {
+    class Seats {
+      sold = new Set([7]);
+    }
+    const shared = { owner: "ada" }, constant = Object.freeze({});
+    const entries = { encode: (map) => [...map], decode: (list) => new Map(list) };
+    const asObject = { encode: Object.fromEntries, decode: (o) => new Map(Object.entries(o)) };
+    const seats = { encode: ({ sold }) => [...sold], decode: (list) => ({ sold: new Set(list) }) };
+    const cases = [
+      [/key 7 of state changes from Number to String/, new Map([[7, "sold"]]), asObject],
+      [/state.a and state.b.0 are one object/, { a: shared, b: [shared] }],
+      [/become one object/, [[], []], { encode: () => 0, decode: () => Array(2).fill([]) }],
+      [/order/, new Map([["b", 1], ["a", 2]]), { ...entries, encode: (map) => [...map].sort() }],
+      [/from Seats to Object/, new Seats(), seats],
+      [/state.at changes from Date to String/, { at: new Date() }],
+      [/state.mean changes from Number to Null/, { mean: NaN }],
+      [/broken/, 1, { encode: String, decode: () => assert.fail("broken") }],
+      [undefined, new Map([[7, { list: [1.5, null] }]]), entries],
+      [undefined, new Seats(), { ...seats, decode: () => new Seats() }],
+      [undefined, { a: constant, b: constant, absent: undefined }],
+    ];
+    await weir.produce("/show", 1, { expect: 0 });
+    for (const [index, [fault, state, conversion]] of cases.entries()) {
+      let warning = "";
+      console.warn = (text) => (warning = text);
+      const snapshots = { folder: `/s${index}`, revision: 1, every: 1, ...conversion };
+      const show = new client.Aggregate({ initial: () => 0, apply: () => state, snapshots });
+      await weir.load("/show", show);
+      assert.match(warning, fault ?? /^$/);
+      assert.equal(!(await weir.last(`/s${index}/show`)), Boolean(fault), warning);
+    }
+  },
+
+  async refuses_values_that_json_would_empty() {
+    const map = new Map([["a", 1]]);
+    for (const value of [map, new Set([1]), new Error("x"), /x/, new Blob(["x"])]) {
+      await assert.rejects(weir.produce("/a", { order: [{ items: value }] }), /in "items" cannot/);
+    }
+    await assert.rejects(weir.transact([new client.Append("/a", [[map]])]), /a Map/);
+    await assert.rejects(weir.produce("/a", 1, { attributes: map }), /fromEntries/);
+    await assert.rejects(weir.produce("/a", 1, { attributes: { tags: map } }), /a Map/);
+    await assert.rejects(weir.produce("/a", 1, new Map([["expect", 0]])), /must be an object/);
+    assert.throws(() => weir.consume("/a", { attributes: map }), /fromEntries/);
+    let warning = "";
+    console.warn = (text) => (warning = text);
+    await weir.produce("/a", { empty: {}, mean: NaN, own: { toJSON: () => [...map] } });
+    assert.match(warning, /NaN in "mean" is stored as null/);
+    assert.deepEqual(await texts(weir.consume("/a")), ['{"empty":{},"mean":null,"own":[["a",1]]}']);
   },
 };
 

@@ -27,10 +27,11 @@ COMMANDS = PACKAGES | {"uvloop": ["/usr/bin/python3", "-B", str(ADAPTERS / "adap
 class Client:
     """A running adapter."""
 
-    def __init__(self, package, *nodes, timeout=30 * SLOWNESS, token=None):
+    def __init__(self, package, *nodes, timeout=30 * SLOWNESS, token=None, cluster=None):
         self.package = package
         urls = [f"http://127.0.0.1:{node.port}" for node in nodes]
         env = {"ADAPTER_TIMEOUT": str(timeout), **({"WEIR_TOKEN": token} if token else {})}
+        env |= {"ADAPTER_CLUSTER": cluster} if cluster else {}
         self.process = Process([*COMMANDS[package], *urls], env=env, stdin=subprocess.PIPE)
         self.taken = 0
 

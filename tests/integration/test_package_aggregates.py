@@ -72,6 +72,22 @@ def the_packages_share_snapshots(folder):
         expect_equal(load(reader), [10 * version, version, 0], f"the load of {reader.package}")
 
 
+@test
+def a_named_aggregate_has_its_own_snapshots_in_both_packages(folder):
+    node = Server(folder)
+    python, javascript = (Client(package, node) for package in ("python", "javascript"))
+    deposit(python, 4)
+    loads = [(python, None, 4), (python, "fees", 4), (javascript, "audit", 4)]
+    loads += [(javascript, None, 0), (javascript, "fees", 0), (python, "audit", 0)]
+    for client, name, applied in loads:
+        named = {"name": name} if name else {}
+        loaded = client.ask("load", namespace=NAME, snapshots=SNAPSHOTS, **named)
+        expect_equal(loaded, [40, 4, applied], f"the load of {name} by {client.package}")
+    expect_equal(len(events_of(node, "/snapshots/fees" + NAME)), 1, "snapshots of fees")
+    for client in (python, javascript):
+        client.fails("Mistake", "load", namespace=NAME, name="a/b")
+
+
 @scenario
 def two_revisions_use_their_own_snapshots(folder, package):
     client = Client(package, Server(folder))

@@ -5,8 +5,10 @@ test_package_scenarios.py has the failures of nodes.
 """
 
 import asyncio
+import collections
 import concurrent.futures
 import contextlib
+import dataclasses
 import inspect
 import io
 import math
@@ -160,7 +162,8 @@ def last_reads_again_if_its_event_is_removed_meanwhile(_):
         for line in (b'{"mark":"error","type":"urn:weir:gone","detail":"x"}', b'{"mark":"end"}'):
             with listener.accept()[0] as connection:
                 connection.recv(65536)
-                head = b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %d\r\n\r\n"
+                head = b"HTTP/1.1 200 OK\r\nWeir-Cluster: none\r\n"
+                head += b"Connection: close\r\nContent-Length: %d\r\n\r\n"
                 connection.sendall(head % (len(line) + 1) + line + b"\n")
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
@@ -514,6 +517,44 @@ def an_answer_may_be_split_or_cut_off_at_any_byte(folder):
         for at in range(len(answer)):
             expect_equal(body(answer[:at], answer[at:]), b"ab\r\n0\r\n\r\ncde", f"split at {at}")
             raises(ConnectionError, body, answer[:at])
+
+
+@dataclasses.dataclass
+class Show:
+    seats: dict
+    since: datetime = datetime(2026, 1, 1, tzinfo=timezone.utc)
+
+
+@test
+def a_snapshot_is_stored_only_if_it_decodes_to_the_same_state(folder):
+    node = Server(folder)
+    shared = {"owner": "ada"}
+    pairs = lambda show: list(show.seats.items()), lambda items: Show(dict(items))
+    counts = collections.defaultdict(lambda: 0, a=1)
+    cases = [
+        ("key 7 of state.seats changes from int to str", Show({7: 1}), lambda s: s.seats, Show),
+        ("state['a'] and state['b'][0] are one object", {"a": shared, "b": [shared]}, None, None),
+        ("are one object", Show({1: shared, 2: shared}), *pairs),
+        ("become one object", [[], []], len, lambda count: [[]] * count),
+        ("order of its keys", {"b": 1, "a": 2}, lambda state: sorted(state.items()), dict),
+        ("changes from tuple to list", Show({1: (2, 3)}), *pairs),
+        ("changes from bool to int", {True}, lambda _: [1], set),
+        ("changes from defaultdict to dict", counts, dict, dict),
+        ("state.since changes its value", Show({}, datetime(2026, 1, 1)), *pairs),
+        ("KeyError", 1, str, lambda text: {}[text]),
+        (None, Show({7: {"list": [1.5, None]}}), *pairs),
+        (None, counts, dict, lambda items: collections.defaultdict(lambda: 0, items)),
+        (None, [(1, 2)] * 2, list, lambda rows: [tuple(row) for row in rows]),
+    ]
+    with weir.Weir(f"http://127.0.0.1:{node.port}") as client:
+        client.produce("/show", 1, expect=0)
+        for index, (fault, state, encode, decode) in enumerate(cases):
+            kept = weir.Snapshots(f"/s{index}", revision=1, every=1, encode=encode, decode=decode)
+            with mock.patch("weir._cluster.log") as log:
+                client.load("/show", weir.Aggregate(int, lambda *_, state=state: state, kept))
+            said = "".join(call.args[2] for call in log.warning.call_args_list)
+            expect(fault in said if fault else not said, f"case {index}", said)
+            expect_equal(client.last(f"/s{index}/show") is None, bool(fault), f"case {index}")
 
 
 main()

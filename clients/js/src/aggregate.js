@@ -6,6 +6,7 @@
 // events.
 
 import { BadRequest, Denied, Gone, VersionConflict, goneInAggregate, withNote } from "./errors.js";
+import { checkSame } from "./json.js";
 import { checkOptions, checkText, namespaceTarget } from "./options.js";
 import { produce } from "./produce.js";
 import { Reader, readNewest } from "./reader.js";
@@ -27,14 +28,18 @@ export const loads = { count: 0 };
 export class Aggregate {
   /** @param {import("../index.js").AggregateOptions<State>} options */
   constructor(options) {
-    checkOptions(options, "initial apply snapshots");
-    const { initial, apply, snapshots } = options;
+    checkOptions(options, "initial apply snapshots name");
+    const { initial, apply, snapshots, name } = options;
     if (typeof initial !== "function" || typeof apply !== "function") {
       throw new TypeError("an aggregate needs the functions initial, such as () => 0, and apply");
     }
     if (snapshots !== undefined) {
       checkSnapshots(snapshots);
     }
+    if (name !== undefined && (typeof name !== "string" || !/^[\w-]+$/.test(name))) {
+      throw new TypeError("the name of an aggregate consists of letters, digits, _ and -");
+    }
+    this.name = name;
     this.initial = initial;
     this.apply = apply;
     this.snapshots = snapshots;
@@ -55,21 +60,23 @@ function checkSnapshots(snapshots) {
 }
 
 /**
- * Throws if the value would come back from JSON as another value.
- * @param {any} value
+ * Returns the data of a snapshot. Throws if it would load as another state.
+ * @param {any} state @param {Snapshots} snapshots
  */
-function checkJson(value) {
-  if (value === null || ["string", "boolean"].includes(typeof value) || Number.isFinite(value)) {
-    return;
-  }
-  const prototype = value === undefined ? undefined : Object.getPrototypeOf(value);
-  if (prototype === Array.prototype) {
-    [...value].forEach(checkJson);
-  } else if (prototype === Object.prototype) {
-    Object.values(value).filter((member) => member !== undefined).forEach(checkJson);
-  } else {
-    const kind = typeof value === "object" ? `a ${value.constructor?.name}` : String(value);
-    throw new TypeError(`JSON changes ${kind}: pass encode and decode`);
+function encodeChecked(state, { encode, decode = (value) => value }) {
+  const textOf = (/** @type {any} */ value) =>
+    JSON.stringify(encode ? encode(value) : value) ?? "null";
+  try {
+    const text = textOf(state);
+    const copy = decode(JSON.parse(text));
+    checkSame(state, copy);
+    if (encode) { // only it can see the private fields of a class
+      checkSame(JSON.parse(text), JSON.parse(textOf(copy)));
+    }
+    return text;
+  } catch (/** @type {any} */ error) {
+    const remedy = `${encode ? "correct" : "pass"} encode and decode`;
+    throw new TypeError(`it would not give the same state (${error?.message}): ${remedy}`);
   }
 }
 
@@ -77,11 +84,12 @@ function checkJson(value) {
 class Shelf {
   /**
    * @param {Nodes} nodes @param {string} namespace @param {Snapshots} snapshots
-   * @param {AbortSignal} [signal]
+   * @param {string} [kind] @param {AbortSignal} [signal]
    */
-  constructor(nodes, namespace, snapshots, signal) {
+  constructor(nodes, namespace, snapshots, kind, signal) {
     this.nodes = nodes;
-    this.name = `${snapshots.folder.replace(/\/+$/, "")}/${namespace.replace(/^\//, "")}`;
+    this.folder = snapshots.folder.replace(/\/+$/, "") + (kind ? `/${kind}` : "");
+    this.name = `${this.folder}/${namespace.replace(/^\//, "")}`;
     this.snapshots = snapshots;
     this.signal = signal;
   }
@@ -114,7 +122,7 @@ class Shelf {
     if (!snapshot || !isValid || revision !== String(this.snapshots.revision)) {
       return undefined;
     }
-    const { decode = (value) => value, folder } = this.snapshots;
+    const { folder, snapshots: { decode = (value) => value } } = this;
     try {
       return { state: decode(snapshot.json()), version: Number(number), id };
     } catch (error) { // the events can replace it
@@ -128,7 +136,7 @@ class Shelf {
    * @param {Folded} folded @param {number} newEvents @param {Newest} newest
    */
   async save({ state, version, id = "" }, newEvents, { version: expect, item }) {
-    const { nodes, name, signal, snapshots: { folder, revision, every = EVERY, encode } } = this;
+    const { nodes, name, folder, signal, snapshots: { revision, every = EVERY } } = this;
     if (newEvents < every) {
       return;
     }
@@ -137,10 +145,7 @@ class Shelf {
       if (item && !item.attributes["last-id"]) { // they would be trimmed
         throw new TypeError(`${name} has other events: choose another folder`);
       }
-      if (!encode) {
-        checkJson(state);
-      }
-      const text = JSON.stringify(encode ? encode(state) : state) ?? "null";
+      const text = encodeChecked(state, this.snapshots);
       // The expectation keeps a slow client from replacing a newer snapshot.
       await produce(nodes, name, [text], { attributes, expect, signal }, true);
     } catch (/** @type {any} */ error) {
@@ -192,11 +197,11 @@ export class Loader {
   }
 
   async #load() {
-    const { snapshots } = this.aggregate;
+    const { snapshots, name } = this.aggregate;
     if (!snapshots) {
       return this.#foldAll();
     }
-    const shelf = new Shelf(this.nodes, this.namespace, snapshots, this.signal);
+    const shelf = new Shelf(this.nodes, this.namespace, snapshots, name, this.signal);
     let newest = await shelf.newest();
     while (true) {
       try {

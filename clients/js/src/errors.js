@@ -128,7 +128,7 @@ export class ErrorReply extends WeirError {
 const CLASS_OF_STATUS = new Map([
   [400, BadRequest], [401, Denied], [403, Denied], [404, NotFound], [405, BadRequest],
   [408, Unavailable], [409, Conflict], [410, Gone], [412, VersionConflict], [413, BadRequest],
-  [415, BadRequest], [429, Unavailable], [431, BadRequest], [501, WeirError],
+  [415, BadRequest], [421, Unavailable], [429, Unavailable], [431, BadRequest], [501, WeirError],
 ]);
 
 // An error in the middle of a stream has no status. Other nodes would repeat these errors.

@@ -15,6 +15,8 @@ export class Exchange {
   /** @type {ReadableStreamDefaultReader<Uint8Array> | undefined} */
   body = undefined;
   isComplete = false;
+  /** @type {string | null} The header Weir-Cluster of the answer. */
+  cluster = null;
   abort = () => this.controller.abort();
 
   /** @param {string} url @param {number} patience @param {AbortSignal} [signal] */
@@ -55,6 +57,8 @@ export class Exchange {
     // A redirect would turn a POST into a GET, which succeeds without storing anything.
     const response = await this.wait(
       fetch(this.url + target, { ...init, signal, redirect: "manual" }));
+    this.cluster = response.headers.get("Weir-Cluster");
+    this.isComplete = false;
     this.body = response.body?.getReader();
     if (!response.ok) {
       throw errorOfAnswer(this.url, response.status, await this.readAll());

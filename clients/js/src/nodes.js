@@ -3,12 +3,15 @@
 import { binaryString, bytesOfText } from "./bytes.js";
 import { Unavailable, UnknownOutcome, VersionConflict } from "./errors.js";
 import { Exchange, isBadCertificate } from "./exchange.js";
+import { Identity } from "./identity.js";
 import { checkOptions, checkText, checkTimeout, textList } from "./options.js";
 
 const PATIENCE_MIN = 1000;
 const PAUSE_MAX = 1000;
 const UPLOAD_BYTES_PER_MS = 200; // An upload gets the time that it needs at this speed.
-const REFUSALS = ["no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow"];
+const WARNINGS_REMEMBERED = 1000;
+const REFUSALS =
+  ["no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow", "wrong_cluster"];
 
 /**
  * @typedef {object} Call
@@ -47,7 +50,8 @@ export function pause(ms, signal) {
  * @param {any} error
  */
 function isRefusal(error) {
-  return REFUSALS.includes(error.type) || error.cause?.code === "UND_ERR_CONNECT_TIMEOUT" ||
+  return REFUSALS.includes(error.type) || error.isUnsent ||
+    error.cause?.code === "UND_ERR_CONNECT_TIMEOUT" ||
     ["connect", "getaddrinfo"].includes(error.cause?.syscall) || isBadCertificate(error.cause);
 }
 
@@ -68,8 +72,8 @@ function baseUrl(text) {
 /** The attempts of one call. */
 export class Retries {
   count = 0;
-  /** The attempts in a row that have met an invalid certificate, which will stay invalid. */
-  badCertificates = 0;
+  /** The attempts in a row that have met an invalid certificate or another cluster. */
+  hopeless = 0;
 
   /** @param {Nodes} nodes @param {number} timeout @param {AbortSignal} [signal] */
   constructor(nodes, timeout, signal) {
@@ -88,8 +92,9 @@ export class Retries {
     }
     this.nodes.leave(url);
     const left = this.deadline - performance.now();
-    this.badCertificates = isBadCertificate(error.cause) ? this.badCertificates + 1 : 0;
-    if (left <= 0 || this.badCertificates === this.nodes.urls.length) {
+    const isHopeless = isBadCertificate(error.cause) || error.type === "wrong_cluster";
+    this.hopeless = isHopeless ? this.hopeless + 1 : 0;
+    if (left <= 0 || this.hopeless === this.nodes.urls.length) {
       throw error;
     }
     this.nodes.onRetry?.(error, url);
@@ -113,8 +118,9 @@ export class Nodes {
     if (typeof options === "string") {
       throw new TypeError("give several URLs as an array: new Weir([url1, url2], options)");
     }
-    checkOptions(options, "token timeout onRetry");
+    checkOptions(options, "token timeout onRetry cluster");
     this.urls = textList(urls, "a node's URL").map(baseUrl);
+    this.identity = new Identity(this.urls, options.cluster);
     this.timeout = options.timeout ?? 30000;
     checkTimeout(this.timeout, "timeout");
     this.patience = Math.max(this.timeout / 3, PATIENCE_MIN);
@@ -134,15 +140,25 @@ export class Nodes {
     const { urls, timeout, onRetry } = this;
     const nodes = new Nodes(urls, { token: this.#token, timeout, onRetry });
     nodes.timeout = Infinity;
+    nodes.identity = this.identity;
     return nodes;
   }
 
   /** @param {string} subject @param {string} cause */
   warnOnce(subject, cause) {
     if (!this.#warned.has(subject)) {
+      if (this.#warned.size >= WARNINGS_REMEMBERED) {
+        this.#warned.clear();
+      }
       this.#warned.add(subject);
       console.warn(`weir: ${subject}: ${cause}`); // eslint-disable-line no-console
     }
+  }
+
+  /** @param {string} namespace */
+  warnOfPlain(namespace) {
+    this.warnOnce(`plain events were stored in ${namespace}, which has numbered events`,
+      'load, execute and update skip them. Pass an expect, such as "any"');
   }
 
   /**
@@ -150,6 +166,7 @@ export class Nodes {
    * @param {string} url
    */
   leave(url) {
+    this.identity.distrust(url);
     if (url === this.url) {
       this.current = (this.current + 1) % this.urls.length;
       this.hasAnswered = false;
@@ -246,7 +263,7 @@ export class Nodes {
   /** @param {Exchange} exchange @param {string} target @param {RequestInit} init */
   async send(exchange, target, init) {
     try {
-      const status = await exchange.start(target, init);
+      const status = await this.identity.start(exchange, target, init);
       const text = await exchange.readAll();
       const json = status === 204 ? undefined : exchange.parse(text);
       this.hasAnswered ||= exchange.url === this.url;

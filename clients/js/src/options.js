@@ -1,12 +1,21 @@
 // Checks the options of callers, and turns them into the targets of requests.
 
 /**
+ * Object.keys does not see the entries of a Map, a Set or Headers, so they would be dropped.
+ * @param {any} value
+ */
+const isCollection = (value) => typeof value?.has === "function" && Symbol.iterator in value;
+
+/**
  * Refuses unknown options: a misspelled `expect` or `key` must not pass in silence.
  * @param {object} options @param {string} known The names, separated by spaces.
  */
 export function checkOptions(options, known) {
-  if (typeof options !== "object" || options === null) {
+  if (typeof options !== "object" || options === null || isCollection(options)) {
     throw new TypeError(`the options must be an object, with any of these keys: ${known}`);
+  }
+  if ("attributes" in options && isCollection(options.attributes)) {
+    throw new TypeError("the attributes must be an object, such as Object.fromEntries(map)");
   }
   const unknown = Object.keys(options).find((key) => !known.split(" ").includes(key));
   if (unknown !== undefined) {

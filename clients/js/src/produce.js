@@ -3,6 +3,7 @@
 import { base64OfBytes, bytesOfText } from "./bytes.js";
 import { randomKey } from "./crypto.js";
 import { Conflict, NotReplicated } from "./errors.js";
+import { toJson } from "./json.js";
 import { checkOptions, checkText, withParameters } from "./options.js";
 
 /** @typedef {import("../index.js").Data} Data */
@@ -43,11 +44,9 @@ function dataMember(data) {
   if (typeof data === "number" && !Number.isFinite(data)) {
     throw new TypeError(`${data} cannot be stored, because JSON has no such number`);
   }
-  const json = JSON.stringify(data);
-  // JSON.stringify turns a Blob, a Map or a Promise into an empty object.
-  const kind = json === "{}" ? Object.prototype.toString.call(data).slice(8, -1) : typeof data;
-  if (json === undefined || (json === "{}" && kind !== "Object")) {
-    throw new TypeError(`a ${kind} cannot be stored; pass text, bytes or a JSON value`);
+  const json = toJson(data);
+  if (json === undefined) {
+    throw new TypeError(`a ${typeof data} cannot be stored; pass text, bytes or a JSON value`);
   }
   return `"data":${JSON.stringify(json)}`;
 }
@@ -63,7 +62,7 @@ function lineStart({ namespace, attributes, parent, ttl }) {
   if (typeof ttl === "number" && !Number.isFinite(ttl)) {
     throw new TypeError(`the ttl cannot be ${ttl}; pass milliseconds, or no ttl to keep the event`);
   }
-  const json = JSON.stringify({ namespace, attributes, parent, ttl_ms: ttl });
+  const json = toJson({ namespace, attributes, parent, ttl_ms: ttl });
   return json === "{}" ? "{" : `${json.slice(0, -1)},`;
 }
 
@@ -121,6 +120,9 @@ export async function produce(nodes, namespace, events, options, isOptional) {
   const { status, json } = await nodes.call(target, {
     method: "POST", type: JSON_LINES, body, stores: true, isOptional, key, signal,
   });
+  if (json.mixed) {
+    nodes.warnOfPlain(namespace);
+  }
   const produced = { count: 1, repeated: false, ...json };
   if (status === 202) {
     const message = `the events are stored, but only on ${json.nodes} of ${replicas} nodes so far`;

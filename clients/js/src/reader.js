@@ -150,7 +150,7 @@ export class Reader {
     while (this.#left !== 0) {
       const exchange = new Exchange(nodes.url, nodes.patience, signal);
       try {
-        await exchange.start(this.#nextTarget(), { headers });
+        await nodes.identity.start(exchange, this.#nextTarget(), { headers });
         return yield* this.#readAnswer(exchange);
       } catch (error) {
         exchange.close();
@@ -215,6 +215,11 @@ export class Reader {
     }
     if (line.mark === "gone") {
       this.#tell(line);
+    }
+    if (line.mixed) {
+      const name = decodeURIComponent(this.#target.replace(/^\/events(\?namespace=)?/, ""));
+      this.#nodes.warnOnce(`plain events in ${name} were skipped`,
+        "they were stored without an expect, so they have no numbers");
     }
     if (line.cursor !== undefined) {
       if (line.cursor !== this.cursor || line.mark === "heartbeat") {

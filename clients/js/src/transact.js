@@ -84,6 +84,17 @@ export function encodePart(part) {
   return events.length > 0 ? `${start},"events":[${events.join(",")}]}\n` : `${start}}\n`;
 }
 
+/**
+ * Names the namespaces of a transaction's plain parts, because the answer does not.
+ * @param {string[]} lines
+ */
+function plainNamespaces(lines) {
+  const parts = lines.join("").trim().split("\n").map((line) => JSON.parse(line));
+  const plain = parts.filter((part) => part.events && part.expect === undefined);
+  const names = [...new Set(plain.map((part) => part.namespace))].sort();
+  return names.slice(0, 3).join(" or ") + (names.length > 3 ? " or others" : "");
+}
+
 /** @param {any} json @returns {import("../index.js").Committed} */
 function committedOf(json) {
   const first = (/** @type {any} */ { id, number }) =>
@@ -105,7 +116,11 @@ export async function commit(nodes, lines, options) {
   const body = bytesOfText(lines.join(""));
   const call = { method: "POST", type: JSON_LINES, body, ...options };
   try {
-    return committedOf((await nodes.call("/transactions", call)).json);
+    const { json } = await nodes.call("/transactions", call);
+    if (json.mixed) {
+      nodes.warnOfPlain(plainNamespaces(lines));
+    }
+    return committedOf(json);
   } catch (error) {
     if (error instanceof NotFound) {
       const message = "this node is too old for transactions: upgrade weir on all nodes";

@@ -7,12 +7,15 @@ so one read both proves that the snapshot belongs to this history and delivers t
 
 import contextlib
 import inspect
+import json
+import re
 from collections.abc import Callable
 from contextvars import ContextVar
 from dataclasses import KW_ONLY, dataclass
 from typing import Any, Generic, TypeVar
 
 from ._cluster import Cluster
+from ._comparing import check_same
 from ._errors import BadRequest, Denied, Gone, VersionConflict, WeirError, gone_in_aggregate
 from ._events import Event, pattern_of, to_json
 from ._producing import store
@@ -32,7 +35,8 @@ class Snapshots:
     """The snapshots of the namespace /a/7 go to FOLDER/a/7, after `every` new events.
 
     Change `revision` whenever the same events give another state. The state must consist of JSON's
-    own types, unless `encode` and `decode` convert it to and from them.
+    own types, unless `encode` and `decode` convert it to and from them. A snapshot is stored only
+    if it decodes to the same state.
     """
 
     folder: str
@@ -51,17 +55,24 @@ class Snapshots:
 
 @dataclass(frozen=True)
 class Aggregate(Generic[State]):
-    """`initial` makes the state of an empty namespace. `apply` returns the state after an event."""
+    """`initial` makes the state of an empty namespace. `apply` returns the state after an event.
+
+    Give each further kind of aggregate that reads the same namespaces a `name`. Its snapshots then
+    go to FOLDER/NAME/a/7, where the other kinds do not find them.
+    """
 
     initial: Callable[[], State]
     apply: Callable[[State, Event], State]
     snapshots: Snapshots | None = None
+    name: str | None = None
 
     def __post_init__(self) -> None:
         if not callable(self.initial):
             raise TypeError("initial is a function that makes a new state, such as lambda: 0")
         if inspect.iscoroutinefunction(self.apply):
             raise TypeError("apply must return the state at once, so it cannot be async")
+        if self.name is not None and not re.fullmatch(r"[A-Za-z0-9_-]+", self.name):
+            raise ValueError("the name of an aggregate consists of letters, digits, _ and -")
 
 
 @dataclass(frozen=True)
@@ -81,18 +92,19 @@ class _Folded(Generic[State]):
     id: str | None = None
 
 
-def _check_json(value: object) -> None:
-    """Raises TypeError if the value would come back from JSON with another type."""
-    if type(value) is dict:
-        for key, member in value.items():
-            if type(key) is not str:
-                raise TypeError(f"JSON changes the key {key!r}: pass encode and decode")
-            _check_json(member)
-    elif type(value) is list:
-        for element in value:
-            _check_json(element)
-    elif value is not None and type(value) not in (str, int, float, bool):
-        raise TypeError(f"JSON changes a {type(value).__name__}: pass encode and decode")
+def _encode_checked(state: object, snapshots: Snapshots) -> bytes:
+    """Returns the data of a snapshot. Raises ValueError if it would load as another state."""
+    encode, decode = snapshots.encode, snapshots.decode
+    value = encode(state) if encode else state
+    try:
+        text = to_json(value)
+        copy = json.loads(text)
+        check_same(state, decode(copy) if decode else copy)
+    except Exception as error:
+        remedy = "correct encode and decode" if encode else "pass encode and decode"
+        cause = error if isinstance(error, ValueError | TypeError) else repr(error)
+        raise ValueError(f"it would not give the same state ({cause}): {remedy}") from error
+    return text.encode()
 
 
 class Loader(Generic[State]):
@@ -119,7 +131,7 @@ class Loader(Generic[State]):
         snapshots = self._aggregate.snapshots
         if not snapshots:
             return await self._fold_all()
-        shelf = _Shelf(self._cluster, self._namespace, snapshots)
+        shelf = _Shelf(self._cluster, self._namespace, snapshots, self._aggregate.name)
         newest = await shelf.newest()
         while True:
             try:
@@ -169,10 +181,13 @@ class Loader(Generic[State]):
 class _Shelf:
     """The namespace that holds the snapshots of one aggregate."""
 
-    def __init__(self, cluster: Cluster, namespace: str, snapshots: Snapshots) -> None:
+    def __init__(
+        self, cluster: Cluster, namespace: str, snapshots: Snapshots, kind: str | None
+    ) -> None:
         self._cluster = cluster
         self._snapshots = snapshots
-        self._name = f"{snapshots.folder.rstrip('/')}/{namespace.removeprefix('/')}"
+        self._folder = snapshots.folder.rstrip("/") + (f"/{kind}" if kind else "")
+        self._name = f"{self._folder}/{namespace.removeprefix('/')}"
 
     async def newest(self) -> Newest:
         try:
@@ -198,7 +213,7 @@ class _Shelf:
             value = snapshot.json()
             return _Folded(decode(value) if decode else value, int(number), id)
         except Exception as error:  # the events can replace it
-            subject = f"a snapshot in {self._snapshots.folder} cannot be decoded"
+            subject = f"a snapshot in {self._folder} cannot be decoded"
             self._cluster.warn_once(subject, f"{self._name}: {error!r}")
             return None
 
@@ -215,10 +230,7 @@ class _Shelf:
         try:
             if newest.event and "last-id" not in newest.event.attributes:  # they would be trimmed
                 raise ValueError(f"{self._name} has other events: choose another folder")
-            if not snapshots.encode:
-                _check_json(folded.state)
-            value = snapshots.encode(folded.state) if snapshots.encode else folded.state
-            body = to_json(value).encode()
+            body = _encode_checked(folded.state, snapshots)
             # The expectation keeps a slow client from replacing a newer snapshot.
             await store(
                 self._cluster,
@@ -231,7 +243,7 @@ class _Shelf:
         except VersionConflict:
             return
         except (WeirError, TypeError, ValueError, RecursionError) as error:
-            self._cluster.warn_once(f"no snapshot was stored in {snapshots.folder}", str(error))
+            self._cluster.warn_once(f"no snapshot was stored in {self._folder}", str(error))
             return
         if version >= SNAPSHOTS_KEPT:
             await drop_old(self._cluster, self._name, SNAPSHOTS_KEPT, snapshots.folder)

@@ -122,7 +122,8 @@ class Weir:
     """A client for the nodes at `urls`, which belong to one cluster. Threads may share it.
 
     A call tries the nodes for about `timeout` seconds. `tls` is for https URLs, and defaults to
-    the system's certificates.
+    the system's certificates. The client uses only nodes of one cluster: that with the uuid
+    `cluster`, or else the first that answers.
     """
 
     def __init__(
@@ -131,8 +132,11 @@ class Weir:
         token: str | None = None,
         timeout: Duration = 30,
         tls: ssl.SSLContext | None = None,
+        cluster: str | None = None,
     ) -> None:
-        self._inner = _OnBlockingSockets(*urls, token=token, timeout=timeout, tls=tls)
+        self._inner = _OnBlockingSockets(
+            *urls, token=token, timeout=timeout, tls=tls, cluster=cluster
+        )
 
     def __enter__(self) -> Self:
         return self

@@ -30,6 +30,7 @@ from ._events import (
     to_json,
 )
 from ._http import Node, Request
+from ._identity import Identity
 from ._interrupts import is_handling_interrupt
 from ._managing import Managing
 from ._processing import Handler, Processor
@@ -81,7 +82,8 @@ class AsyncWeir(Managing):
     """A client for the nodes at `urls`, which belong to one cluster. Tasks may share it.
 
     A call tries the nodes for about `timeout` seconds. `tls` is for https URLs, and defaults to
-    the system's certificates.
+    the system's certificates. The client uses only nodes of one cluster: that with the uuid
+    `cluster`, or else the first that answers.
     """
 
     _runtime: Runtime = AsyncioRuntime()
@@ -92,6 +94,7 @@ class AsyncWeir(Managing):
         token: str | None = None,
         timeout: Duration = 30,
         tls: ssl.SSLContext | None = None,
+        cluster: str | None = None,
     ) -> None:
         if not urls:
             raise ValueError("pass the URL of at least one node, such as 'http://localhost:3000'")
@@ -102,7 +105,7 @@ class AsyncWeir(Managing):
         if not seconds_of(timeout) > 0:
             raise ValueError("the timeout must be above 0")
         nodes = [Node(self._runtime, url, token, tls) for url in urls]
-        self._cluster = Cluster(self._runtime, nodes, seconds_of(timeout))
+        self._cluster = Cluster(self._runtime, nodes, Identity(nodes, cluster), seconds_of(timeout))
 
     async def __aenter__(self) -> Self:
         return self

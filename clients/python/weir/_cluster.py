@@ -10,12 +10,14 @@ from typing import Any
 
 from ._errors import Unavailable, UnknownOutcome, VersionConflict, WeirError, error_of_answer
 from ._http import Exchange, Node, Request
+from ._identity import HEADER, Identity, WrongCluster
 from ._runtime import Runtime
 
 log = logging.getLogger("weir")
 
 SILENCE_SECONDS_MAX = 10.0
 PAUSE_SECONDS_MAX = 1.0
+WARNINGS_REMEMBERED = 1000
 
 # After these errors nothing is stored, and another node or a later attempt may succeed.
 _REFUSALS = ("no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow")
@@ -24,17 +26,28 @@ _REFUSALS = ("no_leader", "busy", "shutting_down", "not_member", "disk_full", "s
 class Cluster:
     """The nodes of a client. All requests go to the current node until it fails."""
 
-    def __init__(self, runtime: Runtime, nodes: Sequence[Node], timeout: float) -> None:
+    def __init__(
+        self, runtime: Runtime, nodes: Sequence[Node], identity: Identity, timeout: float
+    ) -> None:
         self.runtime = runtime
         self.nodes = nodes
+        self.identity = identity
         self.current = nodes[0]
         self.timeout = timeout
         self._warned: set[str] = set()
 
     def warn_once(self, subject: str, cause: str) -> None:
         if subject not in self._warned:
+            if len(self._warned) >= WARNINGS_REMEMBERED:
+                self._warned.clear()
             self._warned.add(subject)
             log.warning("%s: %s", subject, cause)
+
+    def warn_of_plain(self, namespace: str) -> None:
+        self.warn_once(
+            f"plain events were stored in {namespace}, which has numbered events",
+            "load, execute and update skip them. Pass an expect, such as 'any'",
+        )
 
     def leave(self, node: Node) -> None:
         if self.current is node:
@@ -66,6 +79,7 @@ class Attempts:
         self._deadline = time.monotonic() + self._wait + self._timeout
         self._failures: dict[str, str] = {}
         self._count = 0
+        self._foreign_count = 0  # in a row
 
     async def failed(self, node: Node, error: Exception) -> None:
         """Moves on to the next node, after a pause if all have failed; or raises Unavailable."""
@@ -80,6 +94,8 @@ class Attempts:
         left = self._deadline - time.monotonic()
         # An invalid certificate stays invalid, so one round over the nodes is enough.
         is_hopeless = rest == 0 and isinstance(error, ssl.SSLCertVerificationError)
+        self._foreign_count = self._foreign_count + 1 if isinstance(error, WrongCluster) else 0
+        is_hopeless |= self._foreign_count == len(cluster.nodes)
         if left <= 0 or is_hopeless or self._is_optional:
             causes = "; ".join(f"{url}: {cause}" for url, cause in self._failures.items())
             raise Unavailable(f"no node has served the request ({causes})") from error
@@ -138,20 +154,28 @@ class Attempts:
         streams: bool = False,
     ) -> tuple[Exchange, Any]:
         """Adds to `doubts` each failure after which the request may have had its effect."""
+        identity = self._cluster.identity
         while True:
             node = self._cluster.current
             try:
-                connection = await node.connect(self.silence)
+                connection = await identity.connect(node, self.silence)
             except OSError as error:
                 await self.failed(node, error)
                 continue
             exchange = Exchange(node, connection, self.silence)
+            sent = identity.named(request, node)
             failure: Exception
             try:
-                return exchange, await _perform(exchange, request, streams)
+                return exchange, await _perform(exchange, identity, sent, streams)
             except OSError as error:
                 failure = error
             except WeirError as error:
+                if error.status == 501 and not exchange.cluster and HEADER in sent.headers:
+                    await self._meet_old_node(node)
+                    continue
+                if error.type == "wrong_cluster":
+                    await self.failed(node, WrongCluster(error.detail))
+                    continue
                 if error.type in _REFUSALS:
                     await self.failed(node, error)
                     continue
@@ -165,10 +189,19 @@ class Attempts:
                 raise WeirError(f"{node.url}: {str(failure) or 'timed out'}") from failure
             await self.failed(node, failure)
 
+    async def _meet_old_node(self, node: Node) -> None:
+        try:
+            await self._cluster.identity.compare_status(node, self.silence)
+        except OSError as error:
+            await self.failed(node, error)
 
-async def _perform(exchange: Exchange, request: Request, streams: bool) -> Any:
+
+async def _perform(exchange: Exchange, identity: Identity, request: Request, streams: bool) -> Any:
     try:
         await exchange.start(request)
+        identity.note_answer(exchange)
+        if not exchange.cluster and exchange.status < 300:
+            await identity.learn_from_status(exchange.node, exchange.seconds)
         if streams and exchange.status == 200:
             return None
         body = await exchange.read_all()

@@ -78,7 +78,7 @@ class Node:
         head += "".join(f"{name}: {value}\r\n" for name, value in request.headers.items())
         return f"{head}Content-Length: {len(request.body)}\r\n\r\n".encode() + request.body
 
-    async def connect(self, seconds: float) -> Connection:
+    def take_idle(self) -> Connection | None:
         with contextlib.suppress(IndexError):
             while True:
                 connection, since, process = self._idle.pop()
@@ -87,6 +87,11 @@ class Node:
                 if is_fresh and connection.is_reusable():
                     return connection
                 connection.close()
+        return None
+
+    async def connect(self, seconds: float) -> Connection:
+        if connection := self.take_idle():
+            return connection
         seconds = min(seconds, CONNECT_SECONDS_MAX)
         return await self._runtime.connect(*self._address, self._tls, seconds)
 
@@ -109,6 +114,7 @@ class Exchange:
     def __init__(self, node: Node, connection: Connection, seconds: float) -> None:
         self.node = node
         self.status = 0
+        self.cluster: str | None = None  # the header Weir-Cluster
         self.seconds = seconds  # the longest silence that is tolerated
         self._connection: Connection | None = connection
         self._buffer = b""
@@ -126,6 +132,7 @@ class Exchange:
             head = await self._read_head()
         lines = (line.partition(b":") for line in head.lower().split(b"\r\n")[1:])
         headers = {name: value.strip() for name, _, value in lines}
+        self.cluster = headers.get(b"weir-cluster", b"").decode("latin-1") or None
         self._is_chunked = headers.get(b"transfer-encoding") == b"chunked"
         self._keeps_alive = head.startswith(b"HTTP/1.1") and headers.get(b"connection") != b"close"
         if not self._is_chunked and self.status != 204:

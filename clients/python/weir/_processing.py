@@ -89,7 +89,7 @@ class Processor:
         if not self._patterns:
             raise ValueError("a processor needs at least one pattern")
         self._client = cluster
-        without_timeout = Cluster(cluster.runtime, cluster.nodes, math.inf)
+        without_timeout = Cluster(cluster.runtime, cluster.nodes, cluster.identity, math.inf)
         self._cluster = without_timeout if idle is None else cluster
         self._position = position
         self._handle = handle

@@ -73,7 +73,9 @@ async def store(
     }
     attempts = Attempts(cluster, cluster.timeout, REPLICAS_SECONDS if replicas else 0, is_optional)
     status, answer = await attempts.produce(Request("POST", "/events", query, body, headers), key)
-    if "remark" in answer:
+    if answer.get("mixed"):
+        cluster.warn_of_plain(namespace)
+    elif "remark" in answer:
         log.info("%s: %s", namespace, answer["remark"])
     produced = _produced_of(answer)
     if status == 202:

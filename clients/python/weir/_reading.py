@@ -57,6 +57,7 @@ class AsyncEvents:
         self.cursor = start if isinstance(start, str) and start.startswith("c") else None
         self.caught_up = False
         self._query = query | {"cursors": True, "on-gone": "continue" if on_gone else None}
+        self._cluster = cluster
         self._left = limit
         self._on_gone = on_gone
         self._deadline = deadline
@@ -140,6 +141,12 @@ class AsyncEvents:
     def _note(self, mark: dict[str, Any]) -> None:
         if mark["mark"] == "gone":
             self._tell(removal_of(mark))
+        if mark.get("mixed"):
+            names = self._query["namespace"]
+            self._cluster.warn_once(
+                f"plain events in {names[0] if isinstance(names, list) else names} were skipped",
+                "they were stored without an expect, so they have no numbers",
+            )
         cursor = mark.get("cursor", self.cursor)
         self._has_advanced |= cursor != self.cursor
         if not self._keeps_cursor:

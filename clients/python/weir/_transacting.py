@@ -1,5 +1,6 @@
 """Transactions: parts in several namespaces, which are stored together or not at all."""
 
+import json
 import uuid
 from collections.abc import Iterable, Sequence
 from dataclasses import KW_ONLY, dataclass
@@ -95,6 +96,13 @@ def _has_events(part: Part) -> bool:
     return isinstance(part, Append) and bool(part.events)
 
 
+def _plain_namespaces(body: bytes) -> str:
+    """Names the namespaces of a transaction's plain parts, because the answer does not."""
+    parts = map(json.loads, body.splitlines())
+    names = {part["namespace"] for part in parts if "events" in part and "expect" not in part}
+    return " or ".join(sorted(names)[:3]) + (" or others" if len(names) > 3 else "")
+
+
 def _result_of(part: dict[str, Any]) -> PartResult:
     removed = part.get("removed", 0)
     return PartResult(part["id"], part["count"], part["number"], part["version"], removed)
@@ -127,7 +135,9 @@ async def commit(
     except NotFound as error:
         detail = "this node is too old for transactions: upgrade weir on all nodes"
         raise WeirError(detail, error.status, "needs_upgrade") from error
-    if "remark" in answer:
+    if answer.get("mixed"):
+        cluster.warn_of_plain(_plain_namespaces(request.body))
+    elif "remark" in answer:
         log.info("a transaction: %s", answer["remark"])
     return _committed_of(answer)
 

@@ -16,6 +16,7 @@ const print = (line) => process.stdout.write(JSON.stringify(line, keepUndefined)
 const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const weir = new Weir(process.argv.slice(2), {
   token: process.env.WEIR_TOKEN,
+  cluster: process.env.ADAPTER_CLUSTER,
   timeout: milliseconds(process.env.ADAPTER_TIMEOUT),
 });
 
@@ -38,7 +39,8 @@ function partOf({ namespace, events, expect, ...bound }) {
   return list ? new Append(namespace, list, options) : new Check(namespace, options);
 }
 
-const account = (snapshots, applied = []) => new Aggregate({
+const account = (snapshots, applied = [], name = undefined) => new Aggregate({
+  name,
   initial: () => 0,
   apply: (balance, item) => applied.push(item) && balance + item.json(),
   snapshots,
@@ -99,9 +101,9 @@ const commands = {
 
   transact: ({ parts, key }) => weir.transact(parts.map(partOf), { key }),
 
-  async load({ namespace, snapshots }) {
+  async load({ namespace, snapshots, name }) {
     const applied = [];
-    const { state, version } = await weir.load(namespace, account(snapshots, applied));
+    const { state, version } = await weir.load(namespace, account(snapshots, applied, name));
     return [state, version, applied.length];
   },
 

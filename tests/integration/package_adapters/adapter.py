@@ -105,18 +105,18 @@ async def transact(client, parts, key=None):
     return dataclasses.asdict(committed)
 
 
-def account(snapshots=None, applied=None):
+def account(snapshots=None, applied=None, name=None):
     def apply(balance, event):
         if applied is not None:
             applied.append(event)
         return balance + event.json()
 
-    return weir.Aggregate(int, apply, snapshots and weir.Snapshots(**snapshots))
+    return weir.Aggregate(int, apply, snapshots and weir.Snapshots(**snapshots), name)
 
 
-async def load(client, namespace, snapshots=None):
+async def load(client, namespace, snapshots=None, name=None):
     applied = []
-    loaded = await result(client.load(namespace, account(snapshots, applied)))
+    loaded = await result(client.load(namespace, account(snapshots, applied, name)))
     return [loaded.state, loaded.version, len(applied)]
 
 
@@ -231,7 +231,10 @@ def place_of(error):
 
 async def main(kind, *urls):
     client = (weir.Weir if kind == "blocking" else weir.AsyncWeir)(
-        *urls, token=os.environ.get("WEIR_TOKEN"), timeout=float(os.environ["ADAPTER_TIMEOUT"])
+        *urls,
+        token=os.environ.get("WEIR_TOKEN"),
+        timeout=float(os.environ["ADAPTER_TIMEOUT"]),
+        cluster=os.environ.get("ADAPTER_CLUSTER"),
     )
     while line := sys.stdin.readline():
         command = json.loads(line)

@@ -1,0 +1,123 @@
+// Finds the changes that JSON.stringify makes in silence.
+
+let hasWarnedOfNull = false;
+
+/** @param {unknown} value @returns {string} Such as "Map", "Object" or "Number". */
+const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
+
+/**
+ * A replacer that changes nothing.
+ * @this {any} @param {string} key @param {unknown} value
+ */
+function checkMember(key, value) {
+  const kind = kindOf(value);
+  const place = key === "" ? "" : ` in "${key}"`;
+  if (kind !== "Object" && kind !== "Array" && JSON.stringify(value) === "{}") {
+    throw new TypeError(`a ${kind}${place} cannot be stored, because JSON would make {} of it; ` +
+      "pass text, bytes or a JSON value, such as [...set] or Object.fromEntries(map)");
+  }
+  const becomesNull = typeof value === "number" ? !Number.isFinite(value)
+    : value === null && this[key] instanceof Date;
+  if (becomesNull && !hasWarnedOfNull) {
+    hasWarnedOfNull = true;
+    // eslint-disable-next-line no-console
+    console.warn(`weir: ${this[key]}${place} is stored as null, because JSON has no such value`);
+  }
+  return value;
+}
+
+/**
+ * Like JSON.stringify, but throws if a Map, a Set, a Blob or the like would lose its content.
+ * @param {unknown} value
+ */
+export function toJson(value) {
+  const json = JSON.stringify(value);
+  if (json?.includes("{}") || json?.includes("null")) { // a replacer is slow
+    JSON.stringify(value, checkMember);
+  }
+  return json;
+}
+
+/**
+ * Throws unless a state and its decoded snapshot are the same. Types and the order in a Map or Set
+ * count, and an object that the state has in two places must be one object in the copy too.
+ * @param {unknown} state @param {unknown} copy
+ */
+export function checkSame(state, copy) {
+  new Comparison().compare(state, copy, "state");
+}
+
+/** @param {any} value */
+const typeName = (value) =>
+  (value && typeof value === "object" ? value.constructor?.name ?? "no class" : kindOf(value));
+
+/** A member that is undefined counts as absent. @param {any} value @returns {any[]} */
+const keysOf = (value) => Reflect.ownKeys(value).filter((key) => value[key] !== undefined);
+
+class Comparison {
+  /** @type {Map<object, {path: string, partner: object}>} */
+  #originals = new Map();
+  /** @type {Map<object, string>} */
+  #copies = new Map();
+
+  /** @param {any} value @param {any} copy @param {string} path */
+  compare(value, copy, path) {
+    if (value === copy || Object.is(value, copy)) {
+      return;
+    }
+    const isObject = typeof value === "object" && value !== null;
+    if (kindOf(value) !== kindOf(copy) ||
+      (isObject && Object.getPrototypeOf(value) !== Object.getPrototypeOf(copy))) {
+      throw new TypeError(`${path} changes from ${typeName(value)} to ${typeName(copy)}`);
+    }
+    if (value instanceof Date) {
+      this.compare(value.getTime(), copy.getTime(), path);
+    } else if (value instanceof RegExp || value instanceof URL) {
+      this.compare(String(value), String(copy), path);
+    } else if (!isObject && typeof value !== "function") { // code is not state
+      throw new TypeError(`${path} changes its value`);
+    } else if (isObject && this.#isNewPair(value, copy, path)) {
+      this.#compareContent(value, copy, path);
+    }
+  }
+
+  /** @param {object} value @param {object} copy @param {string} path */
+  #isNewPair(value, copy, path) {
+    const first = this.#originals.get(value);
+    if (first?.partner === copy) {
+      return false;
+    }
+    const isConstant = Object.isFrozen(value) && !(value instanceof Map || value instanceof Set);
+    if (first && !isConstant) {
+      throw new TypeError(`${first.path} and ${path} are one object, and become two`);
+    }
+    if (this.#copies.has(copy) && !isConstant) {
+      throw new TypeError(`${this.#copies.get(copy)} and ${path} become one object`);
+    }
+    this.#originals.set(value, { path, partner: copy });
+    this.#copies.set(copy, path);
+    return true;
+  }
+
+  /** @param {any} value @param {any} copy @param {string} path */
+  #compareContent(value, copy, path) {
+    if (value instanceof ArrayBuffer) {
+      this.compare(new Uint8Array(value), new Uint8Array(copy), path);
+    } else if (value instanceof Map || value instanceof Set) {
+      this.compare(value.size, copy.size, `the size of ${path}`);
+      const copies = copy.entries();
+      for (const [key, member] of value.entries()) {
+        const [copiedKey, copied] = copies.next().value;
+        if (copy.has(key) && !Object.is(key, copiedKey)) {
+          throw new TypeError(`${path} changes its order`);
+        }
+        const shown = typeof key === "object" ? "..." : String(key).slice(0, 40);
+        this.compare(key, copiedKey, `the key ${shown} of ${path}`);
+        this.compare(member, copied, `${path}.get(${shown})`);
+      }
+    }
+    for (const key of new Set([...keysOf(value), ...keysOf(copy)])) {
+      this.compare(value[key], copy[key], `${path}.${String(key).slice(0, 40)}`);
+    }
+  }
+}
