@@ -4,7 +4,9 @@ info:
   version: "1"
   description: >-
     The HTTP interface of a weir node. The manual is docs/http.md. Every GET also works as HEAD.
-    Unknown parameters are errors, but answers may gain keys in later versions.
+    Unknown parameters are errors, but answers may gain keys in later versions. Every answer names
+    the node's cluster in the header Weir-Cluster. Any request may send that uuid as If-Weir-Cluster,
+    and a node of another cluster then answers 421.
 servers:
   - url: /
 security: [{bearer: []}, {basic: []}, {}]
@@ -90,6 +92,8 @@ paths:
                   events: {type: array, items: {$ref: "#/components/schemas/Event"}}
                   cursor: {$ref: "#/components/schemas/Cursor"}
                   gone: {$ref: "#/components/schemas/Gone"}
+                  mixed: &skipped {type: boolean, description: A read by number has skipped plain events.}
+                  remark: {type: string}
             text/event-stream:
               schema: {type: string}
             "*/*": {}
@@ -1139,6 +1143,8 @@ components:
       properties:
         mark: {type: string, enum: [end, caught-up, heartbeat, error, gone]}
         cursor: *cursor
+        mixed: *skipped
+        remark: *string
         type: *string
         detail: *string
         names: *name
@@ -1176,6 +1182,7 @@ components:
         number: *integer
         timestamp: *timestamp
         repeated: {type: boolean, description: An earlier request has stored the events.}
+        mixed: &mixed {type: boolean, description: Plain events went to a numbered namespace.}
         remark: {type: string, description: "The events are stored, but something may be wrong."}
     Part:
       description: >-
@@ -1209,6 +1216,7 @@ components:
         number: {type: [integer, "null"]}
         timestamp: *timestamp
         repeated: {type: boolean, description: An earlier request has stored the transaction.}
+        mixed: *mixed
         remark: {type: string, description: "The transaction is stored, but something may be wrong."}
         cursor: *cursor
         parts:
