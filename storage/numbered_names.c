@@ -60,7 +60,7 @@ static uint32_t find_slot(const struct numbered_names *names, struct name_place 
     return 0;
 }
 
-static void set_prefix_bit(_Atomic uint64_t *words, uint32_t bit)
+static void set_prefix_bit(_Atomic uint64_t *words, uint64_t bit)
 {
     // Writing a set bit again would take its cache line from the other threads.
     uint64_t mask = (uint64_t)1 << bit % 64;
@@ -73,16 +73,14 @@ void numbered_names_add(struct numbered_names *names, struct bytes name)
 {
     const struct name_place place = place_of(names, name);
     size_t slot;
-    set_prefix_bit(names->short_prefixes, numbered_names_prefix_bit(name, 4));
-    set_prefix_bit(names->long_prefixes, numbered_names_prefix_bit(name, 16));
+    set_prefix_bit(names->short_prefixes, numbered_names_short_bit(name));
+    set_prefix_bit(names->long_prefixes, numbered_names_long_bit(name));
     if (find_slot(names, place, &slot) == 0) {
         atomic_store_explicit(&names->slots[slot], place.print, memory_order_relaxed);
-        atomic_store_explicit(&names->has_any, true, memory_order_relaxed);
     }
 }
 
-// Returns whether the name is known.
-static bool mark_mixed(struct numbered_names *names, struct bytes name)
+bool numbered_names_mark_mixed(struct numbered_names *names, struct bytes name)
 {
     size_t slot;
     uint32_t content = find_slot(names, place_of(names, name), &slot);
@@ -100,7 +98,7 @@ void numbered_names_note_events(struct numbered_names *names, struct bytes event
         struct event_number number;
         event_next_trusted(&events, &event);
         if (!event_number_of(&event, &number)) {
-            (void)mark_mixed(names, event.name);
+            (void)numbered_names_mark_mixed(names, event.name);
         } else if (!bytes_equal(event.name, added)) {
             added = event.name;
             numbered_names_add(names, added);
@@ -110,9 +108,6 @@ void numbered_names_note_events(struct numbered_names *names, struct bytes event
 
 bool numbered_names_note_plain(struct numbered_names *names, struct bytes events)
 {
-    if (!atomic_load_explicit(&names->has_any, memory_order_relaxed)) {
-        return false;
-    }
     struct bytes previous = {0};
     bool is_mixed = false;
     while (events.length > 0) {
@@ -120,7 +115,7 @@ bool numbered_names_note_plain(struct numbered_names *names, struct bytes events
         event_next_trusted(&events, &event);
         if (numbered_names_may_have(names, event.name) && !bytes_equal(event.name, previous)) {
             previous = event.name;
-            is_mixed |= mark_mixed(names, event.name);
+            is_mixed |= numbered_names_mark_mixed(names, event.name);
         }
     }
     return is_mixed;

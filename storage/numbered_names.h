@@ -9,11 +9,10 @@
 
 enum { PREFIX_HASH_BITS = 15, PREFIX_WORDS = (1 << PREFIX_HASH_BITS) / 64 };
 
-// It is visible only for numbered_names_may_have.
+// Its fields are visible only for numbered_names_may_have.
 struct numbered_names {
     uint64_t seed;
     uint32_t buckets_count;
-    atomic_bool has_any;
     // A bit for the hash of each name's first 4 bytes, and one for its first 16.
     _Atomic uint64_t short_prefixes[PREFIX_WORDS];
     _Atomic uint64_t long_prefixes[PREFIX_WORDS];
@@ -26,40 +25,48 @@ void numbered_names_free(struct numbered_names *names);
 
 void numbered_names_add(struct numbered_names *names, struct bytes name);
 
+// Notes that the namespace has got a plain event. Returns false if the name is unknown.
+bool numbered_names_mark_mixed(struct numbered_names *names, struct bytes name);
+
 // Takes valid encoded events. Adds the namespaces of the numbered events, and marks the known
 // namespaces of the plain events as mixed.
 void numbered_names_note_events(struct numbered_names *names, struct bytes events);
 
-// The same for events that are all plain. Returns whether any of their namespaces is known. It
-// costs nothing while no name is known.
+// The same for events that are all plain. Returns whether any of their namespaces is known.
 bool numbered_names_note_plain(struct numbered_names *names, struct bytes events);
 
 // Whether the namespace has got a plain event since it was added.
 bool numbered_names_is_mixed(const struct numbered_names *names, struct bytes name);
 
-// Returns the bit for the first `length` bytes of the name, at most 16.
-static inline uint32_t numbered_names_prefix_bit(struct bytes name, size_t length)
+#define PREFIX_MULTIPLIER UINT64_C(0x9e3779b97f4a7c15)
+
+static inline uint64_t numbered_names_short_bit(struct bytes name)
 {
-    const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
-    uint64_t words[2] = {0};
-    if (name.length >= length) {
-        memcpy(words, name.data, length); // of a constant length, so without a call
-    } else {
-        memcpy(words, name.data, name.length);
+    uint64_t word = name.length >= 4 ? load_be32(name.data) : 0;
+    return word * PREFIX_MULTIPLIER >> (64 - PREFIX_HASH_BITS);
+}
+
+static inline uint64_t numbered_names_long_bit(struct bytes name)
+{
+    if (name.length < 8) {
+        return 0;
     }
-    return (uint32_t)((words[0] * odd + words[1]) * odd >> (64 - PREFIX_HASH_BITS));
+    uint64_t second = load_be64(name.data + (name.length < 16 ? name.length - 8 : 8));
+    uint64_t word = load_be64(name.data) * PREFIX_MULTIPLIER + second;
+    return word * PREFIX_MULTIPLIER >> (64 - PREFIX_HASH_BITS);
 }
 
 // A test by the name's beginning, which is cheap enough for each produced event. False means that
 // the name is unknown.
-static inline bool numbered_names_may_have(const struct numbered_names *names, struct bytes name)
+static inline __attribute__((always_inline)) bool
+numbered_names_may_have(const struct numbered_names *names, struct bytes name)
 {
-    uint32_t bit = numbered_names_prefix_bit(name, 4);
+    uint64_t bit = numbered_names_short_bit(name);
     uint64_t word = atomic_load_explicit(&names->short_prefixes[bit / 64], memory_order_relaxed);
     if (!(word >> bit % 64 & 1)) {
         return false;
     }
-    bit = numbered_names_prefix_bit(name, 16);
+    bit = numbered_names_long_bit(name);
     word = atomic_load_explicit(&names->long_prefixes[bit / 64], memory_order_relaxed);
     return word >> bit % 64 & 1;
 }

@@ -197,8 +197,9 @@ struct index_rows {
     bool is_newest_noted;
     struct row_tail *tail; // NULL: all rows are in the batch or on the disk
     struct key_table keys;
-    struct row_watermark shown;  // under the index's lock
-    struct row_tail *shown_tail; // likewise; NULL or a reference to `tail`
+    struct numbered_names *names; // see index_report_names; may be NULL
+    struct row_watermark shown;   // under the index's lock
+    struct row_tail *shown_tail;  // likewise; NULL or a reference to `tail`
 };
 
 struct index {

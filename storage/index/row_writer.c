@@ -33,9 +33,14 @@ int index_rows_load(struct index *index)
     return result == DISK_NOT_FOUND ? 0 : result;
 }
 
-int index_list_numbered(struct index *index, struct buffer *next, size_t count_max,
-                        struct numbered_names *names)
+void index_report_names(struct index *index, struct numbered_names *names)
 {
+    index->rows.names = names;
+}
+
+int index_list_numbered(struct index *index, struct buffer *next, size_t count_max)
+{
+    assert(index->rows.names);
     struct disk_iterator *rows;
     int err = disk_iterator_open(index->disk, INDEX_ROWS, DISK_READ_POINT, &rows);
     if (err) {
@@ -52,7 +57,7 @@ int index_list_numbered(struct index *index, struct buffer *next, size_t count_m
             err = buffer_append(next, disk_iterator_key(rows));
             break;
         }
-        numbered_names_add(names, name);
+        numbered_names_add(index->rows.names, name);
         disk_iterator_next(rows);
     }
     err = err ? err : disk_iterator_status(rows);

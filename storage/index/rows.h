@@ -22,10 +22,11 @@ int index_show_rows(struct index *index) MUST_CHECK;
 // there are no rows.
 struct event_id index_newest_row(const struct index *index);
 
-// Adds the namespaces of up to `count_max` stored blocks of rows to `names`. It continues at the
+// From now on, the index tells `names` of the events that it adds. The table must outlive it.
+void index_report_names(struct index *index, struct numbered_names *names);
+// Adds the namespaces of up to `count_max` stored blocks of rows to that table. It continues at the
 // key in `next`, which is empty at first, and again after the last row. Errors of row_reader_find.
-int index_list_numbered(struct index *index, struct buffer *next, size_t count_max,
-                        struct numbered_names *names) MUST_CHECK;
+int index_list_numbered(struct index *index, struct buffer *next, size_t count_max) MUST_CHECK;
 
 // --- Any thread --------------------------------------------------------------------------------
 

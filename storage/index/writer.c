@@ -8,6 +8,7 @@
 
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
+#include "storage/numbered_names.h"
 
 // The events of a chunk that are not removed.
 struct chunk_names {
@@ -68,6 +69,21 @@ static bool ends_window(const struct chunk_header *header)
     return (chunk_last(header) + 1) >> POSTING_WINDOW_BITS != header->first >> POSTING_WINDOW_BITS;
 }
 
+// Only a series has numbered events. Other chunks are not parsed again.
+static void report_names(struct numbered_names *numbered, const struct chunk_header *header,
+                         struct bytes body, const struct chunk_names *names)
+{
+    if (header->actor >= SERIES_ACTOR_MIN) {
+        numbered_names_note_events(numbered, body);
+        return;
+    }
+    for (unsigned i = 0; i < names->count; i++) {
+        if (!(names->repeated >> i & 1) && numbered_names_may_have(numbered, names->names[i])) {
+            (void)numbered_names_mark_mixed(numbered, names->names[i]);
+        }
+    }
+}
+
 static int append_chunk(struct index *index, const struct chunk_header *header, struct bytes body)
 {
     struct accumulator *added = &index->added;
@@ -77,6 +93,9 @@ static int append_chunk(struct index *index, const struct chunk_header *header, 
         return err;
     }
     parse_chunk(index, header, body, &names);
+    if (index->rows.names) {
+        report_names(index->rows.names, header, body, &names);
+    }
     err = append_events(index, &names);
     err = err ? err : index_rows_add(index, header, body);
     err = err ? err : version_vector_raise(&added->vector, header->actor, chunk_last(header));

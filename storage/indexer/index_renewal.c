@@ -131,6 +131,7 @@ int store_open_index(struct store *store, bool is_other_log)
     if (result != 0) {
         return result;
     }
+    index_report_names(store->index, store->numbered_names);
     if (index_has_failed(store->index)) {
         atomic_store(&store->indexer->lost, ERR_IO);
         atomic_store(&store->indexer->is_broken, true);

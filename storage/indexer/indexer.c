@@ -15,7 +15,6 @@
 #include "storage/index/rows.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/key_tally.h"
-#include "storage/numbered_names.h"
 #include "storage/read/readers.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
@@ -183,16 +182,6 @@ static int indexer_pass_again(struct store *store, uint64_t ordinal,
     return err ? err : index_pass(store->index, ordinal, header->actor, chunk_last(header));
 }
 
-static void indexer_note_names(struct store *store, const struct chunk_header *header,
-                               struct bytes body)
-{
-    if (header->actor >= SERIES_ACTOR_MIN) {
-        numbered_names_note_events(store->numbered_names, body);
-    } else {
-        (void)numbered_names_note_plain(store->numbered_names, body);
-    }
-}
-
 static int indexer_add_chunk(struct store *store, uint64_t ordinal,
                              const struct chunk_header *header, struct bytes chunk)
 {
@@ -214,7 +203,6 @@ static int indexer_add_chunk(struct store *store, uint64_t ordinal,
         uint32_t numbers[CHUNK_EVENTS_MAX];
         index_last_numbers(store->index, chunk_events(header), numbers);
         key_tally_note_chunk(store->keys, ordinal, header, body, numbers);
-        indexer_note_names(store, header, body);
         store->indexer->unflushed_events += chunk_events(header);
     }
     return result;
@@ -602,10 +590,9 @@ static bool indexer_list_numbered(struct store *store)
     if (listing->is_done || !store_has_index(store)) {
         return false;
     }
-    listing->is_done =
-        event_id_is_none(index_newest_row(store->index)) ||
-        index_list_numbered(store->index, &listing->next, ROWS_PER_STEP, store->numbered_names) ||
-        listing->next.length == 0;
+    listing->is_done = event_id_is_none(index_newest_row(store->index)) ||
+                       index_list_numbered(store->index, &listing->next, ROWS_PER_STEP) ||
+                       listing->next.length == 0;
     return !listing->is_done;
 }
 
