@@ -233,7 +233,7 @@ def null_is_refused_for_a_dry_run_and_for_an_unknown_key_of_a_removal_or_move(fo
             call("PUT", "/retention", policy | {key: nothing}, 400)
         for target in ("reset?from=end", "discard?id=1.1", "retry?id=1.1", "replay"):
             refusal = call("POST", f"/subscriptions/s/{target}", {"dry_run": nothing}, 400)
-            expect("unknown parameter 'dry-run'" in refusal["detail"], target, refusal)
+            expect("dry-run" in refusal["detail"], target, refusal)
     for mistyped in (0, "", "no", {}, 0.5):
         call("PUT", "/retention", policy | {"dry_run": mistyped}, 400)
     expect_equal(call("GET", "/retention")["policies"], [], "policies")

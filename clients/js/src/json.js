@@ -51,7 +51,10 @@ export function checkSame(state, copy) {
 const typeName = (value) =>
   (value && typeof value === "object" ? value.constructor?.name ?? "no class" : kindOf(value));
 
-/** A member that is undefined counts as absent. @param {any} value @returns {any[]} */
+/**
+ * A member that is undefined counts as absent.
+ * @param {any} value @returns {any[]}
+ */
 const keysOf = (value) => Reflect.ownKeys(value).filter((key) => value[key] !== undefined);
 
 class Comparison {

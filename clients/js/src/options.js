@@ -14,7 +14,7 @@ export function checkOptions(options, known) {
   if (typeof options !== "object" || options === null || isCollection(options)) {
     throw new TypeError(`the options must be an object, with any of these keys: ${known}`);
   }
-  if ("attributes" in options && isCollection(options.attributes)) {
+  if (isCollection(Reflect.get(options, "attributes"))) {
     throw new TypeError("the attributes must be an object, such as Object.fromEntries(map)");
   }
   const unknown = Object.keys(options).find((key) => !known.split(" ").includes(key));
