@@ -130,7 +130,7 @@ START_TEST(a_voter_hands_its_numbered_events_over_before_it_is_retired)
 }
 END_TEST
 
-// Commands the retirement of an actor whose link has ended. Actor 2 answers the fence if it can.
+// Commands the retirement of an actor whose link has ended. Actor 2 agrees and fences, if it can.
 static void retire_absent(uint16_t actor, bool is_forced)
 {
     const uint8_t key[] = {'f', 'e', 'n', 'c', 'e', '/', 0, (uint8_t)actor};
@@ -139,6 +139,8 @@ static void retire_absent(uint16_t actor, bool is_forced)
     fixture.written = (struct member_event){0};
     fixture_step((struct replica_event){.kind = REPLICA_LINK_DOWN, .link_down = {.id = actor}});
     fixture_step((struct replica_event){.kind = REPLICA_COMMAND, .command = command});
+    fixture_send(2, (struct peer_message){PEER_ANSWER, .answer = {.token = fixture.ask[2].token}});
+    fixture_run(100);
     fixture_step((struct replica_event){.kind = REPLICA_SAVED, .saved = {bytes_of(key, 8)}});
     fixture_send(2, (struct peer_message){PEER_ANSWER, .answer = {.token = fixture.ask[2].token}});
     fixture_run(11000);
