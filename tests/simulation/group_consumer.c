@@ -316,8 +316,14 @@ static void take_refusal(struct group_consumer *consumer, const struct reply *re
     }
     consumer->creates |= code == WIRE_NOT_FOUND;
     consumer->is_dismissed = code == WIRE_GONE;
-    if (code == WIRE_INVALID_ARGUMENT || code == WIRE_INVALID_GLOB || code == WIRE_UNSUPPORTED ||
-        (code == WIRE_INTERNAL && !world->options.disk_faults) || code == WIRE_NOT_IN_FLIGHT) {
+    // The node refuses a start that would let a policy remove jobs, and advises an earlier one.
+    bool skips_jobs = code == WIRE_INVALID_ARGUMENT && world->options.policies &&
+                      !consumer->starts_early && consumer->ledger->start.kind != START_BEGINNING &&
+                      memmem(reply->error.text.data, reply->error.text.length, "earlier start", 13);
+    consumer->starts_early |= skips_jobs;
+    if ((code == WIRE_INVALID_ARGUMENT && !skips_jobs) || code == WIRE_INVALID_GLOB ||
+        code == WIRE_UNSUPPORTED || (code == WIRE_INTERNAL && !world->options.disk_faults) ||
+        code == WIRE_NOT_IN_FLIGHT) {
         world_violation(world, "groups", "consumer %u of %s is refused: %.*s", consumer->index,
                         consumer->ledger->name, (int)reply->error.text.length,
                         reply->error.text.data);
@@ -367,7 +373,8 @@ static void say_attach(struct group_consumer *consumer)
     attach->credit_bytes = consumer->is_settled ? 0 : consumer->credit_bytes;
     attach->heartbeat_ms = HEARTBEAT_MS;
     attach->create = consumer->creates;
-    attach->start = consumer->ledger->start;
+    attach->start = consumer->starts_early ? (struct request_start){.kind = START_BEGINNING}
+                                           : consumer->ledger->start;
     attach->definition = consumer->ledger->definition;
     consumer->attach = request.id;
     consumer->asked_at = world_of(consumer)->schedule.now;

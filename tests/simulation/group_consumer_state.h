@@ -48,6 +48,7 @@ struct group_consumer {
     bool is_attached;
     bool is_settled;
     bool creates;
+    bool starts_early;   // at the beginning, because the start of its ledger was refused
     bool is_dying;       // of what it was given
     bool is_stopping;    // it has said so
     bool has_named_read; // and what it had read
