@@ -236,6 +236,8 @@ def null_is_refused_for_a_dry_run_and_for_an_unknown_key_of_a_removal_or_move(fo
             expect("dry-run" in refusal["detail"], target, refusal)
     for mistyped in (0, "", "no", {}, 0.5):
         call("PUT", "/retention", policy | {"dry_run": mistyped}, 400)
+    call("POST", "/subscriptions/s/reset?from=end", {"from": None})
+    call("PUT", "/retention?age=1ms&dry-run", policy | {"age": None, "dry_run": None})
     expect_equal(call("GET", "/retention")["policies"], [], "policies")
     call("PUT", "/retention", policy | {"events": None, "done_by": []})  # as the packages send it
 

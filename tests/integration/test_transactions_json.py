@@ -375,18 +375,21 @@ def the_command_advises_to_upgrade_a_released_node(folder):
 
 @test
 def a_trim_whose_bound_is_a_time_is_refused(folder):
-    def trim(before):
+    def trim(before, name="/a"):
         parts = [{"namespace": "/b", "events": [{"data": 1}]}]
-        return json.dumps([*parts, {"namespace": "/a", "trim": {"before": before}}])
+        return json.dumps([*parts, {"namespace": name, "trim": {"before": before}}])
 
     with Cluster(folder, 2) as cluster:
         post(cluster[1], "/events/a?expect=0&split=lines", "1\n2\n")
         times = [1_600_000_000 * 1000**unit for unit in range(3)] + [20261121, 20261121103000]
+        times += [2_000_000_000, 4_000_000_000]
         for node in cluster.running():
             for time in times:
                 refusal = post(node, "/transactions", trim(time), status=400).json()
                 expect(refusal["part"] == 1 and "keep 0" in refusal["detail"], time, refusal)
         post(node, "/transactions", trim(1_600_000_000 * 1000**3), status=400)
+        refusal = post(node, "/transactions", trim(times[2], "/" + "a" * 200), status=400).json()
+        expect_words(refusal["detail"], "keep 0", "weir rm --before")
         said = node.weir("transact", stdin=trim(times[0]), status=1).stderr
         expect("looks like a time, and the version is 2" in said, "the command's error", said)
         expect_equal(len(node.events("--linearizable")), 2, "events")

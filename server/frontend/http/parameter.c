@@ -14,17 +14,17 @@ enum { VALUE_LENGTH_MAX = 64 }; // of a number or a time
 const struct http_parameter *http_parameter_next(struct http_target *target, const char *name,
                                                  const struct http_parameter *before)
 {
+    const struct http_parameter *found = NULL;
     size_t i = before != NULL ? (size_t)(before - target->parameters) + 1 : 0;
     for (; i < target->parameters_count; i++) {
         struct http_parameter *parameter = &target->parameters[i];
-        if (bytes_are(parameter->name, name)) {
+        // A null counts as absent, so it is also taken after the value that is returned.
+        if ((found == NULL || parameter->is_null) && bytes_are(parameter->name, name)) {
             parameter->is_taken = true;
-            if (!parameter->is_null) {
-                return parameter;
-            }
+            found = parameter->is_null ? found : parameter;
         }
     }
-    return NULL;
+    return found;
 }
 
 int http_parameters_end(struct http *http, const struct http_target *target)
@@ -108,7 +108,8 @@ int http_flag_read(struct http *http, struct http_target *target, const char *na
 int http_strict_flag_read(struct http *http, struct http_target *target, const char *name,
                           bool *out)
 {
-    for (unsigned i = 0; i < target->parameters_count; i++) {
+    const struct http_parameter *flag = http_parameter_find(target, name);
+    for (unsigned i = 0; flag == NULL && i < target->parameters_count; i++) {
         if (target->parameters[i].is_null && bytes_are(target->parameters[i].name, name)) {
             return http_answer_problem(http, &HTTP_BAD_PARAMETER,
                                        "%s: nothing was changed, because the value is null or an "
@@ -116,7 +117,6 @@ int http_strict_flag_read(struct http *http, struct http_target *target, const c
                                        name);
         }
     }
-    const struct http_parameter *flag = http_parameter_find(target, name);
     if (flag != NULL && flag->value.data != NULL && flag->value.length == 0) {
         return http_answer_problem(http, &HTTP_BAD_PARAMETER,
                                    "%s: the value is empty; write true or false, or no '='", name);
