@@ -9,6 +9,7 @@ import collections
 import concurrent.futures
 import contextlib
 import dataclasses
+import fractions
 import inspect
 import io
 import math
@@ -22,6 +23,7 @@ import ssl
 import subprocess
 import sys
 import threading
+import uuid
 from datetime import datetime, timedelta, timezone
 from unittest import mock
 
@@ -525,13 +527,36 @@ class Show:
     since: datetime = datetime(2026, 1, 1, tzinfo=timezone.utc)
 
 
+class Entity:
+    def __init__(self, id, seats):
+        self.id, self.seats = id, seats
+
+    def __eq__(self, other):
+        return self.id == other.id
+
+    def __hash__(self):
+        return hash(self.id)
+
+
+class Label(str):
+    def __init__(self, _):
+        self.color = "red"
+
+
 @test
 def a_snapshot_is_stored_only_if_it_decodes_to_the_same_state(folder):
     node = Server(folder)
     shared = {"owner": "ada"}
     pairs = lambda show: list(show.seats.items()), lambda items: Show(dict(items))
     counts = collections.defaultdict(lambda: 0, a=1)
+    values = [uuid.uuid4(), fractions.Fraction(1, 3), pathlib.Path("/a")]
+    texts = lambda state: [str(value) for value in state]
     cases = [
+        ("key 7 of state.seats", Entity(1, {7: 1}), vars, lambda fields: Entity(**fields)),
+        ("are one object", [Entity(1, {})] * 2, len, lambda _: [Entity(1, {}), Entity(1, {})]),
+        ("state changes its value", Label("a"), str.upper, Label),
+        (None, Entity(1, {"7": 1}), vars, lambda fields: Entity(**fields)),
+        (None, values * 2, texts, lambda row: [type(v)(t) for v, t in zip(values * 2, row)]),
         ("key 7 of state.seats changes from int to str", Show({7: 1}), lambda s: s.seats, Show),
         ("state['a'] and state['b'][0] are one object", {"a": shared, "b": [shared]}, None, None),
         ("are one object", Show({1: shared, 2: shared}), *pairs),
@@ -555,6 +580,41 @@ def a_snapshot_is_stored_only_if_it_decodes_to_the_same_state(folder):
             said = "".join(call.args[2] for call in log.warning.call_args_list)
             expect(fault in said if fault else not said, f"case {index}", said)
             expect_equal(client.last(f"/s{index}/show") is None, bool(fault), f"case {index}")
+
+
+@test
+def a_refused_snapshot_is_tried_again_only_when_the_next_is_due(folder):
+    node = Server(folder)
+    encode = mock.Mock(side_effect=list)
+    kept = weir.Snapshots("/s", revision=1, every=2, encode=encode, decode=list)
+    with weir.Weir(f"http://127.0.0.1:{node.port}") as client, mock.patch("weir._cluster.log"):
+        for count in (0, 1, 1, 2):
+            client.produce("/a", 1, expect="any")
+            for _ in range(2):
+                client.load("/a", weir.Aggregate(set, lambda state, _: state, kept))
+            expect_equal(encode.call_count, count, "encodings")
+        corrected = dataclasses.replace(kept, decode=set)
+        client.load("/a", weir.Aggregate(set, lambda state, _: state, corrected))
+        expect(client.last("/s/a"), "no snapshot after decode was corrected")
+
+
+@test
+def a_call_gives_up_only_when_each_of_its_nodes_is_hopeless(_):
+    async def fail_in_turn(error):
+        cluster = weir.AsyncWeir("http://127.0.0.1:1", "http://127.0.0.1:2")._cluster
+        own, other = cluster.nodes
+        attempts = weir._cluster.Attempts(cluster, 600)
+        for _ in range(2):  # concurrent calls have moved the client back to this node
+            await attempts.failed(other, error)
+        try:
+            await attempts.failed(own, error)
+        except weir.Unavailable:
+            return True
+        return False
+
+    with mock.patch("weir._cluster.log"):
+        for error in (weir._identity.WrongCluster("foreign"), ssl.SSLCertVerificationError()):
+            expect(asyncio.run(fail_in_turn(error)), "the call goes on", error)
 
 
 main()

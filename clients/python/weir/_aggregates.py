@@ -16,7 +16,16 @@ from typing import Any, Generic, TypeVar
 
 from ._cluster import Cluster
 from ._comparing import check_same
-from ._errors import BadRequest, Denied, Gone, VersionConflict, WeirError, gone_in_aggregate
+from ._errors import (
+    BadRequest,
+    Denied,
+    Gone,
+    Unavailable,
+    UnknownOutcome,
+    VersionConflict,
+    WeirError,
+    gone_in_aggregate,
+)
 from ._events import Event, pattern_of, to_json
 from ._producing import store
 from ._reading import AsyncEvents, Newest, read_newest
@@ -24,6 +33,7 @@ from ._transacting import drop_old
 
 State = TypeVar("State")
 
+REFUSALS_REMEMBERED = 10_000
 SNAPSHOTS_KEPT = 2  # so that two revisions that load in turn both find theirs
 
 # A processor sets this around its handler, to learn which namespaces the handler has loaded.
@@ -220,7 +230,7 @@ class _Shelf:
     async def save(self, folded: _Folded[Any], new_events: int, newest: Newest) -> None:
         """Stores a snapshot if it is due. The load has succeeded, so a failure is a warning."""
         snapshots, version = self._snapshots, newest.version
-        if new_events < snapshots.every:
+        if new_events < snapshots.every or self._was_just_refused(folded.number):
             return
         attributes = {
             "revision": str(snapshots.revision),
@@ -244,6 +254,19 @@ class _Shelf:
             return
         except (WeirError, TypeError, ValueError, RecursionError) as error:
             self._cluster.warn_once(f"no snapshot was stored in {self._folder}", str(error))
+            if not isinstance(error, Unavailable | UnknownOutcome):
+                self._note_refusal(folded.number)
             return
         if version >= SNAPSHOTS_KEPT:
             await drop_old(self._cluster, self._name, SNAPSHOTS_KEPT, snapshots.folder)
+
+    def _was_just_refused(self, number: int) -> bool:
+        """Encoding is costly, so the next attempt after a refusal waits for `every` new events."""
+        snapshots, refused = self._cluster.refused_snapshots.get(self._name, (None, 0))
+        return snapshots == self._snapshots and number - refused < self._snapshots.every
+
+    def _note_refusal(self, number: int) -> None:
+        refused = self._cluster.refused_snapshots
+        if len(refused) >= REFUSALS_REMEMBERED:
+            refused.clear()
+        refused[self._name] = self._snapshots, number

@@ -35,6 +35,8 @@ class Cluster:
         self.current = nodes[0]
         self.timeout = timeout
         self._warned: set[str] = set()
+        # For each namespace of snapshots: the settings and the version of the last refused one.
+        self.refused_snapshots: dict[str, tuple[object, int]] = {}
 
     def warn_once(self, subject: str, cause: str) -> None:
         if subject not in self._warned:
@@ -79,7 +81,7 @@ class Attempts:
         self._deadline = time.monotonic() + self._wait + self._timeout
         self._failures: dict[str, str] = {}
         self._count = 0
-        self._foreign_count = 0  # in a row
+        self._hopeless: set[Node] = set()  # the nodes whose last failure will not pass
 
     async def failed(self, node: Node, error: Exception) -> None:
         """Moves on to the next node, after a pause if all have failed; or raises Unavailable."""
@@ -92,10 +94,12 @@ class Attempts:
         cluster.leave(node)
         rounds, rest = divmod(self._count, len(cluster.nodes))
         left = self._deadline - time.monotonic()
-        # An invalid certificate stays invalid, so one round over the nodes is enough.
-        is_hopeless = rest == 0 and isinstance(error, ssl.SSLCertVerificationError)
-        self._foreign_count = self._foreign_count + 1 if isinstance(error, WrongCluster) else 0
-        is_hopeless |= self._foreign_count == len(cluster.nodes)
+        # Concurrent calls move the current node too, so this call may meet one node repeatedly.
+        if isinstance(error, ssl.SSLCertVerificationError | WrongCluster):
+            self._hopeless.add(node)
+        else:
+            self._hopeless.discard(node)
+        is_hopeless = self._hopeless.issuperset(cluster.nodes)
         if left <= 0 or is_hopeless or self._is_optional:
             causes = "; ".join(f"{url}: {cause}" for url, cause in self._failures.items())
             raise Unavailable(f"no node has served the request ({causes})") from error

@@ -31,6 +31,7 @@ class Identity:
             raise ValueError("cluster is the uuid of a cluster, which weir status shows") from None
         self._nodes = nodes
         self._old_nodes: set[Node] = set()
+        self._asked_nodes: set[Node] = set()  # learn_from_status is waiting for them
 
     async def connect(self, node: Node, seconds: float) -> Connection:
         """Raises OSError if the node cannot be reached, or is old and foreign."""
@@ -57,15 +58,20 @@ class Identity:
 
     async def learn_from_status(self, node: Node, seconds: float) -> None:
         """Asks an old node for its cluster, after it has served a request."""
-        if self._uuid or node in self._old_nodes:
+        if self._uuid or node in self._old_nodes or node in self._asked_nodes:
             return
-        with contextlib.suppress(OSError):
+        self._asked_nodes.add(node)
+        try:
             found, has_events = await self._ask_status(node, seconds)
             if not found:
                 self._old_nodes.add(node)
             elif has_events:  # an empty node may still join another cluster
                 self._adopt(found)
                 self._old_nodes.update(self._nodes)
+        except OSError:
+            pass  # the request has succeeded, and the next one asks again
+        finally:
+            self._asked_nodes.discard(node)
 
     async def compare_status(self, node: Node, seconds: float) -> None:
         """Lets requests go to an old node without the header, or raises OSError."""
@@ -86,16 +92,19 @@ class Identity:
     async def _ask_status(node: Node, seconds: float) -> tuple[str | None, bool]:
         """Returns the node's cluster, and whether it has events.
 
-        The cluster is None if the token may not ask. A foreign node refuses that token anyway.
+        The cluster is None if an old node refuses the token. It then refuses other requests too.
         """
         exchange = Exchange(node, await node.connect(seconds), seconds)
         with contextlib.closing(exchange):
             await exchange.start(Request("GET", "/status"))
             body = await exchange.read_all()
+        if exchange.cluster not in (None, "none"):
+            return exchange.cluster, True
         if exchange.status >= 500:
             raise ConnectionError(f"cannot learn the node's cluster: status {exchange.status}")
         try:
             status: dict[str, Any] = json.loads(body)
-            return status["cluster"]["uuid"], bool(status["events"])
+            # A token without --monitor gets no count, but that token is itself an event.
+            return status["cluster"]["uuid"], status.get("events") != 0
         except (ValueError, KeyError, TypeError):
             return None, False
