@@ -3,11 +3,12 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { createHash } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import net from "node:net";
 import { inspect } from "node:util";
 import * as client from "../../clients/js/src/index.js";
+import { Nodes, Retries } from "../../clients/js/src/nodes.js";
 
 const { NewEvent, Weir } = client;
 const [check, url, program, socketPath] = process.argv.slice(2);
@@ -53,6 +54,21 @@ async function listen(onConnection) {
 async function losingOneAnswer(text) {
   let losses = 0;
   return new Weir(await proxy((line) => (line.includes(text) && !losses++ ? 0 : Infinity)));
+}
+
+// Imitates a node of 1.0.0 and a token without --monitor. Returns the paths that were asked for.
+function imitateOldNode() {
+  const paths = [], realFetch = fetch;
+  globalThis.fetch = async (target, init) => {
+    paths.push(new URL(target).pathname);
+    if (new Headers(init.headers).has("If-Weir-Cluster")) {
+      return new Response("", { status: 501 });
+    }
+    const answer = await realFetch(target, init);
+    const text = (await answer.text()).replace(/"events":\d+,/, "");
+    return new Response(text, { status: answer.status });
+  };
+  return paths;
 }
 
 async function blobBytes(name) {
@@ -526,7 +542,7 @@ const checks = {
 
   async refuses_values_that_json_would_empty() {
     const map = new Map([["a", 1]]);
-    for (const value of [map, new Set([1]), new Error("x"), /x/, new Blob(["x"])]) {
+    for (const value of [map, new Set([1]), { toJSON: () => map }]) {
       await assert.rejects(weir.produce("/a", { order: [{ items: value }] }), /in "items" cannot/);
     }
     await assert.rejects(weir.transact([new client.Append("/a", [[map]])]), /a Map/);
@@ -539,6 +555,89 @@ const checks = {
     await weir.produce("/a", { empty: {}, mean: NaN, own: { toJSON: () => [...map] } });
     assert.match(warning, /NaN in "mean" is stored as null/);
     assert.deepEqual(await texts(weir.consume("/a")), ['{"empty":{},"mean":null,"own":[["a",1]]}']);
+  },
+
+  async warns_once_of_other_nested_values_that_become_empty() {
+    const warnings = [];
+    console.warn = (text) => warnings.push(text);
+    for (const value of [new Error("x"), new Set(), new Map(), /x/, new Blob(["x"])]) {
+      await assert.rejects(weir.produce("/a", value), /cannot be stored/);
+      await weir.produce("/a", { value }, { attributes: new Map() });
+    }
+    assert.deepEqual(await texts(weir.consume("/a")), Array(5).fill('{"value":{}}'));
+    await weir.produce("/a", { at: new Date(NaN) });
+    assert.equal(warnings.length, 2);
+    assert.match(warnings[0], /is stored as \{\}/);
+    assert.match(warnings[1], /Invalid Date in "at" is stored as null/);
+  },
+
+  async tries_a_refused_snapshot_again_only_when_the_next_is_due() {
+    let encodings = 0;
+    console.warn = () => {};
+    const encode = () => ++encodings;
+    const snapshots = { folder: "/s", revision: 1, every: 2, encode, decode: String };
+    const load = (more) => weir.load("/a", new client.Aggregate(
+      { initial: () => 0, apply: () => 0, snapshots: { ...snapshots, ...more } }));
+    for (const count of [0, 1, 1, 2]) {
+      await weir.produce("/a", 1, { expect: "any" });
+      await load();
+      await load();
+      assert.equal(encodings, count);
+    }
+    await load({ encode: String, decode: Number });
+    assert.ok(await weir.last("/s/a"));
+  },
+
+  async gives_up_only_when_each_node_is_foreign() {
+    const urls = ["http://127.0.0.1:1", "http://127.0.0.1:2"];
+    const retries = new Retries(new Nodes(urls, {}), Infinity);
+    const foreign = new client.Unavailable("foreign", { type: "wrong_cluster" });
+    await retries.after(foreign, urls[1]);
+    await retries.after(foreign, urls[1]); // concurrent calls have moved the client back
+    await assert.rejects(retries.after(foreign, urls[0]), /foreign/);
+  },
+
+  async asks_an_old_node_for_its_status_once_for_many_calls() {
+    let now = 1;
+    performance.now = () => now;
+    const paths = imitateOldNode();
+    const statusCount = () => paths.splice(0).filter((path) => path === "/status").length;
+    for (let i = 0; i < 5; i++) {
+      await weir.produce("/a", i);
+    }
+    assert.ok(statusCount() <= 2);
+    now += 5000;
+    const controller = new AbortController();
+    const aborted = weir.produce("/a", "aborted", { signal: controller.signal });
+    const others = numbers(20).map((text) => weir.produce("/a", text));
+    await new Promise(setImmediate);
+    controller.abort();
+    await assert.rejects(aborted, { name: "AbortError" });
+    await Promise.all(others);
+    assert.equal(statusCount(), 1);
+  },
+
+  async a_page_of_another_origin_compares_the_status_instead_of_sending_the_header() {
+    let now = 1, status = "blocked";
+    performance.now = () => (now += 2000);
+    globalThis.origin = "https://shop.example";
+    const page = new Weir(url), realFetch = fetch;
+    globalThis.fetch = async (target, init) => {
+      const isStatus = target.endsWith("/status");
+      if (new Headers(init.headers).has("If-Weir-Cluster") || (isStatus && status === "blocked")) {
+        throw new TypeError("Failed to fetch"); // as after a refused preflight
+      }
+      return isStatus && status === "foreign"
+        ? new Response("", { status: 401, headers: { "Weir-Cluster": randomUUID() } })
+        : realFetch(target, init);
+    };
+    for (status of ["blocked", "own"]) {
+      await page.produce("/a", "1");
+      await page.produce("/a", "2");
+    }
+    assert.deepEqual(await texts(page.consume("/a")), ["1", "2", "1", "2"]);
+    status = "foreign";
+    await assert.rejects(page.produce("/a", "3"), { name: "Unavailable", type: "wrong_cluster" });
   },
 };
 

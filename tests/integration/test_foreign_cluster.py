@@ -8,7 +8,8 @@ from cluster import free_base, secret_env
 from http_requests import ask, post
 from package_client import Client, scenario, texts
 from released import Programs
-from weir_test import Server, expect, expect_equal, main, slow_test, test
+from weir_test import SERVER, Server, expect, expect_equal, main, run_weir, slow_test, test
+from weir_test import wait_until
 
 HEADER = "If-Weir-Cluster"
 
@@ -89,6 +90,26 @@ def a_follower_does_not_read_from_a_foreign_node(folder, package):
     expect_equal(client.take("item")["text"], "2")
 
 
+@scenario
+def a_processor_ends_after_a_restore(folder, package):
+    copy = {"position": "/position", "patterns": ["/in"], "into": "/out"}
+    own = start_node(folder, "own")
+    own.produce("/in", "1")
+    running = Client(package, own).send("process", **copy)
+    wait_until(lambda: texts(own, "/out"), "the result")
+    backup = os.path.join(folder, "backup")
+    own.weir("backup", backup, seconds=60)
+    own.stop()
+    restored = Server(os.path.join(folder, "restored"), start=False)
+    os.mkdir(restored.folder)
+    path = {"PATH": os.path.dirname(SERVER) + ":" + os.environ["PATH"]}
+    run_weir("restore", backup, "--data-dir", restored.data, env=path, seconds=60)
+    restored.port = own.port
+    restored.start()
+    expect_equal(running.take("error"), "Unavailable", "the error of a running processor")
+    Client(package, restored).fails("BadRequest", "process", **copy)
+
+
 @slow_test
 def the_packages_compare_the_status_of_released_nodes(folder):
     old, new = Programs("c074c96").server, Server.program
@@ -97,6 +118,19 @@ def the_packages_compare_the_status_of_released_nodes(folder):
             place = os.path.join(folder, f"{package}{number}")
             os.mkdir(place)
             check_takeover(place, package, *programs)
+
+
+@slow_test
+def a_token_without_monitor_learns_the_cluster_of_a_released_node(folder):
+    old = Programs("c074c96").server
+    for package in ("python", "javascript"):
+        own = start_node(folder, package, old)
+        token = own.weir("access", "add", "app", "--produce", "/a").lines[0]
+        client = Client(package, own, token=token)
+        client.ask("produce", namespace="/a", data="1")
+        own.stop()
+        start_node(folder, f"foreign-{package}", port=own.port).produce("/a", "foreign")
+        client.fails("Unavailable", "produce", namespace="/a", data="2")
 
 
 main()

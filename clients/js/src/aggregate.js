@@ -5,7 +5,9 @@
 // number, so one read both proves that the snapshot belongs to this history and delivers the later
 // events.
 
-import { BadRequest, Denied, Gone, VersionConflict, goneInAggregate, withNote } from "./errors.js";
+import {
+  BadRequest, Denied, Gone, Unavailable, UnknownOutcome, VersionConflict, goneInAggregate, withNote,
+} from "./errors.js";
 import { checkSame } from "./json.js";
 import { checkOptions, checkText, namespaceTarget } from "./options.js";
 import { produce } from "./produce.js";
@@ -20,6 +22,7 @@ import { dropOld } from "./transact.js";
 
 const SNAPSHOTS_KEPT = 2; // so that two revisions that load in turn both find theirs
 const EVERY = 100;
+const REFUSALS_REMEMBERED = 10000;
 
 /** Tells a processor whether its handler may have loaded a state. Other loads only cost it time. */
 export const loads = { count: 0 };
@@ -137,7 +140,7 @@ class Shelf {
    */
   async save({ state, version, id = "" }, newEvents, { version: expect, item }) {
     const { nodes, name, folder, signal, snapshots: { revision, every = EVERY } } = this;
-    if (newEvents < every) {
+    if (newEvents < every || this.#wasJustRefused(version)) {
       return;
     }
     const attributes = { revision: String(revision), "last-number": version, "last-id": id };
@@ -150,14 +153,37 @@ class Shelf {
       await produce(nodes, name, [text], { attributes, expect, signal }, true);
     } catch (/** @type {any} */ error) {
       signal?.throwIfAborted();
-      if (!(error instanceof VersionConflict)) {
-        nodes.warnOnce(`no snapshot was stored in ${folder}`, error.message);
+      if (error instanceof VersionConflict) {
+        return;
+      }
+      nodes.warnOnce(`no snapshot was stored in ${folder}`, error.message);
+      if (!(error instanceof Unavailable || error instanceof UnknownOutcome)) {
+        this.#noteRefusal(version);
       }
       return;
     }
     if (expect >= SNAPSHOTS_KEPT) {
       await dropOld(nodes, name, SNAPSHOTS_KEPT, folder, signal);
     }
+  }
+
+  /**
+   * Encoding is costly, so the next attempt after a refusal waits for `every` new events.
+   * @param {number} version
+   */
+  #wasJustRefused(version) {
+    const refused = this.nodes.refusedSnapshots.get(this.name);
+    return refused && version - refused.version < (this.snapshots.every ?? EVERY) &&
+      Object.entries(this.snapshots).every(([key, value]) => refused.snapshots[key] === value);
+  }
+
+  /** @param {number} version */
+  #noteRefusal(version) {
+    const refused = this.nodes.refusedSnapshots;
+    if (refused.size >= REFUSALS_REMEMBERED) {
+      refused.clear();
+    }
+    refused.set(this.name, { snapshots: { ...this.snapshots }, version });
   }
 }
 

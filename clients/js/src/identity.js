@@ -4,8 +4,9 @@
 // 1.0.0 refuse the header itself, so the client compares their /status. fetch hides its
 // connections, so a comparison counts for a second.
 //
-// Unless the uuid was given, the header is sent only after a page could read one in an answer. So a
-// proxy with its own list of headers for CORS keeps working.
+// A page of another origin compares the /status too, unless the uuid was given. A proxy may answer
+// its preflights with a list that lacks the header, and the page could not tell that refusal from a
+// lost answer.
 
 import { Unavailable } from "./errors.js";
 import { Exchange } from "./exchange.js";
@@ -14,19 +15,34 @@ const HEADER = "If-Weir-Cluster";
 const COMPARISON_MS = 1000;
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
+/** @typedef {{cluster?: string, isEmpty?: boolean, failure?: Unavailable}} Status */
+
+/** @param {string} url */
+const isCrossOrigin = (url) =>
+  Boolean(globalThis.origin) && globalThis.origin !== new URL(url).origin;
+
 export class Identity {
   #uuid;
   #urls;
-  /** @type {Map<string, number>} The old nodes, and until when their last comparison counts. */
-  #oldNodes = new Map();
+  #patience;
+  /** The URLs that never get the header, because of CORS. */
+  #crossOriginNodes;
+  /** @type {Set<string>} */
+  #oldNodes = new Set();
+  /** @type {Map<string, number>} Until when the last comparison counts for each URL. */
+  #trustedUntil = new Map();
+  /** @type {Map<string, Promise<Status>>} */
+  #pending = new Map();
 
-  /** @param {string[]} urls @param {string} [given] */
-  constructor(urls, given) {
+  /** @param {string[]} urls @param {number} patience @param {string} [given] */
+  constructor(urls, patience, given) {
     if (given !== undefined && !UUID.test(given)) {
       throw new TypeError("cluster is the uuid of a cluster, which weir status shows");
     }
     this.#uuid = given?.toLowerCase();
     this.#urls = urls;
+    this.#patience = patience;
+    this.#crossOriginNodes = new Set(given ? [] : urls.filter(isCrossOrigin));
   }
 
   /**
@@ -36,19 +52,19 @@ export class Identity {
    */
   async start(exchange, target, init) {
     const { url } = exchange;
-    if (this.#uuid && (this.#oldNodes.get(url) ?? Infinity) <= performance.now()) {
-      await this.#compareStatus(exchange, init);
-    }
     const headers = new Headers(init.headers);
-    if (this.#uuid && !this.#oldNodes.has(url)) {
+    if (this.#uuid && !this.#oldNodes.has(url) && !this.#crossOriginNodes.has(url)) {
       headers.set(HEADER, this.#uuid);
+    } else if (this.#uuid && (this.#trustedUntil.get(url) ?? 0) <= performance.now()) {
+      await this.#compareStatus(exchange, init);
     }
     let status;
     try {
       status = await exchange.start(target, { ...init, headers });
     } catch (/** @type {any} */ error) {
       if (error.status === 501 && !exchange.cluster && headers.has(HEADER)) {
-        this.#oldNodes.set(url, 0);
+        this.#oldNodes.add(url);
+        this.distrust(url);
         return this.start(exchange, target, init);
       }
       // A refused token may mean a foreign node.
@@ -66,9 +82,7 @@ export class Identity {
 
   /** @param {string} url The node has failed, so another one may take its address. */
   distrust(url) {
-    if (this.#oldNodes.has(url)) {
-      this.#oldNodes.set(url, 0);
-    }
+    this.#trustedUntil.delete(url);
   }
 
   /** @param {Exchange} exchange */
@@ -77,9 +91,13 @@ export class Identity {
       return;
     }
     this.#oldNodes.delete(url);
-    if (cluster !== "none" && (this.#uuid ??= cluster) !== cluster) {
+    if (cluster === "none") {
+      return;
+    }
+    if ((this.#uuid ??= cluster) !== cluster) {
       throw new Unavailable(this.#describe(url, cluster)); // the request has had its effect
     }
+    this.#trustedUntil.set(url, performance.now() + COMPARISON_MS);
   }
 
   /** @param {string} url @param {string} found */
@@ -90,11 +108,11 @@ export class Identity {
   /** @param {Exchange} exchange @param {RequestInit} init */
   async #compareStatus(exchange, init) {
     const { url } = exchange;
-    const found = (await askStatus(exchange, init))?.cluster?.uuid;
-    if (found && found !== this.#uuid) {
-      throw new Unavailable(this.#describe(url, found), { type: "wrong_cluster" });
+    const { cluster } = await this.#askStatus(exchange, init);
+    if (cluster && cluster !== this.#uuid) {
+      throw new Unavailable(this.#describe(url, cluster), { type: "wrong_cluster" });
     }
-    this.#oldNodes.set(url, performance.now() + COMPARISON_MS);
+    this.#trustedUntil.set(url, performance.now() + COMPARISON_MS);
   }
 
   /**
@@ -102,32 +120,55 @@ export class Identity {
    * @param {Exchange} exchange @param {RequestInit} init
    */
   async #learnFromStatus(exchange, init) {
-    const status = await askStatus(exchange, init).catch(() => null);
-    if (status?.cluster?.uuid && status.events > 0) { // an empty node may join another cluster
-      this.#uuid ??= status.cluster.uuid;
-      this.#urls.forEach((url) => this.#oldNodes.set(url, 0));
-    } else if (status !== null && !status?.cluster) {
-      this.#oldNodes.set(exchange.url, 0);
+    const status = await this.#askStatus(exchange, init).catch(() => undefined);
+    if (status?.cluster && !status.isEmpty) { // an empty node may join another cluster
+      this.#uuid ??= status.cluster;
+      this.#urls.forEach((url) => this.#oldNodes.add(url));
+    } else if (status && !status.cluster) {
+      this.#oldNodes.add(exchange.url);
     }
+  }
+
+  /**
+   * Concurrent calls share one request, but each waits with its own patience and signal.
+   * @param {Exchange} beside @param {RequestInit} init Of the request that this one accompanies.
+   */
+  async #askStatus({ url, patience, signal }, init) {
+    const waiter = new Exchange(url, patience, signal);
+    const shared = this.#pending.get(url) ??
+      fetchStatus(new Exchange(url, this.#patience), init).finally(() => this.#pending.delete(url));
+    this.#pending.set(url, shared);
+    /** @type {Status} */
+    const status = await waiter.wait(new Promise((resolve, reject) => {
+      shared.then(resolve, reject);
+      waiter.controller.signal.onabort = () => reject(waiter.controller.signal.reason);
+    })).catch((failure) => ({ failure })).finally(() => waiter.close());
+    signal?.throwIfAborted();
+    // A proxy need not let a page read this path. Only silence shows that the node has failed.
+    const isSilent = /** @type {any} */ (status.failure?.cause)?.name === "AbortError";
+    if (status.failure && (isSilent || !this.#crossOriginNodes.has(url))) {
+      throw Object.assign(status.failure, { isUnsent: true });
+    }
+    return status;
   }
 }
 
 /**
- * Returns undefined if the token may not ask. A foreign node refuses that token anyway.
- * @param {Exchange} beside @param {RequestInit} init Of the request that this one accompanies.
+ * The cluster is undefined if an old node refuses the token. It then refuses other requests too.
+ * @param {Exchange} exchange @param {RequestInit} init @returns {Promise<Status>}
  */
-async function askStatus({ url, patience, signal }, init) {
+async function fetchStatus(exchange, init) {
   const token = new Headers(init.headers).get("Authorization");
-  const exchange = new Exchange(url, patience, signal);
   try {
     await exchange.start("/status", { headers: token ? { Authorization: token } : {} });
-    return JSON.parse(await exchange.readAll());
-  } catch (/** @type {any} */ error) {
-    signal?.throwIfAborted();
-    if (error instanceof Unavailable) {
-      throw Object.assign(error, { isUnsent: true });
+    const { cluster, events } = JSON.parse(await exchange.readAll());
+    // A token without --monitor gets no count, but that token is itself an event.
+    return { cluster: cluster?.uuid, isEmpty: events === 0 };
+  } catch (error) {
+    if (exchange.cluster && exchange.cluster !== "none") {
+      return { cluster: exchange.cluster };
     }
-    return undefined;
+    return error instanceof Unavailable ? { failure: error } : {};
   } finally {
     exchange.close();
   }

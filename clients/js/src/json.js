@@ -1,39 +1,71 @@
 // Finds the changes that JSON.stringify makes in silence.
 
-let hasWarnedOfNull = false;
+/** @type {Set<string>} The replacements, null and {}, that the user was warned of. */
+const warned = new Set();
 
 /** @param {unknown} value @returns {string} Such as "Map", "Object" or "Number". */
-const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
+export const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
+
+/** @param {unknown} value @param {string | number} key @param {string} replacement */
+function warnOnce(value, key, replacement) {
+  if (!warned.has(replacement)) {
+    warned.add(replacement);
+    // eslint-disable-next-line no-console
+    console.warn(`weir: ${value}${placeOf(key)} is stored as ${replacement}, because JSON has no ` +
+      "such value; convert it first");
+  }
+}
+
+/** @param {string | number} key */
+const placeOf = (key) => (key === "" ? "" : ` in "${key}"`);
 
 /**
- * A replacer that changes nothing.
- * @this {any} @param {string} key @param {unknown} value
+ * Visits the values that JSON.stringify has visited. A replacer would be much slower.
+ * @param {any} given @param {string | number} key
  */
-function checkMember(key, value) {
+function checkMember(given, key) {
+  const value = typeof given === "object" && typeof given?.toJSON === "function"
+    ? given.toJSON(String(key))
+    : given;
+  if (typeof value !== "object" || value === null) {
+    if (typeof value === "number" ? !Number.isFinite(value) : !value && given instanceof Date) {
+      warnOnce(given, key, "null");
+    }
+  } else if (Array.isArray(value)) {
+    value.forEach(checkMember);
+  } else {
+    const keys = Object.keys(value);
+    if (keys.length === 0) {
+      checkEmpty(value, key);
+    }
+    for (const name of keys) {
+      checkMember(value[name], name);
+    }
+  }
+}
+
+/** @param {any} value An object without keys. @param {string | number} key */
+function checkEmpty(value, key) {
   const kind = kindOf(value);
-  const place = key === "" ? "" : ` in "${key}"`;
-  if (kind !== "Object" && kind !== "Array" && JSON.stringify(value) === "{}") {
-    throw new TypeError(`a ${kind}${place} cannot be stored, because JSON would make {} of it; ` +
-      "pass text, bytes or a JSON value, such as [...set] or Object.fromEntries(map)");
+  if ((kind === "Map" || kind === "Set") && value.size > 0) {
+    throw new TypeError(`a ${kind}${placeOf(key)} cannot be stored, because JSON would make {} ` +
+      "of it; pass text, bytes or a JSON value, such as [...set] or Object.fromEntries(map)");
   }
-  const becomesNull = typeof value === "number" ? !Number.isFinite(value)
-    : value === null && this[key] instanceof Date;
-  if (becomesNull && !hasWarnedOfNull) {
-    hasWarnedOfNull = true;
-    // eslint-disable-next-line no-console
-    console.warn(`weir: ${this[key]}${place} is stored as null, because JSON has no such value`);
+  // The caller refuses such a value at the top.
+  if (kind !== "Object" && key !== "" && JSON.stringify(value) === "{}") {
+    warnOnce(`the ${kind}`, key, "{}");
   }
-  return value;
 }
 
 /**
- * Like JSON.stringify, but throws if a Map, a Set, a Blob or the like would lose its content.
+ * Like JSON.stringify, but throws if a Map or a Set would lose its entries, and warns of other
+ * values that become {} or null.
  * @param {unknown} value
  */
 export function toJson(value) {
   const json = JSON.stringify(value);
-  if (json?.includes("{}") || json?.includes("null")) { // a replacer is slow
-    JSON.stringify(value, checkMember);
+  if (json?.includes("{}") || json?.includes("null")) {
+    checkMember(value, "");
   }
   return json;
 }

@@ -72,8 +72,8 @@ function baseUrl(text) {
 /** The attempts of one call. */
 export class Retries {
   count = 0;
-  /** The attempts in a row that have met an invalid certificate or another cluster. */
-  hopeless = 0;
+  /** @type {Set<string>} The URLs that last had an invalid certificate or another cluster. */
+  hopeless = new Set();
 
   /** @param {Nodes} nodes @param {number} timeout @param {AbortSignal} [signal] */
   constructor(nodes, timeout, signal) {
@@ -92,9 +92,13 @@ export class Retries {
     }
     this.nodes.leave(url);
     const left = this.deadline - performance.now();
-    const isHopeless = isBadCertificate(error.cause) || error.type === "wrong_cluster";
-    this.hopeless = isHopeless ? this.hopeless + 1 : 0;
-    if (left <= 0 || this.hopeless === this.nodes.urls.length) {
+    // Concurrent calls move the current node too, so this call may meet one node repeatedly.
+    if (isBadCertificate(error.cause) || error.type === "wrong_cluster") {
+      this.hopeless.add(url);
+    } else {
+      this.hopeless.delete(url);
+    }
+    if (left <= 0 || this.nodes.urls.every((each) => this.hopeless.has(each))) {
       throw error;
     }
     this.nodes.onRetry?.(error, url);
@@ -109,6 +113,8 @@ export class Retries {
 export class Nodes {
   current = 0;
   hasAnswered = false;
+  /** @type {Map<string, {snapshots: any, version: number}>} The last refusal in each namespace. */
+  refusedSnapshots = new Map();
   #token;
   /** @type {Set<string>} */
   #warned = new Set();
@@ -120,10 +126,10 @@ export class Nodes {
     }
     checkOptions(options, "token timeout onRetry cluster");
     this.urls = textList(urls, "a node's URL").map(baseUrl);
-    this.identity = new Identity(this.urls, options.cluster);
     this.timeout = options.timeout ?? 30000;
     checkTimeout(this.timeout, "timeout");
     this.patience = Math.max(this.timeout / 3, PATIENCE_MIN);
+    this.identity = new Identity(this.urls, this.patience, options.cluster);
     this.onRetry = options.onRetry;
     this.#token = options.token?.trim();
     if (/[^ -~]/.test(this.#token ?? "")) {

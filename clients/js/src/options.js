@@ -4,17 +4,18 @@
  * Object.keys does not see the entries of a Map, a Set or Headers, so they would be dropped.
  * @param {any} value
  */
-const isCollection = (value) => typeof value?.has === "function" && Symbol.iterator in value;
+const hasHiddenEntries = (value) => typeof value?.has === "function" && Symbol.iterator in value &&
+  !value[Symbol.iterator]().next().done;
 
 /**
  * Refuses unknown options: a misspelled `expect` or `key` must not pass in silence.
  * @param {object} options @param {string} known The names, separated by spaces.
  */
 export function checkOptions(options, known) {
-  if (typeof options !== "object" || options === null || isCollection(options)) {
+  if (typeof options !== "object" || options === null || hasHiddenEntries(options)) {
     throw new TypeError(`the options must be an object, with any of these keys: ${known}`);
   }
-  if (isCollection(Reflect.get(options, "attributes"))) {
+  if (hasHiddenEntries(Reflect.get(options, "attributes"))) {
     throw new TypeError("the attributes must be an object, such as Object.fromEntries(map)");
   }
   const unknown = Object.keys(options).find((key) => !known.split(" ").includes(key));

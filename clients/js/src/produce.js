@@ -3,7 +3,7 @@
 import { base64OfBytes, bytesOfText } from "./bytes.js";
 import { randomKey } from "./crypto.js";
 import { Conflict, NotReplicated } from "./errors.js";
-import { toJson } from "./json.js";
+import { kindOf, toJson } from "./json.js";
 import { checkOptions, checkText, withParameters } from "./options.js";
 
 /** @typedef {import("../index.js").Data} Data */
@@ -45,8 +45,10 @@ function dataMember(data) {
     throw new TypeError(`${data} cannot be stored, because JSON has no such number`);
   }
   const json = toJson(data);
-  if (json === undefined) {
-    throw new TypeError(`a ${typeof data} cannot be stored; pass text, bytes or a JSON value`);
+  // JSON.stringify turns a Blob, a Map or a Promise into an empty object.
+  const kind = json === "{}" ? kindOf(data) : typeof data;
+  if (json === undefined || (json === "{}" && kind !== "Object")) {
+    throw new TypeError(`a ${kind} cannot be stored; pass text, bytes or a JSON value`);
   }
   return `"data":${JSON.stringify(json)}`;
 }
