@@ -1,5 +1,8 @@
 // Every read waits for the cursor at which the copy was found, so a node that takes over has all
 // of its parts. A subscription reads them, and its credit bounds the memory.
+//
+// A link gives parts new numbers, and may put them between those of a local upload. All copies have
+// the same bytes, so a read takes any part that has the next byte, and skips the others.
 
 #include "client-cli/blobs/blob.h"
 
@@ -68,6 +71,7 @@ static int find_last_part(struct blob *blob, struct blob_copy *copy)
         copy->start = part.start;
         copy->size = part.size;
         copy->stored = part.offset + event->data.length;
+        copy->is_foreign = part.is_foreign;
     }
     return status;
 }
@@ -75,14 +79,18 @@ static int find_last_part(struct blob *blob, struct blob_copy *copy)
 int blob_find_earlier(struct blob *blob, struct blob_copy *copy)
 {
     struct blob_copy earlier = *copy;
-    while (earlier.start > 1 && earlier.stored < earlier.size) {
-        earlier = (struct blob_copy){.version = earlier.start - 1};
+    while (earlier.stored < earlier.size) {
+        uint64_t first = earlier.is_foreign ? earlier.version : earlier.start;
+        if (first == 1) {
+            return 0;
+        }
+        earlier = (struct blob_copy){.version = first - 1};
         int status = find_last_part(blob, &earlier);
         if (status != 0) {
             return status;
         }
     }
-    if (earlier.start > 0 && earlier.stored == earlier.size) {
+    if (earlier.start > 0) {
         *copy = earlier;
     }
     return 0;
@@ -103,7 +111,7 @@ int blob_find(struct blob *blob, bool is_current, struct blob_copy *copy_out)
     return status;
 }
 
-// Returns the next event of the subscription, or BLOB_DAMAGED at its end.
+// Leaves *event_out unchanged at the end of the subscription.
 static int next_event(struct blob *blob, uint64_t subscription, const struct weir_event **event_out)
 {
     for (;;) {
@@ -125,7 +133,7 @@ static int next_event(struct blob *blob, uint64_t subscription, const struct wei
         }
         if (notice->kind == WEIR_NOTICE_END && notice->subscription == subscription) {
             if (notice->end->reason != WEIR_END_ERROR) {
-                return BLOB_DAMAGED;
+                return 0;
             }
             cli_say("%s", notice->end->text);
             return cli_status(notice->end->err);
@@ -136,24 +144,24 @@ static int next_event(struct blob *blob, uint64_t subscription, const struct wei
 static int take_parts(struct blob *blob, uint64_t subscription, const struct blob_copy *copy,
                       struct blob_position *position, blob_taker *take, void *context)
 {
-    while (position->number <= copy->version) {
+    while (position->offset < copy->size) {
         const struct weir_event *event = NULL;
         struct blob_part part;
         int status = next_event(blob, subscription, &event);
-        if (event == NULL) {
+        if (event == NULL || event->number > copy->version) {
             return status;
         }
-        if (event->number != position->number || !read_part(event, &part) ||
-            part.start != copy->start || part.size != copy->size ||
-            part.offset != position->offset) {
-            return BLOB_DAMAGED;
+        struct bytes data = bytes_from(event->data);
+        if (!read_part(event, &part) ||
+            !blob_part_has_byte(&part, data.length, copy->size, position->offset)) {
+            continue;
         }
-        status = take(context, position->offset, bytes_from(event->data));
+        size_t known = position->offset - part.offset;
+        status = take(context, position->offset, bytes_of(data.data + known, data.length - known));
         if (status != 0) {
             return status;
         }
-        position->number++;
-        position->offset += event->data.length;
+        position->offset = part.offset + data.length;
         progress_update(&blob->progress, position->offset, clock_now());
     }
     return 0;
@@ -183,6 +191,7 @@ int blob_read(struct blob *blob, const struct blob_copy *copy, struct blob_posit
     }
     int status = take_parts(blob, subscription, copy, position, take, context);
     progress_clear(&blob->progress);
-    err = status == BLOB_DAMAGED ? weir_unsubscribe(blob->weir, subscription) : 0;
+    position->number = copy->version + 1;
+    err = status > 0 ? 0 : weir_unsubscribe(blob->weir, subscription);
     return err != 0 ? cli_failed(blob->weir, err) : status;
 }

@@ -22,6 +22,7 @@ struct blob_copy {
     uint64_t start;   // the number of its first part; 0: there is no copy
     uint64_t size;    // of the whole blob
     uint64_t stored;  // bytes up to the end of the last part
+    bool is_foreign;  // the last part came from another cluster, so `start` is only a hint
 };
 
 // The place of a part in a copy.
@@ -52,7 +53,7 @@ int blob_fetch_part(struct blob *blob, uint64_t number, const struct weir_event 
 typedef int blob_taker(void *context, uint64_t offset, struct bytes data);
 enum { BLOB_DAMAGED = -1 };
 
-// Passes the parts from *position to the end of the copy to `take`, and advances *position. Also
-// returns BLOB_DAMAGED, without a message, if a part is missing or out of place.
+// Passes the next bytes to `take`, from whichever parts between *position and the copy's last part
+// have them, and advances *position past that part. Its offset tells how far the parts reached.
 int blob_read(struct blob *blob, const struct blob_copy *copy, struct blob_position *position,
               blob_taker *take, void *context);

@@ -159,12 +159,17 @@ static int get_blob(struct blob *blob, struct output *output)
     sha256_begin(&download.hash);
     progress_init_bytes(&blob->progress, "read", copy.size, output->is_terminal, clock_now());
     status = blob_read(blob, &copy, &position, write_part, &download);
+    if (status == 0 && position.offset < copy.size && copy.start > 1) {
+        position.number = 1; // `start` may be wrong, or an earlier copy may have the missing bytes
+        status = blob_read(blob, &copy, &position, write_part, &download);
+    }
     sha256_end(&download.hash, digest);
     blob_name_format(digest, name);
-    if (status == BLOB_DAMAGED || (status == 0 && strcmp(name, blob->name) != 0)) {
+    if (status == 0 && strcmp(name, blob->name) != 0) {
         cli_say("the blob %s is damaged: %s. Discard the output, and run 'weir blob put' again",
                 blob_hash(blob),
-                status == 0 ? "its content has another hash" : "parts are removed or out of place");
+                position.offset == copy.size ? "its content has another hash"
+                                             : "parts are removed or out of place");
         return STATUS_FAILURE;
     }
     return status;

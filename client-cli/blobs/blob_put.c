@@ -28,7 +28,7 @@ struct upload {
     char *stored_type;         // of the copy that is renewed; owned
     uint64_t start_min;        // copies that begin before this number are too old
     uint64_t start;            // the number of the first part of the copy; 0: not chosen yet
-    struct blob_position next; // the parts before it are stored, and equal the file
+    struct blob_position next; // the parts before it have the file's bytes up to its offset
     uint64_t sent_bytes;
 };
 
@@ -128,6 +128,11 @@ static int find_place(struct upload *upload)
     if (status != 0) {
         return status;
     }
+    // If two linked clusters began anew at each other's parts, neither would ever finish.
+    if (copy.is_foreign && upload->start > 0) {
+        copy.start = upload->start;
+        copy.stored = 0;
+    }
     bool is_usable = copy.start > 0 && copy.start >= upload->start_min;
     status = BLOB_DAMAGED;
     if (is_usable && copy.size == upload->source.size) {
@@ -137,7 +142,7 @@ static int find_place(struct upload *upload)
         }
         status = blob_read(blob, &copy, &upload->next, compare_part, &upload->source);
     }
-    if (status != BLOB_DAMAGED) {
+    if (status > 0 || (status == 0 && upload->next.offset >= copy.stored)) {
         return status;
     }
     if (is_usable) {

@@ -31,7 +31,7 @@ bool blob_is_name(struct bytes name)
     return true;
 }
 
-static bool find_number(struct bytes attributes, const char *key, uint64_t *number_out)
+static bool find_value(struct bytes attributes, const char *key, struct bytes *value_out)
 {
     struct attribute attribute;
     size_t count = 0;
@@ -39,15 +39,23 @@ static bool find_number(struct bytes attributes, const char *key, uint64_t *numb
         return false;
     }
     for (; count > 0 && attributes_next(&attributes, &attribute) == 0; count--) {
-        char text[21] = "";
-        struct bytes value = attribute.value;
-        if (bytes_equal(attribute.key, bytes_of_text(key)) && value.length > 0 &&
-            value.length < sizeof text) {
-            memcpy(text, value.data, value.length);
-            return parse_number(text, 0, INT64_MAX, number_out);
+        if (bytes_equal(attribute.key, bytes_of_text(key))) {
+            *value_out = attribute.value;
+            return true;
         }
     }
     return false;
+}
+
+static bool find_number(struct bytes attributes, const char *key, uint64_t *number_out)
+{
+    char text[21] = "";
+    struct bytes value;
+    if (!find_value(attributes, key, &value) || value.length == 0 || value.length >= sizeof text) {
+        return false;
+    }
+    memcpy(text, value.data, value.length);
+    return parse_number(text, 0, INT64_MAX, number_out);
 }
 
 bool blob_part_read(struct bytes attributes, uint64_t number, size_t length,
@@ -58,6 +66,12 @@ bool blob_part_read(struct bytes attributes, uint64_t number, size_t length,
         !find_number(attributes, BLOB_KEY_OFFSET, &part.offset) ||
         !find_number(attributes, BLOB_KEY_START, &part.start)) {
         return false;
+    }
+    struct bytes ignored;
+    part.is_foreign = find_value(attributes, "copied-via", &ignored) ||
+                      find_value(attributes, "original-id", &ignored);
+    if (part.is_foreign && part.start > number) {
+        part.start = 1;
     }
     if (part.start == 0 || part.start > number || part.offset + length > part.size) {
         return false;

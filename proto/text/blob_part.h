@@ -15,7 +15,8 @@ enum { BLOB_NAME_SIZE = (int)sizeof BLOB_PREFIX + 2 * HMAC_LENGTH };
 struct blob_part {
     uint64_t size;   // of the whole blob
     uint64_t offset; // of this part's data in the blob
-    uint64_t start;  // the number of the first part of this copy
+    uint64_t start;  // the number of the first part of this copy; only a hint if `is_foreign`
+    bool is_foreign; // a link or an import has brought it, so it may have had another number
 };
 
 // Writes the namespace of the blob with this SHA-256 digest.
@@ -27,3 +28,10 @@ bool blob_is_name(struct bytes name);
 // false if the event is not a valid part.
 bool blob_part_read(struct bytes attributes, uint64_t number, size_t length,
                     struct blob_part *part_out);
+
+// Whether this part, with `length` bytes of data, has the byte at `offset` of a blob of this size.
+static inline bool blob_part_has_byte(const struct blob_part *part, size_t length, uint64_t size,
+                                      uint64_t offset)
+{
+    return part->size == size && part->offset <= offset && offset < part->offset + length;
+}

@@ -10,6 +10,7 @@ from http.client import HTTPConnection, IncompleteRead
 
 from cluster import Cluster
 from http_requests import ask, post
+from linked_blobs import LINKED_LAYOUTS, expect_one_start, parts_of_a_link, store_layout
 from raw_http import read_to_end, request
 from weir_test import (
     CLI,
@@ -251,6 +252,44 @@ def unfinished_copies_do_not_hide_a_complete_copy(folder):
     post_part(server, data, data[:20], 0, start=5)
     get(server, data)
     expect(ask(server, "GET", raw_target(data)).body == data, "other bytes over HTTP")
+
+
+@test
+def a_blob_that_was_put_in_two_linked_regions_is_whole_in_both(folder):
+    east, west = (Server(os.path.join(folder, name), start=False) for name in ("east", "west"))
+    data = content(2 * MIB + 1)
+    name = f"/blobs/{hash_of(data)}"
+    for region in (east, west):
+        os.mkdir(region.folder)
+        put(region.start(), data)
+    both = ("--send", "/blobs/**", "--receive", "/blobs/**")
+    east.weir_start("link", "run", "regions", "--remote", f"127.0.0.1:{west.port}", *both)
+    for region in (east, west):
+        wait_until(lambda region=region: versions(region)[name] == 6, "the copies", 60)
+        get(region, data)
+        expect(ask(region, "GET", raw_target(data)).body == data, "other bytes over HTTP")
+        expect_equal(put(region, data), 0, "bytes that another put sends")
+
+
+@test
+def parts_with_the_numbers_of_another_cluster_are_read(folder):
+    server = Server(folder)
+    for layout in LINKED_LAYOUTS:
+        data = store_layout(server, layout)
+        get(server, data)
+        expect(ask(server, "GET", raw_target(data)).body == data, "other bytes over HTTP", layout)
+        put(server, data)
+        get(server, data)
+
+
+@test
+def put_goes_on_between_the_parts_of_a_link(folder):
+    server = Server(folder)
+    data = content(16 * MIB)
+    with parts_of_a_link(server, data):
+        server.weir("blob", "put", write_file(folder, data), seconds=60)
+    expect_one_start(server, data)
+    get(server, data)
 
 
 @test

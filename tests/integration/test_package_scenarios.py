@@ -10,6 +10,7 @@ import random
 
 from answer_cutter import AnswerCutter
 from cluster import Cluster
+from linked_blobs import LINKED_LAYOUTS, expect_one_start, parts_of_a_link, store_layout
 from package_client import PACKAGES, Client, numbers, remove, scenario, texts
 from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, test_seed, wait_until
 
@@ -242,6 +243,20 @@ def renews_a_blob_under_a_policy(folder, package):
     for part in parts[:2]:
         remove(node, part["id"])
         expect_blob(client, folder, name, content)
+
+
+@scenario
+def reads_and_puts_blobs_among_the_parts_of_a_link(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    for layout in LINKED_LAYOUTS:
+        content = store_layout(node, layout)
+        expect_blob(client, folder, "sha256-" + hashlib.sha256(content).hexdigest(), content)
+    path, content, name = blob_file(folder, 4 * MEBIBYTE)
+    with parts_of_a_link(node, content):
+        client.ask("put_blob", path=path)
+    expect_one_start(node, content)
+    expect_blob(client, folder, name, content)
 
 
 @scenario

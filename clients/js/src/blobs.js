@@ -1,6 +1,7 @@
 // Blobs: content of any size, stored by its hash as the numbered events of /blobs/NAME. Each part
 // has the attributes `size` (of the blob), `offset` (of the part) and `start` (the number of the
-// first part of its copy). The last complete copy counts.
+// first part of its copy). The last complete copy counts. A link gives parts new numbers, and may
+// put them between those of another copy, so readers take any part that has the next byte.
 
 import { areEqual, bytesOfText } from "./bytes.js";
 import { newHash, randomKey } from "./crypto.js";
@@ -10,6 +11,7 @@ import { Reader, readNewest } from "./reader.js";
 
 /** @typedef {import("./nodes.js").Nodes} Nodes */
 /** @typedef {import("../index.js").BlobContent} Content */
+/** @typedef {import("../index.js").WeirEvent} Part */
 /** @typedef {import("../index.js").ReadOptions} ReadOptions */
 /** @typedef {import("../index.js").BlobOptions & {type?: string}} Options */
 
@@ -92,6 +94,29 @@ class Pass {
 }
 
 /**
+ * Returns the copy that ends with this event, if that is a valid part. In a part that a link or an
+ * import has brought, `start` is only a hint.
+ * @param {Part} part
+ */
+function copyOf({ attributes, number = 0, data }) {
+  const [size, offset, given] = ["size", "offset", "start"].map((key) => +attributes[key]);
+  const isForeign = "copied-via" in attributes || "original-id" in attributes;
+  const start = isForeign && given > number ? 1 : given;
+  const isValid = [size, offset, start].every(Number.isInteger) && start >= 1 && start <= number;
+  return isValid ? { size, start, end: offset + data.length, isForeign } : undefined;
+}
+
+/**
+ * Returns the part's data from this offset of the blob on, or no bytes if it lacks that byte.
+ * @param {Part} part @param {number} size @param {number} offset
+ */
+function bytesFrom(part, size, offset) {
+  const copy = copyOf(part);
+  const count = copy?.size === size ? copy.end - offset : 0;
+  return count > 0 && count <= part.data.length ? part.data.subarray(-count) : new Uint8Array();
+}
+
+/**
  * Returns the namespace's version, and its last copy if the last part is usable. With `last`, it
  * reads the namespace as if it ended at that number.
  * @param {Nodes} nodes @param {string} name @param {ReadOptions} options @param {number} [last]
@@ -101,10 +126,7 @@ async function readHead(nodes, name, options, last) {
   if (part?.number !== version) {
     return { version };
   }
-  const [size, offset, start] = ["size", "offset", "start"].map((key) => +part.attributes[key]);
-  const isValid = [size, offset, start].every(Number.isInteger) && start >= 1 && start <= version;
-  const copy = isValid ? { size, start, end: offset + part.data.length } : undefined;
-  return { version, copy, type: [part.attributes["content-type"]].flat()[0] };
+  return { version, copy: copyOf(part), type: [part.attributes["content-type"]].flat()[0] };
 }
 
 /**
@@ -114,8 +136,12 @@ async function readHead(nodes, name, options, last) {
 async function findReadable(nodes, name, options) {
   const last = await readHead(nodes, name, options);
   let head = last;
-  while (head.copy && head.copy.start > 1 && head.copy.end < head.copy.size) {
-    head = await readHead(nodes, name, options, head.copy.start - 1);
+  while (head.copy && head.copy.end < head.copy.size) {
+    const first = head.copy.isForeign ? head.version : head.copy.start;
+    if (first === 1) {
+      break;
+    }
+    head = await readHead(nodes, name, options, first - 1);
   }
   return head.copy && head.copy.end === head.copy.size ? head : last;
 }
@@ -154,17 +180,16 @@ function readParts(nodes, name, first, last, options) {
 }
 
 /**
- * Yields the data of these parts. It asks the leader only if some are missing, because the read may
- * have moved to a node that is behind.
- * @param {Nodes} nodes @param {string} name @param {number} first @param {number} last
+ * Yields the parts from `start` to `last`. If the caller needs more, it yields all parts, because
+ * `start` may be wrong. Then it asks the leader, because the read may have moved to a node that is
+ * behind.
+ * @param {Nodes} nodes @param {string} name @param {number} start @param {number} last
  * @param {AbortSignal} [signal]
  */
-async function* download(nodes, name, first, last, signal) {
+async function* download(nodes, name, start, last, signal) {
+  yield* readParts(nodes, name, start, last, { linearizable: false, signal });
   for (const linearizable of [false, true]) {
-    for await (const part of readParts(nodes, name, first, last, { linearizable, signal })) {
-      first = (part.number ?? last) + 1;
-      yield part.data;
-    }
+    yield* readParts(nodes, name, 1, last, { linearizable, signal });
   }
 }
 
@@ -214,19 +239,25 @@ class Upload {
       this.startMin = version + 1;
       this.type ??= (await readHead(nodes, name, current, copy.start)).type;
     }
+    if (copy?.isForeign && this.start > 0) {
+      // If two linked clusters began anew at each other's parts, neither would ever finish.
+      Object.assign(copy, { start: this.start, end: 0 });
+    }
     if (copy?.size !== this.size || copy.start < this.startMin) {
       return this.rewind(version + 1);
     }
     if (copy.start !== this.start) {
       await this.rewind(copy.start);
     }
-    for await (const { data } of readParts(nodes, name, this.version + 1, version, current)) {
+    for await (const part of readParts(nodes, name, this.version + 1, version, current)) {
+      const data = bytesFrom(part, this.size, this.pass.offset);
       if (!areEqual(data, await this.pass.peek(data.length))) {
-        break;
+        return this.rewind(version + 1);
       }
       this.advance(data.length);
     }
-    if (this.version !== version || this.pass.offset !== copy.end) {
+    this.version = version;
+    if (this.pass.offset < copy.end) {
       await this.rewind(version + 1);
     }
   }
@@ -297,7 +328,11 @@ export async function* getBlob(nodes, name, options) {
   }
   const hash = await newHash();
   let length = 0;
-  for await (const data of download(nodes, name, copy.start, version, signal)) {
+  for await (const part of download(nodes, name, copy.start, version, signal)) {
+    const data = bytesFrom(part, copy.size, length);
+    if (data.length === 0 && copy.size > 0) {
+      continue;
+    }
     hash.update(data);
     length += data.length;
     const isLast = length >= copy.size;

@@ -3,7 +3,7 @@
 import hashlib
 import os
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, BinaryIO
 
 from ._cluster import Cluster
@@ -24,6 +24,7 @@ class _Copy:
     start: int = 0
     size: int = 0
     stored: int = 0
+    is_foreign: bool = False  # a link or an import brought the last part, so `start` is only a hint
 
     def is_complete(self) -> bool:
         return self.start > 0 and self.stored == self.size
@@ -43,19 +44,39 @@ async def _last_copy(
     line = await _last_line(cluster, name, last, linearizable)
     if "mark" in line:
         return _Copy(line.get("last_number", 0))
-    part = Event(line)
+    return _copy_of(Event(line))
+
+
+def _copy_of(part: Event) -> _Copy:
+    """Returns the copy that ends with this event."""
     version = part.number or 0
     start, size, offset = (_number(part, key) for key in ("start", "size", "offset"))
+    is_foreign = "copied-via" in part.attributes or "original-id" in part.attributes
+    if is_foreign and start > version:
+        start = 1
     if not 0 < start <= version or size < 0 or offset < 0:
         return _Copy(version)
-    return _Copy(version, start, size, offset + len(part.data))
+    return _Copy(version, start, size, offset + len(part.data), is_foreign)
+
+
+def _bytes_from(part: Event, size: int, offset: int) -> bytes:
+    """Returns the part's data from this offset of the blob on, if it has that byte.
+
+    A link may put its parts between those of another copy, so readers skip the other parts.
+    """
+    copy = _copy_of(part)
+    count = copy.stored - offset
+    return part.data[-count:] if copy.size == size and 0 < count <= len(part.data) else b""
 
 
 async def _readable_copy(cluster: Cluster, name: str, linearizable: bool) -> _Copy:
     """Returns the last complete copy, or else the last copy."""
     last = copy = await _last_copy(cluster, name, None, linearizable)
-    while copy.start > 1 and copy.stored < copy.size:
-        copy = await _last_copy(cluster, name, copy.start - 1, linearizable)
+    while copy.stored < copy.size:
+        first = copy.version if copy.is_foreign else copy.start
+        if first == 1:
+            break
+        copy = await _last_copy(cluster, name, first - 1, linearizable)
     return copy if copy.is_complete() else last
 
 
@@ -98,26 +119,30 @@ class Download:
         self._cluster = cluster
         self._name = name
         self._parts: AsyncEvents | None = None
-        self._first = self._last = 0  # the numbers of the parts that are still to come
-        self._is_linearizable = False  # of `_parts`
+        self._copy = _Copy()
+        self._passes: list[tuple[int, bool]] = []  # the first number, and whether to ask the leader
+        self._offset = 0
         self._digest = hashlib.sha256()
 
     async def next(self) -> bytes | None:
         """Returns the next piece, or None after the last piece if the hash is right."""
-        if not self._parts:
-            copy = await self._find()
-            self._first, self._last = copy.start, copy.version
-            self._parts = _parts(self._cluster, self._name, self._first, self._last, False)
-        part = await anext(self._parts, None)
-        if not part and self._first <= self._last and not self._is_linearizable:
-            self._is_linearizable = True  # the read may have moved to a node that is behind
-            self._parts = _parts(self._cluster, self._name, self._first, self._last)
+        if not self._copy.start:
+            self._copy = await self._find()
+            # `start` may be wrong, and the read may move to a node that is behind.
+            self._passes = [(self._copy.start, False), (1, False), (1, True)]
+        while self._offset < self._copy.size and self._passes:
+            if not self._parts:
+                (first, linearizable), last = self._passes[0], self._copy.version
+                self._parts = _parts(self._cluster, self._name, first, last, linearizable)
             part = await anext(self._parts, None)
-        if part:
-            self._first = (part.number or 0) + 1
-            piece = part.data
-            self._digest.update(piece)
-            return piece
+            if not part:
+                self._parts = None
+                del self._passes[0]
+            elif piece := _bytes_from(part, self._copy.size, self._offset):
+                self._offset += len(piece)
+                self._digest.update(piece)
+                return piece
+        await self.close()
         if "sha256-" + self._digest.hexdigest() != self._name:
             raise BadBlob(f"the blob {self._name} is damaged or partly removed; put it again")
         return None
@@ -200,6 +225,9 @@ class Upload:
             self._type = Event(line).attributes.get("content-type")
 
     async def _matches(self, copy: _Copy) -> bool:
+        if copy.is_foreign and self._start:
+            # If two linked clusters began anew at each other's parts, neither would ever finish.
+            copy = replace(copy, start=self._start, stored=0)
         if copy.start < self._start_min or copy.size != self._size:
             return False
         if copy.start != self._start:
@@ -207,11 +235,12 @@ class Upload:
         if self._version < copy.version:
             async with _parts(self._cluster, self._name, self._version + 1, copy.version) as parts:
                 async for part in parts:
-                    piece = part.data
-                    if part.number != self._version + 1 or piece != await self._read(len(piece)):
+                    piece = _bytes_from(part, self._size, self._offset)
+                    if piece != await self._read(len(piece)):
                         return False
                     self._advance(piece)
-        return self._version == copy.version and self._offset == copy.stored
+        self._version = copy.version
+        return self._offset >= copy.stored
 
     async def _append(self) -> None:
         piece = await self._read(self._part_bytes)

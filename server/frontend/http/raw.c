@@ -33,10 +33,10 @@ static bool has_right_hash(const struct http_raw *raw)
 // An empty blob has no last bytes to hold back, so its hash is checked before the answer begins.
 static bool is_next_part(const struct http_raw *raw, const struct blob_part *part, size_t length)
 {
-    if (part->offset > raw->offset || (raw->has_events && part->offset + length <= raw->offset)) {
-        return false;
+    if (raw->has_events) {
+        return blob_part_has_byte(part, length, raw->size, raw->offset);
     }
-    return raw->has_events ? part->size == raw->size : part->size > 0 || has_right_hash(raw);
+    return part->offset == 0 && (part->size > 0 || has_right_hash(raw));
 }
 
 enum http_raw_state http_raw_accept(struct http_raw *raw, struct event_id id,
