@@ -169,6 +169,7 @@ cli_library = static_library(
     'transfer/import_data.c',
     'transfer/import_records.c',
     'transfer/import_target.c',
+    'transfer/import_undo.c',
     'transfer/restore.c',
   ),
   dependencies: [curl_headers, dependency('dl'), libcrypto, libweir_static, text, threads, dependency('zlib')],

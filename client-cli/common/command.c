@@ -198,22 +198,23 @@ int cli_status_of_signal(const struct cli *cli)
 }
 
 // Nodes that did not answer before this one did are no news: nothing was lost.
-static void pass_over_attempts(struct weir *weir, char node_out[WEIR_UUID_TEXT_SIZE],
-                               char cluster_out[WEIR_UUID_TEXT_SIZE])
+static void pass_over_attempts(struct weir *weir, struct cli_peer *peer_out)
 {
     const struct weir_notice *notice;
     while (weir_next(weir, &notice) == 0) {
         if (notice->kind == WEIR_NOTICE_CONNECTED) {
-            snprintf(node_out, WEIR_UUID_TEXT_SIZE, "%s", notice->connection->node);
-            snprintf(cluster_out, WEIR_UUID_TEXT_SIZE, "%s", notice->connection->cluster);
+            const struct weir_connection *connection = notice->connection;
+            snprintf(peer_out->node, WEIR_UUID_TEXT_SIZE, "%s", connection->node);
+            snprintf(peer_out->cluster, WEIR_UUID_TEXT_SIZE, "%s", connection->cluster);
+            snprintf(peer_out->former_cluster, WEIR_UUID_TEXT_SIZE, "%s",
+                     connection->former_cluster);
             return;
         }
     }
 }
 
-static int open_client(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
-                       struct weir **weir_out, char node_out[WEIR_UUID_TEXT_SIZE],
-                       char cluster_out[WEIR_UUID_TEXT_SIZE])
+int cli_open_peer(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
+                  struct weir **weir_out, struct cli_peer *peer_out)
 {
     struct connection_addresses own;
     struct weir_reason reason = {0};
@@ -249,7 +250,7 @@ static int open_client(const struct cli *cli, struct weir_options *options, int6
         return cli_status(is_lost ? ERR_CONNECT : outcome);
     }
     connection_options_follow_token(&cli->connection, *weir_out);
-    pass_over_attempts(*weir_out, node_out, cluster_out);
+    pass_over_attempts(*weir_out, peer_out);
     const char *address = weir_address(*weir_out);
     bool is_local = address[0] == '/' || address[0] == '.'; // a Unix socket
     cli_say_verbose(cli, "connected to %s%s", address,
@@ -260,15 +261,19 @@ static int open_client(const struct cli *cli, struct weir_options *options, int6
 int cli_open_known(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
                    struct weir **weir_out, char node_out[WEIR_UUID_TEXT_SIZE])
 {
-    char cluster[WEIR_UUID_TEXT_SIZE];
-    return open_client(cli, options, timeout_ms, weir_out, node_out, cluster);
+    struct cli_peer peer = {0};
+    int status = cli_open_peer(cli, options, timeout_ms, weir_out, &peer);
+    memcpy(node_out, peer.node, sizeof peer.node);
+    return status;
 }
 
 int cli_open_cluster(const struct cli *cli, struct weir_options *options, struct weir **weir_out,
                      char cluster_out[WEIR_UUID_TEXT_SIZE])
 {
-    char node[WEIR_UUID_TEXT_SIZE];
-    return open_client(cli, options, -1, weir_out, node, cluster_out);
+    struct cli_peer peer = {0};
+    int status = cli_open_peer(cli, options, -1, weir_out, &peer);
+    memcpy(cluster_out, peer.cluster, sizeof peer.cluster);
+    return status;
 }
 
 int cli_open_within(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,

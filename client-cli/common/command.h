@@ -143,6 +143,16 @@ int cli_open_known(const struct cli *cli, struct weir_options *options, int64_t 
 int cli_open_cluster(const struct cli *cli, struct weir_options *options, struct weir **weir_out,
                      char cluster_out[WEIR_UUID_TEXT_SIZE]);
 
+// The uuids that a node gives when it accepts a connection.
+struct cli_peer {
+    char node[WEIR_UUID_TEXT_SIZE];
+    char cluster[WEIR_UUID_TEXT_SIZE];
+    char former_cluster[WEIR_UUID_TEXT_SIZE]; // of the backup that was restored; or empty
+};
+// Like cli_open_within; also gives these uuids.
+int cli_open_peer(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
+                  struct weir **weir_out, struct cli_peer *peer_out);
+
 // Why the last call failed with `err`, or why the client has ended; returns the exit status.
 int cli_failed(const struct weir *weir, int err);
 

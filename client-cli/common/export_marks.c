@@ -12,6 +12,7 @@ static const char *const heads[] = {
     [EXPORT_MARK_PATTERN] = "{\"mark\":\"pattern\",\"pattern\":\"",
     [EXPORT_MARK_READS] = "{\"mark\":\"reads\",\"pattern\":\"",
     [EXPORT_MARK_READS_ALL] = "{\"mark\":\"reads\",\"type\":\"",
+    [EXPORT_MARK_RESTORED] = "{\"mark\":\"restored\",\"cluster\":\"",
     [EXPORT_MARK_ARCHIVE] = "{\"mark\":\"archive\",\"detail\":\"",
     [EXPORT_MARK_CURSOR] = "{\"mark\":\"cursor\",\"cursor\":\"",
     [EXPORT_MARK_NEXT] = "{\"mark\":\"next\",\"at\":\"",

@@ -4,6 +4,7 @@
 // A cursor covers all events before it, so an export goes on behind the last of them.
 // Without patterns, the token's rights choose the namespaces. They follow the first line (not in
 // 0.2.0): {"mark":"reads","pattern":"/a/**"} for each right, or {"mark":"reads","type":"all"}.
+// A restored cluster then names that of its backup: {"mark":"restored","cluster":"UUID"}.
 #pragma once
 
 #include "proto/base/bytes.h"
@@ -17,6 +18,7 @@ enum export_mark_kind {
     EXPORT_MARK_PATTERN,
     EXPORT_MARK_READS,
     EXPORT_MARK_READS_ALL,
+    EXPORT_MARK_RESTORED,
     EXPORT_MARK_ARCHIVE, // only in an archive: its id
     EXPORT_MARK_CURSOR,
     EXPORT_MARK_NEXT, // only in an archive: the folder of the next file

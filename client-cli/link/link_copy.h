@@ -1,13 +1,10 @@
 // The copy that a link makes of an event: its namespace, its attributes and its time to live.
 #pragma once
 
+#include "client-cli/produce/event_identity.h"
 #include "client/weir.h"
 #include "proto/base/err.h"
 #include "proto/base/limits.h"
-
-#define ATTRIBUTE_COPIED_VIA "copied-via"
-#define ATTRIBUTE_COPIED_FROM "copied-from"
-#define ATTRIBUTE_ORIGINAL_NUMBER "original-number"
 
 enum { LINK_CLUSTER_DIGITS = 8 }; // of a uuid, in `copied-from`
 

@@ -3,7 +3,8 @@
 //
 // An import skips the events whose identity the target has. A crowded event may have lost its
 // identity, so crowded events are also counted by content: as many as the target has are skipped,
-// as doubtful. It also skips the events that its history lists, which the target has removed.
+// as doubtful. So are the bare copies of links. It also skips the events that its history lists,
+// which the target has removed.
 
 #include "client-cli/produce/copies.h"
 
@@ -68,6 +69,8 @@ void copies_deinit(struct copies *copies)
     import_history_deinit(&copies->history);
     buffer_deinit(&copies->awaiting);
     identity_table_deinit(&copies->identities);
+    identity_table_deinit(&copies->bare);
+    identity_table_deinit(&copies->bare_read);
 }
 
 void copies_restart(struct copies *copies)
@@ -79,6 +82,7 @@ void copies_restart(struct copies *copies)
     copies->removed = 0;
     copies->expired = 0;
     copies->is_whole = false;
+    identity_table_deinit(&copies->bare_read);
     for (struct tree_node *node = copies->crowded.first; node; node = node->next) {
         crowd_of(node)->read = 0;
     }
@@ -97,6 +101,27 @@ static struct crowd *crowd_get(struct copies *copies, uint64_t content)
         tree_insert(&copies->crowded, &crowd->node);
     }
     return crowd;
+}
+
+// A cluster may have any number of bare copies, so their counts live in tables that can use a file.
+// The key is the content alone, and the entry's counter is the count.
+static uint64_t content_count(const struct identity_table *table, uint64_t content)
+{
+    const struct identity_entry *entry =
+        identity_table_find(table, &(struct event_identity){.content = content});
+    return entry ? entry->counter : 0;
+}
+
+static int count_content(struct identity_table *table, uint64_t content, struct reason *reason)
+{
+    const struct event_identity key = {.content = content};
+    struct identity_entry *entry = identity_table_find(table, &key);
+    if (!entry) {
+        return identity_table_add(table, &key, (struct weir_id){.counter = 1, .actor = 1}, true,
+                                  reason);
+    }
+    entry->counter++;
+    return 0;
 }
 
 // The run that holds the old id, or ends right in front of it.
@@ -234,6 +259,9 @@ int copies_note_stored(struct copies *copies, const struct weir_event *event,
     }
     int err =
         entry ? 0 : identity_table_add(&copies->identities, &identity, event->id, true, reason);
+    if (err == 0 && identity.is_bare && !identity.is_crowded) {
+        err = count_content(&copies->bare, identity.content, reason);
+    }
     if (err != 0) {
         return err;
     }
@@ -310,14 +338,22 @@ static bool precedes_numbered_copy(struct copies *copies, struct weir_id old, co
 
 // Returns as skip_if_stored. An expired event that keeps its number is stored once, because the
 // next event of its namespace could not get its own number otherwise.
-static int skip_unless_new(struct copies *copies, struct weir_id old, const char *name)
+static int skip_unless_new(struct copies *copies, struct weir_id old, const char *name,
+                           struct reason *reason)
 {
     bool is_recorded = import_history_has(&copies->history, old);
     int outcome = skip_if_stored(copies, old, is_recorded);
     if (outcome != 0) {
         return outcome;
     }
-    if (!copies->stores_removed && (is_recorded || precedes_numbered_copy(copies, old, name))) {
+    uint64_t content = copies->identity.content;
+    if (content_count(&copies->bare_read, content) < content_count(&copies->bare, content)) {
+        copies->doubtful++;
+        int err = count_content(&copies->bare_read, content, reason);
+        return err != 0 ? err : COPIES_SKIP;
+    }
+    copies->was_removed = is_recorded || precedes_numbered_copy(copies, old, name);
+    if (copies->was_removed && !copies->stores_removed) {
         copies->removed++;
         int err = is_recorded ? 0 : import_history_add(&copies->history, old);
         return err != 0 ? err : COPIES_SKIP;
@@ -416,7 +452,7 @@ int copies_prepare(struct copies *copies, struct weir_id old, struct weir_bytes 
     assert(draft->attributes_count <= ATTRIBUTES_MAX);
     if (copies->cluster) {
         int err = identify_draft(copies, old, timestamp, draft, reason);
-        int outcome = err != 0 ? err : skip_unless_new(copies, old, draft->name);
+        int outcome = err != 0 ? err : skip_unless_new(copies, old, draft->name, reason);
         if (outcome != 0) {
             return outcome;
         }

@@ -21,6 +21,8 @@ struct copies {
     const char *cluster;              // where the events are from; NULL: this is not an import
     struct identity_table identities; // of the target's events, and of those that were sent
     struct tree crowded;              // counts of the crowded events among them, by content
+    struct identity_table bare;       // counts of the target's bare copies, by content
+    struct identity_table bare_read;  // counts of the events that were skipped for them
     struct tree last_numbered;        // the target's last numbered copy in each namespace
     struct import_history history;    // of the events that were imported, also if they are gone
     bool stores_removed;              // the history does not keep an event from being stored
@@ -39,6 +41,7 @@ struct copies {
     bool is_incomplete;
     bool is_unmarked;
     bool is_orphan;
+    bool was_removed; // the history lists it, and `stores_removed` brings it back
     struct weir_attribute attributes[ATTRIBUTES_MAX];
     char parent[WEIR_ID_TEXT_SIZE];
     char id[WEIR_ID_TEXT_SIZE];

@@ -34,13 +34,11 @@ static const struct weir_attribute *find_last(const struct weir_attribute *attri
 static bool is_added_by_weir(const struct weir_attribute *attribute)
 {
     static const char *const keys[] = {
-        ATTRIBUTE_ORIGINAL_CLUSTER,
-        ATTRIBUTE_ORIGINAL_ID,
-        ATTRIBUTE_ORIGINAL_PARENT,
-        ATTRIBUTE_ORIGINAL_TIME,
-        ATTRIBUTE_COPIED_ID,
-        ATTRIBUTE_COPIED_CLUSTER,
-        PARKED_WAS,
+        ATTRIBUTE_ORIGINAL_CLUSTER, ATTRIBUTE_ORIGINAL_ID,
+        ATTRIBUTE_ORIGINAL_PARENT,  ATTRIBUTE_ORIGINAL_TIME,
+        ATTRIBUTE_COPIED_ID,        ATTRIBUTE_COPIED_CLUSTER,
+        ATTRIBUTE_COPIED_VIA,       ATTRIBUTE_COPIED_FROM,
+        ATTRIBUTE_ORIGINAL_NUMBER,  PARKED_WAS,
     };
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
         if (has_key(attribute, keys[i])) {
@@ -134,6 +132,7 @@ struct event_identity event_identity_of(const struct weir_event *event,
     }
     // The parent's place always counts: a copy has no parent if that was not copied.
     bool has_origin = read_origin(attributes, count, &identity);
+    identity.is_bare = !has_origin && find_last(attributes, count, ATTRIBUTE_COPIED_VIA);
     identity.is_crowded =
         count > 0 &&
         !event_attributes_have_room(has_origin ? own : attributes, has_origin ? own_count : count,

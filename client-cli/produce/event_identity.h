@@ -1,6 +1,7 @@
 // The identity of an event is its content with its original id and time. It survives export,
-// import, restore and being stored again. The cluster is not part of it, because a restore founds a
-// new cluster with the same events. The id alone is not enough, because clusters reuse ids.
+// import, links, restore and being stored again. The cluster is not part of it, because a restore
+// founds a new cluster with the same events. The id alone is not enough, because clusters reuse
+// ids.
 #pragma once
 
 #include "client/weir.h"
@@ -14,12 +15,18 @@
 #define ATTRIBUTE_COPIED_CLUSTER "copied-cluster"
 #define ATTRIBUTE_COPIED_ID "copied-id"
 
+// Links add these too.
+#define ATTRIBUTE_COPIED_VIA "copied-via"
+#define ATTRIBUTE_COPIED_FROM "copied-from"
+#define ATTRIBUTE_ORIGINAL_NUMBER "original-number"
+
 struct event_identity {
     uint64_t content;  // hash of the namespace, the data and the application's attributes
     struct weir_id id; // the first that the event had
     uint64_t time_ms;  // the first that the event had; 0: not known
-    bool is_copy;      // its attribute original-id was set by an import or `produce --copy'
+    bool is_copy;      // its attribute original-id was set by an import, a link or --copy
     bool is_crowded;   // it may have no room for an old id: its copies may look like new events
+    bool is_bare;      // a link has copied it without its first id
 };
 
 // Uses the event's id, timestamp (0: not known), name and data. `attributes` are its attributes

@@ -120,6 +120,10 @@ static int add_copy(struct stream *stream, struct weir_draft *draft, struct reas
     if (outcome != 0) {
         return outcome == COPIES_WAIT ? ERR_BUSY : outcome == COPIES_SKIP ? 0 : outcome;
     }
+    const struct produce_input *input = stream->input;
+    if (input->check_copy && input->check_copy(input->context, draft->name, old, reason) != 0) {
+        return ERR_INVALID;
+    }
     int err = add(stream, draft, 1, number, reason);
     return err != 0 ? err : copies_sent(copies, old, reason);
 }
@@ -156,6 +160,9 @@ static int add_json(struct stream *stream, struct bytes line, struct reason *rea
     if (copies && copies->cluster && err >= 0) {
         int other = export_mark_follow(line, copies->cluster, &copies->is_whole, reason);
         err = other != 0 ? other : err;
+    }
+    if (err == EVENT_JSON_NONE && input->note_mark) {
+        input->note_mark(input->context, line);
     }
     if (err != 0) {
         return err;

@@ -19,6 +19,10 @@ struct produce_input {
     uint64_t in_flight_max; // events
     // Makes a line of JSON a bad one by returning an error with a reason. NULL: all names are fine.
     int (*check_name)(void *context, const char *name, struct reason *reason);
+    // The same, but only for a copy that is about to be stored. May be NULL.
+    int (*check_copy)(void *context, const char *name, struct weir_id old, struct reason *reason);
+    // Called for each line of JSON that is not an event. May be NULL.
+    void (*note_mark)(void *context, struct bytes line);
     // Called before each turn of the producer. `idle_fd` is the input if the turn would wait only
     // for that, or else -1. Returns 0 or the exit status. May be NULL.
     int (*before_turn)(void *context, struct producer *producer, int idle_fd);

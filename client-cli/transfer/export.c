@@ -35,13 +35,14 @@ struct options {
 
 // What is there of the file, and where it goes on.
 struct place {
-    char cluster[EXPORT_CLUSTER_SIZE]; // "": it is empty
-    char *cursor;                      // NULL: from the beginning
-    struct buffer patterns;            // the marks of those that choose its namespaces
-    struct buffer reads;               // the marks of the token's rights; empty: not known yet
-    bool has_other_rights;             // the export was refused for that
-    size_t kept;                       // bytes of the file that earlier runs have written
-    struct freshness freshness;        // of the node that is read
+    char cluster[EXPORT_CLUSTER_SIZE];        // "": it is empty
+    char *cursor;                             // NULL: from the beginning
+    char former_cluster[WEIR_UUID_TEXT_SIZE]; // that a mark has yet to name; or empty
+    struct buffer patterns;                   // the marks of those that choose its namespaces
+    struct buffer reads;        // the marks of the token's rights; empty: not known yet
+    bool has_other_rights;      // the export was refused for that
+    size_t kept;                // bytes of the file that earlier runs have written
+    struct freshness freshness; // of the node that is read
 };
 
 static const struct argp_option option_table[] = {
@@ -296,13 +297,17 @@ static int begin_export(const struct cli *cli, struct place *place, uint64_t *ev
     const struct weir_result *result;
     struct weir_options options = {.reconnect = WEIR_RECONNECT_NEVER,
                                    .cluster = place->cluster[0] ? place->cluster : NULL};
-    int status = cli_open_with(cli, &options, &weir);
+    struct cli_peer peer = {0};
+    int status = cli_open_peer(cli, &options, -1, &weir, &peer);
     if (status != 0) {
         if (status == STATUS_FAILURE && place->cluster[0]) {
             cli_say("the file is an export of cluster %s; choose another name for other clusters",
                     place->cluster);
         }
         return status;
+    }
+    if (!place->cursor) {
+        memcpy(place->former_cluster, peer.former_cluster, sizeof place->former_cluster);
     }
     status = freshness_check(&place->freshness, cli, false, &weir);
     if (status == 0 && place->cursor) {
@@ -329,9 +334,8 @@ static int begin_export(const struct cli *cli, struct place *place, uint64_t *ev
 
 // A cursor also passes the events that the token may not read. With more rights, the export would
 // lack the older events of the new namespaces; with fewer, the newer events of the others.
-static int check_reads(void *context, const char *reads, struct buffer *output)
+static int check_reads(struct place *place, const char *reads, struct buffer *output)
 {
-    struct place *place = context;
     struct buffer marks = {0};
     bool is_first = place->reads.length == 0;
     if (export_marks_append_reads(&marks, reads) != 0 ||
@@ -350,6 +354,22 @@ static int check_reads(void *context, const char *reads, struct buffer *output)
                 "new file");
         return STATUS_FAILURE;
     }
+    return 0;
+}
+
+// The mark of a restore comes last, because older programs expect the others right after line 1.
+static int begin_events(void *context, const char *reads, struct buffer *output)
+{
+    struct place *place = context;
+    int status = place->patterns.length == 0 ? check_reads(place, reads, output) : 0;
+    if (status != 0 || !place->former_cluster[0]) {
+        return status;
+    }
+    if (export_mark_append(output, EXPORT_MARK_RESTORED, place->former_cluster) != 0) {
+        cli_say("%s", err_text(ERR_MEMORY));
+        return STATUS_FAILURE;
+    }
+    place->former_cluster[0] = '\0';
     return 0;
 }
 
@@ -407,7 +427,7 @@ static int export_events(const struct cli *cli, const struct options *options, s
         .is_export = true,
         .skips_links = !names_link_folder(&options->patterns),
         .printed_out = &printed,
-        .check_reads = options->patterns.count == 0 ? check_reads : NULL,
+        .check_reads = begin_events,
         .context = place,
     };
     status = consumer_run(&place->freshness.cli, &consume);

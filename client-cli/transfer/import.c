@@ -14,12 +14,14 @@
 #include "client-cli/transfer/import_data.h"
 #include "client-cli/transfer/import_records.h"
 #include "client-cli/transfer/import_target.h"
+#include "client-cli/transfer/import_undo.h"
 
 enum {
     OPTION_DATA_DIR = 0x200,
     OPTION_FORCE,
     OPTION_RENUMBER,
     OPTION_WITH_REMOVED,
+    OPTION_ALLOW_DUPLICATES,
     LINE_BYTES_MAX = 65536, // of the first
     IN_FLIGHT_MAX = 4096,
     START_TIMEOUT_MS = 60000,
@@ -31,6 +33,7 @@ struct options {
     bool is_forced;
     bool renumbers;
     bool includes_removed;
+    bool allows_duplicates;
     struct bucket_options bucket;
 };
 
@@ -45,6 +48,7 @@ struct import {
     struct copies copies;
     struct import_target target;
     struct import_records records;
+    struct import_undo undo;
 };
 
 static const struct argp_option option_table[] = {
@@ -63,6 +67,9 @@ static const struct argp_option option_table[] = {
      0},
     {"with-removed", OPTION_WITH_REMOVED, NULL, 0,
      "Also store the events that were imported earlier and have been removed from this cluster", 0},
+    {"allow-duplicates", OPTION_ALLOW_DUPLICATES, NULL, 0,
+     "Bring removed events back although a link or an archive of this cluster then gets them twice",
+     0},
     {0},
 };
 
@@ -85,6 +92,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case OPTION_WITH_REMOVED:
         options->includes_removed = true;
         return 0;
+    case OPTION_ALLOW_DUPLICATES:
+        options->allows_duplicates = true;
+        return 0;
     case ARGP_KEY_END:
         if (options->data_dir && options->renumbers) {
             argp_error(state, "--renumber needs a running cluster: leave out --data-dir");
@@ -102,23 +112,24 @@ static const struct argp import_argp = {
     .options = option_table,
     .parser = parse,
     .args_doc = "FILE|-|DIRECTORY|s3://BUCKET/PREFIX",
-    .doc = "Store the events of another cluster, from a file or an archive that `weir export' has "
-           "written.\v"
-           "Events get new ids and times, also as parents. The attributes original-cluster, "
-           "original-id and original-time keep the old ones. Events that the cluster has already, "
-           "from any import or restore, are not stored again, so the same command continues an "
-           "import that was interrupted. Expired events are skipped, and so are those that the "
-           "cluster has removed since an earlier import. Exit status 8: events were skipped "
-           "because the cluster "
-           "may have them; 9: a member that did not answer may have copies too. Numbered events "
-           "keep their numbers, which needs a majority; 10: a namespace is at another version; see "
-           "--renumber.\n"
-           "\n"
-           "Examples:\n"
-           "  weir import events.json\n"
-           "  zstd -dc events.json.zst | weir import -\n"
-           "  weir import s3://acme/clicks\n"
-           "  weir import events.json --data-dir /tmp/trial",
+    .doc =
+        "Store the events of another cluster, from a file or an archive that `weir export' has "
+        "written.\v"
+        "Events get new ids and times, also as parents. The attributes original-cluster, "
+        "original-id and original-time keep the old ones. Events that the cluster has already, "
+        "from an import, link or restore, are not stored again, so the same command continues an "
+        "import that was interrupted. Expired events are skipped, and so are those that the "
+        "cluster has removed since an earlier import. Exit status 8: events were skipped "
+        "because the cluster "
+        "may have them; 9: a member that did not answer may have copies too. Numbered events "
+        "keep their numbers, which needs a majority; 10: a namespace is at another version; see "
+        "--renumber.\n"
+        "\n"
+        "Examples:\n"
+        "  weir import events.json\n"
+        "  zstd -dc events.json.zst | weir import -\n"
+        "  weir import s3://acme/clicks\n"
+        "  weir import events.json --data-dir /tmp/trial",
     .children = children,
 };
 
@@ -171,6 +182,18 @@ static int check_name(void *context, const char *name, struct reason *reason)
     return import_target_check_name(&import->target, name, is_new_node, reason);
 }
 
+static int check_copy(void *context, const char *name, struct weir_id old, struct reason *reason)
+{
+    struct import *import = context;
+    return import_undo_check(&import->undo, name, old, reason);
+}
+
+static void note_mark(void *context, struct bytes line)
+{
+    struct import *import = context;
+    import_undo_note_mark(&import->undo, line);
+}
+
 static int save_history(void *context, struct producer *producer, int idle_fd)
 {
     struct import *import = context;
@@ -187,6 +210,8 @@ static int send_lines(struct import *import, struct producer *producer)
         .copies = &import->copies,
         .in_flight_max = IN_FLIGHT_MAX,
         .check_name = check_name,
+        .check_copy = check_copy,
+        .note_mark = note_mark,
         .before_turn = save_history,
         .context = import,
     };
@@ -203,6 +228,9 @@ static int store_events(struct import *import, struct producer *producer)
 {
     struct copies *copies = &import->copies;
     int status = import_target_read(&import->target, producer);
+    if (status == 0) {
+        status = import_undo_begin(&import->undo, producer->weir);
+    }
     if (status == 0) {
         status = import_records_load(&import->records, producer);
     }
@@ -269,7 +297,8 @@ static int say_result(const struct import *import)
     say_counts(import);
     if (copies->doubtful > 0) {
         cli_say("%" PRIu64 " event%s skipped because the cluster may have them: it has events with "
-                "the same content and no room to say where they are from, or copies with the same "
+                "the same content that do not say where they are from, for lack of room or because "
+                "of a link's --bare, or copies with the same "
                 "original id and other content. `weir produce --json --copy' stores chosen lines",
                 copies->doubtful, copies->doubtful == 1 ? " was" : "s were");
         status = STATUS_SKIPPED;
@@ -294,6 +323,7 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
     bool is_lost = false;
     import->copies.cluster = import->cluster;
     import->records.copies = &import->copies;
+    import->undo.target = &import->target;
     import->target =
         (struct import_target){.cli = cli, .copies = &import->copies, .is_forced = is_forced};
     int status = import_once(import, &is_lost);
@@ -324,6 +354,7 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
                 doubled, doubled == 1 ? " is" : "s are");
         status = status >= STATUS_SIGNAL ? status : STATUS_FAILURE;
     }
+    import_undo_deinit(&import->undo);
     import_target_deinit(&import->target);
     copies_deinit(&import->copies);
     return status;
@@ -362,6 +393,7 @@ static int run(struct cli *cli, int argc, char **argv)
     struct import import = {.cli = cli,
                             .path = options.common.argument,
                             .renumbers = options.renumbers,
+                            .undo.allows_duplicates = options.allows_duplicates,
                             .copies.stores_removed = options.includes_removed};
     struct archive_import archive = {0};
     int status = 0;

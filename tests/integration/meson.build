@@ -64,6 +64,7 @@ integration_tests = {
   'http_replies': 120,
   'http_workers': 180,
   'identity': 240,
+  'import_linked': 180,
   'import_once': 180,
   'import_removed': 180,
   'index_damage': 180,
