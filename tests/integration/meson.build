@@ -33,6 +33,7 @@ integration_tests = {
   'crowding': 120,
   'damage': 180,
   'derived_tokens': 180,
+  'destructive_commands': 600,
   'directory': 180,
   'done_by': 240,
   'example': 180,

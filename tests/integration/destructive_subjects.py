@@ -1,0 +1,322 @@
+"""The things that destructive commands act on. Each subject makes its state under a name of its
+own, so that many can share a cluster, and describes in one line how much of that state is left.
+"""
+
+import json
+import os
+import subprocess
+from base64 import b64decode
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import quote
+
+import archives
+from backups import generations, verified
+from cluster import Member
+from http_requests import ask, post
+from resp_client import Resp
+from weir_test import wait_until
+
+LIMIT = 60  # seconds, for a machine that stalls
+DOCUMENT = {"Accept": "application/json"}
+
+
+class Node(Member):
+    admin_token = ""  # for HTTP
+
+
+@dataclass
+class World:
+    folder: str
+    nodes: list[Node]  # of the cluster that has the subjects
+    other: Node  # another cluster, which nobody has told of them
+    hub: Node  # the other end of links
+
+
+def read_events(node: Node, pattern: str, **query: str) -> list[dict[str, Any]]:
+    pairs = {"namespace": pattern, "on-gone": "continue", **query}
+    target = "/events?" + "&".join(f"{key}={quote(value)}" for key, value in pairs.items())
+    return ask(node, "GET", target, headers=DOCUMENT).json()["events"]
+
+
+def read_texts(node: Node, pattern: str, **query: str) -> str:
+    return "".join(event["data"] for event in read_events(node, pattern, **query)) or "-"
+
+
+def unfinished_jobs(node: Node, subscription: str, namespace: str) -> str:
+    answer = ask(node, "GET", f"/subscriptions/{quote(subscription)}", status=None)
+    if answer.status != 200:
+        return "none" if answer.status == 404 else repr(answer)
+    return read_texts(node, namespace, **{"from": answer.json()["cursor"]})
+
+
+class Subject:
+    """The events a, b, c and d in {ns}, with the ids {a} to {d}. The namespace below has z."""
+
+    untouched = "abcdz"  # the result of `left` before any command
+
+    def __init__(self, world: World, name: str) -> None:
+        self.world, self.node, self.name, self.ns = world, world.nodes[0], name, f"/{name}"
+        self.path = os.path.join(world.folder, name)
+        self.values = {"name": name, "ns": self.ns, "path": self.path}
+
+    def add_events(self, letters: str) -> None:
+        for letter in letters:
+            self.values[letter] = post(self.node, f"/events{self.ns}", letter).json()["id"]
+
+    def prepare(self) -> None:
+        self.add_events("abcd")
+        post(self.node, f"/events{self.ns}/below", "z")
+
+    def proceed(self) -> None:
+        """Changes the state after the clone and the backup were made."""
+
+    def diverge(self, copy: Node) -> None:
+        """Changes the state at a clone or a restored cluster."""
+
+    def left(self, node: Node) -> str:
+        return read_texts(node, self.ns) + read_texts(node, f"{self.ns}/below").strip("-")
+
+
+class Stream(Subject):
+    """The same as numbered events, with Redis ids."""
+
+    def add_events(self, letters: str) -> None:
+        with Resp(self.node.port) as client:
+            for letter in letters:
+                self.values[letter] = client.call("XADD", self.ns, "*", "data", letter).decode()
+
+
+class Policy(Subject):
+    """A policy keeps the last four events."""
+
+    untouched = "abcdz, last 4"
+
+    def prepare(self) -> None:
+        super().prepare()
+        self.node.weir("retention", "set", self.ns, "--last", "4", "--yes")
+
+    def left(self, node: Node) -> str:
+        policies = node.weir("retention", "list", "--output", "json").json_lines()
+        limit = next((f"last {p['last']}" for p in policies if p["pattern"] == self.ns), "no limit")
+        return f"{super().left(node)}, {limit}"
+
+
+class Token(Subject):
+    """A token may consume {ns}."""
+
+    untouched = "consume"
+
+    def prepare(self) -> None:
+        self.node.weir("access", "add", self.name, "--consume", self.ns)
+
+    def left(self, node: Node) -> str:
+        for token in node.weir("access", "list", "--output", "json").json_lines():
+            if token["name"] == self.name:
+                rights = [right for right in ("consume", "produce", "monitor") if token.get(right)]
+                return " ".join(rights + ["expires"] * bool(token.get("expires")))
+        return "none"
+
+
+class Jobs(Subject):
+    """A durable subscription has not begun."""
+
+    untouched = "abcd, to do abcd"
+    options = "checkpoint-every=1&ack-wait=1h"
+
+    def prepare(self) -> None:
+        super().prepare()
+        target = f"/subscriptions/{self.name}?namespace={self.ns}&{self.options}"
+        ask(self.node, "PUT", target, status=201)
+
+    def lease_next(self) -> str:
+        answer = post(self.node, f"/subscriptions/{self.name}/next?wait=15s", status=200)
+        return quote(answer.json()["events"][0]["lease"])
+
+    def left(self, node: Node) -> str:
+        return f"{read_texts(node, self.ns)}, to do {unfinished_jobs(node, self.name, self.ns)}"
+
+
+class Leased(Jobs):
+    """A worker holds a and b. One failure parks a job."""
+
+    untouched = "abcd, to do abcd, parked -"
+    options = Jobs.options + "&attempts=1"
+
+    def prepare(self) -> None:
+        super().prepare()
+        self.values |= {"lease_a": self.lease_next(), "lease_b": self.lease_next()}
+
+    def left(self, node: Node) -> str:
+        return f"{super().left(node)}, parked {read_texts(node, f'/$weir/parked/{self.name}')}"
+
+
+class Parked(Leased):
+    """The jobs a and b are parked."""
+
+    untouched = "parked ab, back -"
+
+    def prepare(self) -> None:
+        super().prepare()
+        for lease in (self.values["lease_a"], self.values["lease_b"]):
+            post(self.node, f"/subscriptions/{self.name}/nack?lease={lease}", status=200)
+        parked = f"/$weir/parked/{self.name}"
+        wait_until(lambda: read_texts(self.node, parked) == "ab", "the parked jobs", LIMIT)
+
+    def left(self, node: Node) -> str:
+        """Two nodes at once may put a job back twice, as the manual says."""
+        retries = read_events(node, f"/$weir/retry/{self.name}")
+        wrapped = b"".join(b64decode(event["data_base64"]) for event in retries)
+        retried = {letter for letter in "ab" if self.values[letter].encode() in wrapped}
+        replayed = set(read_texts(node, self.ns)[4:])
+        parked = read_texts(node, f"/$weir/parked/{self.name}")
+        return f"parked {parked}, back {''.join(sorted(retried | replayed)) or '-'}"
+
+
+class Group(Stream):
+    """The Redis group g has given a to the consumer w."""
+
+    untouched = "abcd, to do abcd"
+
+    def prepare(self) -> None:
+        super().prepare()
+        with Resp(self.node.port) as client:
+            client.call("XGROUP", "CREATE", self.ns, "g", "0")
+            client.call("XREADGROUP", "GROUP", "g", "w", "COUNT", 1, "STREAMS", self.ns, ">")
+
+    def left(self, node: Node) -> str:
+        jobs = unfinished_jobs(node, f"g@{quote(self.ns, safe='')}", self.ns)
+        return f"{read_texts(node, self.ns)}, to do {jobs}"
+
+
+class Program(Subject):
+    """A signed program is published."""
+
+    untouched = "published"
+
+    def prepare(self) -> None:
+        command = ("openssl", "genpkey", "-algorithm", "ed25519", "-out", self.path)
+        subprocess.run(command, check=True)
+        with open(f"{self.path}.sh", "w", encoding="ascii") as script:
+            script.write("#!/bin/sh\n")
+        self.node.weir("run", "add", self.name, f"{self.path}.sh", "--sign-key", self.path)
+
+    def left(self, node: Node) -> str:
+        return "published" if read_events(node, f"/programs/{self.name}")[-1]["data"] else "removed"
+
+
+class Copy(Subject):
+    """Earlier runs have copied a and b, but not c and d. A clone has a, and then its own x."""
+
+    def copy_events(self) -> None:
+        raise NotImplementedError
+
+    def prepare(self) -> None:
+        self.add_events("a")
+        self.copy_events()
+
+    def proceed(self) -> None:
+        self.add_events("b")
+        self.copy_events()
+        self.add_events("cd")
+
+    def diverge(self, copy: Node) -> None:
+        post(copy, f"/events{self.ns}", "x")
+
+
+class CursorFile(Copy):
+    untouched = "to do cd"
+
+    def copy_events(self) -> None:
+        self.node.weir("consume", "-n", self.ns, "--cursor-file", self.path)
+
+    def left(self, node: Node) -> str:
+        with open(self.path, encoding="ascii") as file:
+            return "to do " + read_texts(self.node, self.ns, **{"from": file.readline().strip()})
+
+
+class ExportFile(Copy):
+    untouched = "ab"
+
+    def copy_events(self) -> None:
+        self.node.weir("export", self.path, "-n", self.ns)
+
+    def left(self, node: Node) -> str:
+        with open(self.path, encoding="utf-8") as file:
+            return "".join(json.loads(line).get("data", "") for line in file)
+
+
+class Archive(Copy):
+    untouched = "ab, to do cd"
+
+    def copy_events(self) -> None:
+        options = ("-n", self.ns, "--bookmark", f"export.{self.name}")
+        self.node.weir("export", f"{self.path}/", *options, seconds=LIMIT)
+
+    def left(self, node: Node) -> str:
+        jobs = unfinished_jobs(node, f"export.{self.name}", self.ns)
+        return f"{''.join(archives.data_of(archives.events_of(self.path)))}, to do {jobs}"
+
+
+class Backup(Copy):
+    """Each run so far has begun a generation, and keeps the earlier generations for a year."""
+
+    untouched = "2 generations"
+
+    def copy_events(self) -> None:
+        self.node.weir("backup", self.path, "--keep", "365d", "--renew", "now", seconds=LIMIT)
+
+    def left(self, node: Node) -> str:
+        return f"{len(generations(self.path))} generations" if verified(self.path) else "unusable"
+
+
+class Restored(Subject):
+    """{path} is a backup, and {path}.new does not exist. {data} is the directory of a node."""
+
+    untouched = "nothing"
+
+    def prepare(self) -> None:
+        super().prepare()
+        self.node.weir("backup", self.path, seconds=LIMIT)
+        self.values["data"] = self.node.data
+
+    def left(self, node: Node) -> str:
+        if not os.path.exists(f"{self.path}.new"):
+            return "nothing"
+        restored = Node(f"{self.path}.node")
+        restored.data = f"{self.path}.new"
+        wait_until(restored.start_with().may_produce, "the restored node", LIMIT)
+        texts = super().left(restored)
+        restored.stop(LIMIT)
+        return texts
+
+
+class Imported(Subject):
+    """{path} has the events a to d of the hub. An import has stored a, which was then removed."""
+
+    untouched = "-"
+
+    def prepare(self) -> None:
+        hub = self.world.hub
+        hub.produce(self.ns, "a")
+        self.node.weir("import", "-", stdin=hub.weir("export", "-", "-n", self.ns).stdout)
+        self.node.weir("rm", "-n", self.ns, "--yes")
+        hub.produce(self.ns, *"bcd")
+        hub.weir("export", self.path, "-n", self.ns)
+
+    def left(self, node: Node) -> str:
+        """Two imports at once may store an event twice, and then say so."""
+        return "".join(sorted(set(read_texts(node, self.ns))))
+
+
+class Intact(Subject):
+    """The cluster needs no repair. {counter} is that of the event a."""
+
+    def prepare(self) -> None:
+        super().prepare()
+        self.values["counter"] = str(int(self.values["a"][:20]))
+
+    def left(self, node: Node) -> str:
+        status = node.cluster_status()
+        is_well = status["may_produce"] and not status["alarms"]
+        return super().left(node) if is_well else json.dumps(status)

@@ -1,0 +1,206 @@
+"""Every command that removes, moves a position or changes membership, and what it must do.
+
+A cell is "ANSWERS" or "ANSWERS: LEFT", and `|` separates alternatives in both parts.
+
+ANSWERS has one word for each run, in any order:
+  done      exit status 0, HTTP 2xx, or a Redis reply other than these below
+  partial   done, and the answer says that a member was not reached
+  zero      Redis has counted or returned nothing
+  asks      nothing is done without --yes
+  missing, invalid, unreachable, refused   an error with a message
+
+LEFT is the subject's description of its state at every node afterwards, or "untouched". Without it,
+the state is "untouched" for `wrong_node`, and otherwise the same as after one run.
+"""
+
+from dataclasses import dataclass
+
+from destructive_subjects import (
+    Archive,
+    Backup,
+    CursorFile,
+    ExportFile,
+    Group,
+    Imported,
+    Intact,
+    Jobs,
+    Leased,
+    Parked,
+    Policy,
+    Program,
+    Restored,
+    Stream,
+    Subject,
+    Token,
+)
+
+
+@dataclass
+class Row:
+    subject: type[Subject]
+    command: str
+    once: str  # at node 1 of three
+    other_options: str  # a command that follows the first runs
+    changed: str  # its cell
+    twice: str = "done"  # the second run, at node 2
+    at_once: str = "done done"  # at nodes 1 and 2
+    wrong_node: str = "missing"  # at a node of another cluster
+    down: str = "done"  # while node 3 and the other end of links are stopped
+    clone: str = "done"  # at a node that runs on a copy of the data directory
+    restored: str = "done"  # at a cluster that was restored from a backup
+
+
+# The cells that several rows share.
+OF_ONE_THING = {"twice": "missing", "at_once": "done done|missing"}
+OF_A_NAME = {"wrong_node": "done", "down": "partial"}
+COUNTED = {"twice": "zero", "at_once": "done zero", "wrong_node": "zero"}
+REFUSED = {column: "refused" for column in ("twice", "down", "clone", "restored")}
+REFUSED["at_once"] = "refused refused"
+TRIM = '{"namespace":"{ns}","trim":{%s}}'
+
+# fmt: off
+EVENTS = [
+    Row(Subject, "weir rm {b} --yes", "done: acdz",
+        "weir rm {c}", "asks", **OF_ONE_THING, down="partial"),
+    Row(Subject, "weir rm -n {ns} --before {c} --yes", "done: cdz",
+        "weir rm -n {ns} --before {b} --yes", "done", **OF_A_NAME),
+    Row(Subject, "weir rm -n {ns} --yes", "done: -z",
+        "weir rm -n {ns}/* --yes", "refused", **OF_A_NAME),
+    Row(Subject, "DELETE /event/{b}", "done: acdz",
+        "DELETE /event/{c}?dry-run", "done", **OF_ONE_THING, down="partial"),
+    Row(Subject, "DELETE /events{ns}?before={c}", "done: cdz",
+        "DELETE /events{ns}?befor={d}", "invalid", **OF_A_NAME),
+    Row(Subject, "DELETE /events?namespace={ns}&before={c}", "done: cdz",
+        "DELETE /events?namespace={ns}&before=", "invalid", **OF_A_NAME),
+    Row(Stream, "weir transact <<< " + TRIM % '"keep":2', "done: cdz",
+        "weir transact <<< " + TRIM % '"keep":3', "done", wrong_node="done"),
+    Row(Stream, "POST /transactions " + TRIM % '"keep":2', "done: cdz",
+        "POST /transactions " + TRIM % "", "invalid", wrong_node="done"),
+    Row(Stream, "XTRIM {ns} MAXLEN 2", "done: cdz",
+        "XTRIM {ns} MINID {b}", "zero", **COUNTED),
+    Row(Stream, "XADD {ns} MINID {c} * data e", "done: cdez",
+        "XADD {ns} MAXLEN 9 * data f", "done: cdeefz",
+        twice="done: cdeez", at_once="done done: cdeez", wrong_node="done"),
+    Row(Stream, "MULTI; XTRIM {ns} MAXLEN 2; EXEC", "done: cdz",
+        "MULTI; XTRIM {ns} MAXLEN 0; DISCARD", "done", **COUNTED),
+    Row(Stream, "XDEL {ns} {b}", "done: acdz",
+        "XDEL {ns} 1-3", "zero", **COUNTED),
+    Row(Stream, "UNLINK {ns}", "done: -z",
+        "UNLINK {ns}/below", "refused", **COUNTED),
+    Row(Group, "DEL {ns}", "done: -, to do none",
+        "DEL {ns}/*", "zero", twice="zero", at_once="done done|zero", wrong_node="zero"),
+]
+
+SETTINGS = [
+    Row(Policy, "weir retention set {ns} --last 2 --yes", "done: cdz, last 2",
+        "weir retention set {ns} --last 1", "asks", wrong_node="done"),
+    Row(Policy, "weir retention delete {ns}", "done: abcdz, no limit",
+        "weir retention delete {ns}/**", "missing", **OF_ONE_THING),
+    Row(Policy, "PUT /retention?pattern={ns}&last=2", "done: cdz, last 2",
+        "PUT /retention?pattern={ns}&last=1&dry-run", "done", **OF_A_NAME),
+    Row(Policy, "DELETE /retention?pattern={ns}", "done: abcdz, no limit",
+        "DELETE /retention", "invalid", **OF_ONE_THING, down="partial"),
+    Row(Token, "weir access remove {name}", "done: none",
+        "weir access change {name} --monitor", "missing", **OF_ONE_THING),
+    Row(Token, "weir access change {name} --produce {ns}", "done: produce",
+        "weir access change {name} --expires 1d", "done: produce expires"),
+    Row(Token, "DELETE /tokens/{name}", "done: none",
+        "PUT /tokens/{name}/rights?monitor", "missing", **OF_ONE_THING, down="partial"),
+    Row(Token, "PUT /tokens/{name}/rights?produce={ns}", "done: produce",
+        "PUT /tokens/{name}/rights", "invalid", down="partial"),
+    Row(Token, "PUT /tokens/{name}/expiry?expires=1d", "done: consume expires",
+        "PUT /tokens/{name}/expiry", "invalid", down="partial"),
+    Row(Program, "weir run remove {name} --sign-key {path}", "done: removed",
+        "weir run remove {name}", "invalid", wrong_node="done"),
+]
+
+POSITIONS = [
+    Row(Jobs, "weir subscriptions reset {name} --from {c}", "done: abcd, to do cd",
+        "weir subscriptions reset {name}", "invalid"),
+    Row(Jobs, "weir subscriptions delete {name} --yes", "done: abcd, to do none",
+        "weir subscriptions reset {name} --from end", "missing", **OF_ONE_THING),
+    Row(Jobs, "weir subscriptions create {name} -n {ns} --from end", "refused: untouched",
+        "weir subscriptions create {name} -n {ns}/below", "refused", **REFUSED, wrong_node="done"),
+    Row(Jobs, "weir consume --subscription {name} --stop-when-empty", "done: abcd, to do -",
+        "weir consume --subscription {name} -n {ns}/below --stop-when-empty", "done",
+        wrong_node="done"),
+    Row(Jobs, "weir exec --subscription {name} --stop-when-empty -- true", "done: abcd, to do -",
+        "weir exec --subscription {name} --from beginning --stop-when-empty -- true", "done",
+        wrong_node="done"),
+    Row(Jobs, "POST /subscriptions/{name}/reset?from={c}", "done: abcd, to do cd",
+        "POST /subscriptions/{name}/reset", "invalid"),
+    Row(Jobs, "DELETE /subscriptions/{name}", "done: abcd, to do none",
+        "POST /subscriptions/{name}/reset?from=end", "missing", **OF_ONE_THING),
+    Row(Jobs, "PUT /subscriptions/{name}?namespace={ns}&from=end&" + Jobs.options,
+        "done: untouched",
+        "PUT /subscriptions/{name}?namespace={ns}/below", "refused", wrong_node="done"),
+    Row(Leased, "POST /subscriptions/{name}/ack?lease={lease_a}", "done: abcd, to do bcd, parked -",
+        "POST /subscriptions/{name}/nack?lease={lease_a}", "refused"),
+    Row(Leased, "POST /subscriptions/{name}/nack?lease={lease_a}",
+        "done: abcd, to do bcd, parked a",
+        "POST /subscriptions/{name}/ack?lease={lease_a}", "done",
+        twice="refused", at_once="done done|refused"),
+    Row(Parked, "weir subscriptions discard {name} {a}", "done: parked b, back -",
+        "weir subscriptions discard {name}", "asks", **OF_ONE_THING),
+    Row(Parked, "weir subscriptions retry {name} {a}", "done: parked b, back a",
+        "weir subscriptions discard {name} {a}", "missing", **OF_ONE_THING),
+    Row(Parked, "weir subscriptions replay {name}", "done: parked ab, back ab",
+        "weir subscriptions replay {name} --limit 1", "done"),
+    Row(Parked, "POST /subscriptions/{name}/discard?id={a}", "done: parked b, back -",
+        'POST /subscriptions/{name}/discard {"ids":[]}', "invalid"),
+    Row(Parked, "POST /subscriptions/{name}/retry?id={a}", "done: parked b, back a",
+        "POST /subscriptions/{name}/retry?id=", "invalid"),
+    Row(Parked, "POST /subscriptions/{name}/replay", "done: parked ab, back ab",
+        "POST /subscriptions/{name}/replay?limit=1", "done"),
+    Row(Group, "XACK {ns} g {a}", "done: abcd, to do bcd",
+        "XACK {ns} h {b}", "zero", **COUNTED),
+    Row(Group, "XREADGROUP GROUP g v NOACK STREAMS {ns} >", "done: untouched",
+        "XACK {ns} g {a}", "done: abcd, to do -", twice="zero", at_once="done done|zero"),
+    Row(Group, "XGROUP SETID {ns} g {b}", "done: abcd, to do cd",
+        "XGROUP SETID {ns} g 0", "done: untouched"),
+    Row(Group, "XGROUP CREATE {ns} g $", "refused: untouched",
+        "XGROUP CREATE {ns} g $ MKSTREAM", "refused", **REFUSED),
+    Row(Group, "XGROUP DESTROY {ns} g", "done: abcd, to do none",
+        "XGROUP SETID {ns} g $", "missing", twice="zero", at_once="done done|zero"),
+    Row(Group, "XGROUP DELCONSUMER {ns} g w", "done: abcd, to do bcd",
+        "XGROUP DELCONSUMER {ns} g v", "zero", twice="zero", at_once="done zero"),
+]
+
+COPIES = [
+    Row(CursorFile, "weir consume -n {ns} --cursor-file {path}", "done: to do -",
+        "weir consume -n {ns} --from beginning --cursor-file {path}", "done",
+        at_once="done done|refused", wrong_node="refused", clone="done: untouched",
+        restored="refused: untouched"),
+    Row(ExportFile, "weir export {path} -n {ns}", "done: abcd",
+        "weir export {path}", "refused",
+        at_once="done done|refused", wrong_node="refused", down="partial", clone="done: untouched",
+        restored="refused: untouched"),
+    Row(Restored, "weir restore {path} --data-dir {path}.new", "done: abcdz",
+        "weir restore {path} --data-dir {data}", "refused",
+        twice="refused", at_once="done refused", wrong_node="done: abcdz"),
+    Row(Imported, "weir import {path}", "done: bcd",
+        "weir import {path} --with-removed", "done: abcd",
+        at_once="done|refused done|refused", wrong_node="done", down="refused: untouched"),
+    Row(Archive, "weir export {path}/ -n {ns} --bookmark export.{name}", "done: abcd, to do -",
+        "weir export {path}.new/ -n {ns} --bookmark export.{name}", "refused",
+        wrong_node="refused", down="partial", clone="done: ab, to do -",
+        restored="refused: ab, to do x"),
+    Row(Backup, "weir backup {path}", "done: untouched",
+        "weir backup {path} --renew now", "done: 3 generations",
+        at_once="done done|refused", wrong_node="refused", down="partial",
+        clone="done", restored="refused"),
+]
+
+REPAIRS = [
+    Row(Intact, "weir cluster lost 1 {counter}..{counter} --yes", "refused: untouched",
+        "weir cluster lost 1 1..999999999 --yes", "done", **REFUSED, wrong_node="done"),
+    Row(Intact, "weir cluster rescue --yes", "refused: untouched",
+        "weir cluster rescue", "asks", **REFUSED, wrong_node="refused"),
+    Row(Intact, "weir cluster forgive 2", "done: untouched",
+        "weir cluster forgive 9", "done", wrong_node="done"),
+    Row(Intact, "weir cluster upgrade --yes", "done: untouched",
+        "weir cluster upgrade", "asks", wrong_node="done"),
+]
+# fmt: on
+
+ROWS = EVENTS + SETTINGS + POSITIONS + COPIES + REPAIRS
