@@ -147,7 +147,7 @@ static int run(struct cli *cli, int argc, char **argv)
     const char *address = options.is_about_this_node ? addresses.list[0] : NULL;
     int status = make_sure(cli, &options, address);
     struct weir *weir;
-    status = status != 0 ? status : administrator_open_at(cli, address, &weir);
+    status = status != 0 ? status : administrator_open_at(cli, address, false, &weir);
     if (status != 0) {
         return status;
     }

@@ -45,7 +45,7 @@ static const struct argp_option option_table[] = {
     {"now", OPTION_NOW, NULL, 0, "Wait until the bytes have left the files of this node", 0},
     {"wait", OPTION_WAIT, "REMOVAL", 0,
      "Remove nothing, but wait until the bytes of an earlier removal have left the files of this "
-     "node. REMOVAL is the id that rm has printed",
+     "node, the first of --host. REMOVAL is the id that rm has printed",
      0},
     {"wait-timeout", OPTION_WAIT_TIMEOUT, "DURATION", 0,
      "With --wait: fail if the removal has not reached this node after so long (default: 10s)", 0},
@@ -365,9 +365,12 @@ static int run_rm(struct cli *cli, int argc, char **argv)
     command_parse(&command_rm, argc, argv, &options, &options.format);
     struct weir *weir = NULL;
     const struct weir_result *result;
-    const char *access;
-    int status = administrator_open(cli, true, &access, &weir);
-    if (status == 0 && !id_is_none(options.awaited)) {
+    // --wait speaks of one node's files, so another node must not answer in its place.
+    bool is_wait = !id_is_none(options.awaited);
+    struct connection_addresses addresses;
+    connection_options_addresses(&cli->connection, &addresses);
+    int status = administrator_open_at(cli, is_wait ? addresses.list[0] : NULL, true, &weir);
+    if (status == 0 && is_wait) {
         status = await_erasure(cli, weir, &options);
         weir_free(weir);
         return status;

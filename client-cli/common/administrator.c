@@ -67,8 +67,9 @@ int administrator_open(const struct cli *cli, bool always, const char **access_o
     return open_at_address(cli, NULL, always, access_out, weir_out);
 }
 
-int administrator_open_at(const struct cli *cli, const char *address, struct weir **weir_out)
+int administrator_open_at(const struct cli *cli, const char *address, bool always,
+                          struct weir **weir_out)
 {
     const char *access_state;
-    return open_at_address(cli, address, false, &access_state, weir_out);
+    return open_at_address(cli, address, always, &access_state, weir_out);
 }

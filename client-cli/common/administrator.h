@@ -13,4 +13,5 @@
 int administrator_open(const struct cli *cli, bool always, const char **access_out,
                        struct weir **weir_out);
 // The same for a command about one node: tries only this address. NULL tries them all.
-int administrator_open_at(const struct cli *cli, const char *address, struct weir **weir_out);
+int administrator_open_at(const struct cli *cli, const char *address, bool always,
+                          struct weir **weir_out);

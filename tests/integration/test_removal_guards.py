@@ -171,6 +171,8 @@ def waiting_for_an_erasure_removes_nothing_more(folder):
         ask(cluster[2], "POST", f"/erasures/{removal}", headers=root, status=204)
         expect(not holds_bytes(cluster[2], secret), "the bytes are still at node 2")
         cluster[1].weir("rm", "--wait", newer, status=NOT_FOUND)
+        hosts = f"127.0.0.1:{cluster[3].port},127.0.0.1:{cluster[2].port}"
+        cluster[3].weir("rm", "--wait", removal, "-H", hosts, status=3)  # cannot connect
         cluster[1].stop()
         cluster[2].stop()
         cluster[3].start()
