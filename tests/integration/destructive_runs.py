@@ -3,7 +3,7 @@
 import shlex
 from dataclasses import dataclass
 
-from destructive_subjects import LIMIT, Node, Subject
+from destructive_subjects import LIMIT, Node, Sent, Subject
 from http_requests import ask
 from resp_client import Error, Resp
 
@@ -17,9 +17,13 @@ class Answer:
     text: str
 
 
-def run_weir(node: Node, command: str) -> Answer:
+def run_weir(subject: Subject, node: Node, command: str) -> Answer:
     command, _, stdin = command.partition(" <<< ")
-    result = node.weir(*shlex.split(command)[1:], stdin=stdin, status=None, seconds=LIMIT)
+    words = shlex.split(command)[1:]
+    if isinstance(subject, Sent) and words[:2] == ["link", "run"]:
+        result = subject.run_link(node, *words)
+    else:
+        result = node.weir(*words, stdin=stdin, status=None, seconds=LIMIT)
     if result.status < 0 or (result.status > 0 and not result.stderr):
         return Answer("unexplained", repr(result))
     if "answer this with --yes" in result.stderr:
@@ -51,7 +55,7 @@ def run_command(subject: Subject, command: str, node: Node) -> Answer:
     for key, value in subject.values.items():
         command = command.replace(f"{{{key}}}", value)
     if command.startswith("weir "):
-        return run_weir(node, command)
+        return run_weir(subject, node, command)
     if command.startswith(("POST /", "PUT /", "DELETE /")):
         return run_http(node, command)
     return run_redis(node, command)

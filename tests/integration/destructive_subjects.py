@@ -4,6 +4,7 @@ own, so that many can share a cluster, and describes in one line how much of tha
 
 import json
 import os
+import signal
 import subprocess
 from base64 import b64decode
 from dataclasses import dataclass
@@ -15,7 +16,7 @@ from backups import generations, verified
 from cluster import Member
 from http_requests import ask, post
 from resp_client import Resp
-from weir_test import wait_until
+from weir_test import Result, expect, wait_until
 
 LIMIT = 60  # seconds, for a machine that stalls
 DOCUMENT = {"Accept": "application/json"}
@@ -29,7 +30,6 @@ class Node(Member):
 class World:
     folder: str
     nodes: list[Node]  # of the cluster that has the subjects
-    other: Node  # another cluster, which nobody has told of them
     hub: Node  # the other end of links
 
 
@@ -54,6 +54,7 @@ class Subject:
     """The events a, b, c and d in {ns}, with the ids {a} to {d}. The namespace below has z."""
 
     untouched = "abcdz"  # the result of `left` before any command
+    changes_members = False  # so it cannot share a cluster of several nodes
 
     def __init__(self, world: World, name: str) -> None:
         self.world, self.node, self.name, self.ns = world, world.nodes[0], name, f"/{name}"
@@ -270,6 +271,70 @@ class Backup(Copy):
         return f"{len(generations(self.path))} generations" if verified(self.path) else "unusable"
 
 
+class Sent(Copy):
+    """A link sends to the hub. The namespace below has z, which the link does not copy."""
+
+    untouched = "copied ab, to do cd"
+    direction = "--send"
+
+    def ends(self, node: Node) -> tuple[Node, Node]:
+        """Returns the source and the target of a link that runs at this node."""
+        return node, self.world.hub
+
+    def add_events(self, letters: str) -> None:
+        self.ends(self.node)[0].produce(self.ns, *letters)
+
+    def prepare(self) -> None:
+        remote = f"--remote 127.0.0.1:{self.world.hub.port} --heartbeat 500ms"
+        self.values["link"] = f"{self.name} {remote} {self.direction} {self.ns}"
+        self.ends(self.node)[0].produce(f"{self.ns}/below", "z")
+        super().prepare()
+
+    def copy_events(self) -> None:
+        link = self.run_link(self.node, "link", "run", *self.values["link"].split())
+        expect(link.status == 0, "the link has failed", link)
+
+    def run_link(self, node: Node, *words: str) -> Result:
+        """Stops the link when it has caught up (status 0), or when the hub is down (status 3)."""
+        source, target = self.ends(node)
+
+        def last_run() -> list[str]:
+            positions = read_events(target, f"/.links/{self.name}", last="1")
+            return [json.loads(position["data"])["run"] for position in positions]
+
+        def find_status() -> list[int]:
+            if not link.is_running():
+                return [link.wait()]
+            if not self.world.hub.process.is_running():
+                return [3] * (f":{self.world.hub.port}" in link.stderr.text())
+            has_caught_up = unfinished_jobs(source, f"link.{self.name}", self.ns) == "-"
+            return [0] * (has_caught_up and last_run() != before)
+
+        before = last_run() if target.process.is_running() else []
+        link = node.weir_start(*words)
+        (status,) = wait_until(find_status, f"an end of weir {' '.join(words)}", LIMIT)
+        link.signal(signal.SIGTERM)
+        link.wait(LIMIT)
+        return Result(words, status, "", link.stderr.text())
+
+    def left(self, node: Node) -> str:
+        source, target = self.ends(node)
+        jobs = unfinished_jobs(source, f"link.{self.name}", self.ns)
+        return f"copied {read_texts(target, self.ns)}, to do {jobs}"
+
+
+class Received(Sent):
+    """The same from the hub."""
+
+    direction = "--receive"
+
+    def ends(self, node: Node) -> tuple[Node, Node]:
+        return self.world.hub, node
+
+    def diverge(self, copy: Node) -> None:
+        pass
+
+
 class Restored(Subject):
     """{path} is a backup, and {path}.new does not exist. {data} is the directory of a node."""
 
@@ -320,3 +385,31 @@ class Intact(Subject):
         status = node.cluster_status()
         is_well = status["may_produce"] and not status["alarms"]
         return super().left(node) if is_well else json.dumps(status)
+
+
+class Members(Subject):
+    """Names the retired actors, if all other nodes take plain and numbered events."""
+
+    untouched = "abcdz, retired -"
+    changes_members = True
+
+    def prepare(self) -> None:
+        super().prepare()
+        self.values["hosts"] = ",".join(f"127.0.0.1:{node.port}" for node in self.world.nodes)
+
+    def retired_actors(self) -> list[int]:
+        """Asks every node, because a retired node does not learn of later changes."""
+        members = [m for node in self.world.nodes for m in node.cluster_status()["members"]]
+        return sorted({member["actor"] for member in members if member["state"] == "retired"})
+
+    def left(self, node: Node) -> str:
+        if node not in self.world.nodes:  # a clone, or a restored cluster without the old members
+            return f"{super().left(node)}, retired -" if node.may_produce() else "no writes"
+        retired = self.retired_actors()
+        for actor, each in enumerate(self.world.nodes, 1):
+            targets = () if actor in retired else ("/events/plain", "/events/numbered?expect=any")
+            if any(ask(each, "POST", target, status=None).status != 201 for target in targets):
+                return f"node {actor} takes no events"
+            if targets and super().left(each) != Subject.untouched:
+                return f"node {actor} has {super().left(each)}"
+        return f"{Subject.untouched}, retired {''.join(map(str, retired)) or '-'}"

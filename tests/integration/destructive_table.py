@@ -25,10 +25,13 @@ from destructive_subjects import (
     Intact,
     Jobs,
     Leased,
+    Members,
     Parked,
     Policy,
     Program,
+    Received,
     Restored,
+    Sent,
     Stream,
     Subject,
     Token,
@@ -56,6 +59,7 @@ OF_A_NAME = {"wrong_node": "done", "down": "partial"}
 COUNTED = {"twice": "zero", "at_once": "done zero", "wrong_node": "zero"}
 REFUSED = {column: "refused" for column in ("twice", "down", "clone", "restored")}
 REFUSED["at_once"] = "refused refused"
+NOT_AT_A_COPY = {"clone": "refused: untouched", "restored": "refused: untouched"}
 TRIM = '{"namespace":"{ns}","trim":{%s}}'
 
 # fmt: off
@@ -145,13 +149,13 @@ POSITIONS = [
     Row(Parked, "weir subscriptions retry {name} {a}", "done: parked b, back a",
         "weir subscriptions discard {name} {a}", "missing", **OF_ONE_THING),
     Row(Parked, "weir subscriptions replay {name}", "done: parked ab, back ab",
-        "weir subscriptions replay {name} --limit 1", "done"),
+        "weir subscriptions replay {name} --limit 1", "done", at_once="done done|refused"),
     Row(Parked, "POST /subscriptions/{name}/discard?id={a}", "done: parked b, back -",
         'POST /subscriptions/{name}/discard {"ids":[]}', "invalid"),
     Row(Parked, "POST /subscriptions/{name}/retry?id={a}", "done: parked b, back a",
         "POST /subscriptions/{name}/retry?id=", "invalid"),
     Row(Parked, "POST /subscriptions/{name}/replay", "done: parked ab, back ab",
-        "POST /subscriptions/{name}/replay?limit=1", "done"),
+        "POST /subscriptions/{name}/replay?limit=1", "done", at_once="done done|refused"),
     Row(Group, "XACK {ns} g {a}", "done: abcd, to do bcd",
         "XACK {ns} h {b}", "zero", **COUNTED),
     Row(Group, "XREADGROUP GROUP g v NOACK STREAMS {ns} >", "done: untouched",
@@ -173,8 +177,7 @@ COPIES = [
         restored="refused: untouched"),
     Row(ExportFile, "weir export {path} -n {ns}", "done: abcd",
         "weir export {path}", "refused",
-        at_once="done done|refused", wrong_node="refused", down="partial", clone="done: untouched",
-        restored="refused: untouched"),
+        at_once="done done|refused", wrong_node="refused", down="partial", **NOT_AT_A_COPY),
     Row(Restored, "weir restore {path} --data-dir {path}.new", "done: abcdz",
         "weir restore {path} --data-dir {data}", "refused",
         twice="refused", at_once="done refused", wrong_node="done: abcdz"),
@@ -183,12 +186,50 @@ COPIES = [
         at_once="done|refused done|refused", wrong_node="done", down="refused: untouched"),
     Row(Archive, "weir export {path}/ -n {ns} --bookmark export.{name}", "done: abcd, to do -",
         "weir export {path}.new/ -n {ns} --bookmark export.{name}", "refused",
-        wrong_node="refused", down="partial", clone="done: ab, to do -",
+        wrong_node="refused", down="partial", clone="refused: ab, to do x",
         restored="refused: ab, to do x"),
+    Row(Backup, "weir backup {path} --reset", "done: untouched",
+        "weir backup {path} --keep 1d", "done",
+        at_once="done done|refused", wrong_node="refused", down="partial", clone="asks",
+        restored="refused"),
     Row(Backup, "weir backup {path}", "done: untouched",
         "weir backup {path} --renew now", "done: 3 generations",
         at_once="done done|refused", wrong_node="refused", down="partial",
-        clone="done", restored="refused"),
+        **NOT_AT_A_COPY),
+]
+
+LINKS = [
+    Row(Sent, "weir link run {link}", "done: copied abcd, to do -",
+        "weir link run {link} --send {ns}/below", "refused",
+        wrong_node="refused", down="unreachable: untouched", clone="refused: copied ab, to do x",
+        restored="done: copied abx, to do -"),
+    Row(Received, "weir link run {link}", "done: copied abcd, to do -",
+        "weir link run {link} --receive-into /hub", "refused",
+        wrong_node="refused", down="unreachable: untouched"),
+    Row(Sent, "weir link reset {link} --from end --yes", "done: copied ab, to do -",
+        "weir link reset {link} --from beginning", "asks",
+        wrong_node="done", down="unreachable: untouched"),
+    Row(Sent, "weir link reset {link} --send {ns}/below --older skip", "done: untouched",
+        "weir link run {link}", "refused", wrong_node="refused", down="unreachable",
+        clone="refused: copied ab, to do x", restored="done: copied ab, to do x"),
+    Row(Sent, "weir link reset {link} --send {ns}/below", "refused: untouched",
+        "weir link reset {link}", "done",
+        twice="refused", at_once="refused refused", wrong_node="refused", down="unreachable",
+        clone="refused: copied ab, to do x", restored="refused: copied ab, to do x"),
+]
+
+MEMBERS = [
+    Row(Members, "weir cluster leave --yes", "done: abcdz, retired 1",
+        "weir cluster leave --yes -H {hosts}", "done: abcdz, retired 12",
+        twice="done: abcdz, retired 12",
+        at_once="done done|refused: abcdz, retired 12|abcdz, retired 1|abcdz, retired 2",
+        wrong_node="refused", down="refused: untouched", **NOT_AT_A_COPY),
+    Row(Members, "weir cluster retire 3 --yes", "done: abcdz, retired 3",
+        "weir cluster retire 2 --force", "asks", wrong_node="refused", **NOT_AT_A_COPY),
+    Row(Members, "weir cluster retire 2 --yes", "done: abcdz, retired 2",
+        "weir cluster retire 1 --yes", "refused", twice="done|refused",
+        at_once="done done|refused", wrong_node="refused", down="refused: untouched",
+        **NOT_AT_A_COPY),
 ]
 
 REPAIRS = [
@@ -196,6 +237,8 @@ REPAIRS = [
         "weir cluster lost 1 1..999999999 --yes", "done", **REFUSED, wrong_node="done"),
     Row(Intact, "weir cluster rescue --yes", "refused: untouched",
         "weir cluster rescue", "asks", **REFUSED, wrong_node="refused"),
+    Row(Intact, "weir cluster rescue --force --yes", "refused: untouched",
+        "weir cluster rescue --force", "asks", **REFUSED, wrong_node="refused"),
     Row(Intact, "weir cluster forgive 2", "done: untouched",
         "weir cluster forgive 9", "done", wrong_node="done"),
     Row(Intact, "weir cluster upgrade --yes", "done: untouched",
@@ -203,4 +246,27 @@ REPAIRS = [
 ]
 # fmt: on
 
-ROWS = EVENTS + SETTINGS + POSITIONS + COPIES + REPAIRS
+ROWS = EVENTS + SETTINGS + POSITIONS + COPIES + LINKS + MEMBERS + REPAIRS
+
+# The other commands and routes, by the reason why they need no row. GET and HEAD only read.
+HARMLESS = {
+    "only reads": """
+        weir get, weir last, weir trace, weir namespaces, weir status, weir ping, weir help,
+        weir completion, weir blob get, weir subscriptions list, weir subscriptions show,
+        weir retention list, weir cluster status, weir cluster verify, weir access list,
+        weir access derive, weir link list, POST /erasures/{id},
+        XREAD, XRANGE, XREVRANGE, XLEN, XINFO, XPENDING, EXISTS, TYPE, TTL, PTTL, SCAN, KEYS,
+        DBSIZE, ZCOUNT, SUBSCRIBE, LAST-EVENT-NUMBER, STREAM-NAMES, GET, G, GETALL, GA, CHECKSUM,
+        CH, LISTSTREAMS, LSTREAMS, EVENTCOUNT, EC, EVENTCOUNTEST, ECE, STREAMCOUNT, SC,
+        STREAMCOUNTEST, SCE, SIZE, S, UPTIME, UP, VERSION, V, INFO, COMMAND, CONFIG""",
+    "only adds; a time to live removes only the new events": """
+        weir produce, weir request, weir blob put, weir run add, weir access add, POST /events,
+        POST /events/{path}, POST /tokens/{name}, PUBLISH, ADD, A, XGROUP CREATECONSUMER""",
+    "hands jobs to workers, but finishes none": """
+        POST /subscriptions/{name}/next, POST /subscriptions/{name}/extend,
+        POST /subscriptions/{name}/return, XCLAIM, XAUTOCLAIM""",
+    "moves only subscriptions of its own": "weir bench, weir run serve",
+    "keeps all tokens, and the other command undoes it": "weir access on, weir access off",
+    "concerns only the connection": """
+        DISCARD, PING, P, HELLO, AUTH, QUIT, RESET, ECHO, SELECT, READONLY, READWRITE, CLIENT""",
+}

@@ -1,11 +1,15 @@
 #!/usr/bin/env python3
 """Runs each row of destructive_table.py in each circumstance, and checks what is left.
 
-All rows of a circumstance share one cluster. A test reports all its wrong cells together.
+The rows of a circumstance share one cluster, except those that take a member out of three. A test
+reports all wrong cells of a cluster together.
 """
 
+import functools
 import itertools
 import os
+import pathlib
+import re
 import shutil
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
@@ -15,8 +19,19 @@ from typing import Any
 from cluster import wait_for_one_cluster
 from destructive_runs import Answer, run_command
 from destructive_subjects import LIMIT, Copy, Node, Restored, Subject, World, read_texts
-from destructive_table import ROWS, Row
-from weir_test import Failure, expect, expect_equal, main, run_weir, test, wait_until
+from destructive_table import HARMLESS, ROWS, Row
+from http_requests import ask
+from weir_test import (
+    REDUCED,
+    ROOT,
+    Failure,
+    expect,
+    expect_equal,
+    main,
+    run_weir,
+    test,
+    wait_until,
+)
 
 PATIENT = {"WEIR_CLUSTER_TIMEOUT": "20s"}  # a slow member must not count as absent
 NUMBERED = ("--expect", "any", "--timeout", f"{LIMIT}s")
@@ -43,12 +58,12 @@ class Trial:
 
 
 def for_each(function: Callable[[Any], Any], items: Iterable[Any]) -> list[Any]:
-    with ThreadPoolExecutor(4) as pool:
+    with ThreadPoolExecutor(2 if REDUCED else 4) as pool:
         return list(pool.map(function, items))
 
 
-def start_cluster(folder: str, name: str, *actors: int) -> list[Node]:
-    nodes = [Node(os.path.join(folder, f"{name}{actor}"), env=PATIENT) for actor in actors]
+def start_cluster(folder: str, name: str, *actors: int, env: dict[str, str]) -> list[Node]:
+    nodes = [Node(os.path.join(folder, f"{name}{actor}"), env=env) for actor in actors]
     for node, actor in zip(nodes, actors):
         peers = [peer for peer in nodes if peer is not node]
         node.start_with(*peers, options=("--actor-id", str(actor)))
@@ -63,15 +78,32 @@ def start_cluster(folder: str, name: str, *actors: int) -> list[Node]:
     return nodes
 
 
-def start_world(folder: str, size: int) -> World:
+def serves_reads(node: Node) -> bool:
+    return ask(node, "GET", "/events/kept", status=None).status == 200
+
+
+def start_world(folder: str, size: int, env: dict[str, str]) -> World:
     """The clusters have different actors, so that an id names an event in only one of them."""
-    plans = [("node", *range(1, size + 1)), ("other", 7), ("hub", 8)]
-    nodes, other, hub = for_each(lambda plan: start_cluster(folder, *plan), plans)
-    return World(folder, nodes, other[0], hub[0])
+    (hub,) = start_cluster(folder, "hub", 8, env=env)
+    return World(folder, start_cluster(folder, "node", *range(1, size + 1), env=env), hub)
 
 
-def begin_trials(world: World) -> list[Trial]:
-    trials = [Trial(row, row.subject(world, f"s{next(SUBJECT_NUMBERS)}")) for row in ROWS]
+def in_clusters_of_three(circumstance: Callable[[World, list[Row]], None]) -> Callable[[str], None]:
+    @functools.wraps(circumstance)
+    def run_groups(folder: str) -> None:
+        def run_group(index: int) -> None:
+            env = PATIENT if index == 0 else {}  # a refused leave waits for five timeouts
+            circumstance(start_world(os.path.join(folder, str(index)), 3, env), groups[index])
+
+        groups = [[row for row in ROWS if not row.subject.changes_members]]
+        groups += [[row] for row in ROWS if row.subject.changes_members]
+        for_each(run_group, range(len(groups)))
+
+    return run_groups
+
+
+def begin_trials(world: World, rows: list[Row]) -> list[Trial]:
+    trials = [Trial(row, row.subject(world, f"s{next(SUBJECT_NUMBERS)}")) for row in rows]
     for_each(lambda trial: trial.subject.prepare(), trials)
     return trials
 
@@ -84,12 +116,17 @@ def finish_preparing(trials: list[Trial], nodes: list[Node]) -> list[Trial]:
 
 def expect_cells(trials: list[Trial], cell_of: Callable[[Row], str], nodes: list[Node]) -> None:
     """Checks the answers since the last call, and waits until each node has the expected state."""
-    nodes[0].produce("/round", "x", "y")  # a wrong policy has acted when this one has
-    wait_until(lambda: read_texts(nodes[0], "/round") == "y", "a round of the policies", LIMIT)
+
+    def describe_fault(row: Row, actual: object) -> str:
+        return f"{row.subject.__name__}, {row.command}: expected {cell_of(row)!r}, not {actual}"
+
+    if len(trials) > 1:  # a wrong policy has acted when that of /round has
+        nodes[0].produce("/round", "x", "y")
+        wait_until(lambda: read_texts(nodes[0], "/round") == "y", "a round of policies", LIMIT)
     faults = []
     for trial in trials:
         if not trial.has_answers(cell_of(trial.row)):
-            faults.append(f"{trial.row.command}: expected {cell_of(trial.row)}, {trial.answers}")
+            faults.append(describe_fault(trial.row, trial.answers))
         trial.answers.clear()
     waiting = {(index, node): "" for index in range(len(trials)) for node in nodes}
 
@@ -105,16 +142,15 @@ def expect_cells(trials: list[Trial], cell_of: Callable[[Row], str], nodes: list
         wait_until(have_all_states, "the states", LIMIT)
     except Failure:
         for (index, node), left in waiting.items():
-            row = trials[index].row
-            faults.append(f"{row.command}: expected {cell_of(row)}, {node.folder} has {left}")
-    expect(not faults, "wrong cells:", *faults)
+            faults.append(describe_fault(trials[index].row, f"{left!r} at {node.folder}"))
+    expect(not faults, "\n".join(["wrong cells:", *faults]))
 
 
 @test
-def once_twice_and_with_other_options(folder: str) -> None:
-    world = start_world(folder, 3)
+@in_clusters_of_three
+def once_twice_and_with_other_options(world: World, rows: list[Row]) -> None:
     first, second, _ = world.nodes
-    trials = finish_preparing(begin_trials(world), world.nodes)
+    trials = finish_preparing(begin_trials(world, rows), world.nodes)
     for_each(lambda trial: trial.run(first), trials)
     expect_cells(trials, lambda row: row.once, world.nodes)
     for_each(lambda trial: trial.run(second), trials)
@@ -124,9 +160,9 @@ def once_twice_and_with_other_options(folder: str) -> None:
 
 
 @test
-def two_at_once(folder: str) -> None:
-    world = start_world(folder, 3)
-    trials = finish_preparing(begin_trials(world), world.nodes)
+@in_clusters_of_three
+def two_at_once(world: World, rows: list[Row]) -> None:
+    trials = finish_preparing(begin_trials(world, rows), world.nodes)
     for trial in trials:
         for_each(trial.run, world.nodes[:2])
     expect_cells(trials, lambda row: row.at_once, world.nodes)
@@ -137,24 +173,25 @@ def at_a_node_of_another_cluster(folder: str) -> None:
     def cell_of(row: Row) -> str:
         return row.wrong_node if ":" in row.wrong_node else f"{row.wrong_node}: untouched"
 
-    world = start_world(folder, 1)
-    trials = finish_preparing(begin_trials(world), world.nodes)
-    for_each(lambda trial: trial.run(world.other), trials)
+    world = start_world(folder, 1, PATIENT)
+    (other,) = start_cluster(folder, "other", 7, env=PATIENT)
+    trials = finish_preparing(begin_trials(world, ROWS), world.nodes)
+    for_each(lambda trial: trial.run(other), trials)
     expect_cells(trials, cell_of, world.nodes)
-    expect_equal(read_texts(world.other, "/kept"), "k", "the events of the other cluster")
+    expect_equal(read_texts(other, "/kept"), "k", "the events of the other cluster")
 
 
 @test
-def with_a_member_and_the_other_end_down(folder: str) -> None:
-    world = start_world(folder, 3)
+@in_clusters_of_three
+def with_a_member_and_the_other_end_down(world: World, rows: list[Row]) -> None:
     first, _, third = world.nodes
-    trials = finish_preparing(begin_trials(world), world.nodes)
+    trials = finish_preparing(begin_trials(world, rows), world.nodes)
     for node in (third, world.hub):
         node.stop(LIMIT)
     first.weir("produce", "-n", "/kept", "-d", "k", *NUMBERED, seconds=2 * LIMIT)
     for_each(lambda trial: trial.run(first), trials)
     for node in (third, world.hub):
-        wait_until(node.start().may_produce, "the restart", LIMIT)
+        wait_until(functools.partial(serves_reads, node.start()), "the restart", LIMIT)
     expect_cells(trials, lambda row: row.down, world.nodes)
 
 
@@ -162,7 +199,7 @@ def try_at_copy(world: World, start_copy: Callable[[Node], None], column: str) -
     (original,) = world.nodes
     copy = Node(os.path.join(world.folder, column), env=PATIENT)
     copy.admin_token = original.admin_token
-    trials = begin_trials(world)
+    trials = begin_trials(world, ROWS)
     original.stop(LIMIT)
     start_copy(copy)
     for node in (original, copy):
@@ -179,12 +216,12 @@ def try_at_copy(world: World, start_copy: Callable[[Node], None], column: str) -
 @test
 def at_a_clone(folder: str) -> None:
     def start_clone(clone: Node) -> None:
-        """The node that starts later gets the higher ids, so the positions are ahead of the clone."""
+        """The node that starts later gets the higher ids, so positions are ahead of the clone."""
         shutil.copytree(world.nodes[0].data, clone.data)
         wait_until(clone.start_with().may_produce, "the clone", LIMIT)
         world.nodes[0].start()
 
-    world = start_world(folder, 1)
+    world = start_world(folder, 1, PATIENT)
     try_at_copy(world, start_clone, "clone")
 
 
@@ -196,8 +233,47 @@ def at_a_restored_cluster(folder: str) -> None:
         run_weir("restore", backup, "--data-dir", restored.data, seconds=LIMIT)
         restored.start_with()
 
-    world, backup = start_world(folder, 1), os.path.join(folder, "backup")
+    world, backup = start_world(folder, 1, PATIENT), os.path.join(folder, "backup")
     try_at_copy(world, start_restored, "restored")
+
+
+def weir_commands() -> Iterable[str]:
+    for command in re.findall(r"(?m)^  weir (\w+) ", run_weir("help").stdout):
+        usage = run_weir(command, "--help").stdout
+        actions = re.findall(rf"weir {command} \[OPTION\.\.\.\] ([a-z|]+)\s", usage)
+        has_actions = len(actions) > 1
+        names = "|".join(actions).split("|") if has_actions else [""]
+        yield from (f"weir {command} {name}".strip() for name in names)
+
+
+def http_routes() -> Iterable[str]:
+    document = pathlib.Path(ROOT, "docs/openapi.yaml").read_text(encoding="utf-8")
+    for path, text in re.findall(r"(?m)^  (/\S*):\n((?:(?:    .*)?\n)*)", document):
+        for method in re.findall(r"(?m)^    (post|put|patch|delete):", text):
+            yield f"{method.upper()} {path}"
+
+
+def redis_commands() -> Iterable[str]:
+    folder = pathlib.Path(ROOT, "server/frontend/resp")
+    names = re.findall(r'\{"([a-z-]+)", -?\d', (folder / "commands.c").read_text(encoding="utf-8"))
+    actions = re.findall(r'"xgroup\|(\w+)", \d', (folder / "xgroup.c").read_text(encoding="utf-8"))
+    yield from (name.upper() for name in names if name != "xgroup")
+    yield from (f"XGROUP {action.upper()}" for action in actions)
+
+
+def has_row(name: str) -> bool:
+    pattern = re.sub(r"/\{\w+\}", r"/[^/? ]+", name) + r"($|[ ?])"
+    commands = (each for row in ROWS for each in row.command.replace("{ns}", "/ns").split("; "))
+    return any(re.match(pattern, command) for command in commands)
+
+
+@test
+def every_command_has_a_row_or_is_harmless(_folder: str) -> None:
+    names = {*weir_commands(), *http_routes(), *redis_commands()}
+    harmless = {name.strip() for text in HARMLESS.values() for name in text.split(",")}
+    without_row = {name for name in names if not has_row(name)}
+    expect_equal(without_row - harmless, set(), "the set that destructive_table.py lacks")
+    expect_equal(harmless - without_row, set(), "the set that HARMLESS lists needlessly")
 
 
 if __name__ == "__main__":
