@@ -56,6 +56,11 @@ void leaving_command(struct replica *replica, const struct replica_command *comm
     } else if (!is_sealed && membership_active_count(&replica->members) <= 1) {
         push_answer(replica, command->token, ERR_INVALID,
                     "this node is the only member: stop it instead");
+    } else if (!is_sealed && starting_is_copy(replica)) {
+        push_answer(replica, command->token, ERR_INVALID,
+                    "this node is a copy of actor %u, whose original would be retired: stop this "
+                    "node. If the original is gone, retire that actor at a member",
+                    (unsigned)replica->actor);
     } else if (!retiring_may_produce(replica, NULL)) {
         leaving_begin(replica, command->token);
     } else {

@@ -84,7 +84,9 @@ void agreement_ask(struct replica *replica, struct link *link, const struct peer
     bool has_rival = agreement->command != 0 && agreement->round.actor != subject &&
                      is_actor_running(replica, agreement->round.actor);
     const char *objection = NULL;
-    if (!is_actor_running(replica, subject)) {
+    if (link->is_copy && subject == link->actor) {
+        objection = "knows this node as a copy of a member, whose original would be retired";
+    } else if (!is_actor_running(replica, subject)) {
         has_rival = false;
     } else if (subject == link->actor && !retiring_may_produce(replica, NULL)) {
         objection = "is leaving or being retired itself";

@@ -96,6 +96,23 @@ static uint16_t holder_of(const struct replica *replica, const struct replica_co
     return holder;
 }
 
+// Whether the actor is unknown, or its own node runs and has not reached the range.
+static bool was_never_issued(const struct replica *replica, const struct replica_command *command)
+{
+    const struct member *member = membership_of_actor(&replica->members, command->actor);
+    const struct link *link = link_of_actor(replica, command->actor);
+    if (!replica_may_produce(replica, NULL) ||
+        version_vector_get(&replica->held, command->actor) >= command->first) {
+        return false;
+    }
+    if (!member || member->is_retired) {
+        return !member;
+    }
+    return command->actor == replica->actor ||
+           (link && link->is_noted && link_speaks_for(link, command->actor) &&
+            version_vector_get(&link->held, command->actor) < command->first);
+}
+
 void verifying_lose(struct replica *replica, const struct replica_command *command)
 {
     uint16_t holder = holder_of(replica, command);
@@ -114,6 +131,11 @@ void verifying_lose(struct replica *replica, const struct replica_command *comma
                     "nothing was given up: actor %u has these events, and the others fetch them "
                     "from there. If they are damaged there, run this on that node",
                     (unsigned)holder);
+    } else if (was_never_issued(replica, command)) {
+        push_answer(replica, command->token, ERR_INVALID,
+                    "nothing was given up: actor %u has no event in that range. Take the actor and "
+                    "the range from the alarm",
+                    (unsigned)command->actor);
     } else {
         tell_members(replica, command, MEMBER_LOST);
     }

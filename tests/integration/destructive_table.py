@@ -234,7 +234,7 @@ MEMBERS = [
 
 REPAIRS = [
     Row(Intact, "weir cluster lost 1 {counter}..{counter} --yes", "refused: untouched",
-        "weir cluster lost 1 1..999999999 --yes", "done", **REFUSED, wrong_node="done"),
+        "weir cluster lost 1 1..999999999 --yes", "done", **REFUSED, wrong_node="refused"),
     Row(Intact, "weir cluster rescue --yes", "refused: untouched",
         "weir cluster rescue", "asks", **REFUSED, wrong_node="refused"),
     Row(Intact, "weir cluster rescue --force --yes", "refused: untouched",

@@ -83,6 +83,25 @@ def a_repeated_leave_never_reaches_the_second_address(folder):
         node.stop()
 
 
+@test
+def a_copy_cannot_leave_in_the_name_of_its_original(folder):
+    a, b = start_members(folder, 2)
+    b.stop()
+    copy = Member(os.path.join(folder, "copy"), env=b.env)
+    shutil.copytree(b.data, copy.data, dirs_exist_ok=True)
+    b.start_with(a)
+    wait_for_one_cluster(a, b)
+    copy.start_with(a)
+    result = copy.weir("cluster", "leave", "--yes", status=FAILED, seconds=90)
+    expect("original would be retired" in result.stderr, "the cause", result)
+    b.produce("/a", "still a member")
+    for actor, events in ((99, "1..5"), (actor_of(b), "900000000..900000005")):
+        result = a.weir("cluster", "lost", str(actor), events, "--yes", status=FAILED)
+        expect("no event in that range" in result.stderr, "a range that was never issued", result)
+    for node in (a, b, copy):
+        node.stop()
+
+
 def strand_second_node(a, b, c):
     """The first node dies while it retires the second, and waits for the third."""
     a.start_with(b, c, options=["--cluster-timeout=20s"])

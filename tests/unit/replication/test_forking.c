@@ -734,8 +734,12 @@ START_TEST(lost_range_is_hollow_on_every_node)
     command(network, 0,
             (struct replica_command){.kind = COMMAND_LOST, .actor = 2, .first = 5, .last = 4});
     ck_assert_int_eq(network->nodes[0].answer, ERR_INVALID);
-    command(network, 0,
-            (struct replica_command){.kind = COMMAND_LOST, .actor = 2, .first = 5, .last = 9});
+    const struct replica_command lost = {.kind = COMMAND_LOST, .actor = 2, .first = 5, .last = 9};
+    command(network, 0, lost);
+    ck_assert_int_eq(network->nodes[0].answer, ERR_INVALID); // its own node says: never issued
+    network_block(network, 0, 1, true);
+    network_run(network, 3000);
+    command(network, 0, lost);
     ck_assert(network_run_until(network, first_has_answer, 1000));
     ck_assert_int_eq(network->nodes[0].answer, 0);
     network_run(network, 1000);
