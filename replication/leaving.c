@@ -7,7 +7,7 @@
 
 #include "replication/replica_state.h"
 
-enum { UNSEALED_MS = 2 * RETIRE_WAIT_MS }; // then the command fails, but the node keeps asking
+enum { LEAVE_WAIT_MS = 2 * RETIRE_WAIT_MS }; // then the command fails, but the node keeps asking
 
 // Whether all linked members, and at least one, hold what this node held when it was sealed. That
 // of others counts too: where it was issued, it may be damaged by now.
@@ -32,6 +32,30 @@ static bool is_handed_over(struct replica *replica)
     return leaving->is_held || IS_PLANTED(PLANTED_LEFT_TOO_EARLY);
 }
 
+// Refuses the command if this node was retired while it was away, and has events after its seal.
+static bool refuse_unsaved(struct replica *replica, uint64_t command, const struct member *self)
+{
+    if (version_vector_get(&replica->held, replica->actor) <= self->seal ||
+        !joining_owns_strand(replica)) {
+        return false;
+    }
+    push_answer(replica, command, ERR_INVALID,
+                "actor %u is retired, but this node may have the only copy of its events after "
+                "%llu. Keep its data directory until they are saved: see the alarm retired",
+                (unsigned)replica->actor, (unsigned long long)self->seal);
+    return true;
+}
+
+static bool is_linked_to_member(const struct replica *replica)
+{
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        if (link_speaks_for(&replica->links[i], replica->links[i].actor)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void leaving_command(struct replica *replica, const struct replica_command *command)
 {
     struct reason why = {0};
@@ -41,6 +65,9 @@ void leaving_command(struct replica *replica, const struct replica_command *comm
     // Its own admission may be among them.
     bool is_beyond_repair = is_sealed && !joining_knows_members(replica) &&
                             (uuid_is_zero(&self->node) || joining_owns_strand(replica));
+    if (is_sealed && refuse_unsaved(replica, command->token, self)) {
+        return;
+    }
     if (!is_beyond_repair && !joining_may_produce(replica, &why)) {
         push_answer(replica, command->token, ERR_BUSY, "%s", why.text);
     } else if (replica->retiring.rejoining.command != 0) {
@@ -53,7 +80,8 @@ void leaving_command(struct replica *replica, const struct replica_command *comm
     } else if (is_sealed && !replica->retiring.leaving.is_active && is_handed_over(replica)) {
         push_answer(replica, command->token, 0, "actor %u is retired already: stop this node",
                     (unsigned)replica->actor);
-    } else if (!is_sealed && membership_active_count(&replica->members) <= 1) {
+    } else if (!is_sealed && membership_active_count(&replica->members) <= 1 &&
+               !retiring_may_produce(replica, NULL)) {
         push_answer(replica, command->token, ERR_INVALID,
                     "this node is the only member: stop it instead");
     } else if (!is_sealed && starting_is_copy(replica)) {
@@ -97,6 +125,29 @@ void leaving_end(struct replica *replica)
     *leaving = (struct leaving){0};
 }
 
+// This node is sealed. The handover may take long, so only a time without any link is limited.
+static void await_handover(struct replica *replica, const struct member *self)
+{
+    struct leaving *leaving = &replica->retiring.leaving;
+    leaving->is_active = !is_handed_over(replica);
+    leaving->since = is_linked_to_member(replica) ? replica->now : leaving->since;
+    struct instant until = instant_add(leaving->since, replica_timeout(replica, LEAVE_WAIT_MS));
+    if (leaving->command == 0 || (leaving->is_active && !instant_reached(until, replica->now))) {
+        return;
+    }
+    if (leaving->is_active) {
+        push_answer(replica, leaving->command, ERR_TIMEOUT,
+                    "actor %u is retired, but no member has confirmed that it has all its events. "
+                    "Keep this node running, start the other members, and repeat this command",
+                    (unsigned)replica->actor);
+    } else if (!self->is_sealed || !refuse_unsaved(replica, leaving->command, self)) {
+        push_answer(replica, leaving->command, 0,
+                    "actor %u has left; the other members have all its events. Stop this node",
+                    (unsigned)replica->actor);
+    }
+    leaving->command = 0;
+}
+
 bool leaving_tick(struct replica *replica)
 {
     struct leaving *leaving = &replica->retiring.leaving;
@@ -105,16 +156,10 @@ bool leaving_tick(struct replica *replica)
         return false;
     }
     if (self && (self->is_sealed || IS_PLANTED(PLANTED_LEFT_TOO_EARLY))) {
-        leaving->is_active = !is_handed_over(replica);
-        if (!leaving->is_active && leaving->command != 0) {
-            push_answer(replica, leaving->command, 0,
-                        "actor %u has left; the other members have all its events. Stop this node",
-                        (unsigned)replica->actor);
-            leaving->command = 0;
-        }
+        await_handover(replica, self);
         return leaving->is_active;
     }
-    struct instant until = instant_add(leaving->since, replica_timeout(replica, UNSEALED_MS));
+    struct instant until = instant_add(leaving->since, replica_timeout(replica, LEAVE_WAIT_MS));
     if (leaving->command != 0 && instant_reached(until, replica->now)) {
         push_answer(replica, leaving->command, ERR_TIMEOUT,
                     "this node has not left yet, and accepts no new events: a member is missing, "

@@ -135,8 +135,8 @@ bool rejoining_tick(struct replica *replica)
         struct reason told = {0};
         (void)reason_set(&told, 0, "%s", replica_phase(replica));
         push_answer(replica, close_rejoining(replica), ERR_TIMEOUT,
-                    "not rescued: no member has admitted this node. Start all members and try "
-                    "again. If they are gone or fenced too, add --force. This node was %s",
+                    "not rescued: no member has admitted this node (%.100s). Start all members and "
+                    "try again. If they are gone or fenced too, add --force",
                     told.text);
     } else if (joining_is_member(replica) && retiring_is_drained(replica)) {
         (void)joining_ask_again(replica, true);

@@ -115,7 +115,10 @@ const struct strand_limit *retiring_fence(struct replica *replica, uint16_t acto
                     (unsigned)actor);
         return fence;
     }
-    raise_fenced_alarm(replica, actor);
+    const struct member *member = membership_of_actor(&replica->members, actor);
+    if (!member || !member->is_retired) {
+        raise_fenced_alarm(replica, actor);
+    }
     return fence;
 }
 

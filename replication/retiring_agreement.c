@@ -279,6 +279,18 @@ bool replica_awaits_handover(const struct replica *replica)
     return replica->retiring.agreement.awaits_handover;
 }
 
+static bool is_linked_to_retired(const struct replica *replica)
+{
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct member *member =
+            membership_of_actor(&replica->members, replica->links[i].actor);
+        if (member && member->is_retired) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool agreement_tick(struct replica *replica)
 {
     struct agreement *agreement = &replica->retiring.agreement;
@@ -301,7 +313,12 @@ bool agreement_tick(struct replica *replica)
     if (round_tick(replica, round) != 0) {
         return true;
     }
+    struct instant until = instant_add(agreement->since, replica_timeout(replica, RETIRE_WAIT_MS));
     if (is_leave && round->count == 0) {
+        // The operator stops this node next, so members that have just left must finish first.
+        if (is_linked_to_retired(replica) && !instant_reached(until, replica->now)) {
+            return true;
+        }
         push_answer(replica, close_agreement(replica), ERR_INVALID,
                     "this node is the only member: stop it instead");
         return false;
@@ -310,7 +327,6 @@ bool agreement_tick(struct replica *replica)
                      can_others_continue(replica, is_leave, &agreement->objection);
     agreement->awaits_handover =
         is_agreed && is_leave && replica->series.leading.phase != LEADING_NOT;
-    struct instant until = instant_add(agreement->since, replica_timeout(replica, RETIRE_WAIT_MS));
     if (is_agreed && !agreement->awaits_handover) {
         finish_agreement(replica, is_leave);
     } else if (!is_agreed && instant_reached(until, replica->now)) {

@@ -195,7 +195,8 @@ const char *cluster_options_question(const struct cluster_options *options, cons
                  "Actor %u will never produce again, and events that only it holds are lost%s.",
                  request->actor,
                  request->is_forced ? "; events that only unreachable members hold may arrive "
-                                      "late, and their numbers may be issued again"
+                                      "late, and their numbers may be issued again. If its node "
+                                      "still runs, numbered events may lose their majority"
                                     : "");
         return "Retire it?";
     case WEIR_CLUSTER_LEAVE:

@@ -74,6 +74,9 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
     world_trace(departures->world, is_done ? "done" : "not done", terminal->command,
                 machine->identity.actor, machine->index);
     plain_client_close(client);
+    // The operator does not save the victim's events after its seal.
+    is_done |= machine == departures->victim && reply->kind == REPLY_ERROR &&
+               memmem(reply->error.text.data, reply->error.text.length, "its events after", 16);
     if (!is_done || terminal->command != CLUSTER_LEAVE) {
         return;
     }

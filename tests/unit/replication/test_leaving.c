@@ -84,13 +84,20 @@ START_TEST(one_member_stays_if_all_leave_at_once)
         command(network, i, COMMAND_LEAVE, 0, false);
         network_run(network, (int64_t)random_below(&network->random, 20));
     }
-    ck_assert(network_run_until(network, is_nothing_waiting, 120000));
-    for (int i = 0; i < network->count; i++) {
-        ck_assert_msg((network->nodes[i].answer == 0) != may_produce(network, i), "%d: %s", i,
-                      network->nodes[i].answer_text.text);
+    int stayed = 0;
+    for (int ms = 0; ms < 120000 && !is_nothing_waiting(network); ms++) {
+        network_run(network, 1);
+        for (int i = 0; i < network->count; i++) { // the last one too, as from a stop hook
+            if (network->nodes[i].replica && network->nodes[i].has_answer) {
+                ck_assert_msg((network->nodes[i].answer == 0) != may_produce(network, i), "%d: %s",
+                              i, network->nodes[i].answer_text.text);
+                stayed += network->nodes[i].answer != 0;
+                network_stop(network, i);
+            }
+        }
     }
-    ck_assert_int_ge(count_producing(network), 1);
-    ck_assert(network->count > 8 || count_producing(network) == 1);
+    ck_assert(is_nothing_waiting(network));
+    ck_assert(stayed == 1 || (stayed > 1 && network->count > 8));
     network_free(network);
 }
 END_TEST
@@ -132,6 +139,37 @@ START_TEST(member_that_dies_during_a_leave_can_be_retired)
     expect_answer(network, 0, 0, "actor 2 is retired");
     network_run(network, 5000);
     ck_assert_int_eq(member_of(network, 0, 3).state, MEMBER_GONE); // it has kept asking
+    network_free(network);
+}
+END_TEST
+
+START_TEST(leave_does_not_claim_events_after_the_seal)
+{
+    struct network *network = network_of(2);
+    network_block(network, 0, 1, true);
+    network_produce(network, 1, NULL);
+    network_run(network, 3000);
+    command(network, 0, COMMAND_RETIRE, 2, false);
+    expect_answer(network, 0, 0, "is retired");
+    network_block(network, 0, 1, false);
+    for (int i = 0; i < 2; i++) { // before and after it has learnt of its retirement
+        command(network, 1, COMMAND_LEAVE, 0, false);
+        expect_answer(network, 1, ERR_INVALID, "the only copy");
+    }
+    ck_assert(!has_alarm(network, 1, "fenced"));
+    network_free(network);
+}
+END_TEST
+
+START_TEST(leave_fails_if_no_member_confirms_the_handover)
+{
+    struct network *network = network_of(2);
+    network->is_dark[1][0] = true;
+    network_produce(network, 1, NULL);
+    command(network, 1, COMMAND_LEAVE, 0, false);
+    network_run(network, 5000);
+    network_stop(network, 0);
+    expect_answer(network, 1, ERR_TIMEOUT, "no member has confirmed");
     network_free(network);
 }
 END_TEST
@@ -183,6 +221,8 @@ int main(void)
     suite_add(suite, one_member_stays_if_two_retire_each_other);
     suite_add(suite, fenced_member_agrees_to_a_retirement_but_to_no_leave);
     suite_add(suite, member_that_dies_during_a_leave_can_be_retired);
+    suite_add(suite, leave_does_not_claim_events_after_the_seal);
+    suite_add(suite, leave_fails_if_no_member_confirms_the_handover);
     suite_add_loop(suite, stranded_node_has_an_alarm_and_continues_under_a_new_actor, 0, 2);
     suite_add(suite, rescue_without_a_member_advises_force_and_can_be_followed_by_a_leave);
     return check_main(suite);
