@@ -1,15 +1,22 @@
 // An entry of a position is harmless once the actor's next id lies above it. That is so if the
 // actor has issued that id, or has promised to stay above it, as after a restart or a restore. Only
 // the actor's own node knows that neither is true; any other node may simply not have heard yet.
+// But members announce their last ids to each other, so a lag that lasts longer than a dead
+// connection can is proof too.
 
 #include "client-cli/common/position_check.h"
 
 #include <inttypes.h>
 
+#include "client-cli/common/clock.h"
 #include "proto/base/limits.h"
 #include "proto/model/resume_cursor.h"
 
-enum { CATCH_UP_MS = 1000, REQUEST_TIMEOUT_MS = 30000 };
+enum {
+    CATCH_UP_MS = 1000,
+    LINKED_WAIT_MS = 25000, // above the highest cluster_timeout
+    REQUEST_TIMEOUT_MS = 30000,
+};
 
 // --- Judging -----------------------------------------------------------------------------------
 
@@ -61,6 +68,21 @@ static enum position_verdict judge_entry(const struct version_entry *entry,
     return judge_unlisted(entry->counter, witness);
 }
 
+// Any member may have issued the ids of an actor that is not listed.
+static bool is_linked_to(uint16_t actor, const struct position_witness *witness)
+{
+    bool are_all_linked = witness->may_produce;
+    for (size_t i = 0; i < witness->members_count; i++) {
+        const struct weir_member *member = &witness->members[i];
+        bool is_linked = member->is_connected && member->state == WEIR_MEMBER_ACTIVE;
+        if (member->actor == actor) {
+            return is_linked && witness->may_produce;
+        }
+        are_all_linked &= is_linked || member->is_self;
+    }
+    return are_all_linked;
+}
+
 struct position_finding position_judge(const struct version_vector *position,
                                        const struct position_witness *witness)
 {
@@ -68,9 +90,12 @@ struct position_finding position_judge(const struct version_vector *position,
     for (uint32_t i = 0; i < position->count; i++) {
         const struct version_entry *entry = &position->entries[i];
         enum position_verdict verdict = judge_entry(entry, witness);
-        if (verdict <= finding.verdict) {
+        bool is_linked = verdict == POSITION_NODE_LAGS && is_linked_to(entry->actor, witness);
+        if (verdict < finding.verdict ||
+            (verdict == finding.verdict && (!is_linked || finding.is_linked))) {
             continue;
         }
+        finding.is_linked = is_linked;
         finding.verdict = verdict;
         finding.actor = entry->actor;
         reason_set(&finding.cause, 0, "the position covers event %" PRIu64 ".%u, which %s",
@@ -187,8 +212,8 @@ static int check_vector(struct weir *weir, const struct version_vector *position
     return outcome != 0 ? outcome : ask_node(weir, position, finding_out, reason);
 }
 
-int position_check(struct weir *weir, const char *cursor, struct position_finding *finding_out,
-                   struct reason *reason)
+int position_check_briefly(struct weir *weir, const char *cursor,
+                           struct position_finding *finding_out, struct reason *reason)
 {
     struct version_vector position = {0};
     int outcome = resume_cursor_parse(bytes_of_text(cursor), &position, NULL, reason);
@@ -196,5 +221,24 @@ int position_check(struct weir *weir, const char *cursor, struct position_findin
         outcome = check_vector(weir, &position, finding_out, reason);
     }
     version_vector_deinit(&position);
+    return outcome;
+}
+
+int position_check(struct weir *weir, const char *cursor, struct position_finding *finding_out,
+                   struct reason *reason)
+{
+    int outcome = position_check_briefly(weir, cursor, finding_out, reason);
+    uint16_t actor = outcome == 0 ? finding_out->actor : 0;
+    struct instant until = instant_add(clock_now(), duration_ms(LINKED_WAIT_MS));
+    while (outcome == 0 && finding_out->is_linked && finding_out->actor == actor) {
+        if (instant_reached(until, clock_now())) {
+            *finding_out = (struct position_finding){.verdict = POSITION_AHEAD, .actor = actor};
+            return reason_set(&finding_out->cause, 0,
+                              "the position covers events of actor %u that its own node has not "
+                              "announced, although it is connected",
+                              actor);
+        }
+        outcome = position_check_briefly(weir, cursor, finding_out, reason);
+    }
     return outcome;
 }

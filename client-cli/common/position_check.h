@@ -11,22 +11,28 @@
 enum position_verdict {
     POSITION_REACHED,   // go on. Also if the actor is retired, or its ids have jumped past it
     POSITION_NODE_LAGS, // this node cannot tell: ask again later, or ask another node
-    POSITION_AHEAD,     // of the actor's own node: stop until a reset, and move no bookmark there
+    POSITION_AHEAD,     // of the actor's own node: stop until a reset, and advance no bookmark
 };
 
 struct position_finding {
     enum position_verdict verdict;
     uint16_t actor;      // whose entry is not reached; 0 with POSITION_REACHED
+    bool is_linked;      // the node lags although the actor's own node is connected to it
     struct reason cause; // a clause for people, without a remedy. For a lag it does not vary
 };
 
 // Asks the connected node about a cursor, which may have accounted removals. Call it after each
 // connection, before the bookmark moves. It needs no right, and takes no notice from the client.
-// Unless the position is reached, it waits a second for the events. Nodes up to 1.0.0 answer only
-// tokens that may monitor; without an answer the position counts as reached.
-// Returns 0, WEIR_WOKEN, or an error of libweir with a reason; ERR_INVALID: not a cursor.
+// Unless the position is reached, it waits a second for the events. While the actor is linked, it
+// waits up to 25 s, and the position is then ahead. Nodes up to 1.0.0 answer only tokens that may
+// monitor; without an answer the position counts as reached. Returns 0, WEIR_WOKEN, or an error of
+// libweir with a reason; ERR_INVALID: not a cursor.
 int position_check(struct weir *weir, const char *cursor, struct position_finding *finding_out,
                    struct reason *reason) MUST_CHECK;
+
+// The same, but it waits only a second, and leaves a linked lag to the caller.
+int position_check_briefly(struct weir *weir, const char *cursor,
+                           struct position_finding *finding_out, struct reason *reason) MUST_CHECK;
 
 // The answer of a node to position_check.
 struct position_witness {

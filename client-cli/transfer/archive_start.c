@@ -191,6 +191,17 @@ static void report_lag(struct exporter *exporter, const struct position_finding 
                  finding->cause.text, finding->actor);
 }
 
+static int stop_ahead(struct exporter *exporter, const char *cause)
+{
+    struct reason reason = {0};
+    if (bookmark_take_back(&exporter->bookmark, exporter->weir, &reason) != 0) {
+        archive_fail(&exporter->archive, 0,
+                     "the bookmark %s may let a policy remove new events, so delete it: %s",
+                     exporter->bookmark.name, reason.text);
+    }
+    return archive_stop_record(&exporter->archive, exporter->cursor, cause);
+}
+
 // Returns when the node has reached the archive's cursor. A single run does not wait: NODE_LAGS.
 static int await_position(struct exporter *exporter)
 {
@@ -203,7 +214,7 @@ static int await_position(struct exporter *exporter)
             return ERR_CLOSED;
         }
         if (outcome == 0 && finding.verdict == POSITION_AHEAD) {
-            return archive_stop_record(&exporter->archive, exporter->cursor, finding.cause.text);
+            return stop_ahead(exporter, finding.cause.text);
         }
         if (outcome == 0 && finding.verdict == POSITION_REACHED) {
             if (has_reported) {

@@ -277,7 +277,7 @@ static int stop_or_reset(struct follower *follower, const struct backup_chain *c
         cli_say("%s is ahead of this node: %s. " BACKUP_AHEAD_CAUSES ". Give each clone a location "
                 "of its own, or begin a new generation from this node with `weir backup --reset'",
                 plan->location, cause);
-        int err = backup_stop_mark(follower->bucket, generation, &reason);
+        int err = backup_stop_mark(follower->bucket, &reason);
         return err ? bucket_failed(follower->cli, err, &reason) : STATUS_FAILURE;
     }
     cli_say("generation %" PRIu64 " has events that this node lacks. If you need them, restore it "
@@ -286,6 +286,11 @@ static int stop_or_reset(struct follower *follower, const struct backup_chain *c
     int status = confirm(follower->cli, "replace that generation?", plan->is_sure);
     if (status != 0) {
         return status;
+    }
+    int outcome = backup_stop_find(follower->bucket, &reason);
+    if (outcome < 0 || (outcome == 0 && backup_stop_delete(follower->bucket, &reason) != 0)) {
+        cli_say("the record of the stop stays, so a restored node will need --reset too: %s",
+                reason.text);
     }
     abandon_chain(follower, chain);
     follower->ending = ENDING_AGAIN;
@@ -296,7 +301,7 @@ static int stop_or_reset(struct follower *follower, const struct backup_chain *c
 static int check_earlier_stop(struct follower *follower, const struct backup_chain *chain)
 {
     struct reason reason = {0};
-    int outcome = backup_stop_find(follower->bucket, chain->head.generation, &reason);
+    int outcome = backup_stop_find(follower->bucket, &reason);
     if (outcome != 0) {
         return outcome == BUCKET_MISSING ? 0 : store_failed(follower, outcome, &reason);
     }

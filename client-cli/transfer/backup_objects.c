@@ -77,7 +77,8 @@ int backup_generations_list(struct bucket *bucket, struct backup_generations *ou
         if (number != 0) {
             out->numbers[out->count++] = (uint32_t)number;
         }
-        out->has_others |= number == 0 && strcmp(key, BACKUP_KEEP_FOLDER) != 0;
+        out->has_others |= number == 0 && strcmp(key, BACKUP_KEEP_FOLDER) != 0 &&
+                           strcmp(key, BACKUP_STOP_KEY) != 0;
         out->has_files |= strcmp(key, BACKUP_LIST_NAME) == 0 || strcmp(key, BACKUP_BEGUN_NAME) == 0;
     }
     bucket_listing_deinit(&listing);

@@ -10,6 +10,7 @@
 #include "proto/text/backup_object.h"
 
 #define BACKUP_KEEP_FOLDER "keep/" // see backup_keep.h
+#define BACKUP_STOP_KEY "stopped"  // see backup_position.h
 
 // Whether the location is a bucket, or a directory with a generation.
 bool backup_has_objects(const char *location);

@@ -3,8 +3,6 @@
 
 #include "client-cli/transfer/backup_position.h"
 
-#include <stdio.h>
-
 bool backup_position_exceeds(const struct backup_list *list, const struct backup_source *source)
 {
     for (uint32_t i = 0; i < list->held_count; i++) {
@@ -64,31 +62,22 @@ int backup_position_status(const struct position_finding *finding)
     return STATUS_NOT_CURRENT;
 }
 
-static struct backup_key stop_key(uint64_t generation)
+int backup_stop_mark(struct bucket *bucket, struct reason *reason)
 {
-    struct backup_key key = backup_key(generation, 0);
-    char *name = strchr(key.text, '/') + 1;
-    snprintf(name, sizeof key.text - (size_t)(name - key.text), "stopped");
-    return key;
-}
-
-int backup_stop_mark(struct bucket *bucket, uint64_t generation, struct reason *reason)
-{
-    const struct bytes text =
-        bytes_of_text("This generation was ahead of a node of its cluster.\n");
-    int outcome = bucket_put(bucket, stop_key(generation).text, text, reason);
+    const struct bytes text = bytes_of_text("This backup was ahead of a node of its cluster.\n");
+    int outcome = bucket_put(bucket, BACKUP_STOP_KEY, text, reason);
     return outcome == BUCKET_EXISTS ? 0 : outcome;
 }
 
-int backup_stop_find(struct bucket *bucket, uint64_t generation, struct reason *reason)
+int backup_stop_find(struct bucket *bucket, struct reason *reason)
 {
     struct buffer start = {0};
-    int outcome = bucket_get_start(bucket, stop_key(generation).text, 1, &start, reason);
+    int outcome = bucket_get_start(bucket, BACKUP_STOP_KEY, 1, &start, reason);
     buffer_deinit(&start);
     return outcome;
 }
 
-int backup_stop_delete(struct bucket *bucket, uint64_t generation, struct reason *reason)
+int backup_stop_delete(struct bucket *bucket, struct reason *reason)
 {
-    return bucket_delete(bucket, stop_key(generation).text, reason);
+    return bucket_delete(bucket, BACKUP_STOP_KEY, reason);
 }

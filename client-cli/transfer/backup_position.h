@@ -19,10 +19,9 @@ int backup_position_check(const struct backup_list *list, const struct backup_so
 // and returns STATUS_NOT_CURRENT.
 int backup_position_status(const struct position_finding *finding);
 
-// A stop is marked in the generation, because a restart lets the node's ids jump past the position.
-// These functions have the errors of bucket.h.
-int backup_stop_mark(struct bucket *bucket, uint64_t generation, struct reason *reason) MUST_CHECK;
-// Returns 0 if the generation has the mark, and otherwise BUCKET_MISSING.
-int backup_stop_find(struct bucket *bucket, uint64_t generation, struct reason *reason) MUST_CHECK;
-int backup_stop_delete(struct bucket *bucket, uint64_t generation,
-                       struct reason *reason) MUST_CHECK;
+// A stop is marked in the location, because a restart lets the node's ids jump past the position.
+// The mark lasts until a reset. These functions have the errors of bucket.h.
+int backup_stop_mark(struct bucket *bucket, struct reason *reason) MUST_CHECK;
+// Returns 0 if the location has the mark, and otherwise BUCKET_MISSING.
+int backup_stop_find(struct bucket *bucket, struct reason *reason) MUST_CHECK;
+int backup_stop_delete(struct bucket *bucket, struct reason *reason) MUST_CHECK;

@@ -11,7 +11,6 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/option_values.h"
-#include "client-cli/transfer/backup_position.h"
 
 enum { PAUSE_MS = 3600 * 1000 };
 enum { DELETES_MIN = 4 }; // a follower without spare time still deletes faster than it adds
@@ -172,13 +171,7 @@ static int continue_check(struct backup_pruner *pruner, struct bucket *bucket,
 
 static int delete_last(struct backup_pruner *pruner, struct bucket *bucket, struct reason *reason)
 {
-    uint64_t generation = pruner->generation;
-    int outcome = pruner->left == 1 ? backup_stop_find(bucket, generation, reason) : BUCKET_MISSING;
-    outcome = outcome == 0 ? backup_stop_delete(bucket, generation, reason) : outcome;
-    if (outcome < 0) {
-        return outcome;
-    }
-    int err = bucket_delete(bucket, backup_key(generation, pruner->left).text, reason);
+    int err = bucket_delete(bucket, backup_key(pruner->generation, pruner->left).text, reason);
     pruner->deleted += !err;
     return err;
 }

@@ -163,3 +163,18 @@ int bookmark_move(struct bookmark *bookmark, struct weir *weir, const char *curs
     bookmark->has_failed = err != 0;
     return err;
 }
+
+int bookmark_take_back(struct bookmark *bookmark, struct weir *weir, struct reason *reason)
+{
+    const struct weir_subscription_row *row = NULL;
+    int err = bookmark->name ? read_own(bookmark, weir, &row, reason) : 0;
+    if (!row) {
+        return err == ERR_NOT_FOUND || err == ERR_INVALID ? 0 : err;
+    }
+    struct position_finding finding;
+    int outcome = position_check_briefly(weir, row->cursor, &finding, reason);
+    if (outcome == 0 && finding.verdict == POSITION_REACHED) {
+        return 0;
+    }
+    return bookmark_move(bookmark, weir, "@", reason);
+}

@@ -19,6 +19,11 @@ struct bookmark {
 int bookmark_move(struct bookmark *bookmark, struct weir *weir, const char *cursor,
                   struct reason *reason) MUST_CHECK;
 
+// Moves this archive's bookmark to the beginning, unless the node has reached it. Version 1.0.0
+// moves it to a position that is ahead, and a policy then removes new events. Errors of libweir.
+int bookmark_take_back(struct bookmark *bookmark, struct weir *weir,
+                       struct reason *reason) MUST_CHECK;
+
 // Fails as a move would, but changes nothing.
 int bookmark_check(const struct bookmark *bookmark, struct weir *weir,
                    struct reason *reason) MUST_CHECK;

@@ -30,7 +30,8 @@ int cluster_fill_counters(struct cluster *cluster, struct reply_cluster *status,
         const struct cluster_row row = {
             .actor = member.actor,
             .state = cluster_row_state(member.state),
-            .flags = member.is_self ? (uint32_t)CLUSTER_ROW_SELF : 0,
+            .flags = (member.is_self ? (uint32_t)CLUSTER_ROW_SELF : 0) |
+                     (member.is_connected ? (uint32_t)CLUSTER_ROW_CONNECTED : 0),
             .held = member.held,
             .claimed = member.claimed,
             .promised = member.is_self ? store_clock(cluster->node->store) : member.promised,

@@ -143,7 +143,7 @@ def a_restore_warns_of_a_time_that_may_not_be_meant(folder: str) -> None:
 def version_1_continues_and_restores_a_location_with_records(folder: str) -> None:
     old = Programs("c074c96")
     node, path = month_old_backup(folder, "--keep", "365d")
-    with open(os.path.join(path, "000002", "stopped"), "wb"):
+    with open(os.path.join(path, "stopped"), "wb"):
         pass
     node.produce("/a", "1")
     for arguments in (

@@ -113,6 +113,22 @@ def a_follower_stops_when_an_earlier_clone_takes_the_place_of_its_node(folder: s
 
 
 @test
+def a_stop_takes_back_a_bookmark_that_is_ahead(folder: str) -> None:
+    low, high = clones(folder)
+    archive = os.path.join(folder, "archive/")
+    high.produce("/sales/1", "high")
+    high.weir("export", archive, *SALES)
+    owner = next(line for line in lines_of(archive, "_start") if line["mark"] == "archive")
+    key = ("--group-key", f"attribute:archive-{owner['detail']}")
+    ahead = ("--from", str(bookmark(high)))  # as version 1.0.0 has moved it
+    low.weir("subscriptions", "create", "export.sales", *SALES[:2], *key, *ahead)
+    says(low.weir("export", archive, *SALES, status=FAILED), "is ahead of this cluster")
+    expect_equal(bookmark(low), "@", "the bookmark")
+    low.restart()
+    says(low.weir("export", archive, *SALES, status=FAILED), "was stopped")
+
+
+@test
 def a_bookmark_never_passes_a_pattern_that_the_archive_lacks(folder: str) -> None:
     node, archive = Server(folder), os.path.join(folder, "archive/")
     node.produce("/stock/1", "old")
@@ -167,6 +183,20 @@ def a_backup_of_a_later_clone_stops_until_a_reset(folder: str) -> None:
     expect_equal(data_of(restored_events(folder, path)), ["image", "low", "later", "later"])
     low.weir("backup", path, "--keep", "0s")
     expect_equal(sorted(os.listdir(path)), ["000002", "keep"], "folders")
+
+
+@test
+def the_stop_of_a_backup_outlasts_its_generation(folder: str) -> None:
+    low, high = clones(folder)
+    path = os.path.join(folder, "backup")
+    high.produce("/sales/1", "high")
+    add_point(high, path)
+    low.weir("backup", path, status=FAILED)
+    low.restart()
+    low.produce("/sales/1", "low")
+    high.weir("backup", path, "--renew", "now", "--keep", "0s")
+    says(low.weir("backup", path, status=FAILED), "no reset has followed")
+    expect_equal(numbers(path), [2], "generations")
 
 
 @test

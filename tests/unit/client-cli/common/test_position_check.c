@@ -55,9 +55,25 @@ START_TEST(each_case_gets_its_verdict)
 }
 END_TEST
 
+START_TEST(a_lag_of_a_connected_actor_is_reported_first)
+{
+    const struct weir_member members[] = {SELF(), {.actor = 2}, {.actor = 3, .is_connected = true}};
+    const struct version_vector held = {0};
+    const struct position_witness witness = {&held, members, 3, true};
+    struct version_vector position = {0};
+    ck_assert_int_eq(version_vector_parse(bytes_of_text("@5.2,5.9"), &position, NULL), 0);
+    ck_assert(!position_judge(&position, &witness).is_linked);
+    ck_assert_int_eq(version_vector_set(&position, 3, 5), 0);
+    struct position_finding finding = position_judge(&position, &witness);
+    ck_assert(finding.verdict == POSITION_NODE_LAGS && finding.is_linked && finding.actor == 3);
+    version_vector_deinit(&position);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client-cli/position_check");
     suite_add(suite, each_case_gets_its_verdict);
+    suite_add(suite, a_lag_of_a_connected_actor_is_reported_first);
     return check_main(suite);
 }
