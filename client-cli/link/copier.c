@@ -172,6 +172,11 @@ static const char *stuck_text(const struct copier *copier, bool has_copies)
     return copier->next.stuck[0] && !has_copies ? copier->next.stuck : copier->stall.overdue;
 }
 
+static const char *partial_text(const struct copier *copier)
+{
+    return copier->stall.cut_off[0] ? copier->stall.cut_off : copier->lag;
+}
+
 static int prepare_transaction(struct copier *copier, struct instant now)
 {
     buffer_clear(&copier->parts);
@@ -191,7 +196,7 @@ static int prepare_transaction(struct copier *copier, struct instant now)
     count_up_to_chosen(copier, &position.report);
     snprintf(position.stuck, sizeof position.stuck, "%s",
              stuck_text(copier, copier->batch.chosen > 0));
-    memcpy(position.partial, copier->stall.cut_off, sizeof position.partial);
+    memcpy(position.partial, partial_text(copier), sizeof position.partial);
     buffer_clear(&copier->sent_json);
     struct json_writer to = {.out = &copier->sent_json};
     link_position_write(&position, &to);
@@ -222,7 +227,7 @@ static int choose_step(struct copier *copier, struct instant now)
     }
     if (copier->batch.count > 0 || instant_reached(copier->write_at, now) ||
         strcmp(stuck_text(copier, false), copier->stored.stuck) != 0 ||
-        strcmp(copier->stall.cut_off, copier->stored.partial) != 0 ||
+        strcmp(partial_text(copier), copier->stored.partial) != 0 ||
         !link_report_equals(&copier->next.report, &copier->stored.report)) {
         return prepare_transaction(copier, now);
     }
@@ -258,6 +263,7 @@ int copier_on_subscribed(struct copier *copier, const char *cursor, struct insta
     assert(copier->step == COPIER_SUBSCRIBE);
     copier->subscribed_at = now;
     copier_stall_note_subscribed(copier);
+    copier_echo_forget_routes(copier);
     copier->has_waited = false;
     int err = copier_set_text(&copier->next.cursor, cursor);
     return err != 0 ? err : choose_step(copier, now);
@@ -369,7 +375,7 @@ static int end_catching_up(struct copier *copier, const char *cursor, struct ins
         return 0;
     }
     copier->write_at = now;
-    bool may_cut = copier->source.former_count > 0 && !copier->is_lagging;
+    bool may_cut = copier->source.former_count > 0 && !copier->lag[0];
     return may_cut ? link_coverage_cut(&copier->next.earlier, cursor) : 0;
 }
 
@@ -379,6 +385,9 @@ int copier_on_collected(struct copier *copier, const char *cursor, bool has_caug
     assert(copier->step == COPIER_COLLECT);
     if (has_caught_up && end_catching_up(copier, cursor, now) != 0) {
         return ERR_MEMORY;
+    }
+    if (instant_reached(copier->routes_expire_at, now)) {
+        copier_echo_forget_routes(copier);
     }
     int err;
     if (copier->obstacle.text[0]) {
@@ -446,7 +455,7 @@ static int on_stored(struct copier *copier, uint64_t version, struct instant now
     copier->stored = copier->next;
     copier->stored.earlier = (struct link_coverage){0};
     snprintf(copier->stored.stuck, sizeof copier->stored.stuck, "%s", stuck_text(copier, false));
-    memcpy(copier->stored.partial, copier->stall.cut_off, sizeof copier->stored.partial);
+    memcpy(copier->stored.partial, partial_text(copier), sizeof copier->stored.partial);
     copier->stored.cursor = copier->sent_cursor;
     copier->stored.patterns = strdup(copier->next.patterns);
     copier->sent_cursor = NULL;

@@ -26,7 +26,7 @@ enum copier_step {
     COPIER_CHECK_RIGHTS,  // for the one chosen copy, which was denied: copier_on_rights_checked
     COPIER_MOVE_BOOKMARK, // ask copier_accepts_bookmark; to `stored.cursor`, unless the node lags:
                           // copier_on_bookmark_moved
-    COPIER_HALT_BOOKMARK, // ask the same; change only its key: copier_on_bookmark_halted
+    COPIER_HALT_BOOKMARK, // ask the same; to the beginning: copier_on_bookmark_halted
     COPIER_STOP,          // with the exit status `status`
 };
 
@@ -63,7 +63,7 @@ enum {
     COPIER_FORMER_MAX = 16,
     COPIER_SAID_MAX = 64,
     COPIER_OWNER_SIZE = 64,
-    COPIER_ROUTES_MAX = 4096
+    COPIER_ROUTES_MAX = 4096,
 };
 
 // The uuids of a cluster, and of those from whose backups it was restored.
@@ -109,6 +109,7 @@ struct copier_bookmark {
 // The events that a first run or a reset would skip, or store twice.
 struct copier_review {
     struct version_vector start;
+    bool goes_back; // --older copy replaces the cursor
     bool counts_passed;
     uint64_t passed;             // events before the start that the link has not copied
     bool has_more;               // the count was cut short
@@ -139,9 +140,10 @@ struct copier {
     uint64_t remarked;  // hash of the last text that may recur while it works
     bool has_told_loss; // of the present target
     struct copier_review review;
-    bool is_lagging;           // the source's node has not reached the position
+    char lag[LINK_STUCK_SIZE]; // empty unless the source's node has not reached the position
     struct instant lags_since; // INSTANT_NEVER: a node with a majority has reached it since
-    bool checked_routes[COPIER_ROUTES_MAX]; // by the hash of `copied-via`: the target had no twin
+    bool checked_routes[COPIER_ROUTES_MAX]; // by a hash: the target had no twin of a sample
+    struct instant routes_expire_at;
 
     // The position that the target holds.
     uint64_t version;            // of the position's namespace
@@ -226,7 +228,7 @@ bool copier_is_echo(const struct copier *copier, const struct weir_event *event)
 bool copier_needs_twin_check(const struct copier *copier, const struct weir_event *event,
                              struct link_lineage *copy_out);
 void copier_on_twin_checked(struct copier *copier, const struct weir_event *event,
-                            const struct link_lineage *copy, bool has_twin);
+                            const struct link_lineage *copy, bool has_twin, struct instant now);
 
 // `original` is NULL unless the copier has needed it, and the target has it.
 int copier_on_event(struct copier *copier, const struct weir_event *event,

@@ -4,6 +4,7 @@
 //
 // A position that is ahead of the source halts the link. The source will pass that position in
 // time, and the link could then no longer tell. So the key also records the halt, until a reset.
+// It records --older copy too, because the bookmark alone then does not tell how far the link is.
 
 #include <assert.h>
 #include <stdio.h>
@@ -14,6 +15,7 @@
 
 #define KEY_PREFIX "link-"
 #define KEY_HALTED KEY_PREFIX "halted"
+#define KEY_OLDER "-older" // a suffix
 
 #define ADVICE_AHEAD                                                                               \
     "Two clusters from one disk image may share this link's name: start each with an empty data "  \
@@ -23,6 +25,17 @@
 enum { LAG_GRACE_MS = 10000 };
 
 enum owner { OWNER_NOBODY, OWNER_TARGET, OWNER_FORMER_TARGET, OWNER_OTHER, OWNER_HALTED };
+
+bool copier_bookmark_is_catching_up(const struct copier_bookmark *bookmark)
+{
+    return bookmark->key && strstr(bookmark->key, KEY_OLDER);
+}
+
+// The key must begin with KEY_PREFIX.
+static void read_cluster(const char *key, char out[WEIR_UUID_TEXT_SIZE])
+{
+    snprintf(out, WEIR_UUID_TEXT_SIZE, "%.*s", WEIR_UUID_TEXT_SIZE - 1, key + strlen(KEY_PREFIX));
+}
 
 static enum owner find_owner(const struct copier *copier, const struct copier_bookmark *bookmark)
 {
@@ -36,7 +49,8 @@ static enum owner find_owner(const struct copier *copier, const struct copier_bo
     if (strncmp(key, KEY_PREFIX, strlen(KEY_PREFIX)) != 0) {
         return OWNER_OTHER;
     }
-    const char *id = key + strlen(KEY_PREFIX);
+    char id[WEIR_UUID_TEXT_SIZE];
+    read_cluster(key, id);
     return strcmp(id, copier->target.id) == 0              ? OWNER_TARGET
            : copier_cluster_is_or_was(&copier->target, id) ? OWNER_FORMER_TARGET
                                                            : OWNER_OTHER;
@@ -46,7 +60,9 @@ static void describe_owner(const struct copier_bookmark *bookmark, char out[COPI
 {
     const char *key = bookmark->key;
     if (key && strncmp(key, KEY_PREFIX, strlen(KEY_PREFIX)) == 0) {
-        message_format(out, COPIER_OWNER_SIZE, "the cluster %s", key + strlen(KEY_PREFIX));
+        char id[WEIR_UUID_TEXT_SIZE];
+        read_cluster(key, id);
+        message_format(out, COPIER_OWNER_SIZE, "the cluster %s", id);
     } else {
         snprintf(out, COPIER_OWNER_SIZE, key ? "an archive or a consumer" : "another cluster");
     }
@@ -63,8 +79,9 @@ void copier_bookmark_key(const struct copier *copier, char out[COPIER_OWNER_SIZE
     const struct copier_cluster *target = &copier->target;
     size_t restores = copier->config.is_target_remote ? target->former_count : 0;
     restores = restores < COPIER_FORMER_MAX / 2 ? restores : COPIER_FORMER_MAX / 2;
-    snprintf(out, COPIER_OWNER_SIZE, KEY_PREFIX "%s",
-             restores > 0 ? target->former[restores - 1] : target->id);
+    snprintf(out, COPIER_OWNER_SIZE, KEY_PREFIX "%s%s",
+             restores > 0 ? target->former[restores - 1] : target->id,
+             copier->stored.is_catching_up ? KEY_OLDER : "");
 }
 
 // The link retries if the fault may lie with the node: with a remote address, with a node that does
@@ -90,15 +107,30 @@ static void refuse_owner(struct copier *copier, const struct copier_bookmark *bo
 }
 
 // A link stores its first position before it creates the bookmark. So without a position, only a
-// restored target can have a bookmark.
+// restored target can have a bookmark, unless an operator has prepared it by hand.
 static bool is_foreign(const struct copier *copier, const struct copier_bookmark *bookmark)
 {
     enum owner owner = find_owner(copier, bookmark);
     if (!bookmark || owner == OWNER_FORMER_TARGET || owner == OWNER_HALTED) {
         return false;
     }
-    bool may_be_restored = owner == OWNER_NOBODY && copier->target.former_count > 0;
-    return owner == OWNER_OTHER || (copier->version == 0 && !may_be_restored);
+    bool may_adopt = owner == OWNER_NOBODY &&
+                     (copier->target.former_count > 0 || strcmp(bookmark->cursor, "@") == 0);
+    return owner == OWNER_OTHER || (copier->version == 0 && !may_adopt);
+}
+
+static bool accept_halt(const struct copier *copier, const struct copier_bookmark *bookmark)
+{
+    if (is_foreign(copier, bookmark)) {
+        return false;
+    }
+    if (bookmark && find_owner(copier, bookmark) != OWNER_HALTED) {
+        copier_say(copier, COPIER_WARNING,
+                   "the bookmark goes back to the beginning, so that no policy removes events. It "
+                   "stood at %s",
+                   bookmark->cursor);
+    }
+    return true;
 }
 
 bool copier_accepts_bookmark(struct copier *copier, const struct copier_bookmark *bookmark,
@@ -106,7 +138,7 @@ bool copier_accepts_bookmark(struct copier *copier, const struct copier_bookmark
 {
     const struct copier_config *config = &copier->config;
     if (copier->step == COPIER_HALT_BOOKMARK) {
-        return !is_foreign(copier, bookmark);
+        return accept_halt(copier, bookmark);
     }
     if (find_owner(copier, bookmark) == OWNER_HALTED) {
         if (!copier_review_has_new_start(copier)) {
@@ -135,44 +167,57 @@ void copier_on_bookmark_halted(struct copier *copier, const char *failure)
     assert(copier->step == COPIER_HALT_BOOKMARK);
     if (failure) {
         copier_say(copier, COPIER_WARNING,
-                   "cannot record that in the bookmark, so a later run may not notice it: %s",
+                   "cannot change the bookmark, so a policy may remove new events, and a later run "
+                   "may not notice that the link is ahead: %s",
                    failure);
     }
     copier->step = COPIER_STOP;
 }
 
 // Another node may have the events, or be the actor's own. But the actor may also be down for days,
-// so after a while the link copies the events of the other actors, and only the bookmark waits.
-static bool accept_lag(struct copier *copier, const char *cause, struct instant now)
+// so after a while a stored position goes on with the other actors, and only the bookmark waits.
+// A new start is refused if the actor is linked: it would pass that start while the link retries.
+static bool accept_lag(struct copier *copier, const struct position_finding *finding,
+                       struct instant now)
 {
+    bool is_new_start = copier->step == COPIER_REVIEW || copier->config.is_reset;
+    if (is_new_start && finding->is_linked) {
+        copier_stop(copier, STATUS_FAILURE,
+                    "nothing was stored: %s, although that actor is connected. If the cursor is "
+                    "from before a wipe, use --from beginning. Otherwise try again, or name the "
+                    "node of actor %u",
+                    finding->cause.text, finding->actor);
+        return false;
+    }
     if (copier->lags_since.ns == INSTANT_NEVER.ns) {
         copier->lags_since = now;
     }
+    message_format(copier->lag, sizeof copier->lag,
+                   "the source's node lags: %s. See `weir cluster status' there",
+                   finding->cause.text);
     struct instant until = instant_add(copier->lags_since, copier_interval(copier, LAG_GRACE_MS));
-    if (instant_reached(until, now)) {
+    if (!is_new_start && !finding->is_linked && instant_reached(until, now)) {
         return true;
     }
-    char text[COPIER_TEXT_SIZE];
-    message_format(text, sizeof text, "the source's node lags: %s. See `weir cluster status' there",
-                   cause);
-    copier_fail(copier, STATUS_FAILURE, text, now);
+    copier_fail(copier, STATUS_FAILURE, copier->lag, now);
     return false;
 }
 
 bool copier_accepts_finding(struct copier *copier, const struct position_finding *finding,
                             struct instant now)
 {
-    copier->is_lagging = finding->verdict == POSITION_NODE_LAGS;
+    copier->lag[0] = '\0';
     if (finding->verdict == POSITION_REACHED) {
         return true;
     }
     if (finding->verdict == POSITION_NODE_LAGS) {
-        return accept_lag(copier, finding->cause.text, now);
+        return accept_lag(copier, finding, now);
     }
     copier_stop(copier, STATUS_FAILURE,
                 "the link is ahead of its source, and would skip new events: %s. " ADVICE_AHEAD,
                 finding->cause.text);
-    if (copier->version > 0 && !copier->config.is_reset) {
+    bool has_run = copier->version > 0 || copier->next.earlier.count > 0;
+    if (has_run && !copier_review_has_new_start(copier)) {
         copier->step = COPIER_HALT_BOOKMARK;
     }
     return false;

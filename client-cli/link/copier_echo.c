@@ -10,8 +10,9 @@
 // uuid, so at a local target only the original itself proves that. A remote token may lack the
 // right to read the original, so there the uuid must do.
 //
-// An event that has passed several links may have reached the target on another route, or have
-// begun there. Looking that up is slow, so the link does it for the first event of each route.
+// Any event may have reached the target on another route, and a copy may have begun there. Looking
+// that up is slow, so the link does it for the first event of each route, and again after a
+// heartbeat. The source's own events count as several routes, by their namespaces.
 
 #include <assert.h>
 #include <inttypes.h>
@@ -22,6 +23,8 @@
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
 #include "proto/model/version_vector.h"
+
+enum { OWN_ROUTES = 16 };
 
 // Whether the backup of a restored target had reached the original. If the target lacks that event,
 // it has removed it. The new cluster may use an actor again that the backup did not know.
@@ -65,9 +68,18 @@ bool copier_is_echo(const struct copier *copier, const struct weir_event *event)
     return is_doubtful(copier, event, &origin) && origin.kind == LINK_ORIGIN_OTHER_LINK;
 }
 
-static size_t route_slot(struct weir_bytes route)
+static size_t route_slot(const struct weir_event *event)
 {
-    return hash64(bytes_from(route)) % COPIER_ROUTES_MAX;
+    struct weir_bytes route = link_copy_route(event);
+    return route.length == 0
+               ? hash64(bytes_from(event->name)) % OWN_ROUTES
+               : OWN_ROUTES + hash64(bytes_from(route)) % (COPIER_ROUTES_MAX - OWN_ROUTES);
+}
+
+void copier_echo_forget_routes(struct copier *copier)
+{
+    memset(copier->checked_routes, 0, sizeof copier->checked_routes);
+    copier->routes_expire_at = INSTANT_NEVER;
 }
 
 bool copier_needs_twin_check(const struct copier *copier, const struct weir_event *event,
@@ -76,8 +88,7 @@ bool copier_needs_twin_check(const struct copier *copier, const struct weir_even
     if (copier->config.rules.into[0]) {
         return false;
     }
-    struct weir_bytes route = link_copy_route(event);
-    return route.length > 0 && !copier->checked_routes[route_slot(route)] &&
+    return !copier->checked_routes[route_slot(event)] &&
            link_copy_read_lineage(&copier->config.rules, event, copy_out) &&
            !copier_is_echo(copier, event) &&
            !link_coverage_has(&copier->next.earlier, event->name, event->id);
@@ -96,13 +107,14 @@ void copier_echo_describe_twins(const struct link_lineage *copy, struct weir_id 
 }
 
 void copier_on_twin_checked(struct copier *copier, const struct weir_event *event,
-                            const struct link_lineage *copy, bool has_twin)
+                            const struct link_lineage *copy, bool has_twin, struct instant now)
 {
     assert(!copier->obstacle.text[0]);
     if (has_twin) {
         copier_echo_describe_twins(copy, event->id, copier->obstacle.text);
     } else {
-        copier->checked_routes[route_slot(link_copy_route(event))] = true;
+        copier->checked_routes[route_slot(event)] = true;
+        copier->routes_expire_at = instant_add(now, copier->config.heartbeat);
     }
 }
 

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "client-cli/common/command.h"
 #include "client-cli/common/views.h"
@@ -25,11 +26,28 @@ static bool is_present_pattern(const struct copier *copier, const char *pattern)
     return false;
 }
 
+static bool overlaps_present(const struct copier *copier, const struct link_coverage_entry *entry)
+{
+    return link_coverage_may_overlap(entry, copier->config.patterns, copier->config.patterns_count);
+}
+
 int copier_review_remember(struct copier *copier, const char *patterns, const char *cursor)
 {
     int err = link_coverage_add(&copier->next.earlier, bytes_of_text(patterns),
                                 bytes_of_text(cursor), NULL);
     return err == ERR_MEMORY ? err : 0; // an invalid pattern has matched nothing
+}
+
+// Ends an unfinished --older copy.
+static int return_to_former_cursor(struct copier *copier)
+{
+    char *former = NULL;
+    int err = link_coverage_raise(&copier->next.earlier, copier->next.cursor, &former);
+    if (former) {
+        err = copier_set_text(&copier->next.cursor, former);
+    }
+    free(former);
+    return err;
 }
 
 int copier_review_begin(struct copier *copier)
@@ -47,8 +65,11 @@ int copier_review_begin(struct copier *copier)
         has_new_pattern |=
             !copier->stored.cursor || !link_position_has_pattern(&copier->stored, pattern);
     }
-    bool goes_back = has_new_pattern && copier->config.older == COPIER_OLDER_COPY;
-    return goes_back ? copier_set_text(&copier->next.cursor, NULL) : 0;
+    if (copier->config.older == COPIER_OLDER_SKIP) {
+        return return_to_former_cursor(copier);
+    }
+    review->goes_back = has_new_pattern && copier->config.older == COPIER_OLDER_COPY;
+    return review->goes_back ? copier_set_text(&copier->next.cursor, NULL) : 0;
 }
 
 int copier_on_start_found(struct copier *copier, const char *cursor)
@@ -85,15 +106,38 @@ static void describe_passed(const struct copier_review *review, char out[LINK_ST
     utf8_clean(out);
 }
 
-static bool is_moving_back(const struct copier *copier)
+// A new start copies all events after it, so it must replace an entry that would leave some out.
+static bool is_undone(const struct copier *copier, const struct link_coverage_entry *entry)
+{
+    return copier_review_has_new_start(copier) &&
+           !version_vector_includes(&copier->review.start, &entry->cursor) &&
+           overlaps_present(copier, entry);
+}
+
+static void tell_doubles(const struct copier *copier)
 {
     const struct link_coverage *earlier = &copier->next.earlier;
+    bool may_double = copier_review_has_new_start(copier) && earlier->count == 0;
     for (size_t i = 0; i < earlier->count; i++) {
-        if (!version_vector_includes(&copier->review.start, &earlier->entries[i].cursor)) {
-            return true;
+        const struct link_coverage_entry *entry = &earlier->entries[i];
+        if (!is_undone(copier, entry)) {
+            continue;
+        }
+        may_double = true;
+        if (!is_present_pattern(copier, entry->pattern)) {
+            char shown[LINK_PATTERNS_SHOWN_SIZE];
+            message_format(shown, sizeof shown, "%s", entry->pattern);
+            utf8_clean(shown);
+            copier_say(copier, COPIER_WARNING,
+                       "the link forgets how far it has copied '%s'. If that pattern returns, "
+                       "--older copy stores its events twice",
+                       shown);
         }
     }
-    return false;
+    if (may_double) {
+        copier_say(copier, COPIER_WARNING,
+                   "events after the start that the target already has are stored twice");
+    }
 }
 
 static void tell_consequences(const struct copier *copier, const char *passed)
@@ -107,10 +151,7 @@ static void tell_consequences(const struct copier *copier, const char *passed)
                    knows_copied ? "the link has not copied" : "the target may lack", passed,
                    config->rules.name);
     }
-    if (copier_review_has_new_start(copier) && (!knows_copied || is_moving_back(copier))) {
-        copier_say(copier, COPIER_WARNING,
-                   "events after the start that the target already has are stored twice");
-    }
+    tell_doubles(copier);
     if (copier->stored.cursor && strcmp(copier->stored.into, copier->next.into) != 0) {
         copier_say(copier, COPIER_WARNING,
                    "the prefix changes, but the copies so far keep their namespaces at the target. "
@@ -141,7 +182,7 @@ static bool ask_operator(struct copier *copier)
     return copier->status == 0;
 }
 
-// Keeps the entries that the cursor cannot replace. A new start copies all events after it.
+// Keeps the entries that the cursor cannot replace.
 static void prune_earlier(struct copier *copier)
 {
     struct link_coverage *earlier = &copier->next.earlier;
@@ -149,20 +190,19 @@ static void prune_earlier(struct copier *copier)
         const struct link_coverage_entry *entry = &earlier->entries[i - 1];
         if (version_vector_includes(&copier->review.start, &entry->cursor)
                 ? is_present_pattern(copier, entry->pattern)
-                : copier_review_has_new_start(copier)) {
+                : is_undone(copier, entry)) {
             link_coverage_remove(earlier, i - 1);
         }
     }
 }
 
-// A reset clears the counts. The patterns have matched before only if one of them stays.
+// A reset clears the counts. The patterns can have matched only if they overlap former ones.
 static void start_report(struct copier *copier)
 {
     const struct link_position *stored = &copier->stored;
     bool has_matched = false;
-    for (size_t i = 0; i < copier->config.patterns_count; i++) {
-        has_matched |=
-            link_coverage_find(&copier->next.earlier, copier->config.patterns[i]) != NULL;
+    for (size_t i = 0; i < copier->next.earlier.count; i++) {
+        has_matched |= overlaps_present(copier, &copier->next.earlier.entries[i]);
     }
     copier->next.report =
         (struct link_report){.is_unmatched = !has_matched || stored->report.is_unmatched};

@@ -119,7 +119,7 @@ void copier_on_probe(struct copier *copier, const char *refusal, struct instant 
     stall->was_refused = refusal != NULL;
     if (!refusal) {
         stall->cut_off[0] = '\0';
-        copier->lags_since = copier->is_lagging ? copier->lags_since : INSTANT_NEVER;
+        copier->lags_since = copier->lag[0] ? copier->lags_since : INSTANT_NEVER;
         note_relief(copier, was_cut_off);
         // As often as an idle connection is pinged, so that the probe replaces the ping.
         struct duration pause = {copier->config.heartbeat.ns / PROBES_PER_HEARTBEAT};

@@ -28,7 +28,6 @@ void copier_on_connected(struct copier *copier, const struct copier_cluster *sou
         (void)!copier_set_text(&copier->next.cursor, NULL);
         (void)!copier_set_text(&copier->bookmark, NULL);
         link_coverage_deinit(&copier->next.earlier);
-        memset(copier->checked_routes, 0, sizeof copier->checked_routes);
         copier->has_told_loss = false;
     }
     if (strcmp(copier->source.id, source->id) != 0) {
@@ -293,6 +292,13 @@ static void refuse_target(struct copier *copier, struct instant now)
 
 static int go_on_from_bookmark(struct copier *copier, const struct copier_bookmark *bookmark)
 {
+    if (copier_bookmark_is_catching_up(bookmark)) {
+        copier_stop(copier, STATUS_FAILURE,
+                    "the position at the target is gone, and the link was copying older events. So "
+                    "the target has events after the bookmark, which would be stored twice. To "
+                    "choose a start, " ADVICE_FROM);
+        return 0;
+    }
     if (copier->version == 0) {
         copier_say_once(copier, COPIER_WARNING,
                         "the target has no position, but this link has run before; going on from "

@@ -139,19 +139,16 @@ static int read_bookmark(struct direction *direction)
     return err;
 }
 
-// Without a cursor, the bookmark keeps its place. The copier may refuse it, and change the step.
+// The copier may refuse the bookmark, and change the step.
 static int write_bookmark(struct direction *direction, const char *cursor)
 {
     struct copier *copier = &direction->copier;
     const struct weir_subscription_row *row;
     int outcome = link_end_show(&direction->source, direction->bookmark, &row);
-    const struct copier_bookmark found = {.key = row ? row->definition->key_attribute : NULL};
+    const struct copier_bookmark found = {.cursor = row ? row->cursor : NULL,
+                                          .key = row ? row->definition->key_attribute : NULL};
     if (outcome != 0 || !copier_accepts_bookmark(copier, row ? &found : NULL, clock_now())) {
         return outcome;
-    }
-    char *start = strdup(cursor ? cursor : row ? row->cursor : "@");
-    if (!start) {
-        return ERR_MEMORY;
     }
     char key[COPIER_OWNER_SIZE];
     copier_bookmark_key(copier, key);
@@ -162,11 +159,9 @@ static int write_bookmark(struct direction *direction, const char *cursor)
         .key = WEIR_KEY_ATTRIBUTE,
         .key_attribute = key,
         .start = WEIR_START_CURSOR,
-        .start_cursor = start,
+        .start_cursor = cursor,
     };
-    outcome = link_end_move_bookmark(&direction->source, direction->bookmark, row, &definition);
-    free(start);
-    return outcome;
+    return link_end_move_bookmark(&direction->source, direction->bookmark, row, &definition);
 }
 
 // Checks the position up to which events count as copied.
@@ -187,11 +182,11 @@ static int move_bookmark(struct direction *direction)
 {
     struct copier *copier = &direction->copier;
     struct position_finding finding = {.verdict = POSITION_REACHED};
-    int outcome = copier->is_lagging ? check_position(direction, &finding) : 0;
+    int outcome = copier->lag[0] ? check_position(direction, &finding) : 0;
     if (outcome == 0 && !copier_accepts_finding(copier, &finding, clock_now())) {
         return 0;
     }
-    if (outcome == 0 && copier->is_lagging) {
+    if (outcome == 0 && copier->lag[0]) {
         return copier_on_bookmark_moved(copier, finding.cause.text, clock_now());
     }
     if (outcome == 0) {
@@ -209,7 +204,7 @@ static int move_bookmark(struct direction *direction)
 
 static int halt_bookmark(struct direction *direction)
 {
-    int outcome = write_bookmark(direction, NULL);
+    int outcome = write_bookmark(direction, "@");
     if (outcome == WEIR_WOKEN || outcome == ERR_MEMORY) {
         return outcome;
     }
@@ -294,9 +289,10 @@ static int take_event(struct direction *direction, const struct weir_event *even
     struct link_lineage copy;
     struct weir_id id;
     if (copier_needs_twin_check(copier, event, &copy)) {
-        int outcome = link_twin_find(&direction->target, &copier->config.rules, &copy, &id);
+        int outcome = link_twin_find(&direction->target, &copier->config.rules, LINK_TWIN_NEAR_MS,
+                                     &copy, &id);
         if (outcome == 0) {
-            copier_on_twin_checked(copier, event, &copy, !id_is_none(id));
+            copier_on_twin_checked(copier, event, &copy, !id_is_none(id), clock_now());
         }
         if (outcome != 0 || !id_is_none(id)) {
             return outcome;

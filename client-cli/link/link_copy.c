@@ -12,6 +12,7 @@
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/views.h"
 #include "client-cli/produce/event_identity.h"
+#include "proto/base/hash.h"
 #include "proto/base/message.h"
 #include "proto/model/ttl.h"
 #include "proto/text/calendar.h"
@@ -322,26 +323,40 @@ bool link_copy_has_passed(const struct link_copy_rules *rules, const struct weir
     return find_passage(bytes_from(link_copy_route(event)), rules->name) != PASSED_NEVER;
 }
 
-bool link_copy_read_lineage(const struct link_copy_rules *rules, const struct weir_event *event,
-                            struct link_lineage *lineage_out)
+static bool read_first_original(const struct weir_event *event, struct link_lineage *lineage)
 {
-    struct weir_bytes route = link_copy_route(event);
     struct weir_attribute id;
     struct weir_attribute time;
     char text[WEIR_ID_TEXT_SIZE];
-    if (route.length == 0 || link_copy_has_passed(rules, event) ||
-        weir_event_find(event, ATTRIBUTE_ORIGINAL_ID, &id) != 0 || id.value.length >= sizeof text ||
+    if (weir_event_find(event, ATTRIBUTE_ORIGINAL_ID, &id) != 0) {
+        lineage->original = event->id;
+        lineage->original_ms = event->timestamp_ms;
+        return !lineage->route[0];
+    }
+    if (id.value.length >= sizeof text ||
         weir_event_find(event, ATTRIBUTE_ORIGINAL_TIME, &time) != 0) {
         return false;
     }
     snprintf(text, sizeof text, "%.*s", (int)id.value.length, (const char *)id.value.data);
+    return weir_id_parse(text, &lineage->original, NULL) == 0 &&
+           timestamp_parse(bytes_from(time.value), &lineage->original_ms);
+}
+
+bool link_copy_read_lineage(const struct link_copy_rules *rules, const struct weir_event *event,
+                            struct link_lineage *lineage_out)
+{
+    if (link_folder_has(event->name.data, event->name.length) ||
+        link_copy_has_passed(rules, event)) {
+        return false;
+    }
+    struct weir_bytes route = link_copy_route(event);
     lineage_out->id = event->id;
+    lineage_out->data_hash = hash64(bytes_from(event->data));
     snprintf(lineage_out->name, sizeof lineage_out->name, "%.*s", (int)event->name.length,
              (const char *)event->name.data);
     message_format(lineage_out->route, sizeof lineage_out->route, "%.*s", (int)route.length,
                    (const char *)route.data);
-    return weir_id_parse(text, &lineage_out->original, NULL) == 0 &&
-           timestamp_parse(bytes_from(time.value), &lineage_out->original_ms);
+    return read_first_original(event, lineage_out);
 }
 
 void link_copy_deinit(struct link_copy *copy)

@@ -29,13 +29,14 @@ struct link_origin {
     } kind;
 };
 
-// A copy that other links have made, and its first original.
+// An event that has not passed this link, and its first original, which may be the event itself.
 struct link_lineage {
     struct weir_id id;
     char name[NAMESPACE_BYTES_MAX + 1];
-    char route[96]; // its `copied-via`, shortened
+    char route[96]; // its `copied-via`, shortened; empty if it is not a copy
     struct weir_id original;
     uint64_t original_ms;
+    uint64_t data_hash; // two clusters can issue the same id in the same millisecond
 };
 
 struct link_copy {
@@ -75,7 +76,7 @@ bool link_copy_is_left_out(const struct link_copy_rules *rules, const struct wei
 // Whether `copied-via` has this link's name.
 bool link_copy_has_passed(const struct link_copy_rules *rules, const struct weir_event *event);
 
-// Whether the event is a copy that has never passed this link, and names its first original.
+// Whether the event has never passed this link, and is an original or names its first original.
 bool link_copy_read_lineage(const struct link_copy_rules *rules, const struct weir_event *event,
                             struct link_lineage *lineage_out);
 

@@ -128,11 +128,32 @@ bool link_coverage_includes(const struct link_coverage *coverage, struct weir_by
     return is_included;
 }
 
-const struct version_vector *link_coverage_find(const struct link_coverage *coverage,
-                                                const char *pattern)
+int link_coverage_find(const struct link_coverage *coverage, const char *pattern,
+                       struct version_vector *cursor)
 {
-    const struct link_coverage_entry *entry = find_entry(coverage, bytes_of_text(pattern));
-    return entry ? &entry->cursor : NULL;
+    struct glob *glob = NULL;
+    int err = glob_compile(bytes_of_text(pattern), &glob, NULL);
+    for (size_t i = 0; err == 0 && i < coverage->count; i++) {
+        const struct link_coverage_entry *entry = &coverage->entries[i];
+        if (strcmp(entry->pattern, pattern) == 0 || glob_covers(entry->glob, glob)) {
+            err = version_vector_merge(cursor, &entry->cursor);
+        }
+    }
+    glob_free(glob);
+    return err == ERR_MEMORY ? err : 0;
+}
+
+bool link_coverage_may_overlap(const struct link_coverage_entry *entry, const char *const *patterns,
+                               size_t count)
+{
+    bool may_overlap = false;
+    for (size_t i = 0; !may_overlap && i < count; i++) {
+        struct glob *glob = NULL;
+        may_overlap = glob_compile(bytes_of_text(patterns[i]), &glob, NULL) != 0 ||
+                      glob_may_overlap(entry->glob, glob);
+        glob_free(glob);
+    }
+    return may_overlap;
 }
 
 char *link_coverage_format_cursor(const struct version_vector *cursor)

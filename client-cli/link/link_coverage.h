@@ -36,9 +36,13 @@ bool link_coverage_has(const struct link_coverage *coverage, struct weir_bytes n
 bool link_coverage_includes(const struct link_coverage *coverage, struct weir_bytes pattern,
                             const char *cursor);
 
-// Returns the cursor of exactly this pattern, or NULL.
-const struct version_vector *link_coverage_find(const struct link_coverage *coverage,
-                                                const char *pattern);
+// Raises `cursor` as far as it is certain that the set has the events of the pattern. ERR_MEMORY.
+int link_coverage_find(const struct link_coverage *coverage, const char *pattern,
+                       struct version_vector *cursor) MUST_CHECK;
+
+// False if it is certain that no namespace matches both the entry and one of the patterns.
+bool link_coverage_may_overlap(const struct link_coverage_entry *entry, const char *const *patterns,
+                               size_t count);
 
 // Raises the cursor to all entries, and returns it as a text that the caller frees. That is NULL if
 // no entry is above the cursor. ERR_MEMORY.

@@ -396,3 +396,11 @@ int link_end_check_position(struct link_end *end, const char *cursor,
     int outcome = position_check(end->weir, cursor, finding_out, &reason);
     return outcome < 0 ? link_end_fail(end, outcome, reason.text) : outcome;
 }
+
+int link_end_check_start(struct link_end *end, const char *cursor,
+                         struct position_finding *finding_out)
+{
+    struct reason reason = {0};
+    int outcome = position_check_briefly(end->weir, cursor, finding_out, &reason);
+    return outcome < 0 ? link_end_fail(end, outcome, reason.text) : outcome;
+}

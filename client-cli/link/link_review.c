@@ -1,5 +1,5 @@
 // Each pattern is read from the cursor up to which it was copied, to the new start. So a pattern
-// that stays where it is costs no read. The count is bounded, because the events cross the line.
+// that stays or narrows costs no read. The count is bounded, because the events cross the line.
 
 #include "client-cli/link/link_review.h"
 
@@ -7,6 +7,7 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
+#include "client-cli/link/copier_state.h"
 #include "client-cli/link/link_scan.h"
 #include "client-cli/link/link_twin.h"
 #include "proto/base/message.h"
@@ -41,15 +42,15 @@ static bool visit_passed(void *context, const struct weir_event *event)
     return !review->has_more;
 }
 
-static int count_pattern(struct link_end *source, struct count *count, const char *pattern)
+static int count_pattern(struct link_end *source, struct count *count, const char *pattern,
+                         const struct version_vector *copied)
 {
-    static const struct version_vector NOTHING = {0};
     const struct copier *copier = count->copier;
-    const struct version_vector *copied = link_coverage_find(&copier->next.earlier, pattern);
-    copied = copied ? copied : &NOTHING;
     if (copier->review.has_more || version_vector_includes(copied, &copier->review.start)) {
         return 0;
     }
+    copier_say(copier, COPIER_REMARK,
+               "searching '%s' at the source for events that the link has not copied", pattern);
     char *cursor = link_coverage_format_cursor(copied);
     const struct weir_subscribe_options options = {.patterns = &pattern,
                                                    .patterns_count = 1,
@@ -67,7 +68,13 @@ static int count_passed(struct link_end *source, struct copier *copier)
     struct count count = {.copier = copier};
     int outcome = 0;
     for (size_t i = 0; outcome == 0 && i < copier->config.patterns_count; i++) {
-        outcome = count_pattern(source, &count, copier->config.patterns[i]);
+        const char *pattern = copier->config.patterns[i];
+        struct version_vector copied = {0};
+        outcome = link_coverage_find(&copier->next.earlier, pattern, &copied);
+        if (outcome == 0) {
+            outcome = count_pattern(source, &count, pattern, &copied);
+        }
+        version_vector_deinit(&copied);
     }
     link_coverage_deinit(&count.read);
     return outcome;
@@ -87,6 +94,31 @@ static int check_replaced(struct link_end *source, struct copier *copier)
     return outcome;
 }
 
+// Whether the stored position has yet to be told of removed events. True if that is unknown.
+static int find_untold_removals(struct link_end *source, const struct link_position *stored,
+                                bool *has_untold_out)
+{
+    *has_untold_out = true;
+    if (!stored->cursor) {
+        return 0;
+    }
+    char *lines = strdup(stored->patterns);
+    if (!lines) {
+        return ERR_MEMORY;
+    }
+    const char *patterns[PATTERNS_MAX];
+    struct weir_subscribe_options options = {
+        .patterns = patterns, .start = WEIR_START_CURSOR, .start_cursor = stored->cursor};
+    for (char *rest = lines; rest && *rest && options.patterns_count < PATTERNS_MAX;) {
+        patterns[options.patterns_count++] = strsep(&rest, "\n");
+    }
+    int outcome = link_scan_find_gone(source, options, has_untold_out);
+    free(lines);
+    return outcome == WEIR_ERR_DENIED ? 0 : outcome; // the token may have lost a former pattern
+}
+
+// The cursor of a fresh start accounts for all removals so far, and that of the position holds only
+// for its own patterns. So if a notice is due, the link goes back to a bare cursor, which gets all.
 static int find_start(struct link_end *source, struct copier *copier,
                       struct weir_subscribe_options start)
 {
@@ -94,8 +126,12 @@ static int find_start(struct link_end *source, struct copier *copier,
     start.patterns_count = copier->config.patterns_count;
     char *cursor = NULL;
     int outcome = copier->next.cursor ? 0 : link_scan_find_start(source, start, &cursor);
+    bool has_untold = false;
+    if (outcome == 0 && copier->review.goes_back) {
+        outcome = find_untold_removals(source, &copier->stored, &has_untold);
+    }
     if (outcome == 0) {
-        outcome = copier_on_start_found(copier, cursor);
+        outcome = copier_on_start_found(copier, has_untold ? "@" : cursor);
     }
     free(cursor);
     return outcome;
@@ -104,7 +140,7 @@ static int find_start(struct link_end *source, struct copier *copier,
 static int check_start(struct link_end *source, struct copier *copier)
 {
     struct position_finding finding;
-    int outcome = link_end_check_position(source, copier->next.cursor, &finding);
+    int outcome = link_end_check_start(source, copier->next.cursor, &finding);
     if (outcome == 0) {
         (void)copier_accepts_finding(copier, &finding, clock_now());
     }

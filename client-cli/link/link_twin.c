@@ -9,32 +9,45 @@
 #include "client-cli/link/link_scan.h"
 #include "client-cli/produce/event_identity.h"
 #include "proto/base/hash.h"
+#include "proto/base/message.h"
 #include "proto/text/calendar.h"
 
 enum {
-    CLOCKS_APART_MS = 24 * 3600 * 1000,
     NEWEST_EVENTS = 1000,
     NEWEST_BYTES_MAX = 1024 * 1024,
-    SAMPLES_MAX = 32,
+    COPIES_MAX = 32,
+    ORIGINALS_MAX = 16,
+    SAMPLES_MAX = COPIES_MAX + ORIGINALS_MAX,
 };
 
 struct search {
     const struct link_copy_rules *rules;
+    struct link_lineage *copy;
+    uint64_t clocks_apart_ms;
     struct weir_id found;
 };
 
 static bool visit_candidate(void *context, const struct weir_event *event)
 {
     struct search *search = context;
-    if (!link_copy_has_passed(search->rules, event)) {
-        search->found = event->id;
+    struct link_lineage *copy = search->copy;
+    struct weir_bytes route = link_copy_route(event);
+    if (link_copy_has_passed(search->rules, event) || (route.length == 0 && !copy->route[0]) ||
+        hash64(bytes_from(event->data)) != copy->data_hash) {
+        return true;
+    }
+    search->found = event->id;
+    if (!copy->route[0]) {
+        message_format(copy->route, sizeof copy->route, "%.*s", (int)route.length,
+                       (const char *)route.data);
     }
     return false;
 }
 
-static int find_other_copy(struct link_end *end, const struct link_lineage *copy,
-                           struct search *search)
+static int find_other_copy(struct link_end *end, struct search *search)
 {
+    const struct link_lineage *copy = search->copy;
+    uint64_t apart_ms = search->clocks_apart_ms;
     char id[WEIR_ID_TEXT_SIZE];
     char time[TIMESTAMP_TEXT_LENGTH + 1];
     weir_id_format(copy->original, id);
@@ -50,29 +63,28 @@ static int find_other_copy(struct link_end *end, const struct link_lineage *copy
         .attributes = attributes,
         .attributes_count = 2,
         .start = WEIR_START_TIME,
-        .start_time_ms =
-            copy->original_ms > CLOCKS_APART_MS ? copy->original_ms - CLOCKS_APART_MS : 1,
+        .start_time_ms = copy->original_ms > apart_ms ? copy->original_ms - apart_ms : 1,
     };
     return link_scan_events(end, options, visit_candidate, search);
 }
 
 int link_twin_find(struct link_end *end, const struct link_copy_rules *rules,
-                   const struct link_lineage *copy, struct weir_id *id_out)
+                   uint64_t clocks_apart_ms, struct link_lineage *copy, struct weir_id *id_out)
 {
     const struct weir_event *original = NULL;
-    struct search search = {.rules = rules};
-    int outcome = link_end_get(end, copy->original, &original);
+    struct search search = {.rules = rules, .copy = copy, .clocks_apart_ms = clocks_apart_ms};
+    int outcome = copy->route[0] ? link_end_get(end, copy->original, &original) : 0;
     if (original && original->timestamp_ms == copy->original_ms &&
         bytes_equal(bytes_from(original->name), bytes_of_text(copy->name))) {
         search.found = original->id;
     } else if (outcome == 0) {
-        outcome = find_other_copy(end, copy, &search);
+        outcome = find_other_copy(end, &search);
     }
     *id_out = search.found;
     return outcome == WEIR_ERR_DENIED ? 0 : outcome;
 }
 
-// A newer copy replaces an older one of the same route and namespace.
+// A newer event replaces an older one of the same route and namespace.
 struct samples {
     const struct copier *copier;
     bool is_source;
@@ -85,9 +97,10 @@ static bool visit_newest(void *context, const struct weir_event *event)
     struct samples *samples = context;
     struct link_lineage copy;
     if (link_copy_read_lineage(&samples->copier->config.rules, event, &copy) &&
-        !(samples->is_source && copier_is_echo(samples->copier, event))) {
+        (samples->is_source ? !copier_is_echo(samples->copier, event) : copy.route[0] != '\0')) {
         uint64_t hash = hash64_keyed(bytes_from(event->name), hash64(bytes_of_text(copy.route)));
-        samples->copies[hash % SAMPLES_MAX] = copy;
+        samples->copies[copy.route[0] ? hash % COPIES_MAX : COPIES_MAX + hash % ORIGINALS_MAX] =
+            copy;
     }
     samples->bytes += event->data.length + event->attributes.length;
     return samples->bytes < NEWEST_BYTES_MAX;
@@ -105,11 +118,11 @@ static int take_samples(struct link_end *end, struct samples *samples)
     return outcome == WEIR_ERR_DENIED ? 0 : outcome;
 }
 
-static int report_twin(struct link_end *other, struct copier *copier,
-                       const struct link_lineage *copy, bool is_at_source)
+static int report_twin(struct link_end *other, struct copier *copier, struct link_lineage *copy,
+                       bool is_at_source)
 {
     struct weir_id twin;
-    int outcome = link_twin_find(other, &copier->config.rules, copy, &twin);
+    int outcome = link_twin_find(other, &copier->config.rules, LINK_TWIN_FAR_MS, copy, &twin);
     if (outcome != 0 || id_is_none(twin)) {
         return outcome;
     }

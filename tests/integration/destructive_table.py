@@ -201,7 +201,7 @@ COPIES = [
 LINKS = [
     Row(Sent, "weir link run {link}", "done: copied abcd, to do -",
         "weir link run {link} --send {ns}/below", "refused",
-        wrong_node="refused", down="unreachable: untouched", clone="refused: copied ab, to do x",
+        wrong_node="refused", down="unreachable: untouched", clone="refused: copied ab, to do ax",
         restored="done: copied abx, to do -"),
     Row(Received, "weir link run {link}", "done: copied abcd, to do -",
         "weir link run {link} --receive-into /hub", "refused",
@@ -211,11 +211,11 @@ LINKS = [
         wrong_node="done", down="unreachable: untouched"),
     Row(Sent, "weir link reset {link} --send {ns}/below --older skip", "done: untouched",
         "weir link run {link}", "refused", wrong_node="refused", down="unreachable",
-        clone="refused: copied ab, to do x", restored="done: copied ab, to do x"),
+        clone="refused: copied ab, to do ax", restored="done: copied ab, to do x"),
     Row(Sent, "weir link reset {link} --send {ns}/below", "refused: untouched",
         "weir link reset {link}", "done",
         twice="refused", at_once="refused refused", wrong_node="refused", down="unreachable",
-        clone="refused: copied ab, to do x", restored="refused: copied ab, to do x"),
+        clone="refused: copied ab, to do ax", restored="refused: copied ab, to do x"),
 ]
 
 MEMBERS = [

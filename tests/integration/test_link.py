@@ -431,6 +431,8 @@ def a_source_node_that_is_cut_off_is_shown_and_left(folder):
         wait_until(lambda: site.weir(*WELL, status=None).status == 0, "no error", SECONDS)
         line.set_target(2, hub[2].port)
         wait_for(site, "/prices/**", ["near", "far"])
+        wait_for_state(site, "partial", "has not reached this node")
+        hub.proxy.rejoin()
         wait_for_state(site, "ok")
 
 

@@ -8,6 +8,7 @@ import shutil
 from cluster import Cluster, Member
 from link_tools import (
     FAILURE,
+    GONE,
     SALES,
     SECONDS,
     USAGE,
@@ -154,7 +155,8 @@ def a_bookmark_serves_one_target_until_a_reset_hands_it_over(folder: str) -> Non
     hub.produce("/prices/a", "one")
     copy_all(hub, first, *PRICES)
     hub.weir("subscriptions", "delete", "link.shop", "--yes")
-    hub.weir("subscriptions", "create", "link.shop", "-n", "/prices/**")  # as from 1.0.0
+    keyless = ("subscriptions", "create", "link.shop", "-n", "/prices/**", "--from", "end")
+    hub.weir(*keyless)  # as from 1.0.0
     expect_stop(link(second, hub, *PRICES), FAILURE, "a name of its own")
     copy_all(hub, first, *PRICES)
     expect_stop(link(second, hub, *PRICES), FAILURE, uuid_of(first))
@@ -297,14 +299,14 @@ def a_clone_that_is_behind_the_position_stops_until_a_reset(folder: str) -> None
         copy_all(node, hub, *SALES)
     before = bookmark(behind)["cursor"]
     behind.produce("/sales/a", "third")
-    expect_stop(link(behind, hub, *SALES), FAILURE, "ahead of its source")
+    expect_stop(link(behind, hub, *SALES), FAILURE, f"It stood at {before}")
     expect_words(reset(behind, hub, *SALES, status=FAILURE), "disk image")
     while next_counter(behind) < next_counter(ahead):  # ids jump at each start
         behind.stop(SECONDS)
         behind.start_with()
         wait_until(behind.may_produce, "the node", SECONDS)
     expect_stop(link(behind, hub, *SALES), FAILURE, "has found its position ahead")
-    expect_equal(bookmark(behind)["cursor"], before)
+    expect(not is_bookmark_past(behind, "/sales/a"), "the bookmark covers the new sale")
     reset_to(behind, hub, before, *SALES)
     copy_all(behind, hub, *SALES)
     expect_equal(data(hub, "/shop/**"), ["first", "second", "third"])
@@ -338,8 +340,10 @@ def the_bookmark_waits_at_a_node_that_lags(folder: str) -> None:
         hub[2].produce("/prices/a", "far")
         wait_for(site, "/prices/**", ["near", "far"])
         process.stderr.wait_line("cannot move the bookmark.*has not reached this node", SECONDS)
+        wait_for_state(site, "partial")
         hub.proxy.rejoin()
         wait_until(lambda: is_bookmark_past(hub[2], "/prices/a"), "the bookmark", SECONDS)
+        wait_for_state(site, "ok")
 
 
 @test
@@ -354,6 +358,126 @@ def a_cursor_from_before_a_wipe_is_refused(folder: str) -> None:
     other = start(folder, "other")
     expect_stop(link(wiped, other, *SALES, "--from", before["cursor"]), FAILURE, "ahead")
     expect_equal((position(other), bookmark(wiped)), ({}, None))
+
+
+def move_position(hub: Member, cursor: str) -> None:
+    """Writes the position that a reset of version 1.0.0 would write."""
+    row = position(hub)
+    stored = {key: row[key] for key in ("source", "patterns", "into")} | {"cursor": cursor}
+    hub.weir("produce", "-n", "/.links/shop", "-d", json.dumps(stored), "--expect", "any")
+
+
+@test
+def a_position_ahead_of_another_member_is_refused(folder: str) -> None:
+    with Cluster(folder, 2) as site:
+        hub, other = start(folder, "hub"), start(folder, "other")
+        copy_all(site[1], hub, *SALES)
+        reset(site[1], hub, *SALES)
+        move_position(hub, "@5000.2")
+        expect_stop(link(site[1], hub, *SALES), FAILURE, "ahead of its source")
+        site[1].weir("subscriptions", "delete", "link.shop", "--yes")
+        expect_stop(link(site[1], other, *SALES, "--from", "@5000.2"), FAILURE, "before a wipe")
+        expect_equal(position(other), {})
+
+
+@test
+def a_halted_bookmark_covers_no_event(folder: str) -> None:
+    site, hub = start(folder, "site"), start(folder, "hub")
+    for action in ("run", "reset"):
+        reset_to(site, hub, "beginning", *SALES)
+        move_position(hub, "@5000.1")
+        site.weir("subscriptions", "delete", "link.shop", "--yes")
+        site.weir("subscriptions", "create", "link.shop", "-n", "/sales/**", "--from", "@5000.1")
+        site.weir(*arguments(action, hub, *SALES), status=FAILURE)
+        site.produce("/sales/a", "new")
+        expect(not is_bookmark_past(site, "/sales/a"), "the bookmark covers the new sale", action)
+
+
+@test
+def a_second_route_is_noticed_by_the_originals_of_the_source(folder: str) -> None:
+    a, b, c = (start(folder, name) for name in "abc")
+    send = ("--send", "/x/*")
+    direct = a.weir_start(*named("ac", c, *send))
+    wait_until(lambda: position(c), "the first position", SECONDS)
+    end(direct)
+    a.weir_start(*named("ab", b, *send))
+    b.weir_start(*named("bc", c, *send))
+    a.produce("/x/a", "one")
+    wait_for(c, "/x/a", ["one"])
+    c.produce_lines("/x/c", ["own"] * 1000)
+    expect_stop(a.weir_start(*named("new", c, *send)), FAILURE, "through other links (ab,bc)")
+    direct = a.weir_start(*named("ac", c, *send))
+    direct.stderr.wait_line(r"the target already has .*\(ab,bc\)", SECONDS)
+    expect_equal(data(c, "/x/a"), ["one"])
+
+
+@test
+def going_back_reports_only_removals_of_events_that_were_not_copied(folder: str) -> None:
+    site, hub = start(folder, "site"), start(folder, "hub")
+    strict = ("--on-gone", "fail")
+    for namespace in ("/sales/a", "/sales/b", "/stock/a", "/stock/b"):
+        site.produce(namespace, namespace)
+    site.weir("rm", "-n", "/stock/b", "--yes")
+    copy_all(site, hub, *SALES)
+    site.weir("rm", "-n", "/sales/a", "--yes")
+    reset(site, hub, *WIDER, "--older", "copy")
+    copy_all(site, hub, *WIDER, *strict)
+    site.produce("/sales/c", "never copied")
+    site.weir("rm", "-n", "/sales/c", "--yes")
+    widest = (*WIDER, "--send", "/other")
+    reset(site, hub, *widest, "--older", "copy")
+    expect_stop(link(site, hub, *widest, *strict), GONE, "are gone at the source")
+
+
+@test
+def a_reset_with_a_start_remembers_dropped_patterns(folder: str) -> None:
+    site, hub = start(folder, "site"), start(folder, "hub")
+    site.produce("/stock/a", "copied")
+    copy_all(site, hub, *WIDER)
+    reset_to(site, hub, "beginning", *SALES)
+    site.produce("/stock/a", "passed")
+    copy_all(site, hub, *SALES)
+    reset(site, hub, *WIDER, "--older", "copy")
+    copy_all(site, hub, *WIDER)
+    expect_equal(data(hub, "/shop/**"), ["copied", "passed"])
+    narrow = ("--send", "/stock/a", *SALES[2:], "--from", "beginning", "--yes")
+    expect_words(reset(site, hub, *narrow), "forgets", "'/stock/**'")
+
+
+@test
+def a_first_run_adopts_a_bookmark_that_has_not_moved(folder: str) -> None:
+    site, hub = start(folder, "site"), start(folder, "hub")
+    hub.produce("/other", "x")
+    hub.weir("subscriptions", "create", "link.shop", "-n", "/prices/**")
+    hub.produce("/prices/a", "one")
+    copy_all(hub, site, *PRICES)
+    expect_equal(data(site, "/prices/**"), ["one"])
+
+
+@test
+def older_skip_ends_an_unfinished_copy_and_a_removed_position_stops_it(folder: str) -> None:
+    site, hub = start(folder, "site"), start(folder, "hub")
+    site.produce("/stock/a", "old")
+    site.produce("/sales/a", "one")
+    copy_all(site, hub, *SALES)
+    reset(site, hub, *WIDER, "--older", "copy")
+    expect_words(reset(site, hub, *WIDER, "--older", "skip"), "skipped for good: 1 event")
+    copy_all(site, hub, *WIDER)
+    widest = (*WIDER, "--send", "/other")
+    reset(site, hub, *widest, "--older", "copy")
+    hub.weir("rm", "-n", "/.links/shop", "--yes")
+    expect_stop(link(site, hub, *widest), FAILURE, "copying older events")
+    expect_equal(data(hub, "/shop/**"), ["one"])
+
+
+@test
+def only_a_wider_pattern_is_searched_and_both_have_matched(folder: str) -> None:
+    site, hub = start(folder, "site"), start(folder, "hub")
+    site.produce("/sales/a", "one")
+    copy_all(site, hub, *SALES)
+    for pattern, is_searched in (("/sales/a", False), ("/s*/**", True)):
+        said = reset(site, hub, "--send", pattern, *SALES[2:])
+        expect_equal(("searching" in said, "unmatched" in position(hub)), (is_searched, False))
 
 
 if __name__ == "__main__":

@@ -554,6 +554,28 @@ START_TEST(a_slow_reset_writes_only_one_position)
 }
 END_TEST
 
+START_TEST(a_checked_route_expires_after_a_heartbeat)
+{
+    struct world world = {0};
+    struct copier *copier = &world.processes[0].copier;
+    random_init(&world.random, 1);
+    start(&world, &world.processes[0]);
+    run_until_send(&world);
+    store_transaction(&world);
+    ck_assert_int_eq(move_bookmark(&world, copier), 0);
+    const struct weir_event event = {.id = {1, 1}, .name = weir_text("/a")};
+    struct link_lineage lineage;
+    ck_assert(copier_needs_twin_check(copier, &event, &lineage));
+    copier_on_twin_checked(copier, &event, &lineage, false, world.now);
+    ck_assert_int_eq(copier_on_collected(copier, "@", false, world.now), 0);
+    ck_assert(!copier_needs_twin_check(copier, &event, &lineage));
+    world.now = instant_add(world.now, copier->config.heartbeat);
+    ck_assert_int_eq(copier_on_collected(copier, "@", false, world.now), 0);
+    ck_assert(copier_needs_twin_check(copier, &event, &lineage));
+    copier_deinit(copier);
+}
+END_TEST
+
 enum fate { LEFT_OUT, COPIED, WAITS };
 
 // What a link with both directions and --on-lost return does with a copy at its source.
@@ -641,5 +663,6 @@ int main(void)
     suite_add(suite, a_slow_reset_writes_only_one_position);
     suite_add(suite, a_copy_goes_back_only_if_the_target_lacks_its_original);
     suite_add(suite, an_original_that_the_backup_had_reached_is_not_lost);
+    suite_add(suite, a_checked_route_expires_after_a_heartbeat);
     return check_main(suite);
 }
