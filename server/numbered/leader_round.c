@@ -319,6 +319,7 @@ void leader_round_confirm(struct leader *leader)
         }
         (void)request_prefetch(&leader->judged, request);
         leader->confirmed_events += request->stored_events;
+        leader_rows_note_plain(leader, request);
         list_remove(link);
         list_append(&leader->finished, link);
     }

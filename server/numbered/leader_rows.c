@@ -7,7 +7,10 @@
 
 #include <stdlib.h>
 
+#include "proto/base/hash.h"
 #include "proto/base/planted.h"
+#include "proto/model/event.h"
+#include "proto/model/step.h"
 #include "server/numbered/leader_state.h"
 
 enum {
@@ -268,6 +271,63 @@ int leader_rows_store(struct leader *leader, struct leader_request *request)
     return 0;
 }
 
+// --- Plain events ------------------------------------------------------------------------------
+
+static uint64_t *plain_ordinal_of(struct leader *leader, struct bytes name)
+{
+    return &leader->plain_ordinals[hash64_keyed(name, leader->config.seed) % PLAIN_BUCKETS];
+}
+
+static bool has_plain_events(const struct leader_request *request)
+{
+    if (request->steps_count == 0) {
+        return request->conditions.expect == EXPECT_NO_NUMBER;
+    }
+    struct bytes steps = request->steps;
+    while (steps.length > 0) {
+        struct step step;
+        int err = step_next(&steps, &step);
+        assert(err == 0);
+        if (step.kind == PART_PLAIN) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// The request's numbered events are noted too, which at worst makes a lookup wait for the indexer.
+void leader_rows_note_plain(struct leader *leader, const struct leader_request *request)
+{
+    if (request->stored_events == 0 || !has_plain_events(request)) {
+        return;
+    }
+    uint64_t ordinal = leader->config.env.ordinal(leader->config.env.context);
+    if (request->steps_count == 0) {
+        *plain_ordinal_of(leader, request->name) = ordinal;
+        return;
+    }
+    struct bytes events = request->events;
+    while (events.length > 0) {
+        struct event event;
+        event_next_trusted(&events, &event);
+        *plain_ordinal_of(leader, event.name) = ordinal;
+    }
+}
+
+// Returns an ordinal that covers the plain events of the namespaces that are being looked up. Most
+// of the leader's own chunks have none, so they count only for the namespaces that were noted.
+static uint64_t plain_ordinal_of_lookup(struct leader *leader)
+{
+    const struct leader_env *env = &leader->config.env;
+    uint64_t ordinal = env->foreign_ordinal(env->context, leader->series.actor);
+    for (uint32_t i = 0; i < leader->lookup.lookups_count; i++) {
+        const struct row_lookup *lookup = &leader->lookup.lookups[i];
+        uint64_t own = lookup->tells_plain ? *plain_ordinal_of(leader, lookup->name) : 0;
+        ordinal = own > ordinal ? own : ordinal;
+    }
+    return ordinal;
+}
+
 // --- Reads -------------------------------------------------------------------------------------
 
 static void begin_lookups(struct leader *leader)
@@ -301,7 +361,7 @@ static void begin_lookups(struct leader *leader)
     leader->lookup.lookups_count = count;
     leader->lookup.ordinal_end = leader->covered.ordinal;
     leader->is_looking_up = true;
-    leader->lookup_ordinal = env->foreign_ordinal(env->context, leader->series.actor);
+    leader->lookup_ordinal = plain_ordinal_of_lookup(leader);
     env->read(env->context, &leader->lookup);
 }
 

@@ -55,6 +55,8 @@ struct runs_fetch {
     struct gaps_window windows[FETCH_QUESTIONS_MAX];
 };
 
+enum { PLAIN_BUCKETS = 1024 };
+
 enum term_state {
     TERM_NONE,    // this node does not lead
     TERM_OPENING, // requests wait for the term's first event, or for reads of the previous term
@@ -98,6 +100,9 @@ struct leader {
     uint32_t paced_removals;
     struct runs_fetch fetch;
     bool is_fetching;
+    // By the hash of a namespace: an ordinal that covers the plain events that this leader has
+    // confirmed there.
+    uint64_t plain_ordinals[PLAIN_BUCKETS];
 };
 
 static inline struct leader_request *request_first(const struct list_node *list)
@@ -162,6 +167,9 @@ bool leader_rows_are_behind(const struct leader *leader);
 // Changes and pins the rows of a request whose verdict is OUTCOME_STORED. ERR_MEMORY changes
 // nothing.
 int leader_rows_store(struct leader *leader, struct leader_request *request) MUST_CHECK;
+
+// Takes a confirmed request. Later lookups of the namespaces of its plain events will see them.
+void leader_rows_note_plain(struct leader *leader, const struct leader_request *request);
 
 // Begins the reads that are due.
 void leader_rows_read(struct leader *leader);
