@@ -526,7 +526,14 @@ const checks = {
       [/broken/, 1, { encode: String, decode: () => assert.fail("broken") }],
       [undefined, new Map([[7, { list: [1.5, null] }]]), entries],
       [undefined, new Seats(), { ...seats, decode: () => new Seats() }],
-      [undefined, { a: constant, b: constant, absent: undefined }],
+      [undefined, { a: constant, b: constant }],
+      [/state loses the key 7/, { 7: undefined }],
+      [/state gains the key a/, {}, { encode: () => 0, decode: () => ({ a: undefined }) }],
+      [/state.0 changes from Undefined to Null/, [undefined]],
+      [/state.debt changes from -0 to 0/, { debt: -0 }],
+      [/state changes the order of its keys/, { b: 1, a: 2 },
+        { encode: ({ a, b }) => [a, b], decode: ([a, b]) => ({ a, b }) }],
+      [undefined, { a: undefined }, { encode: () => 0, decode: () => ({ a: undefined }) }],
     ];
     await weir.produce("/show", 1, { expect: 0 });
     for (const [index, [fault, state, conversion]] of cases.entries()) {
@@ -569,6 +576,21 @@ const checks = {
     assert.equal(warnings.length, 2);
     assert.match(warnings[0], /is stored as \{\}/);
     assert.match(warnings[1], /Invalid Date in "at" is stored as null/);
+  },
+
+  async warns_of_an_object_with_only_private_fields() {
+    class Money {
+      #cents = 5;
+      get cents() {
+        return this.#cents;
+      }
+    }
+    const warnings = [];
+    console.warn = (text) => warnings.push(text);
+    await weir.produceBatch("/a", [{}, { a: Object.create(null) }, { toJSON: () => ({}) }]);
+    assert.deepEqual(warnings, []);
+    await weir.produce("/a", new Money());
+    assert.match(warnings.join(), /the Money is stored as \{\}.*toJSON/);
   },
 
   async tries_a_refused_snapshot_again_only_when_the_next_is_due() {

@@ -55,6 +55,27 @@ def http_warns_of_each_kind_of_write_and_of_the_load(folder):
 
 
 @test
+def plain_events_that_the_leader_has_just_stored_refuse_numbers(folder):
+    node = Server(folder)
+    for i in range(5):
+        parts = [{"namespace": f"/{kind}/{i}", "events": [{"data": 1}]} for kind in "ab"]
+        post(node, "/transactions", json.dumps(parts))
+        post(node, f"/events/b/{i}?expect=none", "2", status=409)
+        post(node, f"/events/c/{i}", "1", {"Idempotency-Key": "k"})
+        post(node, f"/events/c/{i}?expect=none", "2", status=409)
+
+
+@test
+def a_load_warns_of_a_plain_event_before_the_first_number(folder):
+    node = Server(folder)
+    both = [{"namespace": "/a", "events": [{"data": 1}], **more} for more in ({}, {"expect": 0})]
+    expect(is_write_mixed(node, "/transactions", json.dumps(both)), "no warning at the write")
+    expect(is_load_mixed(node, "/a"), "no warning at the load")
+    node.restart()
+    expect(is_load_mixed(node, "/a"), "no warning after the restart")
+
+
+@test
 def a_load_warns_until_the_plain_event_is_removed_also_after_a_restart(folder):
     node = Server(folder)
     open_accounts(node)
@@ -120,6 +141,15 @@ def warns_once_for_a_namespace(folder, package):
     for name in ("/a", "/b"):
         for text in (f"events were stored in {name},", f"events in {name} were skipped"):
             expect_equal(client.process.stderr.text().count(text), 1, text)
+
+
+@scenario
+def does_not_blame_each_plain_namespace_of_a_transaction(folder, package):
+    node = Server(folder)
+    open_accounts(node)
+    client = Client(package, node)
+    client.ask("transact", parts=[{"namespace": name, "events": [1]} for name in ("/b", "/new")])
+    client.process.stderr.wait_line("stored in at least one of /b, /new, which has numbered")
 
 
 main()

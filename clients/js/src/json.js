@@ -6,13 +6,16 @@ const warned = new Set();
 /** @param {unknown} value @returns {string} Such as "Map", "Object" or "Number". */
 export const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
 
+/** @param {object} value @returns {boolean} Whether it has no class, also in another realm. */
+const isPlain = (value) => !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype);
+
 /** @param {unknown} value @param {string | number} key @param {string} replacement */
 function warnOnce(value, key, replacement) {
   if (!warned.has(replacement)) {
     warned.add(replacement);
     // eslint-disable-next-line no-console
     console.warn(`weir: ${value}${placeOf(key)} is stored as ${replacement}, because JSON has no ` +
-      "such value; convert it first");
+      "such value; convert it first, or give its class a toJSON method");
   }
 }
 
@@ -51,9 +54,9 @@ function checkEmpty(value, key) {
     throw new TypeError(`a ${kind}${placeOf(key)} cannot be stored, because JSON would make {} ` +
       "of it; pass text, bytes or a JSON value, such as [...set] or Object.fromEntries(map)");
   }
-  // The caller refuses such a value at the top.
-  if (kind !== "Object" && key !== "" && JSON.stringify(value) === "{}") {
-    warnOnce(`the ${kind}`, key, "{}");
+  // An instance may have private fields. The caller refuses the other kinds at the top.
+  if (kind === "Object" ? !isPlain(value) : key !== "" && JSON.stringify(value) === "{}") {
+    warnOnce(`the ${kind === "Object" ? typeName(value) : kind}`, key, "{}");
   }
 }
 
@@ -71,8 +74,9 @@ export function toJson(value) {
 }
 
 /**
- * Throws unless a state and its decoded snapshot are the same. Types and the order in a Map or Set
- * count, and an object that the state has in two places must be one object in the copy too.
+ * Throws unless a state and its decoded snapshot are the same. Types and the order in a Map, a Set
+ * or a plain object count, and an object that the state has in two places must be one object in the
+ * copy too.
  * @param {unknown} state @param {unknown} copy
  */
 export function checkSame(state, copy) {
@@ -83,11 +87,8 @@ export function checkSame(state, copy) {
 const typeName = (value) =>
   (value && typeof value === "object" ? value.constructor?.name ?? "no class" : kindOf(value));
 
-/**
- * A member that is undefined counts as absent.
- * @param {any} value @returns {any[]}
- */
-const keysOf = (value) => Reflect.ownKeys(value).filter((key) => value[key] !== undefined);
+/** @param {unknown} key */
+const shorten = (key) => String(key).slice(0, 40);
 
 class Comparison {
   /** @type {Map<object, {path: string, partner: object}>} */
@@ -97,7 +98,7 @@ class Comparison {
 
   /** @param {any} value @param {any} copy @param {string} path */
   compare(value, copy, path) {
-    if (value === copy || Object.is(value, copy)) {
+    if (Object.is(value, copy)) {
       return;
     }
     const isObject = typeof value === "object" && value !== null;
@@ -110,7 +111,8 @@ class Comparison {
     } else if (value instanceof RegExp || value instanceof URL) {
       this.compare(String(value), String(copy), path);
     } else if (!isObject && typeof value !== "function") { // code is not state
-      throw new TypeError(`${path} changes its value`);
+      const change = Object.is(value, -0) ? `from -0 to ${copy}` : "its value";
+      throw new TypeError(`${path} changes ${change}`);
     } else if (isObject && this.#isNewPair(value, copy, path)) {
       this.#compareContent(value, copy, path);
     }
@@ -146,13 +148,26 @@ class Comparison {
         if (copy.has(key) && !Object.is(key, copiedKey)) {
           throw new TypeError(`${path} changes its order`);
         }
-        const shown = typeof key === "object" ? "..." : String(key).slice(0, 40);
+        const shown = typeof key === "object" ? "..." : shorten(key);
         this.compare(key, copiedKey, `the key ${shown} of ${path}`);
         this.compare(member, copied, `${path}.get(${shown})`);
       }
     }
-    for (const key of new Set([...keysOf(value), ...keysOf(copy)])) {
-      this.compare(value[key], copy[key], `${path}.${String(key).slice(0, 40)}`);
+    this.#compareMembers(value, copy, path);
+  }
+
+  /** @param {any} value @param {any} copy @param {string} path */
+  #compareMembers(value, copy, path) {
+    const keys = Reflect.ownKeys(value), copiedKeys = Reflect.ownKeys(copy);
+    for (const key of new Set([...keys, ...copiedKeys])) {
+      const isOwn = Object.hasOwn(value, key);
+      if (isOwn !== Object.hasOwn(copy, key)) {
+        throw new TypeError(`${path} ${isOwn ? "loses" : "gains"} the key ${shorten(key)}`);
+      }
+      this.compare(value[key], copy[key], `${path}.${shorten(key)}`);
+    }
+    if (isPlain(value) && keys.some((key, index) => key !== copiedKeys[index])) {
+      throw new TypeError(`${path} changes the order of its keys`);
     }
   }
 }

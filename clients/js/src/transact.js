@@ -92,7 +92,8 @@ function plainNamespaces(lines) {
   const parts = lines.join("").trim().split("\n").map((line) => JSON.parse(line));
   const plain = parts.filter((part) => part.events && part.expect === undefined);
   const names = [...new Set(plain.map((part) => part.namespace))].sort();
-  return names.slice(0, 3).join(" or ") + (names.length > 3 ? " or others" : "");
+  const list = names.slice(0, 3).join(", ") + (names.length > 3 ? " and others" : "");
+  return names.length > 1 ? `at least one of ${list}` : list;
 }
 
 /** @param {any} json @returns {import("../index.js").Committed} */

@@ -100,7 +100,8 @@ def _plain_namespaces(body: bytes) -> str:
     """Names the namespaces of a transaction's plain parts, because the answer does not."""
     parts = map(json.loads, body.splitlines())
     names = {part["namespace"] for part in parts if "events" in part and "expect" not in part}
-    return " or ".join(sorted(names)[:3]) + (" or others" if len(names) > 3 else "")
+    listed = ", ".join(sorted(names)[:3]) + (" and others" if len(names) > 3 else "")
+    return f"at least one of {listed}" if len(names) > 1 else listed
 
 
 def _result_of(part: dict[str, Any]) -> PartResult:
