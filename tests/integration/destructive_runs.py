@@ -23,7 +23,7 @@ def run_weir(subject: Subject, node: Node, command: str) -> Answer:
     if isinstance(subject, Sent) and words[:2] == ["link", "run"]:
         result = subject.run_link(node, *words)
     else:
-        result = node.weir(*words, stdin=stdin, status=None, seconds=LIMIT)
+        result = node.weir(*words, stdin=stdin, status=None, seconds=2 * LIMIT)
     if result.status < 0 or (result.status > 0 and not result.stderr):
         return Answer("unexplained", repr(result))
     if "answer this with --yes" in result.stderr:
@@ -34,7 +34,7 @@ def run_weir(subject: Subject, node: Node, command: str) -> Answer:
 def run_http(node: Node, command: str) -> Answer:
     method, target, body = (command + "  ").split(" ", 2)
     headers = {"Authorization": f"Bearer {node.admin_token}", "Content-Type": "application/json"}
-    answer = ask(node, method, target, body.strip(), headers, status=None)
+    answer = ask(node, method, target, body.strip(), headers, status=None, seconds=2 * LIMIT)
     if answer.status >= 300:
         return Answer(HTTP_WORDS.get(answer.status, "refused"), repr(answer))
     said = answer.json() if answer.body else {}

@@ -19,6 +19,7 @@ from resp_client import Resp
 from weir_test import Result, expect, wait_until
 
 LIMIT = 60  # seconds, for a machine that stalls
+UNCONFIRMED = 9  # the exit status of an import that a slow member has not confirmed
 DOCUMENT = {"Accept": "application/json"}
 
 
@@ -364,7 +365,9 @@ class Imported(Subject):
     def prepare(self) -> None:
         hub = self.world.hub
         hub.produce(self.ns, "a")
-        self.node.weir("import", "-", stdin=hub.weir("export", "-", "-n", self.ns).stdout)
+        exported = hub.weir("export", "-", "-n", self.ns).stdout
+        result = self.node.weir("import", "-", stdin=exported, status=None, seconds=LIMIT)
+        expect(result.status in (0, UNCONFIRMED), "the import has failed", result)
         self.node.weir("rm", "-n", self.ns, "--yes")
         hub.produce(self.ns, *"bcd")
         hub.weir("export", self.path, "-n", self.ns)
@@ -407,8 +410,10 @@ class Members(Subject):
             return f"{super().left(node)}, retired -" if node.may_produce() else "no writes"
         retired = self.retired_actors()
         for actor, each in enumerate(self.world.nodes, 1):
-            targets = () if actor in retired else ("/events/plain", "/events/numbered?expect=any")
-            if any(ask(each, "POST", target, status=None).status != 201 for target in targets):
+            numbered = f"/events/numbered?expect=any&timeout={LIMIT}s"
+            targets = () if actor in retired else ("/events/plain", numbered)
+            answers = (ask(each, "POST", path, status=None, seconds=2 * LIMIT) for path in targets)
+            if any(answer.status != 201 for answer in answers):
                 return f"node {actor} takes no events"
             if targets and super().left(each) != Subject.untouched:
                 return f"node {actor} has {super().left(each)}"

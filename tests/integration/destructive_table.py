@@ -60,6 +60,7 @@ COUNTED = {"twice": "zero", "at_once": "done zero", "wrong_node": "zero"}
 REFUSED = {column: "refused" for column in ("twice", "down", "clone", "restored")}
 REFUSED["at_once"] = "refused refused"
 NOT_AT_A_COPY = {"clone": "refused: untouched", "restored": "refused: untouched"}
+IMPORTED = "done|partial"  # an import waits only 10 s for the other members to confirm
 TRIM = '{"namespace":"{ns}","trim":{%s}}'
 
 # fmt: off
@@ -76,10 +77,10 @@ EVENTS = [
         "DELETE /events{ns}?befor={d}", "invalid", **OF_A_NAME),
     Row(Subject, "DELETE /events?namespace={ns}&before={c}", "done: cdz",
         "DELETE /events?namespace={ns}&before=", "invalid", **OF_A_NAME),
-    Row(Stream, "weir transact <<< " + TRIM % '"keep":2', "done: cdz",
-        "weir transact <<< " + TRIM % '"keep":3', "done", wrong_node="done"),
-    Row(Stream, "POST /transactions " + TRIM % '"keep":2', "done: cdz",
-        "POST /transactions " + TRIM % "", "invalid", wrong_node="done"),
+    Row(Stream, "weir transact --timeout 60s <<< " + TRIM % '"keep":2', "done: cdz",
+        "weir transact --timeout 60s <<< " + TRIM % '"keep":3', "done", wrong_node="done"),
+    Row(Stream, "POST /transactions?timeout=60s " + TRIM % '"keep":2', "done: cdz",
+        "POST /transactions?timeout=60s " + TRIM % "", "invalid", wrong_node="done"),
     Row(Stream, "XTRIM {ns} MAXLEN 2", "done: cdz",
         "XTRIM {ns} MINID {b}", "zero", **COUNTED),
     Row(Stream, "XADD {ns} MINID {c} * data e", "done: cdez",
@@ -181,9 +182,10 @@ COPIES = [
     Row(Restored, "weir restore {path} --data-dir {path}.new", "done: abcdz",
         "weir restore {path} --data-dir {data}", "refused",
         twice="refused", at_once="done refused", wrong_node="done: abcdz"),
-    Row(Imported, "weir import {path}", "done: bcd",
-        "weir import {path} --with-removed", "done: abcd",
-        at_once="done|refused done|refused", wrong_node="done", down="refused: untouched"),
+    Row(Imported, "weir import {path}", f"{IMPORTED}: bcd",
+        "weir import {path} --with-removed", f"{IMPORTED}: abcd",
+        at_once=f"{IMPORTED}|refused {IMPORTED}|refused", wrong_node=IMPORTED,
+        down="refused: untouched", clone=IMPORTED, restored=IMPORTED),
     Row(Archive, "weir export {path}/ -n {ns} --bookmark export.{name}", "done: abcd, to do -",
         "weir export {path}.new/ -n {ns} --bookmark export.{name}", "refused",
         wrong_node="refused", down="partial", clone="refused: ab, to do x",

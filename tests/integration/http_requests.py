@@ -23,9 +23,9 @@ class Answer:
         return f"{self.status} {self.headers} {self.body[:1000]!r}"
 
 
-def ask(server, method, target, body=None, headers=None, status=200):
+def ask(server, method, target, body=None, headers=None, status=200, seconds=20):
     """One request on a connection of its own; Failure unless it has that status (None: any)."""
-    connection = HTTPConnection("127.0.0.1", server.port, timeout=20 * SLOWNESS)
+    connection = HTTPConnection("127.0.0.1", server.port, timeout=seconds * SLOWNESS)
     try:
         connection.request(method, target, body, headers or {})
         answer = Answer(connection.getresponse())

@@ -114,6 +114,14 @@ def finish_preparing(trials: list[Trial], nodes: list[Node]) -> list[Trial]:
     return trials
 
 
+def describe_state(subject: Subject, node: Node) -> str:
+    """A failure may be transient, so it counts as a wrong state, and is reported if it lasts."""
+    try:
+        return subject.left(node)
+    except (Failure, OSError) as failure:
+        return f"{type(failure).__name__}: {failure}"
+
+
 def expect_cells(trials: list[Trial], cell_of: Callable[[Row], str], nodes: list[Node]) -> None:
     """Checks the answers since the last call, and waits until each node has the expected state."""
 
@@ -133,7 +141,7 @@ def expect_cells(trials: list[Trial], cell_of: Callable[[Row], str], nodes: list
     def have_all_states() -> bool:
         for index, node in list(waiting):
             trial = trials[index]
-            waiting[index, node] = trial.subject.left(node)
+            waiting[index, node] = describe_state(trial.subject, node)
             if waiting[index, node] in trial.states_in(cell_of(trial.row)):
                 del waiting[index, node]
         return not waiting
@@ -235,6 +243,22 @@ def at_a_restored_cluster(folder: str) -> None:
 
     world, backup = start_world(folder, 1, PATIENT), os.path.join(folder, "backup")
     try_at_copy(world, start_restored, "restored")
+
+
+@test
+def a_transient_failure_does_not_end_the_wait_for_a_state(folder: str) -> None:
+    class Stalling(Subject):
+        has_failed = False
+
+        def left(self, node: Node) -> str:
+            if not self.has_failed:
+                self.has_failed = True
+                raise Failure("the node is busy")
+            return self.untouched
+
+    node = Node(folder)
+    trial = Trial(ROWS[0], Stalling(World(folder, [node], node), "stalling"))
+    expect_cells([trial], lambda row: ": untouched", [node])
 
 
 def weir_commands() -> Iterable[str]:
