@@ -101,6 +101,7 @@ cli_library = static_library(
     'link/link_rights.c',
     'link/link_scan.c',
     'link/link_twin.c',
+    'produce/bare_copies.c',
     'produce/copies.c',
     'produce/event_identity.c',
     'produce/identity_table.c',

@@ -3,8 +3,8 @@
 //
 // An import skips the events whose identity the target has. A crowded event may have lost its
 // identity, so crowded events are also counted by content: as many as the target has are skipped,
-// as doubtful. So are the bare copies of links. It also skips the events that its history lists,
-// which the target has removed.
+// as doubtful. It also skips the events that a link with --bare has brought, and those that its
+// history lists, which the target has removed.
 
 #include "client-cli/produce/copies.h"
 
@@ -13,6 +13,7 @@
 
 #include "client-cli/common/views.h"
 #include "proto/base/hash.h"
+#include "proto/base/link_folder.h"
 #include "proto/base/list.h"
 #include "proto/model/ttl.h"
 #include "proto/text/calendar.h"
@@ -69,8 +70,7 @@ void copies_deinit(struct copies *copies)
     import_history_deinit(&copies->history);
     buffer_deinit(&copies->awaiting);
     identity_table_deinit(&copies->identities);
-    identity_table_deinit(&copies->bare);
-    identity_table_deinit(&copies->bare_read);
+    bare_copies_deinit(&copies->bare);
 }
 
 void copies_restart(struct copies *copies)
@@ -82,7 +82,7 @@ void copies_restart(struct copies *copies)
     copies->removed = 0;
     copies->expired = 0;
     copies->is_whole = false;
-    identity_table_deinit(&copies->bare_read);
+    bare_copies_restart(&copies->bare);
     for (struct tree_node *node = copies->crowded.first; node; node = node->next) {
         crowd_of(node)->read = 0;
     }
@@ -101,27 +101,6 @@ static struct crowd *crowd_get(struct copies *copies, uint64_t content)
         tree_insert(&copies->crowded, &crowd->node);
     }
     return crowd;
-}
-
-// A cluster may have any number of bare copies, so their counts live in tables that can use a file.
-// The key is the content alone, and the entry's counter is the count.
-static uint64_t content_count(const struct identity_table *table, uint64_t content)
-{
-    const struct identity_entry *entry =
-        identity_table_find(table, &(struct event_identity){.content = content});
-    return entry ? entry->counter : 0;
-}
-
-static int count_content(struct identity_table *table, uint64_t content, struct reason *reason)
-{
-    const struct event_identity key = {.content = content};
-    struct identity_entry *entry = identity_table_find(table, &key);
-    if (!entry) {
-        return identity_table_add(table, &key, (struct weir_id){.counter = 1, .actor = 1}, true,
-                                  reason);
-    }
-    entry->counter++;
-    return 0;
 }
 
 // The run that holds the old id, or ends right in front of it.
@@ -259,13 +238,15 @@ int copies_note_stored(struct copies *copies, const struct weir_event *event,
     }
     int err =
         entry ? 0 : identity_table_add(&copies->identities, &identity, event->id, true, reason);
-    if (err == 0 && identity.is_bare && !identity.is_crowded) {
-        err = count_content(&copies->bare, identity.content, reason);
+    if (err == 0 && identity.bare_link != 0 && !identity.is_crowded) {
+        err = bare_copies_note_stored(&copies->bare, identity.content, identity.bare_link, reason);
     }
     if (err != 0) {
         return err;
     }
-    if ((!id_is_none(old) && note_new_id(copies, old, event->id) != 0) ||
+    if ((link_folder_has(event->name.data, event->name.length) &&
+         bare_copies_note_position(&copies->bare, event, copies->cluster) != 0) ||
+        (!id_is_none(old) && note_new_id(copies, old, event->id) != 0) ||
         (!id_is_none(old) && event->number > 0 && note_numbered(copies, event, old) != 0) ||
         (identity.is_crowded &&
          count_stored_crowded(copies, identity.content, event->id, is_doubled) != 0)) {
@@ -336,6 +317,25 @@ static bool precedes_numbered_copy(struct copies *copies, struct weir_id old, co
     return last && copies->number < last->number && old.counter < last->old_counter;
 }
 
+// Returns as skip_if_stored. An event that `is_stored` also uses up its bare copy, so that this
+// copy cannot stand for another event.
+static int skip_if_linked(struct copies *copies, struct weir_id old, bool is_stored,
+                          struct reason *reason)
+{
+    const struct event_identity *identity = &copies->identity;
+    bool is_claimed = false;
+    int err = copies->allows_duplicates
+                  ? 0
+                  : bare_copies_claim(&copies->bare, identity->content, old, &is_claimed, reason);
+    bool is_same_copy = is_stored && identity->bare_link != 0 &&
+                        weir_id_compare(new_id_of(copies, old), old) == 0; // kept by a restore
+    if (err == 0 && (is_claimed || is_same_copy)) {
+        err = bare_copies_note_matched(&copies->bare, identity->content, reason);
+    }
+    copies->bare.skipped += is_claimed && !is_stored;
+    return err != 0 ? err : is_stored || is_claimed ? COPIES_SKIP : 0;
+}
+
 // Returns as skip_if_stored. An expired event that keeps its number is stored once, because the
 // next event of its namespace could not get its own number otherwise.
 static int skip_unless_new(struct copies *copies, struct weir_id old, const char *name,
@@ -343,14 +343,11 @@ static int skip_unless_new(struct copies *copies, struct weir_id old, const char
 {
     bool is_recorded = import_history_has(&copies->history, old);
     int outcome = skip_if_stored(copies, old, is_recorded);
+    if (outcome == 0 || outcome == COPIES_SKIP) {
+        outcome = skip_if_linked(copies, old, outcome == COPIES_SKIP, reason);
+    }
     if (outcome != 0) {
         return outcome;
-    }
-    uint64_t content = copies->identity.content;
-    if (content_count(&copies->bare_read, content) < content_count(&copies->bare, content)) {
-        copies->doubtful++;
-        int err = count_content(&copies->bare_read, content, reason);
-        return err != 0 ? err : COPIES_SKIP;
     }
     copies->was_removed = is_recorded || precedes_numbered_copy(copies, old, name);
     if (copies->was_removed && !copies->stores_removed) {
@@ -482,7 +479,10 @@ static int note_sent(struct copies *copies, struct weir_id old, struct reason *r
     if (identity_table_find(&copies->identities, &copies->identity)) {
         return 0; // it was sent on an earlier connection, in vain
     }
-    return identity_table_add(&copies->identities, &copies->identity, old, false, reason);
+    int err = bare_copies_note_sent(&copies->bare, copies->identity.content, reason);
+    return err != 0
+               ? err
+               : identity_table_add(&copies->identities, &copies->identity, old, false, reason);
 }
 
 int copies_sent(struct copies *copies, struct weir_id old, struct reason *reason)

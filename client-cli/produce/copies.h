@@ -1,6 +1,7 @@
 // Events that are copied from another cluster: which ids they get, and what is kept of the old.
 #pragma once
 
+#include "client-cli/produce/bare_copies.h"
 #include "client-cli/produce/identity_table.h"
 #include "client-cli/produce/import_history.h"
 #include "proto/base/bytes.h"
@@ -21,11 +22,11 @@ struct copies {
     const char *cluster;              // where the events are from; NULL: this is not an import
     struct identity_table identities; // of the target's events, and of those that were sent
     struct tree crowded;              // counts of the crowded events among them, by content
-    struct identity_table bare;       // counts of the target's bare copies, by content
-    struct identity_table bare_read;  // counts of the events that were skipped for them
+    struct bare_copies bare;          // in the target
     struct tree last_numbered;        // the target's last numbered copy in each namespace
     struct import_history history;    // of the events that were imported, also if they are gone
     bool stores_removed;              // the history does not keep an event from being stored
+    bool allows_duplicates;           // a bare copy does not keep an event from being stored
     uint64_t removed;                 // events that were skipped because of the history
     uint64_t expired;                 // events that were skipped because they are due
     uint64_t present;                 // events that were skipped because the target has them

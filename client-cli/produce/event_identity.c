@@ -111,6 +111,15 @@ static bool read_origin(const struct weir_attribute *attributes, size_t count,
     return false;
 }
 
+static uint64_t hash_last_link(struct bytes via)
+{
+    size_t start = via.length;
+    while (start > 0 && via.data[start - 1] != ',') {
+        start--;
+    }
+    return start < via.length ? hash64(bytes_of(via.data + start, via.length - start)) : 0;
+}
+
 struct event_identity event_identity_of(const struct weir_event *event,
                                         const struct weir_attribute *attributes, size_t count)
 {
@@ -132,7 +141,8 @@ struct event_identity event_identity_of(const struct weir_event *event,
     }
     // The parent's place always counts: a copy has no parent if that was not copied.
     bool has_origin = read_origin(attributes, count, &identity);
-    identity.is_bare = !has_origin && find_last(attributes, count, ATTRIBUTE_COPIED_VIA);
+    const struct weir_attribute *via = find_last(attributes, count, ATTRIBUTE_COPIED_VIA);
+    identity.bare_link = !has_origin && via ? hash_last_link(bytes_from(via->value)) : 0;
     identity.is_crowded =
         count > 0 &&
         !event_attributes_have_room(has_origin ? own : attributes, has_origin ? own_count : count,

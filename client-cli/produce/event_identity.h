@@ -21,12 +21,12 @@
 #define ATTRIBUTE_ORIGINAL_NUMBER "original-number"
 
 struct event_identity {
-    uint64_t content;  // hash of the namespace, the data and the application's attributes
-    struct weir_id id; // the first that the event had
-    uint64_t time_ms;  // the first that the event had; 0: not known
-    bool is_copy;      // its attribute original-id was set by an import, a link or --copy
-    bool is_crowded;   // it may have no room for an old id: its copies may look like new events
-    bool is_bare;      // a link has copied it without its first id
+    uint64_t content;   // hash of the namespace, the data and the application's attributes
+    struct weir_id id;  // the first that the event had
+    uint64_t time_ms;   // the first that the event had; 0: not known
+    bool is_copy;       // its attribute original-id was set by an import, a link or --copy
+    bool is_crowded;    // it may have no room for an old id: its copies may look like new events
+    uint64_t bare_link; // hash of the name of the link that copied it without its first id; or 0
 };
 
 // Uses the event's id, timestamp (0: not known), name and data. `attributes` are its attributes

@@ -68,7 +68,9 @@ static const struct argp_option option_table[] = {
     {"with-removed", OPTION_WITH_REMOVED, NULL, 0,
      "Also store the events that were imported earlier and have been removed from this cluster", 0},
     {"allow-duplicates", OPTION_ALLOW_DUPLICATES, NULL, 0,
-     "Bring removed events back although a link or an archive of this cluster then gets them twice",
+     "Bring removed events back although a link or an archive of this cluster then gets them "
+     "twice. "
+     "Also store the events that a link with --bare seems to have brought",
      0},
     {0},
 };
@@ -297,10 +299,16 @@ static int say_result(const struct import *import)
     say_counts(import);
     if (copies->doubtful > 0) {
         cli_say("%" PRIu64 " event%s skipped because the cluster may have them: it has events with "
-                "the same content that do not say where they are from, for lack of room or because "
-                "of a link's --bare, or copies with the same "
+                "the same content that do not say where they are from, for lack of room, or copies "
+                "with the same "
                 "original id and other content. `weir produce --json --copy' stores chosen lines",
                 copies->doubtful, copies->doubtful == 1 ? " was" : "s were");
+        status = STATUS_SKIPPED;
+    }
+    if (copies->bare.skipped > 0) {
+        cli_say("%" PRIu64 " event%s skipped because a link with --bare has brought the same "
+                "content from the exported cluster. To store them anyway, add --allow-duplicates",
+                copies->bare.skipped, copies->bare.skipped == 1 ? " was" : "s were");
         status = STATUS_SKIPPED;
     }
     if (import->target.is_unconfirmed) {
@@ -345,6 +353,11 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
             "before them. If those are in earlier exports, import these first, one at a time. If "
             "they were removed, only a backup keeps the numbers; --renumber stores the "
             "events under new numbers");
+    }
+    if (import->imported > 0 && import->copies.bare.possible_doubles > 0) {
+        cli_say("a link with --bare has brought the same content as some imported events: up to "
+                "%" PRIu64 " of them may now be there twice",
+                import->copies.bare.possible_doubles);
     }
     uint64_t doubled = import->copies.doubled;
     if (doubled > 0) {
@@ -393,7 +406,7 @@ static int run(struct cli *cli, int argc, char **argv)
     struct import import = {.cli = cli,
                             .path = options.common.argument,
                             .renumbers = options.renumbers,
-                            .undo.allows_duplicates = options.allows_duplicates,
+                            .copies.allows_duplicates = options.allows_duplicates,
                             .copies.stores_removed = options.includes_removed};
     struct archive_import archive = {0};
     int status = 0;

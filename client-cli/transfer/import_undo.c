@@ -111,7 +111,8 @@ void import_undo_note_mark(struct import_undo *undo, struct bytes line)
     }
 }
 
-static int check_readers(struct import_undo *undo, const char *name, struct reason *reason)
+static int check_readers(struct import_undo *undo, const char *name, bool is_certain,
+                         struct reason *reason)
 {
     int err = undo->weir ? load_readers(undo, reason) : 0;
     if (err != 0) {
@@ -119,19 +120,22 @@ static int check_readers(struct import_undo *undo, const char *name, struct reas
     }
     struct undo_reader *reader;
     for (size_t i = 0; (reader = reader_at(undo, i)) != NULL; i++) {
-        if (reader->is_named || !glob_matches(reader->glob, bytes_of_text(name))) {
+        if (!glob_matches(reader->glob, bytes_of_text(name))) {
             continue;
         }
         const char *kind = has_prefix(reader->bookmark, LINK_BOOKMARK_PREFIX) ? "link" : "archive";
-        if (!undo->allows_duplicates) {
+        if (is_certain && !undo->target->copies->allows_duplicates) {
             return reason_set(
                 reason, ERR_INVALID,
                 "this event was removed here, and the %s with the bookmark %s may have it already: "
                 "it would get a second copy. To go on, add --allow-duplicates",
                 kind, reader->bookmark);
         }
-        cli_say("the %s with the bookmark %s gets the removed events again", kind,
-                reader->bookmark);
+        if (!reader->is_named) {
+            cli_say("%sthe %s with the bookmark %s gets the removed events again",
+                    is_certain ? "" : "if this import undoes a removal in this cluster, ", kind,
+                    reader->bookmark);
+        }
         reader->is_named = true;
     }
     return 0;
@@ -143,8 +147,9 @@ int import_undo_check(struct import_undo *undo, const char *name, struct weir_id
     const struct copies *copies = undo->target->copies;
     bool may_be_own = version_vector_covers(&undo->issued, id_from(old));
     bool is_undo = copies->was_removed || (undo->is_from_backup && may_be_own);
-    int err = is_undo ? check_readers(undo, name, reason) : 0;
-    // An archive, or an export of version 1.0.0, does not say that its cluster was restored.
+    // An archive, or an export of version 1.0.0, does not say that its cluster was restored. The id
+    // alone only justifies a warning, because unrelated clusters use the same ids.
+    int err = is_undo || may_be_own ? check_readers(undo, name, is_undo, reason) : 0;
     bool may_be_undo = is_undo || (copies->stores_removed && may_be_own);
     if (err == 0 && may_be_undo && !undo->has_warned) {
         cli_say("removed events come back as new events: any link or archive that has copied them "

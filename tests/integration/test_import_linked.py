@@ -20,6 +20,7 @@ from weir_test import (
 
 FAILURE, SKIPPED = 1, 8
 WARNING = "will have them twice"
+BARE_WARNING = "may now be there twice"
 
 
 def start_node(folder: str, name: str) -> Member:
@@ -46,11 +47,11 @@ def import_from(source: Member, target: Member, *options: str, status: int = 0) 
 
 
 def restore_after_rm(folder: str, shop: Member, *names: str) -> Member:
-    """Removes these namespaces, and returns a node that has the state before that."""
+    """Removes these namespaces or ids, and returns a node that has the state before that."""
     backup, before = os.path.join(folder, "backup"), Member(os.path.join(folder, "before"))
     shop.weir("backup", backup)
     for name in names:
-        shop.weir("rm", "-n", name, "--yes")
+        shop.weir("rm", *(("-n", name) if name.startswith("/") else (name,)), "--yes")
     run_weir("restore", backup, "--data-dir", before.data, seconds=60)
     before.start_with()
     wait_until(before.may_produce, "the restored node", 60)
@@ -82,7 +83,36 @@ def bare_copies_are_counted_by_their_content(folder: str) -> None:
     for _ in range(2):
         said = import_from(shop, hub, status=SKIPPED).stderr
         expect("3 events were skipped" in said and "--bare" in said, "no cause", said)
+        expect("--allow-duplicates" in said and BARE_WARNING not in said, "no remedy", said)
         expect_equal(texts(hub), ["a", "a", "b", "a", "c"])
+    said = import_from(shop, hub, "--allow-duplicates").stderr
+    expect("3 events imported" in said and BARE_WARNING in said, "no warning", said)
+    expect("5 were there already" in import_from(shop, hub).stderr, "counts of the next run")
+
+
+@test
+def a_removed_bare_copy_comes_back_from_a_backup(folder: str) -> None:
+    shop, hub = start_node(folder, "shop"), start_node(folder, "hub")
+    shop.produce("/sales/1", *["coffee"] * 3)
+    link_until(shop, hub, 3, "--bare").kill()
+    before = restore_after_rm(folder, hub, hub.events("-n", "/sales/1")[0]["id"])
+    said = import_from(before, hub, "--with-removed").stderr
+    expect(BARE_WARNING not in said, "a needless warning", said)
+    expect_equal(texts(hub), ["coffee"] * 3)
+
+
+@test
+def bare_copies_hide_only_events_that_their_link_has_passed(folder: str) -> None:
+    shop, hub, other = (start_node(folder, name) for name in ("shop", "hub", "other"))
+    other.produce("/sales/1", "coffee", "tea")
+    (copied,) = shop.produce("/sales/1", "coffee")
+    link_until(shop, hub, 1, "--bare").kill()
+    said = import_from(other, hub).stderr
+    expect("up to 1 of them " + BARE_WARNING in said, "no warning", said)
+    shop.weir("rm", copied, "--yes")
+    shop.produce("/sales/1", "coffee")
+    import_from(shop, hub)
+    expect_equal(texts(hub), ["coffee", "coffee", "tea", "coffee"])
 
 
 @test
@@ -121,6 +151,18 @@ def the_undo_of_rm_warns_of_archives(folder: str) -> None:
     expect(WARNING in import_from(before, shop).stderr, "no warning without a bookmark")
     shop.weir("export", archive, "-n", "/sales/*")
     expect_equal(data_of(events_of(archive)), ["a", "a"])
+
+
+@test
+def an_export_without_the_mark_of_a_restore_gets_a_warning(folder: str) -> None:
+    shop = start_node(folder, "shop")
+    shop.produce("/sales/1", "a", "b")
+    shop.weir("export", f"{folder}/archive/", "-n", "/sales/*", "--bookmark", "export.sales")
+    lines = restore_after_rm(folder, shop, "/sales/1").weir("export", "-").lines
+    as_released = "".join(f"{line}\n" for line in lines if '"mark":"restored"' not in line)
+    said = shop.weir("import", "-", stdin=as_released).stderr
+    expect_equal(said.count("export.sales"), 1, f"warnings in {said}")
+    expect_equal(texts(shop), ["a", "b"])
 
 
 @slow_test

@@ -132,7 +132,9 @@ TABLE = {
     + ["proto/model/glob.h", "proto/model/token.h"]  # mistakes in its options
     + ["proto/model/version_vector.h"]  # how far the backup of a restored target reached
     + ["proto/model/resume_cursor.h"],  # a transaction may end inside a batch
-    "client-cli/produce": COPYING_COMMAND + ["proto/model/import_record.h"],
+    "client-cli/produce": COPYING_COMMAND
+    + ["proto/model/import_record.h"]
+    + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # how far a link has copied
     "client-cli/subscriptions": COPYING_COMMAND
     + ["proto/model/parked_event.h"]  # a replay names its progress as the node does
     + ["proto/model/glob.h"],  # exec must not receive its own replies
