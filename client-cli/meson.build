@@ -73,6 +73,7 @@ cli_library = static_library(
     'consume/consume.c',
     'consume/consumer.c',
     'consume/cursor_file.c',
+    'consume/globs.c',
     'consume/get.c',
     'consume/last.c',
     'consume/mark_line.c',

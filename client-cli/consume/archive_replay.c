@@ -6,7 +6,6 @@
 
 #include "client-cli/consume/archive_replay.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -15,6 +14,7 @@
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/views.h"
 #include "client-cli/consume/cursor_file.h"
+#include "client-cli/consume/globs.h"
 #include "proto/model/attribute_match.h"
 #include "proto/model/glob.h"
 #include "proto/model/numbered.h"
@@ -32,13 +32,6 @@ enum {
 
 // A positive outcome of the steps: the limit is reached, or the reader of the output has gone.
 enum { FINISHED = ARCHIVE_END + 1 };
-
-struct globs {
-    struct glob *list[PATTERNS_MAX];
-    char texts[PATTERNS_MAX][PATTERN_BYTES_MAX + 1];
-    const char *pointers[PATTERNS_MAX]; // to the texts
-    size_t count;
-};
 
 struct replay {
     const struct cli *cli;
@@ -176,35 +169,11 @@ static int tell_gone(struct replay *replay, const char *text, const char *remedy
                         fails ? "; to go on without them, use --on-gone continue" : "");
 }
 
-static bool is_wanted(const struct replay *replay, struct bytes name)
-{
-    for (size_t i = 0; i < replay->wanted.count; i++) {
-        if (glob_matches(replay->wanted.list[i], name)) {
-            return true;
-        }
-    }
-    return replay->wanted.count == 0;
-}
-
-// `names` is a namespace or a pattern, or empty for several.
-static bool may_want(const struct replay *replay, const char *names)
-{
-    struct glob *glob = NULL;
-    struct reason reason;
-    bool may = is_wanted(replay, bytes_of_text(names)) ||
-               glob_compile(bytes_of_text(names), &glob, &reason) != 0;
-    for (size_t i = 0; !may && i < replay->wanted.count; i++) {
-        may = glob_may_overlap(replay->wanted.list[i], glob);
-    }
-    glob_free(glob);
-    return may;
-}
-
 static int on_mark(struct replay *replay, struct bytes line)
 {
     struct archive_mark mark;
     bool concerns_us = archive_is_new_gone(&replay->archive, line, &mark) &&
-                       may_want(replay, mark.pattern) &&
+                       globs_may_select(&replay->wanted, mark.pattern) &&
                        !archive_mark_is_passed(&mark, &replay->position);
     return concerns_us ? tell_gone(replay, mark.detail, " (before they were archived)") : 0;
 }
@@ -216,7 +185,8 @@ static int tell_earlier(struct replay *replay)
     for (struct bytes lines = replay->archive.file.body; outcome == 0 && lines.length > 0;) {
         struct archive_mark mark;
         if (archive_mark_read(archive_take_line(&lines), &mark) && mark.is_earlier &&
-            may_want(replay, mark.pattern) && !archive_mark_is_passed(&mark, &replay->position) &&
+            globs_may_select(&replay->wanted, mark.pattern) &&
+            !archive_mark_is_passed(&mark, &replay->position) &&
             !archive_mark_is_accounted(&mark, buffer_bytes(&replay->accounted))) {
             outcome =
                 tell_gone(replay, mark.detail,
@@ -329,7 +299,7 @@ static int on_line(struct replay *replay, struct bytes line)
     }
     int err = 0;
     bool prints =
-        is_wanted(replay, head.name) &&
+        globs_select(&replay->wanted, head.name) &&
         (is_usual ? memcmp(head.timestamp.data, replay->time_min, TIMESTAMP_TEXT_LENGTH) >= 0
                   : timestamp_ms >= replay->options.subscribe.time_min_ms);
     if (prints && is_usual && copies_lines(replay)) {
@@ -489,28 +459,6 @@ static int print_live(struct replay *replay)
 }
 
 // --- The start ---------------------------------------------------------------------------------
-
-static int globs_add(struct globs *globs, const char *text, struct reason *reason)
-{
-    size_t i = globs->count;
-    if (i == PATTERNS_MAX) {
-        return reason_set(reason, ERR_LIMIT, "more than %d patterns", PATTERNS_MAX);
-    }
-    int err = glob_compile(bytes_of_text(text), &globs->list[i], reason);
-    if (err == 0) {
-        assert(strlen(text) < sizeof globs->texts[i]);
-        globs->pointers[i] = memcpy(globs->texts[i], text, strlen(text) + 1);
-        globs->count++;
-    }
-    return err;
-}
-
-static void globs_deinit(struct globs *globs)
-{
-    for (size_t i = 0; i < globs->count; i++) {
-        glob_free(globs->list[i]);
-    }
-}
 
 static int read_archived(struct replay *replay)
 {
