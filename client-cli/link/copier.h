@@ -117,6 +117,8 @@ struct copier_review {
     char twins[LINK_STUCK_SIZE]; // a message about an event that both clusters have; or empty
     bool would_double;           // that event lies after the start
     bool is_confirmed;           // the operator has agreed
+    uint64_t doomed;             // events before a first run's start that a policy would remove
+    bool may_doom_more;          // the source has cut that count short
 };
 
 struct copier {
@@ -169,7 +171,8 @@ struct copier {
 
     char *bookmark; // the cursor to which it was last moved; NULL: unknown
     struct instant bookmark_at;
-    char other_owner[COPIER_OWNER_SIZE]; // for people: from whom a reset takes it; or empty
+    char other_owner[COPIER_OWNER_SIZE];    // for people: from whom a reset takes it; or empty
+    char other_source[WEIR_UUID_TEXT_SIZE]; // whose position a reset replaces; or empty
     bool has_waited; // since the target confirmed `stored`, so a reset may have replaced that
 };
 

@@ -16,6 +16,8 @@
 #include "proto/base/utf8.h"
 #include "proto/model/resume_cursor.h"
 
+#define CLEARS "the reset clears this from `weir link list': "
+
 static bool is_present_pattern(const struct copier *copier, const char *pattern)
 {
     for (size_t i = 0; i < copier->config.patterns_count; i++) {
@@ -140,6 +142,30 @@ static void tell_doubles(const struct copier *copier)
     }
 }
 
+static bool changes_prefix(const struct copier *copier)
+{
+    return copier->stored.cursor && strcmp(copier->stored.into, copier->next.into) != 0;
+}
+
+static void tell_cleared(const struct copier *copier)
+{
+    const struct link_report *report = &copier->stored.report;
+    if (report->skipped > 0) {
+        copier_say(copier, COPIER_WARNING, CLEARS "the link has skipped %" PRIu64 " event%s",
+                   report->skipped, report->skipped == 1 ? "" : "s");
+    }
+    if (report->missed > 0) {
+        copier_say(copier, COPIER_WARNING, CLEARS "the link has missed events %" PRIu64 " time%s",
+                   report->missed, report->missed == 1 ? "" : "s");
+    }
+    if (report->renumbering.name[0] && changes_prefix(copier)) {
+        char text[LINK_STUCK_SIZE];
+        link_renumbering_describe(&report->renumbering, text);
+        utf8_clean(text);
+        copier_say(copier, COPIER_WARNING, CLEARS "%s", text);
+    }
+}
+
 static void tell_consequences(const struct copier *copier, const char *passed)
 {
     const struct copier_config *config = &copier->config;
@@ -152,7 +178,8 @@ static void tell_consequences(const struct copier *copier, const char *passed)
                    config->rules.name);
     }
     tell_doubles(copier);
-    if (copier->stored.cursor && strcmp(copier->stored.into, copier->next.into) != 0) {
+    tell_cleared(copier);
+    if (changes_prefix(copier)) {
         copier_say(copier, COPIER_WARNING,
                    "the prefix changes, but the copies so far keep their namespaces at the target. "
                    "Numbered streams do not continue their numbers in the new namespaces");
@@ -173,6 +200,13 @@ static bool ask_operator(struct copier *copier)
                    "into that cluster then stops, and a policy with --done-by " LINK_BOOKMARK_PREFIX
                    "%s no longer waits for it",
                    copier->other_owner, config->rules.name);
+    }
+    if (copier->other_source[0]) {
+        copier_say(copier, COPIER_WARNING,
+                   "the position belongs to the cluster %s, and the reset takes it over. A link of "
+                   "this name from that cluster then stops. If that cluster is still in use, give "
+                   "this link a name of its own instead",
+                   copier->other_source);
     }
     copier->status = config->confirm(config->context);
     copier->review.is_confirmed = copier->status == 0;
@@ -196,7 +230,8 @@ static void prune_earlier(struct copier *copier)
     }
 }
 
-// A reset clears the counts. The patterns can have matched only if they overlap former ones.
+// A reset clears the counts, but numbers that differ go on differing under the same prefix. The
+// patterns can have matched only if they overlap former ones.
 static void start_report(struct copier *copier)
 {
     const struct link_position *stored = &copier->stored;
@@ -206,6 +241,27 @@ static void start_report(struct copier *copier)
     }
     copier->next.report =
         (struct link_report){.is_unmatched = !has_matched || stored->report.is_unmatched};
+    if (!changes_prefix(copier)) {
+        copier->next.report.renumbering = stored->report.renumbering;
+    }
+}
+
+// A link runs unattended, so it cannot ask.
+static void refuse_doomed(struct copier *copier)
+{
+    const struct copier_review *review = &copier->review;
+    char events[64] = "events";
+    if (review->doomed > 0) {
+        snprintf(events, sizeof events, "%s%" PRIu64 " event%s",
+                 review->may_doom_more ? "at least " : "", review->doomed,
+                 review->doomed == 1 ? "" : "s");
+    }
+    copier_stop(copier, STATUS_FAILURE,
+                "nothing was stored: a policy with --done-by " LINK_BOOKMARK_PREFIX "%s %s remove "
+                "%s before this start, which the link would never copy. To copy them, leave out "
+                "--from and --since. To give them up, first run `weir link reset' with the options "
+                "of this direction, the same --from or --since, and --yes",
+                copier->config.rules.name, review->doomed > 0 ? "would" : "may", events);
 }
 
 void copier_on_reviewed(struct copier *copier)
@@ -217,6 +273,10 @@ void copier_on_reviewed(struct copier *copier)
     describe_passed(review, passed);
     if (review->would_double) {
         copier_stop(copier, STATUS_FAILURE, "nothing was stored: %s", review->twins);
+        return;
+    }
+    if (review->doomed > 0 || review->may_doom_more) {
+        refuse_doomed(copier);
         return;
     }
     if (review->passed > 0 && !copier_review_has_new_start(copier) &&

@@ -65,8 +65,9 @@ static void refuse_source(struct copier *copier, struct instant now)
 {
     char text[COPIER_TEXT_SIZE];
     snprintf(text, sizeof text,
-             "the position at the target belongs to the cluster %s, but the source is %s. Check "
-             "the addresses and the link's name. If the source was wiped or replaced, " ADVICE_FROM
+             "the position at the target belongs to the cluster %s, but the source is %s. Give "
+             "each link a name of its own, and check the addresses. Only if the source was wiped "
+             "or replaced, " ADVICE_FROM
              ". If it was restored once more from an old backup, give --from the cursor in `weir "
              "link list --output json' at the target",
              copier->stored.source, copier->next.source);
@@ -203,6 +204,9 @@ static int read_replaced(struct copier *copier, const struct weir_event *event)
     if (err == 0 && copier_cluster_is_or_was(&copier->source, copier->stored.source)) {
         return inherit_stored(copier);
     }
+    if (err == 0) {
+        memcpy(copier->other_source, copier->stored.source, sizeof copier->other_source);
+    }
     link_position_deinit(&copier->stored);
     return err == ERR_MEMORY ? err : 0;
 }
@@ -224,6 +228,7 @@ static int begin_at_start(struct copier *copier, const struct weir_event *replac
     }
     // The bookmark tells whether the link has run before, and into which target.
     copier->step = COPIER_READ_BOOKMARK;
+    copier->other_source[0] = '\0';
     link_coverage_deinit(&copier->next.earlier);
     int err = replaced ? read_replaced(copier, replaced) : 0;
     return err != 0 ? err : copier_set_text(&copier->next.cursor, NULL);

@@ -80,6 +80,43 @@ static int count_passed(struct link_end *source, struct copier *copier)
     return outcome;
 }
 
+// The source counts in a dry run of the bookmark's creation. A node of 1.0.0 cannot count. If the
+// link cannot create the bookmark, its start lets no policy remove anything.
+static int count_doomed(struct link_end *source, struct copier *copier)
+{
+    char name[sizeof LINK_BOOKMARK_PREFIX + LINK_NAME_BYTES_MAX];
+    message_format(name, sizeof name, LINK_BOOKMARK_PREFIX "%s", copier->config.rules.name);
+    const struct weir_definition definition = {
+        .size = sizeof definition,
+        .patterns = copier->config.patterns,
+        .patterns_count = copier->config.patterns_count,
+        .start = WEIR_START_CURSOR,
+        .start_cursor = copier->next.cursor,
+    };
+    const struct weir_change change = {
+        .size = sizeof change,
+        .kind = WEIR_CHANGE_CREATE,
+        .name = name,
+        .definition = &definition,
+        .is_dry_run = true,
+    };
+    const struct weir_result *result;
+    const struct weir_skipped *skipped;
+    uint64_t ticket = 0;
+    int err = weir_subscriptions_change(source->weir, &change, NULL, &ticket);
+    int outcome = link_end_result(source, err, ticket, &result);
+    if (outcome != 0) {
+        bool creates_nothing = outcome == WEIR_ERR_DENIED || outcome == WEIR_ERR_LIMIT;
+        return creates_nothing || outcome == WEIR_ERR_UNSUPPORTED ? 0 : outcome;
+    }
+    if (weir_result_skipped(result, &skipped) != 0) {
+        return link_end_fail(source, ERR_CORRUPT, "the node's count of events cannot be read");
+    }
+    copier->review.doomed = skipped->removed;
+    copier->review.may_doom_more = skipped->has_policy && skipped->is_at_least;
+    return 0;
+}
+
 // A position that is ahead of its source says nothing about the events that were copied.
 static int check_replaced(struct link_end *source, struct copier *copier)
 {
@@ -156,7 +193,12 @@ int link_review(struct link_end *source, struct link_end *target, struct copier 
         (outcome = check_start(source, copier)) != 0 || copier->step != COPIER_REVIEW) {
         return outcome;
     }
-    if (copier->review.counts_passed && (outcome = count_passed(source, copier)) != 0) {
+    if (copier->review.counts_passed) {
+        outcome = count_passed(source, copier);
+    } else if (copier->config.has_start && start.start != WEIR_START_BEGINNING) {
+        outcome = count_doomed(source, copier);
+    }
+    if (outcome != 0) {
         return outcome;
     }
     if (!copier->config.rules.into[0] &&

@@ -236,8 +236,9 @@ def the_list_counts_removals_that_the_link_has_missed(folder: str) -> None:
         copy_all(site, hub, *SALES)
         expect_equal(position(hub)["missed"], 1)
     expect_words(hub.weir("link", "list").stdout, "missed events", "1 time")
-    reset(site, hub, *SALES)
+    expect_words(reset(site, hub, *SALES, "-q"), "clears", "missed events 1 time")
     expect_equal(position(hub)["missed"], 0)
+    expect("clears" not in reset(site, hub, *SALES), "a needless warning")
 
 
 @test
@@ -255,6 +256,11 @@ def a_mirror_reports_the_first_number_that_differs(folder: str) -> None:
     end(process)
     copy_all(site, mirror, "--receive", "**")
     expect_words(mirror.weir("link", "list").stdout, words)
+    for start_options in ((), ("--from", "end", "--yes")):
+        reset(mirror, site, "--receive", "**", *start_options)
+        expect_words(mirror.weir("link", "list").stdout, words)
+    expect_words(reset(mirror, site, "--receive", "**", "--receive-into", "/new"), "clears", words)
+    expect("renumbered" not in position(mirror), "the new prefix has no copies yet")
 
 
 def named(name: str, far: Member, *options: str) -> tuple[str, ...]:
@@ -478,6 +484,66 @@ def only_a_wider_pattern_is_searched_and_both_have_matched(folder: str) -> None:
     for pattern, is_searched in (("/sales/a", False), ("/s*/**", True)):
         said = reset(site, hub, "--send", pattern, *SALES[2:])
         expect_equal(("searching" in said, "unmatched" in position(hub)), (is_searched, False))
+
+
+@test
+def older_skip_with_a_further_pattern_ends_an_unfinished_copy(folder: str) -> None:
+    site, hub = start(folder, "site"), start(folder, "hub")
+    for namespace in ("/stock/a", "/other", "/sales/a"):
+        site.produce(namespace, namespace)
+    copy_all(site, hub, *SALES)
+    reset(site, hub, *WIDER, "--older", "copy")
+    widest = (*WIDER, "--send", "/other")
+    expect_words(reset(site, hub, *widest, "--older", "skip"), "skipped for good: 2 events")
+    site.produce("/other", "new")
+    copy_all(site, hub, *widest)
+    expect_equal(data(hub, "/shop/**"), ["/sales/a", "new"])
+
+
+@test
+def a_first_run_refuses_a_start_that_lets_a_policy_remove_events(folder: str) -> None:
+    site, hub = start(folder, "site"), start(folder, "hub")
+    site.weir("retention", "set", "/sales/**", "--done-by", "link.shop", "--yes")
+    site.produce_lines("/sales/a", ["old"] * 7)
+    site.produce("/stock/a", "no policy")
+    token = os.path.join(folder, "token")
+    with open(token, "w", encoding="ascii") as file:
+        rights = ("--link", "shop", "--consume", "/sales/**")
+        file.write(site.weir("access", "add", "shop", *rights).stdout)
+    receive = ("--receive", "/sales/**", "--remote-token-file", token)
+    for near, far, options in ((site, hub, WIDER), (hub, site, receive)):
+        for where in (("--from", "end"), ("--since", "0s")):
+            process = link(near, far, *options, *where)
+            expect_stop(process, FAILURE, "remove 7 events")
+            expect_words(process.stderr.text(), "weir link reset", "--yes")
+    expect_equal((position(hub), bookmark(site), len(data(site, "/sales/**"))), ({}, None, 7))
+    reset_to(site, hub, "end", *WIDER)
+    site.produce("/sales/a", "new")
+    copy_all(site, hub, *WIDER, "--from", "end")
+    expect_equal(data(hub, "/shop/**"), ["new"])
+
+
+@test
+def a_first_run_may_skip_events_that_no_policy_removes(folder: str) -> None:
+    site, hub = start(folder, "site"), start(folder, "hub")
+    site.weir("retention", "set", "/sales/**", "--done-by", "link.shop", "--yes")
+    site.produce("/stock/a", "old")
+    copy_all(site, hub, *WIDER, "--from", "end")
+    expect_equal((data(hub, "/shop/**"), data(site, "/stock/**")), ([], ["old"]))
+
+
+@test
+def a_reset_says_that_it_takes_the_position_of_another_source(folder: str) -> None:
+    hub, first, second = (start(folder, name) for name in ("hub", "first", "second"))
+    copy_all(first, hub, *SALES)
+    said = second.weir(*arguments("run", hub, *SALES), status=FAILURE).stderr
+    expect("a name of its own" in said.split("weir link reset")[0], "the wrong advice", said)
+    words = (f"position belongs to the cluster {uuid_of(first)}", "takes it over", "then stops")
+    expect_words(reset(second, hub, *SALES, "--from", "beginning", status=USAGE), *words)
+    expect_equal(position(hub)["source"], uuid_of(first))
+    expect_words(reset(second, hub, *SALES, "--from", "beginning", "--yes"), *words)
+    said = reset(second, hub, *SALES, "--from", "beginning", "--yes")
+    expect("takes it over" not in said, "a needless warning", said)
 
 
 if __name__ == "__main__":
