@@ -28,17 +28,17 @@ static void find_socket(struct weir *weir, int64_t timeout_ms, const char **acce
     }
 }
 
-// `address` is NULL for all addresses of the options.
-static int open_at_address(const struct cli *cli, const char *address, bool always,
-                           const char **access_out, struct weir **weir_out)
+static int open_at_any(const struct cli *cli, const char *const *list, size_t count, bool always,
+                       const char **access_out, struct weir **weir_out)
 {
     char path[CONNECTION_ADDRESS_SIZE];
     char node[WEIR_UUID_TEXT_SIZE];
     char found[WEIR_UUID_TEXT_SIZE];
     const char *addresses[] = {path};
     struct weir_options named = {.reconnect = WEIR_RECONNECT_NEVER,
-                                 .addresses = address ? &address : NULL,
-                                 .addresses_count = address ? 1 : 0};
+                                 .addresses = list,
+                                 .addresses_count = count,
+                                 .begins_with_first = true};
     struct weir_options at_socket = {
         .reconnect = WEIR_RECONNECT_NEVER, .addresses = addresses, .addresses_count = 1};
     int status = cli_open_known(cli, &named, -1, weir_out, node);
@@ -61,15 +61,42 @@ static int open_at_address(const struct cli *cli, const char *address, bool alwa
     return status;
 }
 
+// A node that is retired, or has not caught up, accepts the connection but no token.
+static bool refuses_tokens(const struct cli *cli, struct weir *weir)
+{
+    const struct weir_cluster_action action = {.size = sizeof action, .kind = WEIR_CLUSTER_STATUS};
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    if (!connection_options_has_token(&cli->connection) ||
+        weir_cluster(weir, &action, NULL, &ticket) != 0 ||
+        weir_wait_result(weir, ticket, SOCKET_WAIT_MS, &result) != 0 ||
+        result->err != WEIR_ERR_BUSY) {
+        return false;
+    }
+    cli_remark(cli, "%s accepts no token now: trying the next address", weir_address(weir));
+    return true;
+}
+
 int administrator_open(const struct cli *cli, bool always, const char **access_out,
                        struct weir **weir_out)
 {
-    return open_at_address(cli, NULL, always, access_out, weir_out);
+    struct connection_addresses addresses;
+    connection_options_addresses(&cli->connection, &addresses);
+    for (size_t first = 0;; first++) {
+        size_t count = addresses.count - first;
+        int status = open_at_any(cli, addresses.list + first, count, always, access_out, weir_out);
+        if (status != 0 || count == 1 || !refuses_tokens(cli, *weir_out)) {
+            return status;
+        }
+        weir_free(*weir_out);
+        *weir_out = NULL;
+    }
 }
 
 int administrator_open_at(const struct cli *cli, const char *address, bool always,
                           struct weir **weir_out)
 {
     const char *access_state;
-    return open_at_address(cli, address, always, &access_state, weir_out);
+    return address ? open_at_any(cli, &address, 1, always, &access_state, weir_out)
+                   : administrator_open(cli, always, &access_state, weir_out);
 }

@@ -118,6 +118,23 @@ def a_retired_node_serves_only_what_it_has(folder):
 
 
 @test
+def an_administrator_with_a_token_moves_on_from_a_retired_node(folder):
+    staying, retired = start_members(folder, 2)
+    env = {"WEIR_TOKEN": staying.weir("access", "add", "admin", "--admin").lines[0]}
+    staying.weir("access", "on")
+    retired.weir("cluster", "leave", "--yes")
+    wait_until(
+        lambda: "is retired" in retired.weir("cluster", "status", env=env, status=None).stderr,
+        "the retired node refuses the token",
+        30,
+    )
+    hosts = ("-H", f"127.0.0.1:{retired.port},127.0.0.1:{staying.port}")
+    for words in ("cluster", "status"), ("retention", "list"), ("access", "list"):
+        said = run_weir(*hosts, *words, env=env)
+        expect("trying the next address" in said.stderr, "the remark", said)
+
+
+@test
 def verify_at_a_retired_node_counts_all_members(folder):
     first, _, retired = start_members(folder, 3)
     retire(retired, first)
