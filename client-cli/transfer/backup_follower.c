@@ -210,6 +210,27 @@ static int catch_up(struct follower *follower, struct backup_chain *chain, struc
 }
 
 // Brings the chains up to what the store has. Returns 0 or the exit status.
+// Comes before the first put, because a full store makes the pruner run.
+static int confirm_keep(struct follower *follower)
+{
+    struct reason reason = {0};
+    bool deletes_now;
+    if (follower->pruner.keep.origin != BACKUP_KEEP_GIVEN || follower->is_keep_confirmed) {
+        return 0;
+    }
+    int err = backup_pruner_announce(&follower->pruner, follower->bucket, &deletes_now, &reason);
+    if (err) {
+        return store_failed(follower, err, &reason);
+    }
+    bool asks = deletes_now && confirm_can_ask();
+    int status = asks ? confirm(follower->cli, "shorten it?", follower->plan->is_sure) : 0;
+    if (status != 0) {
+        follower->ending = ENDING_REFUSED;
+    }
+    follower->is_keep_confirmed = status == 0;
+    return status;
+}
+
 static int prepare_chains(struct follower *follower)
 {
     const struct backup_plan *plan = follower->plan;
@@ -232,7 +253,7 @@ static int prepare_chains(struct follower *follower)
         switch_to_next(follower);
     }
     follower->looked_ms = now_ms;
-    return 0;
+    return confirm_keep(follower);
 }
 
 static void renew_if_due(struct follower *follower)
@@ -371,6 +392,7 @@ static int commit_object(struct follower *follower, struct backup_chain *chain,
     int outcome = backup_chain_commit(chain, mark, follower->log_bytes, &reason);
     if (outcome == BUCKET_EXISTS) {
         follower->ending = follower->plan->follows ? ENDING_RIVAL : ENDING_AGAIN;
+        follower->keep_at = clock_now(); // the rival may have changed the record
         return STATUS_FAILURE;
     }
     if (outcome != 0) {

@@ -35,6 +35,7 @@ struct follower {
     uint64_t looked_ms;          // UTC, when it last looked for a newer generation
     struct instant review_at;
     struct instant keep_at; // when to compare --keep with the location's record
+    bool is_keep_confirmed; // a shorter --keep was announced
 
     struct backup_node node;
     struct position_finding position; // of `current` at that node

@@ -137,7 +137,12 @@ static int save_once(const struct backup_keep *keep, const struct cli *cli, stru
     char text[RECORD_SIZE];
     int outcome =
         bucket_put(bucket, record_key(record.number + 1).text, format_record(ms, text), reason);
-    if (outcome == 0 && record.ms != BACKUP_KEEP_UNKNOWN) {
+    if (outcome == 0 && keep->origin == BACKUP_KEEP_SAVED && record.ms < ms) {
+        cli_say(
+            "another run has shortened --keep of %s to %s, and may have deleted generations: see "
+            "`weir backup --list'. This follower has set it back to %s",
+            bucket_location(bucket), backup_keep_text(record.ms).text, backup_keep_text(ms).text);
+    } else if (outcome == 0 && record.ms != BACKUP_KEEP_UNKNOWN) {
         cli_remark(cli, "%s now has --keep %s instead of %s, also for later runs without --keep",
                    bucket_location(bucket), backup_keep_text(ms).text,
                    backup_keep_text(record.ms).text);

@@ -8,6 +8,7 @@
 #include "client-cli/transfer/backup_pruner.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/option_values.h"
@@ -217,4 +218,81 @@ int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struc
         pruner->due_ms = moment_now_ms() + (err == ERR_CONNECT ? 0 : PAUSE_MS);
     }
     return err < 0 ? err : 0;
+}
+
+// `replaced_ms` is UINT64_MAX for the newest generation. Returns whether it is deleted at once.
+static bool announce_generation(uint64_t generation, const struct backup_head *head,
+                                uint64_t replaced_ms, uint64_t keep_ms)
+{
+    char points[128] = "";
+    char when[64] = "now";
+    bool is_due = keep_ms == 0;
+    if (head->first_ms != 0) {
+        snprintf(points, sizeof points, ", with the points from %s to %s,",
+                 backup_time(head->first_ms).text, backup_time(head->point_ms).text);
+    }
+    if (replaced_ms == UINT64_MAX) {
+        snprintf(when, sizeof when, "%s after a newer one is complete",
+                 backup_keep_text(keep_ms).text);
+    } else {
+        bool ends_later = head->time_ms > replaced_ms && head->time_ms <= moment_now_ms();
+        uint64_t due_ms = (ends_later ? head->time_ms : replaced_ms) + keep_ms;
+        is_due = due_ms <= moment_now_ms();
+        if (!is_due) {
+            snprintf(when, sizeof when, "at %s", backup_time(due_ms).text);
+        }
+    }
+    cli_say("generation %" PRIu64 "%s is deleted %s", generation, points, when);
+    return is_due;
+}
+
+// The head is zero if the generation is empty or its last object is damaged.
+static int read_last_head(struct bucket *bucket, uint64_t generation, struct backup_head *head_out,
+                          struct backup_extent *extent_out, struct reason *reason)
+{
+    *head_out = (struct backup_head){0};
+    *extent_out = (struct backup_extent){0};
+    int err = backup_extent_scan(bucket, generation, extent_out, reason);
+    if (err || extent_out->last == 0) {
+        return err;
+    }
+    err = backup_head_read(bucket, generation, extent_out->last, head_out, reason);
+    if (err == ERR_CORRUPT) {
+        *head_out = (struct backup_head){0};
+        return 0;
+    }
+    return err;
+}
+
+int backup_pruner_announce(const struct backup_pruner *pruner, struct bucket *bucket,
+                           bool *deletes_now_out, struct reason *reason)
+{
+    assert(pruner->keep.origin == BACKUP_KEEP_GIVEN);
+    const uint64_t keep_ms = pruner->keep.ms;
+    uint64_t recorded_ms;
+    *deletes_now_out = false;
+    int err = backup_keep_find(&(struct backup_keep){0}, bucket, &recorded_ms, reason);
+    if (err || recorded_ms == BACKUP_KEEP_UNKNOWN || recorded_ms <= keep_ms) {
+        return err;
+    }
+    cli_say("this run shortens --keep of %s from %s to %s", bucket_location(bucket),
+            backup_keep_text(recorded_ms).text, backup_keep_text(keep_ms).text);
+    struct backup_generations generations = {0};
+    uint64_t replaced_ms = UINT64_MAX;
+    err = backup_generations_list(bucket, &generations, reason);
+    for (size_t i = generations.count; !err && i > 0; i--) {
+        struct backup_head head;
+        struct backup_extent extent;
+        err = read_last_head(bucket, generations.numbers[i - 1], &head, &extent, reason);
+        if (err || extent.last == 0) {
+            continue;
+        }
+        *deletes_now_out |=
+            announce_generation(generations.numbers[i - 1], &head, replaced_ms, keep_ms);
+        if (extent.missing == 0 && head.first_ms != 0 && head.first_ms < replaced_ms) {
+            replaced_ms = head.first_ms;
+        }
+    }
+    backup_generations_deinit(&generations);
+    return err;
 }

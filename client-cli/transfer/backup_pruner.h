@@ -21,3 +21,8 @@ void backup_pruner_deinit(struct backup_pruner *pruner);
 // backup_objects.h, after which it pauses for an hour.
 int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struct bucket *bucket,
                       struct instant deadline, struct reason *reason) MUST_CHECK;
+
+// If the option --keep shortens the location's time, warns and says when each generation goes.
+// Errors of backup_objects.h.
+int backup_pruner_announce(const struct backup_pruner *pruner, struct bucket *bucket,
+                           bool *deletes_now_out, struct reason *reason) MUST_CHECK;

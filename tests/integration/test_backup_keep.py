@@ -7,6 +7,7 @@ import shutil
 from backups import add_point, follow, generations, points, run_restore, shift_times
 from released import Programs
 from s3_server import Action, Request, S3Server
+from terminal import answer_on_terminal
 from weir_test import Server, expect, expect_equal, main, run_weir, slow_test, test, wait_until
 
 FAILED, CANNOT_CONNECT = 1, 3
@@ -40,6 +41,37 @@ def only_an_option_shortens_the_time_that_a_location_remembers(folder: str) -> N
     result = node.weir("backup", path, "--keep", "20d")
     expect("--keep 20d instead of 365d" in result.stderr, "the change is not said", result)
     expect_equal((numbers(path), keep_ms(path)), ([2, 3], 20 * DAY_MS))
+
+
+@test
+def shortening_names_the_generations_that_go_and_asks_at_a_terminal(folder: str) -> None:
+    node, path = month_old_backup(folder, "--keep", "365d")
+    first = generations(path)[0]
+    loss = f"generation 1, with the points from {first['first_point']} to {first['last_point']},"
+    words = ("backup", path, "--keep", "20d", "-q")
+    status, question = answer_on_terminal(node.client_env(), b"n\n", words)
+    expect(status == FAILED and f"{loss} is deleted now" in question, "the question", question)
+    expect_equal((numbers(path), keep_ms(path)), ([1, 2], 365 * DAY_MS))
+    said = node.weir("backup", path, "--keep", "100d", "-q").stderr
+    expect(f"{loss} is deleted at " in said, "a later deletion", said)
+    said = node.weir(*words).stderr
+    expect("from 100d to 20d" in said and f"{loss} is deleted now" in said, "the warning", said)
+    expect_equal((numbers(path), node.weir(*words).stderr), ([2, 3], ""))
+
+
+@test
+def a_follower_says_that_another_run_has_shortened_its_time(folder: str) -> None:
+    node, path = Server(folder), os.path.join(folder, "backup")
+    follower = follow(node, path, "--keep", "365d")
+    follower.stderr.wait_line("following: ", LONG)
+    node.weir("backup", path, "--keep", "1s")
+
+    def has_said() -> bool:
+        node.produce("/a", "1")
+        return any("has shortened --keep" in line for line in follower.stderr.lines())
+
+    wait_until(has_said, "the warning", LONG)
+    expect_equal(keep_ms(path), 365 * DAY_MS)
 
 
 @test
