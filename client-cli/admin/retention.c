@@ -27,7 +27,8 @@ enum {
     OPTION_JSON
 };
 enum { LIMIT_TEXT_SIZE = 32, QUESTION_SIZE = PATTERN_BYTES_MAX + 512 };
-enum { LAST_MAX = 65536 }; // the limit of libweir
+enum { COUNT_WAIT_MS = 3000 }; // with --yes
+enum { LAST_MAX = 65536 };     // the limit of libweir
 
 #define DETAIL_INDENT "            " // of the lines below a policy in the list
 
@@ -407,7 +408,7 @@ static int request_action(const struct cli *cli, struct weir *weir,
 }
 
 static int confirm_policy(const struct cli *cli, struct weir *weir, const struct options *options,
-                          struct policy_effects *effects)
+                          struct policy_effects *effects, struct weir_removed *count_out)
 {
     struct weir_retention_action action = options->action;
     const struct policy policy = policy_of(options);
@@ -422,6 +423,7 @@ static int confirm_policy(const struct cli *cli, struct weir *weir, const struct
     if (status != 0) {
         return status;
     }
+    *count_out = *result->removed;
     cli_say("the new policy of %s keeps %s", action.pattern, policy_words(&policy).text);
     for (struct bytes rest = buffer_bytes(&effects->text); rest.length > 0;) {
         size_t length = (size_t)((const uint8_t *)memchr(rest.data, '\n', rest.length) - rest.data);
@@ -434,25 +436,61 @@ static int confirm_policy(const struct cli *cli, struct weir *weir, const struct
     return confirm(cli, question, false);
 }
 
-// The effects are found again after the question, which may have been open for a long time.
+// With --yes, a slow or failed count must not hold up the policy: the node may be short of space.
+static int announce_policy(const struct cli *cli, struct weir *weir, const struct options *options,
+                           struct weir_removed *count_out)
+{
+    struct weir_retention_action action = options->action;
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    action.is_dry_run = true;
+    int outcome = weir_retention(weir, &action, NULL, &ticket);
+    outcome = outcome != 0 ? outcome : weir_wait_result(weir, ticket, COUNT_WAIT_MS, &result);
+    if (outcome == WEIR_WOKEN) {
+        return cli_status_of_signal(cli);
+    }
+    bool is_late = outcome == WEIR_LATE || (outcome == 0 && result->err == WEIR_ERR_BUSY);
+    bool is_counted = outcome == 0 && result->err == 0;
+    *count_out = is_counted ? *result->removed : (struct weir_removed){.is_at_least = true};
+    if (count_out->events > 0) {
+        cli_say("the new policy of %s removes %s now, and more as they pass the limits, from all "
+                "nodes, for good",
+                action.pattern, removed_text(count_out).text);
+    } else if (is_late || (is_counted && count_out->is_at_least)) {
+        cli_say("the node has not finished counting: the new policy of %s removes all "
+                "events beyond its limits, from all nodes, for good",
+                action.pattern);
+    }
+    return 0; // setting the policy reports any other error
+}
+
+// The effects are found again after the question, which may have been open for a long time. Only
+// the numbers of *count_out stay valid.
 static int prepare_policy(const struct cli *cli, struct weir *weir, const struct options *options,
-                          struct policy_effects *effects)
+                          struct policy_effects *effects, struct weir_removed *count_out)
 {
     const struct policy policy = policy_of(options);
-    bool asks = !options->action.is_dry_run && !options->is_sure;
-    int status = asks ? confirm_policy(cli, weir, options, effects) : 0;
+    int status = 0;
+    if (!options->action.is_dry_run) {
+        status = options->is_sure ? announce_policy(cli, weir, options, count_out)
+                                  : confirm_policy(cli, weir, options, effects, count_out);
+    }
     return status != 0 ? status : policy_effects_find(effects, cli, weir, &policy);
 }
 
+// The node's answer to a change has no numbers, so they come from `count`.
 static int print_result(struct output *output, const struct options *options,
-                        const struct weir_result *result, const struct policy_effects *effects)
+                        const struct weir_result *result, const struct policy_effects *effects,
+                        struct weir_removed count)
 {
     if (options->action.kind == WEIR_RETENTION_LIST) {
         return print_list(output, options->format, result);
     }
+    count.text = result->removed->text;
+    const struct weir_removed *removed = options->action.is_dry_run ? result->removed : &count;
     return options->format == FORMAT_JSON
-               ? print_change_json(output, &options->action, result->removed, effects)
-               : print_change(output, options, result->removed, effects);
+               ? print_change_json(output, &options->action, removed, effects)
+               : print_change(output, options, removed, effects);
 }
 
 static int run_retention(struct cli *cli, int argc, char **argv)
@@ -462,6 +500,7 @@ static int run_retention(struct cli *cli, int argc, char **argv)
     command_parse(&command_retention, argc, argv, &options, &options.format);
     const struct weir_retention_action *action = &options.action;
     struct policy_effects effects = {0};
+    struct weir_removed count = {0};
     struct weir *weir = NULL;
     const struct weir_result *result;
     const char *access;
@@ -470,7 +509,7 @@ static int run_retention(struct cli *cli, int argc, char **argv)
     }
     int status = administrator_open(cli, true, &access, &weir);
     if (status == 0 && action->kind == WEIR_RETENTION_SET) {
-        status = prepare_policy(cli, weir, &options, &effects);
+        status = prepare_policy(cli, weir, &options, &effects, &count);
     }
     if (status == 0) {
         status = request_action(cli, weir, action, &result);
@@ -478,7 +517,7 @@ static int run_retention(struct cli *cli, int argc, char **argv)
     if (status == 0) {
         struct output output;
         output_init(&output, cli->signal);
-        status = output_end(&output, print_result(&output, &options, result, &effects));
+        status = output_end(&output, print_result(&output, &options, result, &effects, count));
         output_deinit(&output);
     }
     policy_effects_deinit(&effects);
