@@ -532,7 +532,11 @@ paths:
         "200":
           description: After a dry run, the jobs that the deletion would give up.
           content: {application/json: {schema: {$ref: "#/components/schemas/Skipped"}}}
-        "204": {description: The subscription is deleted.}
+        "204":
+          description: The subscription is deleted.
+          headers:
+            Weir-Skipped: {description: The unfinished jobs that it had., schema: {type: integer}}
+            Weir-Skipped-At-Least: {description: Present if it may have had more., schema: {type: boolean}}
         default: *problem
 
   /subscriptions/{name}/reset:

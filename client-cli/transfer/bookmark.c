@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "client-cli/common/position_check.h"
+#include "proto/base/bookmark_name.h"
 #include "proto/model/resume_cursor.h"
 
 enum { REQUEST_TIMEOUT_MS = 30000 };
@@ -33,7 +34,7 @@ struct owner {
 static struct owner owner_of(const struct bookmark *bookmark)
 {
     struct owner owner;
-    snprintf(owner.text, sizeof owner.text, "archive-%s", bookmark->archive_id);
+    snprintf(owner.text, sizeof owner.text, ARCHIVE_OWNER_PREFIX "%s", bookmark->archive_id);
     return owner;
 }
 

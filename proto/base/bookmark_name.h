@@ -3,3 +3,4 @@
 
 #define LINK_BOOKMARK_PREFIX "link."
 #define ARCHIVE_BOOKMARK_PREFIX "export."
+#define ARCHIVE_OWNER_PREFIX "archive-" // of the group key of an archive's bookmark

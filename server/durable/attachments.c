@@ -303,9 +303,12 @@ void attachment_take_ack(struct attachments *attachments, struct attachment *att
         return;
     }
     struct reason why;
-    if (attachment->has_url_token && !is_leaving &&
-        check_move(attachments, attachment_name(attachment), attachment->recipient.rights, &why)) {
-        refuse_ack(attachments, attachment, call, WIRE_DENIED, why.text);
+    struct bytes rights =
+        attachment->has_url_token ? attachment->recipient.rights : (struct bytes){0};
+    enum wire_error wrong =
+        is_leaving ? 0 : check_consumer(attachments, attachment_name(attachment), rights, &why);
+    if (wrong) {
+        refuse_ack(attachments, attachment, call, wrong, why.text);
         return;
     }
     if (attachment->place != PLACE_HERE) {
@@ -414,7 +417,7 @@ void attachment_place(struct attachment *attachment)
     enum wire_error wrong = check_request(attachment->attachments, attach->name, attach->rights,
                                           creates ? &attach->definition : NULL, &reason);
     if (!wrong) {
-        wrong = check_move(attachment->attachments, attach->name, attach->rights, &reason);
+        wrong = check_consumer(attachment->attachments, attach->name, attach->rights, &reason);
     }
     struct peer_forwards *peer =
         attachment->recipient.consumer

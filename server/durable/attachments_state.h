@@ -172,6 +172,14 @@ bool rights_are_for_url(struct bytes rights);
 // Refuses a token for URLs if a policy names the subscription.
 enum wire_error check_move(const struct attachments *attachments, struct bytes name,
                            struct bytes rights, struct reason *reason);
+
+// The same for consuming, taking and acknowledging. Also refuses a bookmark that a policy names.
+enum wire_error check_consumer(const struct attachments *attachments, struct bytes name,
+                               struct bytes rights, struct reason *reason);
+
+bool name_has_prefix(struct bytes name, const char *prefix);
+bool name_is_link_bookmark(struct bytes name);
+
 // DENIED unless all that the definition wants may be read.
 enum wire_error check_rights(const struct attachments *attachments, struct bytes name,
                              struct bytes rights, const struct subscription_definition *definition,

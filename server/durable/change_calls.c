@@ -8,18 +8,21 @@
 
 enum { PATTERN_SHOWN_MAX = 60 };
 
-static bool has_prefix(struct bytes name, const char *prefix)
-{
-    return name.length >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
-}
-
 // Links and archives move their bookmarks every few seconds. The tools of people ask for a count.
 static bool is_bookmark_move(const struct request_subscriptions *request)
 {
     return request->mode == CHANGE_PLAIN && request->which != SUBSCRIPTIONS_DELETE &&
            request->start.kind == START_AT_CURSOR &&
-           (has_prefix(request->name, LINK_BOOKMARK_PREFIX) ||
-            has_prefix(request->name, ARCHIVE_BOOKMARK_PREFIX));
+           (name_has_prefix(request->name, LINK_BOOKMARK_PREFIX) ||
+            name_has_prefix(request->name, ARCHIVE_BOOKMARK_PREFIX));
+}
+
+// A link deletes its bookmark and creates it again to change the patterns or the owner. The
+// deletion stays in the log, because an older client's deletion looks the same.
+static bool is_bookmark_replacement(const struct request_subscriptions *request)
+{
+    return request->mode == CHANGE_PLAIN && request->which == SUBSCRIPTIONS_DELETE &&
+           name_is_link_bookmark(request->name);
 }
 
 static void describe_policies(const struct call *call, struct reason *text_out)
@@ -88,7 +91,9 @@ static void change_ended(void *context, int err, const char *text)
     }
     struct reason skipped;
     describe_skipped(call, &skipped);
-    log_change(call, skipped.text);
+    log_change(call, is_bookmark_replacement(request)
+                         ? "a link does this when it replaces its bookmark"
+                         : skipped.text);
     if (request->mode != CHANGE_PLAIN) {
         err = skipped_jobs_encode(&call->skipped, &call->rows);
         assert(err == 0); // the room is reserved
@@ -104,6 +109,7 @@ static enum change_mode choose_mode(const struct attachments *attachments,
 {
     struct filter_entry patterns[PATTERNS_MAX];
     bool needs_count = request->mode == CHANGE_PLAIN && !is_bookmark_move(request) &&
+                       !is_bookmark_replacement(request) &&
                        groups_find_policies(attachments->groups, request->name, NULL, patterns) > 0;
     return needs_count ? CHANGE_COUNTED : request->mode;
 }

@@ -277,6 +277,11 @@ static void count_and_write(struct change *change)
     uint32_t count = groups_find_policies(change->groups, change_name(change),
                                           is_deletion ? NULL : &change->definition, patterns);
     const struct durable *durable = durable_find(change->groups, change_name(change));
+    // --done-by removes nothing for a Redis group.
+    if (is_deletion && is_there(change->groups, change_name(change)) &&
+        durable_is_numbered(durable)) {
+        count = 0;
+    }
     *change->skipped = (struct skipped_jobs){.has_policy = count > 0,
                                              .is_from_checkpoint = durable && !durable->hosting};
     if (count > 0 && !is_deletion) {

@@ -206,7 +206,7 @@ static void call_place(struct lease_call *call)
     call_clear_reply(call->job.call);
     enum wire_error wrong = check_request(attachments, name_of(call), rights, NULL, &reason);
     if (!wrong && !only_looks(call)) {
-        wrong = check_move(attachments, name_of(call), rights, &reason);
+        wrong = check_consumer(attachments, name_of(call), rights, &reason);
     }
     if (wrong) {
         call_fail(call, wrong, reason.text);

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Moves of durable subscriptions that give up jobs: who may make them, and what is said of them."""
 
+import os
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -190,6 +191,71 @@ def a_reset_beside_a_producer_loses_no_job_without_yes(folder: str) -> None:
         said = [result for result in resets.result() if result.status == 0]
     expect(not any("for good" in result.stderr for result in said), "a loss", said)
     expect("for good" not in "".join(server.process.stderr.lines()), "a loss in the log")
+
+
+@test
+def nobody_consumes_a_bookmark_that_a_policy_names(folder: str) -> None:
+    server, _ = start_queue(folder)
+    server.weir("export", f"{folder}/archive/", "-n", "/jobs/**", "--bookmark", "export.a")
+    for name in "link.q", "export.worker":
+        change(server, "create", name, "-n", "/jobs/**", "--from", "end", "--ack-wait", "10m")
+    server.produce("/jobs/a", "6")
+    taken = post(server, "/subscriptions/link.q/next?wait=10s", status=200).json()
+    set_policy(server, "link.q,export.a,export.worker,link.absent")
+    post(server, f"/subscriptions/link.q/ack?lease={taken['events'][0]['lease']}", status=400)
+    for name in "link.q", "export.a", "link.absent":
+        said = server.weir("consume", "--subscription", name, "--stop-when-empty", status=None)
+        expect(said.status != 0 and "weir subscriptions show" in said.stderr, name, said)
+        post(server, f"/subscriptions/{name}/next", status=400)
+    for name in "link.q", "export.a":
+        expect_equal(ask(server, "GET", f"/subscriptions/{name}").json()["lag_events"], 1, name)
+    server.weir("consume", "--subscription", "export.worker", "-l", "1")
+
+
+@test
+def a_later_policy_stops_the_consumer_of_a_bookmark(folder: str) -> None:
+    server = Server(folder)
+    consumer = server.weir_start("consume", "--subscription", "link.q", "-n", "/jobs/**")
+    consumer.stderr.wait_line("created")
+    set_policy(server, "link.q")
+    server.produce("/jobs/a", "1")
+    consumer.stderr.wait_line("is the bookmark")
+    expect_equal(ask(server, "GET", "/subscriptions/link.q").json()["lag_events"], 1)
+
+
+@test
+def a_policy_that_is_set_with_yes_says_what_it_removes(folder: str) -> None:
+    server, _ = start_queue(folder)
+    change(server, "create", "late", "-n", "/jobs/**", "--from", "end")
+    for pattern, limit, count in ("/other", "--events=1", 1), ("/jobs/**", "--done-by=late", 3):
+        said = server.weir("retention", "set", pattern, limit, "--yes", "-q", "--output", "json")
+        expect(f"removes {count} event" in said.stderr, "the message", said)
+        [row] = said.json_lines()
+        expect_equal((row["events"], row["dry_run"]), (count, False))
+    expect_equal(server.weir("retention", "set", "/none", "--last", "1", "--yes").stderr, "")
+
+
+@test
+def a_deletion_reports_only_the_jobs_that_it_gives_up(folder: str) -> None:
+    server, _ = start_queue(folder)
+    log = server.process.stderr
+    answer = ask(server, "DELETE", "/subscriptions/mail", status=204)
+    expect_equal(answer.headers["weir-skipped"], "5")
+    with Resp(server.port) as redis:
+        redis.call("XGROUP", "CREATE", "key", "group", "$", "MKSTREAM")
+        redis.call("XADD", "key", "*", "a", "b")
+        server.weir("retention", "set", "key", "--done-by", "group@key", "--yes")
+        redis.call("XGROUP", "DESTROY", "key", "group")
+    log.wait_line('"group@key" was deleted .*gives up 1 unfinished job$')
+    os.mkdir(f"{folder}/hub")
+    hub = Server(f"{folder}/hub")
+    link = ("s", "--remote", f"127.0.0.1:{hub.port}", "--send", "/jobs/**")
+    running = server.weir_start("link", "run", *link)
+    wait_until(lambda: "link.s" in change(server, "list").stdout, "the bookmark")
+    running.kill()
+    set_policy(server, "link.s")
+    server.weir("link", "reset", *link, "--send", "/new/**")
+    log.wait_line('"link.s" was deleted [^;]*: a link does this when it replaces its bookmark$')
 
 
 @slow_test

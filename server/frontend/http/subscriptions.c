@@ -324,6 +324,10 @@ static void take_change(struct http *http, const struct reply *reply)
     if (managing->is_dry_run) {
         answer_dry_run(http);
     } else if (managing->waiting == SUBSCRIPTIONS_DELETE) {
+        http_add_number_header(http, "Weir-Skipped", managing->skipped.events);
+        if (managing->skipped.is_at_least) {
+            http_add_header(http, "Weir-Skipped-At-Least", bytes_of_text("true"));
+        }
         http_answer(http, 204, NULL, bytes_of(NULL, 0));
     } else {
         show_change(http, reply);
