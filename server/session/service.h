@@ -165,6 +165,10 @@ struct bytes session_cursor(struct session *session);
 // What the client said in hello: decides how events are delivered to it.
 void session_set_features(struct session *session, uint32_t features);
 
+// Says that the owner drops notices, so its subscriptions neither wait for removals nor check
+// numbers.
+void session_ignore_gaps(struct session *session);
+
 // Submits a request; what must be kept is copied. Everything that is wrong with a request is
 // answered by a reply (REPLY_ERROR), also ERR_MEMORY. HELLO is the front end's own, not for here.
 // Positive outcome SESSION_SATURATED: not taken; submit again when the session is ready.

@@ -153,6 +153,11 @@ void session_set_features(struct session *session, uint32_t features)
     session->features = features;
 }
 
+void session_ignore_gaps(struct session *session)
+{
+    session->ignores_gaps = true;
+}
+
 void session_set_late_text(struct session *session, const char *text)
 {
     session->late_text = text;

@@ -87,6 +87,7 @@ int resp_use_token(struct resp *resp, struct bytes token, const struct denial **
         return ERR_DENIED;
     }
     session_set_features(session, FEATURE_NUMBERS | FEATURE_GONE);
+    session_ignore_gaps(session);
     if (resp->session != NULL) {
         session_inherit_writes(session, resp->session);
     }

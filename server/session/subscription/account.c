@@ -49,9 +49,7 @@ int subscription_watch_gone(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
     if (!read->tells_gone) {
-        // Clients of the Redis protocol are never told of removals, so they need not wait for them.
-        bool is_told = subscription->session->protocol != PROTOCOL_RESP;
-        read->holes = is_told ? HOLES_AWAITED : HOLES_IGNORED;
+        read->holes = subscription->session->ignores_gaps ? HOLES_IGNORED : HOLES_AWAITED;
         read->notice_waits = accounts_for_marks(subscription) ? NOTICE_WAITS_MAX : 0;
     }
     read->tells_gone = true;

@@ -134,12 +134,11 @@ static int doubt_add(struct subscription *subscription, const struct gone_report
     return version_vector_merge(&doubt->up_to, &report->up_to);
 }
 
-// Redis clients are not told, and a group keeps its own account of removals.
+// A group keeps its own account of removals.
 static bool checks_numbers(const struct subscription *subscription)
 {
     const struct session *session = subscription->session;
-    return subscription->options.number_min > 0 && session->protocol != PROTOCOL_RESP &&
-           !session->is_inside;
+    return subscription->options.number_min > 0 && !session->ignores_gaps && !session->is_inside;
 }
 
 // The first event after `up_to` is to be checked, and `number` comes before it. ERR_MEMORY.

@@ -42,8 +42,8 @@ void subscription_avoid_starving(struct subscription *subscription)
 {
     const struct session *session = subscription->session;
     struct read *read = &subscription->read;
-    if (!(session->features & FEATURE_GONE) || session->is_inside ||
-        session->protocol == PROTOCOL_RESP || read->kind == READ_LATEST ||
+    if (!(session->features & FEATURE_GONE) || session->is_inside || session->ignores_gaps ||
+        read->kind == READ_LATEST ||
         (subscription->options.number_min > 0 && subscription->options.skips_numbers)) {
         return;
     }

@@ -235,10 +235,10 @@ static const struct stream *wait_at_holes(uint16_t actor, const char *pattern)
     return stream;
 }
 
-START_TEST(a_redis_client_does_not_wait_for_a_removal)
+START_TEST(a_reader_that_ignores_gaps_does_not_wait_for_a_removal)
 {
     begin(FEATURE_GONE);
-    session_set_protocol(client.session, PROTOCOL_RESP);
+    session_ignore_gaps(client.session);
     get_holes(9);
     const struct stream *stream = subscribe_at_empty_cursor(1, PATTERNS[UNTOUCHED]);
     client_run(&client);
@@ -400,7 +400,7 @@ int main(void)
     suite_add(suite, a_subscription_that_has_caught_up_is_not_disturbed);
     suite_add(suite, an_older_client_gets_an_error_whose_cursor_skips_no_survivor);
     suite_add(suite, last_is_complete_although_a_removal_comes_between_its_steps);
-    suite_add(suite, a_redis_client_does_not_wait_for_a_removal);
+    suite_add(suite, a_reader_that_ignores_gaps_does_not_wait_for_a_removal);
     suite_add(suite, the_wait_for_a_removal_ends_when_a_seal_cuts_it_off);
     suite_add(suite, the_wait_for_a_removal_ends_after_five_seconds_without_progress);
     suite_add(suite, a_notice_waits_until_the_reader_can_account_for_it);
