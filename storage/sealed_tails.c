@@ -5,7 +5,6 @@
 
 #include <assert.h>
 
-#include "storage/removal/gone.h"
 #include "storage/store_state.h"
 
 int store_hide_tail(struct store *store, uint16_t actor, uint64_t seal)
@@ -86,33 +85,4 @@ uint64_t store_port_tails_version(const struct store_port *port)
 void store_port_cut_tails(const struct store_port *port, struct version_vector *vector)
 {
     cut_tails(&port->tails, vector);
-}
-
-void store_port_cut_at_seals(struct store_port *port, struct version_vector *vector)
-{
-    struct gone *gone = port->store->gone;
-    pthread_rwlock_rdlock(&gone->lock);
-    for (uint32_t i = 0; i < gone->seals.count; i++) {
-        const struct version_entry *after_seal = &gone->seals.entries[i];
-        if (version_vector_get(vector, after_seal->actor) >= after_seal->counter) {
-            int err = version_vector_set(vector, after_seal->actor, after_seal->counter - 1);
-            assert(err == 0); // the entry exists
-        }
-    }
-    pthread_rwlock_unlock(&gone->lock);
-}
-
-int store_note_seal(struct store *store, uint16_t actor, uint64_t seal)
-{
-    assert(seal <= COUNTER_MAX);
-    struct gone *gone = store->gone;
-    pthread_rwlock_wrlock(&gone->lock);
-    int err = version_vector_set(&gone->seals, actor, seal + (seal < COUNTER_MAX));
-    pthread_rwlock_unlock(&gone->lock);
-    return err;
-}
-
-void store_set_seals_spreading(struct store *store, bool are_spreading)
-{
-    atomic_store(&store->gone->are_seals_spreading, are_spreading);
 }

@@ -37,6 +37,7 @@ static struct store *store_new(const struct store_config *config, struct disk *l
     store->log = log;
     store->index_disk = index;
     rwlock_init_writer_first(&store->chunks_lock);
+    rwlock_init_writer_first(&store->repair_lock);
     pthread_mutex_init(&store->publishing, NULL);
     pthread_mutex_init(&store->published.lock, NULL);
     damage_init(&store->damage);
@@ -69,6 +70,7 @@ void store_abandon(struct store *store)
     gone_free(store->gone);
     damage_deinit(&store->damage);
     pthread_rwlock_destroy(&store->chunks_lock);
+    pthread_rwlock_destroy(&store->repair_lock);
     scrub_deinit(store);
     version_vector_deinit(&store->published.vector);
     version_vector_deinit(&store->published.after_seals);

@@ -1,6 +1,8 @@
 // The parts that all files of the log share. The commit, the readers, the indexer and removal keep
-// their own state in their folders, and `published` has what everybody may see. Locks are never
-// nested.
+// their own state in their folders, and `published` has what everybody may see.
+//
+// A thread takes locks in this order: chunks_lock, repair_lock, the key tally's step_lock, the
+// index's disk_lock, publishing. The other locks come last, and none of these is taken under them.
 #pragma once
 
 #include <pthread.h>
@@ -172,6 +174,10 @@ struct store {
     // Steps that read old chunks share it. The sweep holds it alone while it changes them.
     pthread_rwlock_t chunks_lock;
     uint64_t sweep_writes; // since the start; under chunks_lock
+
+    // A commit that puts holes or a lost range among published events holds it alone, until it has
+    // published the state that explains them. The steps of reads that report such events share it.
+    pthread_rwlock_t repair_lock;
 
     // A commit holds it from hiding by its removals until it has published their slots.
     pthread_mutex_t publishing;

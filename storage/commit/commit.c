@@ -414,7 +414,7 @@ bool store_step_commit(struct store *store, uint64_t now_ms)
     commit_run(store, now_ms);
     if (store->commit->is_repairing) {
         store->commit->is_repairing = false;
-        pthread_rwlock_unlock(&store->gone->repair_lock);
+        pthread_rwlock_unlock(&store->repair_lock);
     }
     if (store->commit->is_reading) {
         store->commit->is_reading = false;

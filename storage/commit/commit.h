@@ -43,7 +43,7 @@ struct commit {
     size_t blocks_capacity;
     bool has_thin_chunk;
     bool is_reading;   // the commit being built holds chunks_lock
-    bool is_repairing; // it also holds gone.repair_lock
+    bool is_repairing; // it also holds repair_lock
     bool has_changed_gone;
     struct gone_state gone;    // valid if has_changed_gone
     struct list_node removals; // struct pending_removal, of the commit being built

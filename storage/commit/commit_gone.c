@@ -263,17 +263,10 @@ static void publish_removals(struct store *store)
 // The postponed removals come first, because readers go on when their events are no longer spared.
 void commit_publish_gone(struct store *store)
 {
-    const struct own_branches *branches = &store->commit->branches;
-    struct gone *gone = store->gone;
     if (store->commit->has_changed_gone) {
         publish_removals(store);
     }
-    if (event_id_compare(branches->spared, gone->branches.spared) != 0 ||
-        event_id_compare(branches->rescued, gone->branches.rescued) != 0) {
-        pthread_rwlock_wrlock(&gone->lock);
-        gone->branches = *branches;
-        pthread_rwlock_unlock(&gone->lock);
-    }
+    gone_set_branches(store->gone, &store->commit->branches);
 }
 
 bool commit_may_cache(struct store *store, const struct block *block)

@@ -190,7 +190,7 @@ static void exclude_readers(struct store *store)
 {
     assert(store->commit->is_reading);
     if (!store->commit->is_repairing) {
-        pthread_rwlock_wrlock(&store->gone->repair_lock);
+        pthread_rwlock_wrlock(&store->repair_lock);
         store->commit->is_repairing = true;
     }
 }

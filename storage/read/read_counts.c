@@ -78,16 +78,6 @@ static int count_records(struct counting *counting, struct read *read, uint64_t 
     return version_vector_set(&read->vector, actor, count);
 }
 
-// Whether the records show exactly the holes of the removals inside the read's bound.
-static bool is_all_swept(struct store *store, const struct read *read)
-{
-    pthread_rwlock_rdlock(&store->gone->lock);
-    bool is_swept = list_is_empty(&store->gone->pending) && store->gone->state.needed.count == 0 &&
-                    store->gone->state.serial == read->gone_serial;
-    pthread_rwlock_unlock(&store->gone->lock);
-    return is_swept;
-}
-
 // Moves the position to a strand that is not counted yet. Returns its bound, or 0 at the end.
 static uint64_t find_uncounted(struct read *read)
 {
@@ -107,7 +97,7 @@ int read_step_counts(struct store *store, struct read *read)
 {
     struct counting counting = {.system.prefix = META_SYSTEM,
                                 .removals.prefix = META_REMOVAL_CHUNKS};
-    if (!is_all_swept(store, read)) {
+    if (!gone_is_swept(store->gone, read->gone_serial)) {
         return STORE_NOT_FOUND;
     }
     uint64_t upper = find_uncounted(read);

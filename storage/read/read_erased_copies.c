@@ -152,27 +152,16 @@ static int check_names(struct store *store, struct filter_entry names, struct na
     return err ? err : gone_each_settled(store->log, &names, true, check_removal, namesakes);
 }
 
-// The hash is as in struct erased_name. Its lowest bit is always set for an exact name.
-static void note_hash(struct original_names *names, uint64_t hash)
-{
-    names->bits[hash / 16 % sizeof names->bits] |= (uint8_t)(1 << (hash / 2 % 8));
-}
-
-static bool has_hash(const struct original_names *names, uint64_t hash)
-{
-    return names->bits[hash / 16 % sizeof names->bits] & (1 << (hash / 2 % 8));
-}
-
 static int check_namesakes(struct store *store, struct read *read, struct namesakes *namesakes)
 {
     const struct filter_entry exact = {.text = namesakes->originals[0].name, .is_exact = true};
     const struct filter_entry pattern = {.text = bytes_of_text(PARKED_NAMESPACE "*")};
-    note_hash(read->originals, gone_hash_name(store->gone, exact.text));
+    original_names_add(read->originals, gone_hash_name(store->gone, exact.text));
     int err = check_names(store, exact, namesakes);
     if (err || !namespace_is_parked(exact.text)) {
         return err;
     }
-    note_hash(read->originals, 0); // the hash of every pattern
+    original_names_add(read->originals, 0); // the hash of every pattern
     return check_names(store, pattern, namesakes);
 }
 
@@ -219,22 +208,4 @@ int read_step_erased_copies(struct store *store, struct read *read)
     }
     buffer_deinit(&originals);
     return err;
-}
-
-bool store_port_may_have_erased(struct store_port *port, const struct original_names *names,
-                                uint64_t serial)
-{
-    struct gone *gone = port->store->gone;
-    bool is_possible = false;
-    pthread_rwlock_rdlock(&gone->lock);
-    for (uint64_t left = gone->erasures_count; left > 0 && !is_possible; left--) {
-        const struct erased_name *name = &gone->erasures[(left - 1) % GONE_ERASURES_MAX];
-        bool is_overwritten = gone->erasures_count - left >= GONE_ERASURES_MAX;
-        if (!is_overwritten && name->serial <= serial) {
-            break;
-        }
-        is_possible = is_overwritten || has_hash(names, name->hash);
-    }
-    pthread_rwlock_unlock(&gone->lock);
-    return is_possible;
 }

@@ -222,9 +222,7 @@ static bool has_answer(const struct key_tally *tally, const struct read *read)
 static void begin_round(struct store *store, const struct read *read)
 {
     struct key_tally *tally = store->keys;
-    pthread_rwlock_rdlock(&store->gone->lock);
-    uint64_t seals = store->gone->seals.count + atomic_load(&store->published.seals_version);
-    pthread_rwlock_unlock(&store->gone->lock);
+    uint64_t seals = gone_seals_count(store->gone) + atomic_load(&store->published.seals_version);
     uint32_t numbering = index_numbering(store->index);
     if (seals != tally->seals || numbering != tally->numbering) {
         tally->seals = seals;

@@ -22,8 +22,9 @@ static int add_range(void *context, uint64_t serial, struct done_range range)
     return position_add(&finding->lost, range.actor, range.first, range.last);
 }
 
-static int keep_if_oldest(struct finding *finding, const struct pending_removal *found)
+static int keep_if_oldest(void *context, const struct pending_removal *found)
 {
+    struct finding *finding = context;
     if (found->serial >= finding->serial || found->removal.trimmed.length > 0 ||
         !position_is_done(&finding->lost, found->id)) {
         return 0;
@@ -32,21 +33,6 @@ static int keep_if_oldest(struct finding *finding, const struct pending_removal 
     finding->id = found->id;
     buffer_clear(finding->data);
     return removal_encode(&found->removal, finding->data);
-}
-
-static int search_pending(struct finding *finding, struct gone *gone, uint64_t after)
-{
-    int err = 0;
-    pthread_rwlock_rdlock(&gone->lock);
-    LIST_FOR_EACH(&gone->pending, link)
-    {
-        const struct pending_removal *found = container_of(link, struct pending_removal, link);
-        if (err == 0 && found->serial > after) {
-            err = keep_if_oldest(finding, found);
-        }
-    }
-    pthread_rwlock_unlock(&gone->lock);
-    return err;
 }
 
 // Advances *serial over the records that it has seen. Returns 0, RECORDS_END or an error.
@@ -112,7 +98,8 @@ static int find_next(struct store *store, struct read *read, struct finding *fin
 {
     int result = gone_each_lost(store->log, add_range, finding);
     if (result == 0) {
-        result = search_pending(finding, store->gone, read->gone_serial);
+        result = gone_each_after(store->gone, read->gone_serial, bytes_of(NULL, 0), keep_if_oldest,
+                                 finding);
     }
     if (result == 0) {
         result = search_settled(finding, store->log, &read->gone_serial);

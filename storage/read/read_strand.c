@@ -82,54 +82,14 @@ static int hide_removed(struct store *store, struct read *read, struct hiding *h
     return buffer_append(out, buffer_bytes(&hiding->chunk));
 }
 
-// A log cuts off the removals after a seal once it has stored them again under new ids. A receiver
-// would wait for the old ids forever. The caller holds the lock of `gone`.
-static int drop_cut_removals(const struct gone *gone, const struct version_vector *held,
-                             struct version_vector *removals)
-{
-    for (uint32_t i = 0; i < gone->seals.count; i++) {
-        uint16_t actor = gone->seals.entries[i].actor;
-        uint64_t seal = gone->seals.entries[i].counter - 1;
-        if (version_vector_get(removals, actor) > seal && version_vector_get(held, actor) <= seal &&
-            version_vector_set(removals, actor, seal)) {
-            return ERR_MEMORY;
-        }
-    }
-    return 0;
-}
-
 // The holes that this log got from others may need removals that it does not hold yet.
 static int tell_removals(struct store *store, struct read *read)
 {
     struct version_vector held = {0};
-    if (passage_held(store, &held)) {
-        return ERR_MEMORY;
-    }
-    pthread_rwlock_rdlock(&store->gone->lock);
-    bool has_failed = version_vector_copy(&read->removals, &store->gone->state.ids) ||
-                      drop_cut_removals(store->gone, &held, &read->removals) ||
-                      version_vector_merge(&read->removals, &store->gone->state.needed);
-    pthread_rwlock_unlock(&store->gone->lock);
+    bool has_failed =
+        passage_held(store, &held) || gone_list_causes(store->gone, &held, &read->removals);
     version_vector_deinit(&held);
     return has_failed ? ERR_MEMORY : 0;
-}
-
-bool store_read_is_stale(const struct store_port *port, const struct read *read, uint64_t above)
-{
-    assert(read->kind == READ_STRAND || read->kind == READ_CHUNK);
-    struct gone *gone = port->store->gone;
-    if (port->gone_serial <= read->hides_by) {
-        return false;
-    }
-    pthread_rwlock_rdlock(&gone->lock);
-    uint16_t actor = read->position.actor;
-    uint64_t after_seal = version_vector_get(&gone->seals, actor);
-    // The bound leaves out the removals of events after a seal.
-    bool passes_seal = after_seal != 0 && version_vector_get(&read->upper, actor) >= after_seal;
-    bool is_reached = version_vector_get(&gone->state.bound, actor) > above ||
-                      (passes_seal && gone->behind_seals_serial > read->hides_by);
-    pthread_rwlock_unlock(&gone->lock);
-    return is_reached;
 }
 
 // --- A strand ----------------------------------------------------------------------------------

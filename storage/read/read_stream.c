@@ -13,9 +13,9 @@
 #include "proto/base/planted.h"
 #include "proto/model/page_walk.h"
 #include "storage/numbered_names.h"
-#include "storage/read/gone_notice.h"
 #include "storage/read/readers.h"
 #include "storage/read/steps.h"
+#include "storage/removal/gone_notice.h"
 
 // Fewer or denser events are cheap to read from the log. The simulator caches them too.
 enum {

@@ -5,10 +5,10 @@
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
 #include "storage/indexer/indexer.h"
-#include "storage/read/gone_notice.h"
 #include "storage/read/readers.h"
 #include "storage/read/steps.h"
 #include "storage/removal/gone.h"
+#include "storage/removal/gone_notice.h"
 #include "storage/store_state.h"
 
 enum { READ_REPORTED = READ_AGAIN + 1 };
@@ -142,11 +142,11 @@ static int read_step_checked(struct store *store, struct read *read)
         bool excludes_repairs = explains_holes(read);
         store_begin_reading(store);
         if (excludes_repairs) {
-            pthread_rwlock_rdlock(&store->gone->repair_lock);
+            pthread_rwlock_rdlock(&store->repair_lock);
         }
         result = read_step_locked(store, read);
         if (excludes_repairs) {
-            pthread_rwlock_unlock(&store->gone->repair_lock);
+            pthread_rwlock_unlock(&store->repair_lock);
         }
         store_end_reading(store);
     }

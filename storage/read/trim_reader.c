@@ -86,10 +86,7 @@ int trim_reader_open(struct trim_reader *reader)
     if (gone_serial(gone) == 0) {
         return 0;
     }
-    pthread_rwlock_rdlock(&gone->lock);
-    int err = version_vector_copy(&reader->seals, &gone->seals);
-    reader->may_lack_gaps = gone->state.needed.count > 0 || gone->state.postponed.count > 0;
-    pthread_rwlock_unlock(&gone->lock);
+    int err = gone_copy_seals(gone, &reader->seals, &reader->may_lack_gaps);
     if (err == 0) {
         err = gone_each_pending(gone, reader->name, note_removal, reader);
     }

@@ -138,7 +138,6 @@ struct gone *gone_new(uint64_t seed)
     }
     *gone = (struct gone){.buckets_count = BUCKETS_FIRST, .seed = seed};
     rwlock_init_writer_first(&gone->lock);
-    rwlock_init_writer_first(&gone->repair_lock);
     list_init(&gone->pending);
     gone->buckets = calloc(gone->buckets_count, sizeof(struct pending_removal *));
     gone->recent = calloc(GONE_RECENT_MAX, sizeof *gone->recent);
@@ -171,7 +170,6 @@ void gone_free(struct gone *gone)
     free(gone->recent);
     free(gone->buckets);
     pthread_rwlock_destroy(&gone->lock);
-    pthread_rwlock_destroy(&gone->repair_lock);
     free(gone);
 }
 
@@ -363,6 +361,16 @@ void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *
     gone->state = *state;
     *state = before;
     pthread_rwlock_unlock(&gone->lock);
+}
+
+void gone_set_branches(struct gone *gone, const struct own_branches *branches)
+{
+    if (event_id_compare(branches->spared, gone->branches.spared) != 0 ||
+        event_id_compare(branches->rescued, gone->branches.rescued) != 0) {
+        pthread_rwlock_wrlock(&gone->lock);
+        gone->branches = *branches;
+        pthread_rwlock_unlock(&gone->lock);
+    }
 }
 
 static void linger_or_free(struct gone *gone, struct pending_removal *settled)

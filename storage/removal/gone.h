@@ -14,6 +14,7 @@
 #include "proto/model/removal.h"
 #include "proto/model/trimmed.h"
 
+struct original_names;
 struct sealed_tails;
 
 struct pending_removal {
@@ -111,8 +112,8 @@ struct own_branches {
 // Whether one of a member's removals has an id at which this log may have a branch of its own.
 bool own_branches_reach(const struct own_branches *branches, const struct version_vector *removals);
 
-// Any thread may read the fields under `lock`. The commit adds removals, and the sweep alone drops
-// them, so the sweep may keep pointers to them without the lock.
+// Only this folder takes `lock`. The commit alone changes `state` and `branches`, and the sweep
+// alone drops removals, so each may read its part without the lock.
 struct gone {
     pthread_rwlock_t lock;
     struct gone_state state;
@@ -146,10 +147,6 @@ struct gone {
     atomic_bool are_seals_spreading;
     struct gone_mark marks[GONE_MARKS_MAX];
     struct own_branches branches;
-    // A commit that puts holes or a lost range among published events holds it alone, until it has
-    // published the state that explains them. The steps of reads that report such events share it.
-    // It is taken after chunks_lock, and before `lock`.
-    pthread_rwlock_t repair_lock;
 };
 
 struct gone *gone_new(uint64_t seed); // NULL: no memory
@@ -161,7 +158,23 @@ void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *
 // Frees removals that are settled.
 void gone_drop(struct gone *gone, struct pending_removal *const *settled, size_t count);
 
+void gone_set_branches(struct gone *gone, const struct own_branches *branches); // for the commit
+
 uint64_t gone_serial(struct gone *gone);
+
+// Whether `serial` is the newest, and no removal is pending or missing.
+bool gone_is_swept(struct gone *gone, uint64_t serial);
+
+// The second function also says whether some removals have yet to arrive or to take effect.
+uint32_t gone_seals_count(struct gone *gone);
+int gone_copy_seals(struct gone *gone, struct version_vector *seals,
+                    bool *lacks_removals_out) MUST_CHECK;
+
+// Sets `removals` to include those that explain the holes of a log that holds `held`. ERR_MEMORY.
+int gone_list_causes(struct gone *gone, const struct version_vector *held,
+                     struct version_vector *removals) MUST_CHECK;
+
+void original_names_add(struct original_names *names, uint64_t hash); // as in struct erased_name
 
 uint64_t gone_hash_name(const struct gone *gone, struct bytes name); // never 0
 
@@ -220,6 +233,19 @@ static inline MUST_CHECK int gone_each_pending(struct gone *gone, struct bytes n
 // for all of these serials. The caller holds the lock.
 int gone_each_new(struct gone *gone, uint64_t after, struct bytes name, removal_found *found,
                   void *context, bool *is_complete_out) MUST_CHECK;
+
+// The same for a caller without the lock, which need not know whether the walk is complete.
+static inline MUST_CHECK int gone_each_after(struct gone *gone, uint64_t after, struct bytes name,
+                                             removal_found *found, void *context)
+{
+    bool is_complete;
+    pthread_rwlock_rdlock(&gone->lock);
+    int result = after < gone->state.serial
+                     ? gone_each_new(gone, after, name, found, context, &is_complete)
+                     : 0;
+    pthread_rwlock_unlock(&gone->lock);
+    return result;
+}
 
 // False if no pending removal can take an event of this chunk. Does not look at the body.
 bool gone_may_hide(struct gone *gone, const struct chunk_header *header);

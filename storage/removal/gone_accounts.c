@@ -144,3 +144,12 @@ bool store_port_misses_only_sealed(struct store_port *port, const struct version
     pthread_rwlock_unlock(&gone->lock);
     return is_only_sealed;
 }
+
+bool gone_is_swept(struct gone *gone, uint64_t serial)
+{
+    pthread_rwlock_rdlock(&gone->lock);
+    bool is_swept = list_is_empty(&gone->pending) && gone->state.needed.count == 0 &&
+                    gone->state.serial == serial;
+    pthread_rwlock_unlock(&gone->lock);
+    return is_swept;
+}

@@ -46,6 +46,7 @@ MAY_PAUSE = "clients/python/weir/_runtime.py"  # backs off between retries
 SHELL_WAITS = re.compile(r"(?:^|[;&|(]|\bdo\b|\bthen\b)\s*sleep\s+[0-9$]", re.MULTILINE)
 
 CALL = re.compile(r"(?<![\w.>])(" + "|".join(sorted(BANNED | dict.fromkeys(ENDING))) + r")\s*\(")
+REMOVALS_LOCK = re.compile(r"\bgone->lock\b")
 NDEBUG = re.compile(r"\bNDEBUG\b")
 
 PLANTED_SWITCH = re.compile(r"\bPLANTED_(?!NONE\b|COUNT\b)\w+")
@@ -68,6 +69,8 @@ def check_c(root, path):
             yield f"{path}:{line}: {name}(): {BANNED[name]}"
         elif not path.startswith(MAY_END):
             yield f"{path}:{line}: {name}(): the process ends in main, run, supervisor and weir"
+    if not path.startswith("storage/removal/") and REMOVALS_LOCK.search(text):
+        yield f"{path}: only storage/removal takes gone->lock; add a function there"
     for match in NDEBUG.finditer(text):
         yield f"{path}:{tidy.line_of(text, match.start())}: NDEBUG: assertions stay on"
 
@@ -100,6 +103,7 @@ BAD = [
     ("strcpy", {"storage/a.c": "void f(char *a)\n{\n    strcpy(a, b);\n}\n"}),
     ("sleep", {"tests/unit/a.c": "void f(void)\n{\n    sleep(1);\n}\n"}),
     ("abort in a library", {"storage/a.c": "void f(void)\n{\n    abort();\n}\n"}),
+    ("the lock of removals", {"storage/read/a.c": "void *a = &store->gone->lock;\n"}),
     ("assertions switched off", {"storage/a.c": "#define NDEBUG\n#include <assert.h>\n"}),
     ("a new planted switch", {"planted.h": "PLANTED_A,\n" * (PLANTED_SWITCHES_MAX + 1)}),
     ("a sleeping script", {"tests/a": "#!/bin/sh\nwhile true; do sleep 1; done\n"}),

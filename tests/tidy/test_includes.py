@@ -47,7 +47,8 @@ TABLE = {
     "storage/indexer": PART_OF_LOG + ["storage/read/readers.h"] + removal("gone"),
     "storage/read": PART_OF_LOG
     + ["storage/indexer/indexer.h"]
-    + removal("expired", "gone", "gone_records", "hidden", "pattern_skip", "ttl_list"),
+    + removal("expired", "gone", "gone_notice", "gone_records", "hidden", "pattern_skip")
+    + removal("ttl_list"),
     "storage/removal": PART_OF_LOG
     + ["storage/indexer/indexer.h", "storage/read/index_choice.h", "storage/read/passage.h"],
     "storage/disk": BASE,

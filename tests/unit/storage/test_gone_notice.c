@@ -3,7 +3,7 @@
 #include "proto/model/gone_notice.h"
 #include "proto/model/member_event.h"
 #include "proto/model/trimmed.h"
-#include "storage/read/gone_names.h"
+#include "storage/removal/gone_names.h"
 #include "storage/removal/gone_records.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"

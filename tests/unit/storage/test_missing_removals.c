@@ -159,8 +159,8 @@ static int sync_and_read(struct disk *disk)
 {
     struct store *store = race.log->store;
     disk->ops = race.plain_ops;
-    if (pthread_rwlock_tryrdlock(&store->gone->repair_lock) == 0) { // otherwise the thread waits
-        pthread_rwlock_unlock(&store->gone->repair_lock);
+    if (pthread_rwlock_tryrdlock(&store->repair_lock) == 0) { // otherwise the thread waits
+        pthread_rwlock_unlock(&store->repair_lock);
         store_read(race.log->port, race.read);
         race.has_run = store_step_read(store);
     }

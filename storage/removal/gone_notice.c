@@ -9,7 +9,7 @@
 // behind, and otherwise by the names of its filter. That search falls back to the serials if it
 // meets more old records than there are new serials.
 
-#include "storage/read/gone_notice.h"
+#include "storage/removal/gone_notice.h"
 
 #include <assert.h>
 
@@ -17,9 +17,9 @@
 #include "proto/model/gone_notice.h"
 #include "proto/model/numbered.h"
 #include "proto/model/trimmed.h"
-#include "storage/read/gone_names.h"
-#include "storage/read/gone_report.h"
+#include "storage/removal/gone_names.h"
 #include "storage/removal/gone_records.h"
+#include "storage/removal/gone_report.h"
 #include "storage/store_state.h"
 
 enum {

@@ -1,4 +1,4 @@
-#include "storage/read/gone_report.h"
+#include "storage/removal/gone_report.h"
 
 #include "proto/base/link_folder.h"
 #include "proto/model/gone_notice.h"

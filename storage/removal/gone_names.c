@@ -1,4 +1,4 @@
-#include "storage/read/gone_names.h"
+#include "storage/removal/gone_names.h"
 
 bool names_may_overlap(const struct filter *filter, const struct pending_removal *removal)
 {

@@ -22,15 +22,8 @@ static int add_trim(void *context, const struct pending_removal *found)
 void store_port_find_trims(struct store_port *port, const struct filter *filter, uint64_t serial,
                            struct version_vector *floor)
 {
-    struct gone *gone = port->store->gone;
     struct floor_search search = {.floor = floor};
-    bool is_complete;
-    if (!filter_only_name(filter, &search.name)) {
-        return;
+    if (filter_only_name(filter, &search.name)) {
+        (void)!gone_each_after(port->store->gone, serial, search.name, add_trim, &search);
     }
-    pthread_rwlock_rdlock(&gone->lock);
-    if (serial < gone->state.serial) {
-        (void)!gone_each_new(gone, serial, search.name, add_trim, &search, &is_complete);
-    }
-    pthread_rwlock_unlock(&gone->lock);
 }

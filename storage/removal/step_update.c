@@ -4,9 +4,9 @@
 #include <assert.h>
 
 #include "proto/model/slice.h"
-#include "storage/read/gone_names.h"
-#include "storage/read/gone_notice.h"
-#include "storage/read/gone_report.h"
+#include "storage/removal/gone_names.h"
+#include "storage/removal/gone_notice.h"
+#include "storage/removal/gone_report.h"
 #include "storage/store_state.h"
 
 enum { TRIMS_MAX = 128 };
