@@ -126,6 +126,7 @@ storage_sources = files(
   'removal/gone_records.c',
   'removal/gone_report.c',
   'removal/gone_seals.c',
+  'removal/gone_view.c',
   'removal/gone_walk.c',
   'removal/pattern_skip.c',
   'removal/removed_names.c',

@@ -10,12 +10,11 @@
 #include "proto/base/bytes.h"
 #include "proto/base/hash.h"
 #include "proto/base/latency.h"
-#include "proto/model/accounted.h"
 #include "proto/model/block.h"
 #include "proto/model/event_id.h"
 #include "proto/model/filter.h"
-#include "proto/model/position.h"
 #include "proto/model/version_vector.h"
+#include "storage/removal/gone_view.h"
 
 struct data_dir;
 struct disk;
@@ -125,17 +124,9 @@ bool store_port_list_removed(struct store_port *port, const struct filter *filte
 void store_port_find_trims(struct store_port *port, const struct filter *filter, uint64_t serial,
                            struct version_vector *floor);
 
-// Accounts for all removals and losses so far, also for those that are on their way, as a reader
-// may that begins afresh. Sets the serial up to which it needs no report. ERR_MEMORY.
-int store_port_account_all(struct store_port *port, struct accounted *accounted,
-                           uint64_t *serial_out) MUST_CHECK;
-
 // Raises `missing` to cover the removals that may have made holes of this log, and that have not
 // arrived or lie in a lost range. ERR_MEMORY.
 int store_missing_removals(struct store *store, struct version_vector *missing) MUST_CHECK;
-
-// Returns a serial up to which a reader that has accounted for these removals needs no report.
-uint64_t store_port_accounted_serial(struct store_port *port, const struct accounted *accounted);
 
 // Whether one of a member's removals has an id at which the log may have an event of a branch.
 bool store_port_reaches_branch(struct store_port *port, const struct version_vector *removals);
@@ -347,15 +338,15 @@ enum read_kind {
                         // `lower` and inside `upper`; `vector` is the `lower` of the next step
     READ_COUNTS, // `vector` gets 1 + the number of users' events of each strand in `upper` that has
                  // no lost range; submit it until it is done. STORE_NOT_FOUND if a removal is
-                 // pending or missing, or if `gone_serial` is not the newest
+                 // pending or missing, or if the view's `began_serial` is not the newest
     READ_EXPIRED, // `expired` (expired.h) gets the removals for events inside `upper` that are due
                   // at `time_ms`; only one such read may run at a time
     READ_ROWS,    // answers `lookups` (row_lookup.h); see below
     READ_LATEST,  // CANONICAL, but only the events with the highest id of their namespace inside
                   // `upper`; needs `latest` and `filter`, brings slices, ignores `events_max`
     READ_LOST_REMOVALS, // `names` gets the data, and `found` the id, of one removal after
-                        // `gone_serial` that was given up and not repeated; `names` may stay
-                        // empty. Submit it until it is done
+                        // the view's `told_serial` that was given up and not repeated; `names` may
+                        // stay empty. Submit it until it is done
 };
 
 // The namespaces of the originals of parked and retry copies, as a Bloom filter. Zeros are empty.
@@ -387,26 +378,6 @@ enum read_start {
     START_STABLE,   // -> as START_AFTER_ID, lowered until no produce is cut in two
 };
 
-// Says that events which a read has not passed yet are removed or lost, or may be.
-struct gone_report {
-    struct buffer names; // a name or pattern; empty if there is nothing to report
-    struct version_vector up_to;
-    uint32_t flags;                // enum gone_flag
-    bool covers_filter;            // every event up to `up_to` that the filter matches is gone
-    struct version_vector certain; // the newest matching events that were certainly removed
-    struct version_vector sources; // includes the ids of the reported removals
-    // In place of a report: the step has read nothing. Submit it again once the log holds this.
-    struct version_vector awaited;
-    bool has_doubts; // it includes holes whose removals may be lost
-};
-
-// What a read with `tells_gone` does about holes whose removals have not arrived.
-enum read_holes {
-    HOLES_IGNORED, // a read has this value after it has reported them
-    HOLES_AWAITED, // it fills `awaited`, or reports them if their removals will never arrive
-    HOLES_REPORTED,
-};
-
 // One read, or a sequence of reads that go on from where the last one ended. The submitter owns
 // the memory and leaves it alone from store_read until store_port_take_read returns it. Results
 // are the submitter's to release; read_deinit releases everything.
@@ -416,8 +387,6 @@ struct read {
     void *state;               // the store's: open iterators; see read_park
     struct waypoint *waypoint; // the store's: what outlasts read_park
     uint32_t steps_count;      // the store's: since read_init or the last step that was done
-    uint64_t hides_by;         // the store's: the step hides by removals up to this serial
-    uint64_t gone_checked;     // the store's: with tells_gone, serials up to it were looked at
     uint64_t sweep_writes;     // the store's: the number of them when the last step ran
     enum read_kind kind;
     uint32_t owner; // the submitter's: whose it is
@@ -453,32 +422,14 @@ struct read {
     struct buffer after_name; // NAMESPACES: names behind this one
     struct buffer last_name;  // NAMESPACES: names up to this one; empty: to the last
     uint32_t page_max;        // NAMESPACES
-    bool lists_keys;     // NAMESPACES: sets NAMESPACE_HAS_ENTRY; needs the port's `gone_serial`
+    bool lists_keys;     // NAMESPACES: sets NAMESPACE_HAS_ENTRY; needs the view's `began_serial`
     bool counts_keys;    // NAMESPACES: see request_namespaces; needs `tells_versions`
     bool tells_versions; // NAMESPACES: fill `versions`
     struct row_lookup *lookups; // ROWS: the submitter's array, which also takes the answers
     struct expired *expired;    // EXPIRED: the submitter's, which takes the results
     struct latest *latest;      // LATEST: the submitter's; new or reset before the first step
     uint32_t lookups_count;     // ROWS: may be 0
-    bool tells_gone;            // CANONICAL, ARRIVAL: report events above `lower` that may be gone
-    bool is_gone_check;         // with tells_gone: the step ends after the report, and is done
-    uint64_t gone_serial;  // with tells_gone: those up to it need no report (advanced by reads)
-    uint64_t began_serial; // with tells_gone: the newest one when the reader began
-    struct accounted accounted; // with tells_gone: these need no report either (advanced by reads)
-    struct position finished;   // with tells_gone: nor do these events, which the reader has had
-    enum read_holes holes;
-    uint64_t holes_serial; // the store's: the newest serial when it last looked for such holes
-    enum read_holes holes_before; // the store's: the value of `holes` then
-    // CANONICAL, LAST, NEIGHBOR, without tells_gone: if not 0, the events of later removals are
-    // read until the sweep takes them. So a short read can finish while trims keep replacing its
-    // events.
-    uint64_t as_of_serial;
-    // With tells_gone: so often the read still fills `awaited` in place of a report that it cannot
-    // add to `accounted` yet.
-    uint8_t notice_waits;
-    // With tells_gone: a step may bring the surviving events together with a report. If it brings
-    // only the report (no `vector`, not `done`), set `lower` and `ordinal` again.
-    bool reads_past_reports;
+    struct gone_view view;
     bool stays_in_memory;             // the store's: the search for removals must not read the disk
     struct original_names *originals; // ERASED_COPIES: the submitter's
 
@@ -501,9 +452,8 @@ struct read {
         struct hash128 hash; // that the next chunk names
     } hollow;                // STRAND
     struct version_vector removals; // STRAND, CHUNK: see struct append; empty without thin chunks
-    struct gone_report gone; // with tells_gone; a report ends the step, unless reads_past_reports
-    uint64_t rows_serial;    // ROWS: includes the removals of every slot that the answers know
-    bool has_skipped_plain;  // CANONICAL: a read by number has passed a plain event of its name
+    struct gone_report gone;        // if the view reports
+    bool has_skipped_plain; // CANONICAL: a read by number has passed a plain event of its name
 };
 // A step of LAST or NEIGHBOR, too, ends after a bounded amount of work: then it has found nothing
 // yet, and is not done.
@@ -516,7 +466,8 @@ struct read {
 // ROWS waits until the rows cover `ordinal_end`. Its answers are exactly those of the chunks up to
 // the resulting `ordinal`. That ordinal falls back while the index is rebuilt, so `ordinal_end`
 // must include every chunk that the submitter relies on. If a chunk of a series is damaged or the
-// index cannot be written, the read fails: it never answers "no row" instead.
+// index cannot be written, the read fails: it never answers "no row" instead. The view's
+// `hides_by` then includes the removals of every slot that the answers know.
 
 enum { STORE_NOT_FOUND = 3 };
 
@@ -549,7 +500,7 @@ void read_park(struct read *read);
 // Applies newer trims to the read's last step, without reading the disk. `block` has the slices of
 // that step, which began at `lower`. Sets read->block to the surviving events, or NULL, and
 // read->gone to the report of these trims. Returns false if the step must be read again instead;
-// set the read's `gone_serial` and `accounted` again before that.
+// resume its view before that.
 bool store_port_update_step(struct store_port *port, struct read *read,
                             const struct version_vector *lower, const struct block *block);
 

@@ -10,7 +10,7 @@ static int start_counting(struct cluster *cluster, struct read *read)
 {
     const struct store_port *port = cluster->service->port;
     read_init(read, READ_COUNTS);
-    read->gone_serial = store_port_gone_serial(port);
+    read->view.began_serial = store_port_gone_serial(port);
     int err = version_vector_copy(&read->upper, store_port_vector(port));
     if (err) {
         read_deinit(read);

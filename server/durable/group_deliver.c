@@ -357,12 +357,12 @@ static void pass_missing(struct redelivery *redelivery)
         block_run_next(read->block->kind, &rest, &found);
         if (found.first > left.first) {
             const struct done_range missing = {left.actor, left.first, found.first - 1};
-            host_pass_gone(redelivery->hosting, missing, read->hides_by);
+            host_pass_gone(redelivery->hosting, missing, read->view.hides_by);
         }
         left.first = found.first + found.count;
     }
     if (left.first <= left.last) {
-        host_pass_gone(redelivery->hosting, left, read->hides_by);
+        host_pass_gone(redelivery->hosting, left, read->view.hides_by);
     }
 }
 
@@ -382,7 +382,7 @@ static bool keep_run(struct redelivery *redelivery, struct recipient *recipient)
 {
     struct hosting *hosting = redelivery->hosting;
     uint64_t serial =
-        redelivery->piece.block ? redelivery->piece_serial : redelivery->read.hides_by;
+        redelivery->piece.block ? redelivery->piece_serial : redelivery->read.view.hides_by;
     if (!host_may_be_gone(hosting, range_of(&redelivery->run), serial)) {
         return true;
     }

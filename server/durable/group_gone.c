@@ -105,11 +105,11 @@ static void end_search(struct hosting *hosting, const struct gone_check *check)
     const struct read *read = &check->read;
     hosting->is_searching_removals = false;
     if (read->result != 0 || read->gone.names.length > 0 || read->gone.awaited.count > 0 ||
-        read->gone_serial < read->gone_checked || read->gone_serial <= check->after) {
+        read->view.told_serial < read->view.hides_by || read->view.told_serial <= check->after) {
         hosting->are_leases_doubted = true;
     } else if (hosting->leases_serial == check->after) {
         uint64_t newest = store_port_gone_serial(hosting->groups->service->port);
-        hosting->leases_serial = read->gone_serial < newest ? read->gone_serial : newest;
+        hosting->leases_serial = read->view.told_serial < newest ? read->view.told_serial : newest;
     }
     host_mark(hosting);
 }
@@ -161,14 +161,13 @@ static bool check_launch(struct hosting *hosting, const struct position *done, u
     check->after = serial;
     read_init(&check->read, READ_CANONICAL);
     check->read.filter = filter_ref(hosting->filter);
-    check->read.tells_gone = true;
-    check->read.is_gone_check = true;
-    check->read.gone_serial = serial;
+    check->read.view.mode = VIEW_REPORTS_ONLY;
+    check->read.view.told_serial = serial;
     // The reader has dealt with the holes that it passed, but a repair may have added others since.
-    check->read.holes_serial = serial;
-    check->read.holes_before = HOLES_REPORTED;
+    check->read.view.holes_serial = serial;
+    check->read.view.holes_before = HOLES_REPORTED;
     if (version_vector_copy(&check->read.lower, &done->vector) ||
-        position_merge(&check->read.finished, done) ||
+        position_merge(&check->read.view.finished, done) ||
         version_vector_copy(&check->read.upper, reader_reach(hosting))) {
         check_free(check);
         return false;

@@ -212,8 +212,8 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
     if (!count) {
         return;
     }
-    count->read.tells_gone = !bounds;
-    count->read.gone_serial = durable->told_serial;
+    count->read.view.mode = bounds ? VIEW_NEWEST : VIEW_REPORTS;
+    count->read.view.told_serial = durable->told_serial;
     count->name_length = durable->name_length;
     memcpy(count->name, durable->name, durable->name_length);
     int err = prepare(count, durable);
@@ -223,7 +223,7 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
     }
     if (err == 0 && !version_vector_includes(&count->read.lower, held)) {
         bool has_failed = version_vector_copy(&count->read.upper, held) ||
-                          position_merge(&count->read.finished, &count->done);
+                          position_merge(&count->read.view.finished, &count->done);
         err = has_failed ? ERR_MEMORY : 0;
         err = err ? err : make_filter(durable, &count->read.filter);
         if (err == 0) {
@@ -251,7 +251,7 @@ static int prepare_unfinished(struct lag_count *count, const struct unfinished_q
     count->done = progress.done;
     if (version_vector_copy(&read->lower, &count->done.vector) ||
         version_vector_copy(&read->upper, store_port_served(port)) ||
-        position_merge(&read->finished, &count->done)) {
+        position_merge(&read->view.finished, &count->done)) {
         return ERR_MEMORY;
     }
     for (uint32_t i = read->upper.count; query->upper && i-- > 0;) {

@@ -110,7 +110,7 @@ static void reader_open(struct hosting *hosting)
     }
     struct subscription *subscription = session_subscription(hosting->session, READER_ID);
     if (subscription) {
-        subscription->removals.serial = hosting->durable->told_serial; // it has not read yet
+        subscription->removals.told_serial = hosting->durable->told_serial; // it has not read yet
     }
 }
 
@@ -401,8 +401,8 @@ static void take_gone(struct hosting *hosting, const struct gone_notice *notice)
 {
     const struct subscription *subscription = session_subscription(hosting->session, READER_ID);
     if (subscription) {
-        hosting->durable->told_serial = subscription->removals.serial < hosting->gone_serial
-                                            ? subscription->removals.serial
+        hosting->durable->told_serial = subscription->removals.told_serial < hosting->gone_serial
+                                            ? subscription->removals.told_serial
                                             : hosting->gone_serial;
     }
     host_tell_gone(hosting, notice);

@@ -306,9 +306,9 @@ void groups_parking_read(struct read *read)
     struct groups *groups = parking->hosting->groups;
     const struct done_range range = {parking->id.actor, parking->id.counter, parking->id.counter};
     bool is_read = !parking->is_dropped && read->result == 0 && read->block &&
-                   !host_may_be_gone(parking->hosting, range, read->hides_by);
+                   !host_may_be_gone(parking->hosting, range, read->view.hides_by);
     if (!parking->is_dropped && read->result == STORE_NOT_FOUND) {
-        host_pass_gone(parking->hosting, range, read->hides_by);
+        host_pass_gone(parking->hosting, range, read->view.hides_by);
     }
     if (!is_read || !writer_may_write(groups) || build_parked(parking)) {
         block_unref(parking->read.block);

@@ -427,8 +427,8 @@ static void count_events(struct removing *removing)
     read_deinit(read);
     read_init(read, READ_CANONICAL);
     read->slices_only = true;
-    read->tells_gone = true;
-    read->holes = HOLES_REPORTED;
+    read->view.mode = VIEW_REPORTS;
+    read->view.holes = HOLES_REPORTED;
     removing->reading.done = count_step_done;
     int err = filter_new(&removing->removal.names, 1, &read->filter, &read->reason);
     for (uint32_t i = 0; err == 0 && i < position->count; i++) {

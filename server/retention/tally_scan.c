@@ -77,7 +77,7 @@ static int accept_step(struct tally_scan *scan)
         scan->reason = read->reason;
         return read->result;
     }
-    if (read->hides_by < store_port_gone_serial(scan->retention->service->port)) {
+    if (read->view.hides_by < store_port_gone_serial(scan->retention->service->port)) {
         read->chunks_max /= read->chunks_max > STEP_CHUNKS_MIN ? 2 : 1;
         read_park(read);
         return 0;

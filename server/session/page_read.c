@@ -158,7 +158,7 @@ static int take_rows(struct page_read *page, struct read *read, const struct ser
         page->page.version = version;
         page->version_id = number_lookup_last_id(&page->rows);
     }
-    page->rows_serial = read->rows_serial;
+    page->rows_serial = read->view.hides_by;
     if (window->last > version && !request->is_forward && request->first <= version) {
         look_up(page, read, service, first_window(request));
         return 0;

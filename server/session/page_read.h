@@ -18,7 +18,7 @@ struct page_read {
     uint64_t gone_serial; // backwards: when the search for older events began
     uint64_t rows_serial; // of the last lookup of a window
     // If not 0, the page hides only the removals up to this serial, and its owner must not raise
-    // the `as_of_serial` of its reads.
+    // the pinned serial of its reads.
     uint64_t fixed_serial;
     struct trimmed trimmed;  // looked up after an empty window
     struct gaps_window gaps; // the first gap that does not end before that window's far end

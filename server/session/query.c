@@ -81,7 +81,7 @@ void queries_close(struct session *session)
 static void query_launch(struct query *query)
 {
     if (query->read.kind != READ_ROWS) {
-        query->read.as_of_serial = query->as_of_serial;
+        gone_view_pin(&query->read.view, query->as_of_serial);
     }
     session_launched(query->session);
     service_read(query->session->service, &query->read, READ_OF_QUERY);
@@ -94,9 +94,7 @@ static int query_prepare(struct query *query)
     query->read.filter = query->filter ? filter_ref(query->filter) : NULL;
     query->read.ordinal_end = service->ordinal;
     query->gone_serial = store_port_gone_serial(service->port);
-    if (query->read.lists_keys) {
-        query->read.gone_serial = query->gone_serial;
-    }
+    query->read.view.began_serial = query->gone_serial;
     query->read.slices_only = true;
     query->read.tells_versions =
         query->read.counts_keys ||
@@ -160,7 +158,7 @@ static void answer_version(struct query *query)
         return;
     }
     version_lookup_answer(&query->version, version);
-    version->gone_serial = query->read.rows_serial;
+    version->gone_serial = query->read.view.hides_by;
     struct answer answer = {.id = query->id, .kind = REPLY_VERSION, .version = version};
     session_answer(query->session, &answer);
     query_end(query);
@@ -260,7 +258,7 @@ static void last_completed(struct query *query)
 static void page_completed(struct query *query)
 {
     if (query->read.kind == READ_ROWS && query->page.fixed_serial == 0) {
-        query->as_of_serial = query->read.rows_serial;
+        query->as_of_serial = query->read.view.hides_by;
     }
     int outcome = page_read_advance(&query->page, &query->read, query->session->service);
     if (outcome > 0 && page_read_lacks_newest(&query->page) && has_met_removal(query)) {

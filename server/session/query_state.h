@@ -20,7 +20,7 @@ struct query {
     struct filter *filter; // NULL for GET, STRAND and VERSION
     uint64_t gone_serial;  // when the bounds were set
     uint32_t restarts;     // LAST, PAGE, NEIGHBOR
-    uint64_t as_of_serial; // the same; see struct read
+    uint64_t as_of_serial; // the same; see gone_view_pin
     union {
         struct version_lookup version;
         struct page_read page;

@@ -37,8 +37,7 @@ void read_deinit(struct read *read)
     version_vector_deinit(&read->gone.certain);
     version_vector_deinit(&read->gone.sources);
     version_vector_deinit(&read->gone.awaited);
-    accounted_deinit(&read->accounted);
-    position_deinit(&read->finished);
+    gone_view_deinit(&read->view);
     buffer_deinit(&read->gone.names);
     buffer_deinit(&read->after_name);
     buffer_deinit(&read->last_name);

@@ -107,7 +107,7 @@ static int arrival_move(struct arrival_step *step)
     int result =
         chunk_load_near(step->store, step->log_chunks, first, &step->chunk, &header, &read->reason);
     if (result == 0) {
-        result = chunk_hidden(step->store, read->hides_by, &header, buffer_bytes(&step->chunk),
+        result = chunk_hidden(step->store, read->view.hides_by, &header, buffer_bytes(&step->chunk),
                               &step->scratch, &hidden, &read->reason);
     }
     if (result != 0) {
@@ -227,7 +227,7 @@ static bool has_no_match(struct store *store, const struct read *read)
     struct read probe;
     read_init(&probe, READ_CANONICAL);
     probe.filter = filter_ref(read->filter);
-    probe.hides_by = read->hides_by;
+    probe.view.hides_by = read->view.hides_by;
     probe.events_max = 1;
     probe.slices_only = true;
     bool has_none = version_vector_copy(&probe.lower, &read->lower) == 0 &&

@@ -669,7 +669,7 @@ static int canonical_reopen(struct read *read)
         open_chunk_release(canonical, canonical->heap[--canonical->open_count]);
     }
     canonical->base.is_stale = false;
-    return source_reopen(&canonical->source, &read->lower, read->hides_by, first_min);
+    return source_reopen(&canonical->source, &read->lower, read->view.hides_by, first_min);
 }
 
 // 0, ERR_*, or SOURCE_PAUSE if the step has only searched for the filter's names.
@@ -714,7 +714,7 @@ int read_step_canonical(struct store *store, struct read *read)
         canonical_note_empty_prefix(store, read);
         result = source_mark(canonical->source, &read->lower, canonical_reached(canonical));
     }
-    if (result == 0 && !is_cut && read->tells_gone && read->hides_by > 0) {
+    if (result == 0 && !is_cut && gone_view_reports(&read->view) && read->view.hides_by > 0) {
         result = canonical_pass_all_strands(read);
     }
     if (result == 0) {

@@ -97,7 +97,7 @@ int read_step_counts(struct store *store, struct read *read)
 {
     struct counting counting = {.system.prefix = META_SYSTEM,
                                 .removals.prefix = META_REMOVAL_CHUNKS};
-    if (!gone_is_swept(store->gone, read->gone_serial)) {
+    if (!gone_is_swept(store->gone, read->view.began_serial)) {
         return STORE_NOT_FOUND;
     }
     uint64_t upper = find_uncounted(read);

@@ -13,7 +13,7 @@ static int event_load(struct store *store, struct read *read, const struct chunk
     uint64_t position = (uint64_t)1 << (read->position.counter - place->first);
     int result = chunk_load(store, place->actor, place->first, &chunk, &header, &read->reason);
     if (result == 0) {
-        result = chunk_hidden(store, read->hides_by, &header, buffer_bytes(&chunk), &scratch,
+        result = chunk_hidden(store, read->view.hides_by, &header, buffer_bytes(&chunk), &scratch,
                               &hidden, &read->reason);
     }
     if (result == 0 && (hidden & position) != 0) {

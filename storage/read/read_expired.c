@@ -202,7 +202,7 @@ static int add_events(struct due_walk *walk, const struct chunk_header *header)
     struct bytes chunk = buffer_bytes(&walk->chunk);
     struct bytes body;
     uint64_t hidden;
-    int err = chunk_hidden(walk->store, read->hides_by, header, chunk, &walk->plain, &hidden,
+    int err = chunk_hidden(walk->store, read->view.hides_by, header, chunk, &walk->plain, &hidden,
                            &read->reason);
     walk->is_finished = err == 0;
     if (err || hidden == chunk_positions(header)) {

@@ -51,7 +51,7 @@ static void add_check(struct length_checks *checks, struct bytes name)
 static void init_part(struct read *part, const struct read *read, enum read_kind kind)
 {
     read_init(part, kind);
-    part->hides_by = read->hides_by;
+    part->view.hides_by = read->view.hides_by;
     part->ordinal_end = read->ordinal_end;
 }
 
@@ -247,7 +247,7 @@ static int step_round(struct store *store, struct read *read)
 {
     struct key_tally *tally = store->keys;
     const struct key_round *round = &tally->round;
-    if (read->ordinal_end < round->ordinal || read->hides_by < round->serial) {
+    if (read->ordinal_end < round->ordinal || read->view.hides_by < round->serial) {
         read->ordinal_end = read->ordinal_end > round->ordinal ? read->ordinal_end : round->ordinal;
         return READ_AGAIN;
     }

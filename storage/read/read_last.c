@@ -192,8 +192,8 @@ static int backward_add_chunk(struct backward *backward, const struct chunk_head
     struct read *read = backward->read;
     uint64_t hidden;
     uint64_t matching;
-    int result = chunk_hidden(backward->store, read->hides_by, header, chunk, &backward->scratch,
-                              &hidden, &read->reason);
+    int result = chunk_hidden(backward->store, read->view.hides_by, header, chunk,
+                              &backward->scratch, &hidden, &read->reason);
     if (result == 0) {
         result = backward_match(backward, header, chunk, &matching);
     }
@@ -272,7 +272,7 @@ static int backward_open_index(struct backward *backward, struct index_scan scan
         return ERR_MEMORY;
     }
     backward->phase = BACKWARD_TAIL;
-    return source_open(store, NULL, &backward->watermark, &read->upper, read->hides_by,
+    return source_open(store, NULL, &backward->watermark, &read->upper, read->view.hides_by,
                        &backward->tail);
 }
 
@@ -401,7 +401,7 @@ static int backward_add_hit(struct backward *backward, const struct index_hit *h
         (emptied != 0 && hit->first >= emptied)) {
         return 0;
     }
-    if (!filter_has_conditions(backward->read->filter) && backward->read->hides_by == 0) {
+    if (!filter_has_conditions(backward->read->filter) && backward->read->view.hides_by == 0) {
         backward_add(backward, hit->actor, hit->first, hit->positions);
         return 0;
     }
@@ -587,7 +587,8 @@ static int backward_reopen(struct backward *backward)
 {
     backward->base.is_stale = false;
     if (backward->phase == BACKWARD_TAIL) {
-        return source_reopen(&backward->tail, &backward->tail_passed, backward->read->hides_by, 0);
+        return source_reopen(&backward->tail, &backward->tail_passed, backward->read->view.hides_by,
+                             0);
     }
     return backward->phase == BACKWARD_SCAN ? backward_open_scan(backward) : 0;
 }

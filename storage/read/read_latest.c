@@ -130,8 +130,9 @@ static int load_chunk(struct latest_step *step, struct event_id id, struct kept_
         return err;
     }
     step_count(step, buffer_bytes(&loaded->chunk));
-    return chunk_hidden(step->store, read->hides_by, &loaded->header, buffer_bytes(&loaded->chunk),
-                        &step->scratch, &loaded->hidden, &read->reason);
+    return chunk_hidden(step->store, read->view.hides_by, &loaded->header,
+                        buffer_bytes(&loaded->chunk), &step->scratch, &loaded->hidden,
+                        &read->reason);
 }
 
 // Finds the chunk of an event. STORE_NOT_FOUND: the event is removed or lost. ERR_*.
@@ -207,8 +208,8 @@ static int mask_removed(struct latest_step *step, struct index_hit *hit)
     uint64_t hidden = UINT64_MAX;
     int err = chunk_load_hit(step->store, hit->actor, hit->first, &chunk, &header, &ignored);
     if (err == 0 && !chunk_is_empty(&header)) {
-        err = chunk_hidden(step->store, step->read->hides_by, &header, buffer_bytes(&chunk), &plain,
-                           &hidden, &ignored);
+        err = chunk_hidden(step->store, step->read->view.hides_by, &header, buffer_bytes(&chunk),
+                           &plain, &hidden, &ignored);
     }
     step_count(step, buffer_bytes(&chunk));
     buffer_deinit(&chunk);
@@ -359,7 +360,7 @@ static int search_names(struct latest_step *step)
     if (result != 0 || has_more) {
         return result < 0 ? result : 0;
     }
-    bool may_be_removed = step->read->hides_by > 0 && !IS_PLANTED(PLANTED_LATEST_TRUSTS_INDEX);
+    bool may_be_removed = step->read->view.hides_by > 0 && !IS_PLANTED(PLANTED_LATEST_TRUSTS_INDEX);
     latest->phase = may_be_removed ? LATEST_VERIFY : LATEST_SCAN;
     return may_be_removed ? latest_sort(latest) : 0;
 }

@@ -98,22 +98,22 @@ static int find_next(struct store *store, struct read *read, struct finding *fin
 {
     int result = gone_each_lost(store->log, add_range, finding);
     if (result == 0) {
-        result = gone_each_after(store->gone, read->gone_serial, bytes_of(NULL, 0), keep_if_oldest,
-                                 finding);
+        result = gone_each_after(store->gone, read->view.told_serial, bytes_of(NULL, 0),
+                                 keep_if_oldest, finding);
     }
     if (result == 0) {
-        result = search_settled(finding, store->log, &read->gone_serial);
+        result = search_settled(finding, store->log, &read->view.told_serial);
     }
     if (result < 0) {
         return result;
     }
     bool has_ended = result == RECORDS_END;
-    if (finding->serial == UINT64_MAX || (!has_ended && read->gone_serial < finding->serial)) {
+    if (finding->serial == UINT64_MAX || (!has_ended && read->view.told_serial < finding->serial)) {
         buffer_clear(finding->data);
         read->done = has_ended;
         return 0;
     }
-    read->gone_serial = finding->serial;
+    read->view.told_serial = finding->serial;
     read->found = finding->id;
     result = find_repeat(store, finding);
     if (result == IS_REPEATED) {

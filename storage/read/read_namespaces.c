@@ -177,7 +177,7 @@ static bool is_empty(struct remaining *remaining, const struct read *read,
 // need not show their successors yet, so only the length tells whether a key exists.
 static bool is_overtaken(struct store *store, const struct read *read)
 {
-    return read->lists_keys && atomic_load(&store->gone->sweeping_serial) > read->gone_serial;
+    return read->lists_keys && atomic_load(&store->gone->sweeping_serial) > read->view.began_serial;
 }
 
 // Returns the flags of a touched row, or ROW_EMPTY. A trim that came after the request may have
@@ -187,7 +187,7 @@ static int judge_row(struct remaining *remaining, const struct read *read,
                      struct checked_row *checked)
 {
     const struct event_id last = checked->row.last;
-    remaining->hides_by = read->hides_by;
+    remaining->hides_by = read->view.hides_by;
     if (read->lists_keys && last.actor >= SERIES_ACTOR_MIN) {
         if (is_visible(remaining, read, last)) {
             return NAMESPACE_AT_MOST | NAMESPACE_HAS_ENTRY;
@@ -196,7 +196,7 @@ static int judge_row(struct remaining *remaining, const struct read *read,
             !version_vector_covers(&read->upper, last)) {
             return NAMESPACE_AT_MOST;
         }
-        remaining->hides_by = read->gone_serial;
+        remaining->hides_by = read->view.began_serial;
     }
     return is_empty(remaining, read, checked) ? ROW_EMPTY : NAMESPACE_AT_MOST;
 }
@@ -260,7 +260,7 @@ int read_step_namespaces(struct store *store, struct read *read)
     if (result == 0) {
         result = sealed_tails_find(store, &tails);
     }
-    if (result == 0 && (read->hides_by > 0 || tails.firsts.count > 0)) {
+    if (result == 0 && (read->view.hides_by > 0 || tails.firsts.count > 0)) {
         result = apply_removals(store, read, &tails);
     }
     sealed_tails_deinit(&tails);

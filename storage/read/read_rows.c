@@ -88,17 +88,17 @@ static bool has_rows(void *context, struct event_id id)
 
 static int answer_lookups(struct remaining *remaining, struct row_reader *reader, struct read *read)
 {
-    reader->has_rows = read->hides_by > 0 ? has_rows : NULL;
+    reader->has_rows = remaining->hides_by > 0 ? has_rows : NULL;
     reader->context = remaining;
-    read->rows_serial = gone_serial(remaining->store->gone);
+    read->view.hides_by = gone_serial(remaining->store->gone);
     for (uint32_t i = 0; i < read->lookups_count; i++) {
         struct row_lookup *lookup = &read->lookups[i];
         int err = answer_lookup(remaining, reader, lookup, &read->reason);
         if (err) {
             return err;
         }
-        if (lookup->trimmed && lookup->trim_serial > read->rows_serial) {
-            read->rows_serial = lookup->trim_serial;
+        if (lookup->trimmed && lookup->trim_serial > read->view.hides_by) {
+            read->view.hides_by = lookup->trim_serial;
         }
         uint64_t ordinal =
             must_wait_for_trim(reader, lookup) ? await_slot(remaining->store, lookup->trim_id) : 0;
@@ -157,7 +157,7 @@ static void check_plain_names(struct remaining *remaining, struct read *read,
 
 int read_step_rows(struct store *store, struct read *read)
 {
-    struct remaining remaining = {.store = store, .hides_by = read->hides_by};
+    struct remaining remaining = {.store = store, .hides_by = read->view.hides_by};
     struct sealed_tails tails = {0};
     struct row_reader reader;
     int result = row_reader_open(&reader, store->index);
@@ -182,7 +182,7 @@ int read_step_rows(struct store *store, struct read *read)
     reader.watermark.vector = (struct version_vector){0};
     row_reader_close(&reader);
     sealed_tails_deinit(&tails);
-    if (result == 0 && read->kind == READ_ROWS && read->hides_by > 0) {
+    if (result == 0 && read->kind == READ_ROWS && remaining.hides_by > 0) {
         check_plain_names(&remaining, read, &indexed);
     }
     version_vector_deinit(&indexed);

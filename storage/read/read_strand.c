@@ -64,8 +64,8 @@ static int hide_removed(struct store *store, struct read *read, struct hiding *h
 {
     struct bytes chunk = bytes_from_offset(out, at);
     uint64_t hidden;
-    int err = chunk_hidden(store, read->hides_by, header, chunk, &hiding->scratch.plain, &hidden,
-                           &read->reason);
+    int err = chunk_hidden(store, read->view.hides_by, header, chunk, &hiding->scratch.plain,
+                           &hidden, &read->reason);
     bool is_for_peer = read->tells_hollow || read->kind == READ_CHUNK;
     if (err || hidden == header->gone ||
         (is_for_peer ? IS_PLANTED(PLANTED_SENDER_KEEPS_GONE)

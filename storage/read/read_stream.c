@@ -121,7 +121,7 @@ static bool is_prefix_of_read(const struct stream_load *load)
     const struct cached_stream *cached = &load->cached;
     const struct read *read = load->read;
     const struct version_vector upper = series_of(&read->upper);
-    return cached->gone_serial <= read->hides_by && cached->last_number <= load->number_max &&
+    return cached->gone_serial <= read->view.hides_by && cached->last_number <= load->number_max &&
            includes_through(&upper, &cached->covered, cached->last_id) &&
            includes_through(&cached->covered, &upper, cached->last_id) &&
            gone_proves_intact(load->store, read->filter, &read->lower, &cached->covered,
@@ -172,7 +172,7 @@ static int pass_cached_events(const struct stream_load *load)
             return ERR_MEMORY;
         }
     }
-    if (read->tells_gone && read->hides_by > 0 &&
+    if (gone_view_reports(&read->view) && read->view.hides_by > 0 &&
         version_vector_merge_up_to(&read->lower, &read->upper, cached->last_id.counter - 1)) {
         return ERR_MEMORY;
     }
@@ -376,7 +376,7 @@ static void cache_step(struct stream_load *load)
         set_covered(load)) {
         return;
     }
-    cached->gone_serial = load->read->hides_by;
+    cached->gone_serial = load->read->view.hides_by;
     numbered_names_add(load->store->numbered_names, load->name); // the table may have forgotten it
     stream_cache_put(load->store->readers->streams, &load->key, cached);
     readers_fit_streams(load->store);

@@ -37,7 +37,7 @@ static int tallying_open(struct store *store, struct read *read)
     if (!tallying->cache) {
         return ERR_MEMORY;
     }
-    return source_open(store, read->filter, &read->lower, &read->upper, read->hides_by,
+    return source_open(store, read->filter, &read->lower, &read->upper, read->view.hides_by,
                        &tallying->source);
 }
 

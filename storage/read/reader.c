@@ -64,6 +64,7 @@ static int read_step(struct store *store, struct read *read)
     return ERR_INVALID;
 }
 
+// Iterators and open chunks from before a removal or a sweep would show events that are gone.
 static void read_outdate(struct read *read)
 {
     struct read_state *state = read->state;
@@ -77,16 +78,18 @@ static void read_outdate(struct read *read)
 // Returns 0 if the step may go on, READ_REPORTED if it ends with the report, or ERR_*.
 static int read_check_gone(struct store *store, struct read *read)
 {
-    if (!read->tells_gone) {
-        return 0;
+    uint64_t before = read->view.hides_by;
+    int err = gone_view_advance(store, read);
+    if (read->view.hides_by != before) {
+        read_outdate(read);
     }
-    int err = gone_notice_find(store, read);
     bool waits = read->gone.awaited.count > 0;
-    if (err || (read->gone.names.length == 0 && !waits && !read->is_gone_check)) {
+    bool is_check = read->view.mode == VIEW_REPORTS_ONLY;
+    if (err || (read->gone.names.length == 0 && !waits && !is_check)) {
         return err;
     }
     version_vector_clear(&read->vector);
-    read->done = read->is_gone_check && !waits;
+    read->done = is_check && !waits;
     return READ_REPORTED;
 }
 
@@ -104,25 +107,17 @@ static int read_step_past_report(struct store *store, struct read *read)
     return READ_REPORTED;
 }
 
-// Iterators and open chunks from before a removal or a sweep would show events that are gone.
 static int read_step_locked(struct store *store, struct read *read)
 {
     int result = read_check_gone(store, read);
-    bool reads_past_report =
-        result == READ_REPORTED && read->reads_past_reports && read->gone.awaited.count == 0;
+    bool reads_past_report = result == READ_REPORTED && read->view.mode == VIEW_REPORTS_AND_READS &&
+                             read->gone.awaited.count == 0;
     if (result != 0 && !reads_past_report) {
         return result;
     }
-    uint64_t serial = read->tells_gone ? read->gone_checked : gone_serial(store->gone);
-    if (read->as_of_serial != 0 && read->as_of_serial < serial) {
-        assert(!read->tells_gone);
-        serial = read->as_of_serial;
-    }
-    bool is_swept = read->sweep_writes != store->sweep_writes;
-    if (read->hides_by != serial || (is_swept && !IS_PLANTED(PLANTED_SWEPT_IS_DAMAGE))) {
+    if (read->sweep_writes != store->sweep_writes && !IS_PLANTED(PLANTED_SWEPT_IS_DAMAGE)) {
         read_outdate(read);
     }
-    read->hides_by = serial;
     read->sweep_writes = store->sweep_writes;
     return reads_past_report ? read_step_past_report(store, read) : read_step(store, read);
 }
@@ -130,13 +125,15 @@ static int read_step_locked(struct store *store, struct read *read)
 // Whether the read tells a consumer or a member why events are missing.
 static bool explains_holes(const struct read *read)
 {
-    return read->tells_gone || read->kind == READ_STRAND || read->kind == READ_CHUNK;
+    return gone_view_reports(&read->view) || read->kind == READ_STRAND || read->kind == READ_CHUNK;
 }
 
 // The first check may read many records, so it runs before the lock holds up the sweep.
 static int read_step_checked(struct store *store, struct read *read)
 {
-    bool checks_once = read->reads_past_reports && gone_notice_is_quick(store->gone, read);
+    bool checks_once =
+        !gone_view_reports(&read->view) ||
+        (read->view.mode == VIEW_REPORTS_AND_READS && gone_notice_is_quick(store->gone, read));
     int result = checks_once ? 0 : read_check_gone(store, read);
     if (result == 0) {
         bool excludes_repairs = explains_holes(read);

@@ -72,7 +72,7 @@ static bool may_search(const struct filter *filter)
 static enum read_lane lane_of(const struct read *read)
 {
     if (read->kind == READ_EVENT || read->kind == READ_CHUNK || read->kind == READ_ROWS ||
-        read->kind == READ_START || read->is_gone_check) {
+        read->kind == READ_START || read->view.mode == VIEW_REPORTS_ONLY) {
         return LANE_LOOKUP;
     }
     if (read->kind == READ_STRAND) {

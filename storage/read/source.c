@@ -361,7 +361,7 @@ int source_open_read(struct store *store, struct read *read, const struct versio
                      struct chunk_source **source_out)
 {
     if (read->filter == NULL || filter_is_every_name(read->filter) || read->skips_index) {
-        return source_open(store, NULL, lower, &read->upper, read->hides_by, source_out);
+        return source_open(store, NULL, lower, &read->upper, read->view.hides_by, source_out);
     }
     if (waypoint_prepare(read)) {
         return ERR_MEMORY;
@@ -370,7 +370,7 @@ int source_open_read(struct store *store, struct read *read, const struct versio
         .store = store,
         .filter = read->filter,
         .waypoint = read->waypoint,
-        .hides_by = read->hides_by,
+        .hides_by = read->view.hides_by,
         .first_min = waypoint_reached(read->waypoint, lower),
     };
     return source_open_from(&begun, lower, &read->upper, source_out);

@@ -16,6 +16,7 @@
 
 struct original_names;
 struct sealed_tails;
+struct store_port;
 
 struct pending_removal {
     struct list_node link;          // in gone.pending
@@ -191,6 +192,14 @@ bool gone_are_doubts_accounted(const struct gone_state *state, const struct acco
 
 // Returns a serial up to which the reader has accounted for everything. The caller holds the lock.
 uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *accounted);
+
+// Accounts for all removals and losses so far, also for those that are on their way, as a reader
+// may that begins afresh. Sets the serial up to which it needs no report. ERR_MEMORY.
+int store_port_account_all(struct store_port *port, struct accounted *accounted,
+                           uint64_t *serial_out) MUST_CHECK;
+
+// Returns a serial up to which a reader that has accounted for these removals needs no report.
+uint64_t store_port_accounted_serial(struct store_port *port, const struct accounted *accounted);
 
 // Whether the missing removals are all of retired actors, and one of them never arrives.
 bool gone_misses_only_sealed(const struct gone *gone, const struct sealed_tails *tails,

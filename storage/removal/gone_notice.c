@@ -2,7 +2,7 @@
 // the reader has not accounted for it, and it takes a matching event above `lower`. The removal's
 // details say which events it takes. Where they leave that open, the notice says "may be".
 //
-// A removal that begins beyond `upper` causes no notice yet. The read's `gone_serial` then stays
+// A removal that begins beyond `upper` causes no notice yet. The view's `told_serial` then stays
 // below it, so that the consumer's next read looks at it again.
 //
 // New removals are usually still in memory. Settled ones are found by serial if the read is not far
@@ -38,7 +38,7 @@ struct search {
     const struct position *finished; // may be NULL
     uint64_t after;                  // serials above this one are searched
     uint64_t newest;                 // up to this one
-    uint64_t began;                  // as `began_serial` of a read
+    uint64_t began;                  // as `began_serial` of a view
     uint64_t passed;                 // no removal up to this serial concerns the reader
     uint64_t passed_count;           // of such records that the search by name has met
     struct gone_report *report;      // NULL if only `is_due` is wanted
@@ -370,18 +370,19 @@ static bool meets_holes(const struct search *search, const struct gone_state *st
 static int search_holes_locked(struct search *search, const struct gone *gone, struct read *read)
 {
     const struct gone_state *state = &gone->state;
-    if (read->holes == HOLES_IGNORED && state->repaired_serial > read->holes_serial) {
-        read->holes = read->holes_before; // only a repair adds holes inside the bounds of a read
+    if (read->view.holes == HOLES_IGNORED && state->repaired_serial > read->view.holes_serial) {
+        read->view.holes =
+            read->view.holes_before; // only a repair adds holes inside the bounds of a read
     }
-    if (read->holes == HOLES_IGNORED) {
+    if (read->view.holes == HOLES_IGNORED) {
         return 0;
     }
-    read->holes_serial = state->serial;
-    read->holes_before = read->holes;
+    read->view.holes_serial = state->serial;
+    read->view.holes_before = read->view.holes;
     if (!meets_holes(search, state)) {
         return 0;
     }
-    if (read->holes == HOLES_AWAITED &&
+    if (read->view.holes == HOLES_AWAITED &&
         !gone_misses_only_sealed(gone, &search->tails, &state->needed)) {
         return version_vector_copy(&search->report->awaited, &state->needed);
     }
@@ -614,33 +615,33 @@ static int report_all_the_rest(struct gone_report *report, struct gone *gone)
     return has_failed ? ERR_MEMORY : 0;
 }
 
-// Notes what a search from read->gone_serial on has settled. ERR_MEMORY.
+// Notes what a search from read->view.told_serial on has settled. ERR_MEMORY.
 static int pass_checked(struct read *read, const struct search *search, struct gone *gone)
 {
     if (!search->is_due && search->found_count > 0) {
-        read->gone_serial = search->lowest - 1;
+        read->view.told_serial = search->lowest - 1;
         return 0;
     }
-    read->gone_serial = search->newest;
-    read->holes = search->has_holes ? HOLES_IGNORED : read->holes;
-    read->accounted.losses = search->checked.losses;
+    read->view.told_serial = search->newest;
+    read->view.holes = search->has_holes ? HOLES_IGNORED : read->view.holes;
+    read->view.accounted.losses = search->checked.losses;
     // A newer removal may have replaced a record before the search got to it. The reader is told
     // by that removal then, but only if it has not accounted for the source.
     if (atomic_load(&gone->replacing_serial) > search->newest) {
         return 0;
     }
-    return version_vector_merge(&read->accounted.removals, &search->checked.removals);
+    return version_vector_merge(&read->view.accounted.removals, &search->checked.removals);
 }
 
 // The next node would repeat a notice that the reader cannot account for. So the read waits for the
 // missing removals instead. ERR_MEMORY.
 static int await_accounting(struct read *read, struct search *search)
 {
-    if (!search->is_due || search->missing.count == 0 || read->notice_waits == 0 ||
+    if (!search->is_due || search->missing.count == 0 || read->view.notice_waits == 0 ||
         version_vector_includes(&search->checked.removals, &read->gone.sources)) {
         return 0;
     }
-    read->notice_waits--;
+    read->view.notice_waits--;
     search->is_due = false;
     report_clear(&read->gone);
     return version_vector_copy(&read->gone.awaited, &search->missing);
@@ -654,10 +655,10 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
         .filter = read->filter,
         .lower = &read->lower,
         .upper = &read->upper,
-        .accounted = &read->accounted,
-        .finished = &read->finished,
+        .accounted = &read->view.accounted,
+        .finished = &read->view.finished,
         .after = after,
-        .began = read->began_serial,
+        .began = read->view.began_serial,
         .report = report,
     };
     report_clear(report);
@@ -671,9 +672,9 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
     report->covers_filter = version_vector_includes(&search.covered, &report->up_to);
     *is_due_out = search.is_due;
     bool is_checked = result == 0 && report->awaited.count == 0;
-    bool is_whole = after == read->gone_serial;
+    bool is_whole = after == read->view.told_serial;
     if (is_checked && (is_whole || !search.is_due)) {
-        read->gone_checked = search.newest;
+        read->view.hides_by = search.newest;
     }
     if (is_checked && is_whole) {
         result = pass_checked(read, &search, store->gone);
@@ -686,17 +687,22 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
     return result;
 }
 
-int gone_notice_find(struct store *store, struct read *read)
+int gone_view_advance(struct store *store, struct read *read)
 {
-    assert(read->tells_gone && (read->kind == READ_CANONICAL || read->kind == READ_ARRIVAL ||
-                                read->kind == READ_LATEST));
-    bool is_some_put_off = read->gone_checked > read->gone_serial;
+    if (read->view.mode == VIEW_NEWEST) {
+        read->view.hides_by = gone_serial(store->gone);
+    }
+    if (!gone_view_reports(&read->view)) {
+        return 0;
+    }
+    assert(read->kind == READ_CANONICAL || read->kind == READ_ARRIVAL || read->kind == READ_LATEST);
+    bool is_some_put_off = read->view.hides_by > read->view.told_serial;
     bool is_due;
-    int err = check_serials(store, read, is_some_put_off ? read->gone_checked : read->gone_serial,
-                            &is_due);
+    int err = check_serials(
+        store, read, is_some_put_off ? read->view.hides_by : read->view.told_serial, &is_due);
     if (err == 0 && is_due && is_some_put_off) {
         // The notice includes the removals that were put off, so that all can be accounted for.
-        err = check_serials(store, read, read->gone_serial, &is_due);
+        err = check_serials(store, read, read->view.told_serial, &is_due);
     }
     if (err || (!is_due && read->gone.awaited.count == 0)) {
         report_clear(&read->gone);

@@ -82,7 +82,7 @@ bool store_read_is_stale(const struct store_port *port, const struct read *read,
 {
     assert(read->kind == READ_STRAND || read->kind == READ_CHUNK);
     struct gone *gone = port->store->gone;
-    if (port->gone_serial <= read->hides_by) {
+    if (port->gone_serial <= read->view.hides_by) {
         return false;
     }
     pthread_rwlock_rdlock(&gone->lock);
@@ -91,7 +91,7 @@ bool store_read_is_stale(const struct store_port *port, const struct read *read,
     // The bound leaves out the removals of events after a seal.
     bool passes_seal = after_seal != 0 && version_vector_get(&read->upper, actor) >= after_seal;
     bool is_reached = version_vector_get(&gone->state.bound, actor) > above ||
-                      (passes_seal && gone->behind_seals_serial > read->hides_by);
+                      (passes_seal && gone->behind_seals_serial > read->view.hides_by);
     pthread_rwlock_unlock(&gone->lock);
     return is_reached;
 }

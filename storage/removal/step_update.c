@@ -18,11 +18,12 @@ struct new_trims {
     size_t count;
 };
 
-// A removal after `gone_checked` is not in the report, so it must not hide events yet.
+// A removal after `hides_by` is not in the report, so it must not hide events yet.
 static int add_trim(void *context, const struct pending_removal *found)
 {
     struct new_trims *list = context;
-    if (found->serial > list->read->gone_checked || !names_may_overlap(list->read->filter, found)) {
+    if (found->serial > list->read->view.hides_by ||
+        !names_may_overlap(list->read->filter, found)) {
         return 0;
     }
     if (found->removal.trimmed.length == 0 || found->glob || list->count == TRIMS_MAX) {
@@ -102,26 +103,28 @@ static bool cut_block(struct gone *gone, struct read *read, uint64_t serial,
 bool store_port_update_step(struct store_port *port, struct read *read,
                             const struct version_vector *lower, const struct block *block)
 {
-    assert(read->reads_past_reports && !read->block && block->kind == BLOCK_SLICES);
+    assert(read->view.mode == VIEW_REPORTS_AND_READS && !read->block &&
+           block->kind == BLOCK_SLICES);
     if (!gone_notice_is_quick(port->store->gone, read)) {
         return false;
     }
     const struct read before = *read;
     read->lower = *lower; // borrowed for the search
     read->stays_in_memory = true;
-    int err = gone_notice_find(port->store, read);
+    int err = gone_view_advance(port->store, read);
     read->stays_in_memory = false;
     read->lower = before.lower;
     if (err == 0 && read->gone.awaited.count == 0 &&
-        cut_block(port->store->gone, read, before.gone_checked, block)) {
+        cut_block(port->store->gone, read, before.view.hides_by, block)) {
+        read_park(read); // its iterators hide by the previous view
         return true;
     }
     // The report is dropped, so the next step must find the same removals and holes again.
     report_clear(&read->gone);
-    read->gone_checked = before.gone_checked;
-    read->holes = before.holes;
-    read->holes_before = before.holes_before;
-    read->holes_serial = before.holes_serial;
-    read->notice_waits = before.notice_waits;
+    read->view.hides_by = before.view.hides_by;
+    read->view.holes = before.view.holes;
+    read->view.holes_before = before.view.holes_before;
+    read->view.holes_serial = before.view.holes_serial;
+    read->view.notice_waits = before.view.notice_waits;
     return false;
 }

@@ -40,7 +40,7 @@ TABLE = {
     "storage": MODEL
     + ["storage/disk/", "storage/index/index.h", "storage/commit/lifetime.h"]
     + ["storage/indexer/indexer.h", "storage/read/readers.h", "storage/read/steps.h"]
-    + removal("gone", "sweep", "sweep_state", "ttl_list"),
+    + removal("gone", "gone_view", "sweep", "sweep_state", "ttl_list"),
     "storage/commit": PART_OF_LOG
     + ["storage/indexer/indexer.h"]
     + removal("gone", "gone_records", "hidden", "sweep", "sweep_state", "ttl_list"),

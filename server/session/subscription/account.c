@@ -18,22 +18,6 @@ static bool accounts_for_marks(const struct subscription *subscription)
            subscription->options.number_min == 0;
 }
 
-int subscription_account_start(struct subscription *subscription, bool is_fresh)
-{
-    struct store_port *port = subscription->session->service->port;
-    subscription->removals.began_serial = store_port_gone_serial(port);
-    if (subscription->removals.began_serial == 0) {
-        return 0;
-    }
-    if (is_fresh) {
-        return store_port_account_all(port, &subscription->removals.accounted,
-                                      &subscription->removals.serial);
-    }
-    subscription->removals.serial =
-        store_port_accounted_serial(port, &subscription->removals.accounted);
-    return 0;
-}
-
 static bool has_passed_finished(const struct subscription *subscription)
 {
     for (uint32_t i = position_spans_count(&subscription->removals.finished); i-- > 0;) {
@@ -47,22 +31,16 @@ static bool has_passed_finished(const struct subscription *subscription)
 
 int subscription_watch_gone(struct subscription *subscription)
 {
-    struct read *read = &subscription->read;
-    if (!read->tells_gone) {
-        read->holes = subscription->session->ignores_gaps ? HOLES_IGNORED : HOLES_AWAITED;
-        read->notice_waits = accounts_for_marks(subscription) ? NOTICE_WAITS_MAX : 0;
+    struct gone_view *view = &subscription->read.view;
+    if (!gone_view_reports(view)) {
+        view->mode = VIEW_REPORTS;
+        view->holes = subscription->session->ignores_gaps ? HOLES_IGNORED : HOLES_AWAITED;
+        view->notice_waits = accounts_for_marks(subscription) ? NOTICE_WAITS_MAX : 0;
     }
-    read->tells_gone = true;
-    read->gone_serial = subscription->removals.serial;
-    read->began_serial = subscription->removals.began_serial;
     if (has_passed_finished(subscription)) {
         position_clear(&subscription->removals.finished);
     }
-    position_clear(&read->finished);
-    if (position_merge(&read->finished, &subscription->removals.finished)) {
-        return ERR_MEMORY;
-    }
-    return accounted_copy(&read->accounted, &subscription->removals.accounted);
+    return gone_view_resume(view, &subscription->removals);
 }
 
 int subscription_take_remarks(struct subscription *subscription, struct bytes accounted)

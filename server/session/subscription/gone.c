@@ -17,8 +17,8 @@ bool subscription_check_gone_first(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
     struct store_port *port = subscription->session->service->port;
-    uint64_t serial = subscription->removals.serial;
-    if (takes_marks(subscription) || read->is_gone_check ||
+    uint64_t serial = subscription->removals.told_serial;
+    if (takes_marks(subscription) || read->view.mode == VIEW_REPORTS_ONLY ||
         serial >= store_port_gone_serial(port) ||
         !store_port_may_be_gone(port, subscription->filter, &subscription->cursor,
                                 &subscription->upper, &serial)) {
@@ -27,12 +27,12 @@ bool subscription_check_gone_first(struct subscription *subscription)
     read_deinit(read);
     read_init(read, READ_CANONICAL);
     read->filter = filter_ref(subscription->filter);
-    read->is_gone_check = true;
     if (subscription_watch_gone(subscription) || subscription_bound_upper(subscription) ||
         version_vector_copy(&read->lower, &subscription->cursor) ||
         version_vector_copy(&read->upper, &subscription->upper)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     } else {
+        read->view.mode = VIEW_REPORTS_ONLY;
         subscription_launch(subscription);
     }
     return true;
@@ -84,7 +84,7 @@ static void tell(struct subscription *subscription)
 // Whether the read has brought a step that can follow its notice.
 static bool has_read_past_report(const struct read *read)
 {
-    return read->reads_past_reports && (read->done || read->vector.count > 0);
+    return read->view.mode == VIEW_REPORTS_AND_READS && (read->done || read->vector.count > 0);
 }
 
 // Acts on the outcome of a check of numbers. Returns false if the subscription may go on.
@@ -111,13 +111,13 @@ static bool follow_check(struct subscription *subscription, int outcome)
 static bool take_report(struct subscription *subscription)
 {
     const struct read *read = &subscription->read;
-    subscription->removals.setbacks++;
+    subscription->reading.setbacks++;
     subscription_doubt_report(subscription);
     bool must_tell = read->gone.names.length > 0;
     // A check of the step's numbers would overwrite the report.
     bool keeps_step =
         has_read_past_report(read) && !(must_tell && subscription->options.number_min > 0);
-    if (read->reads_past_reports && !keeps_step) {
+    if (read->view.mode == VIEW_REPORTS_AND_READS && !keeps_step) {
         subscription_rewind(subscription);
     }
     if (subscription->state == SUBSCRIPTION_OVER) {
@@ -142,8 +142,8 @@ bool subscription_note_gone(struct subscription *subscription)
     if (subscription_await_removals(subscription)) {
         return true;
     }
-    subscription->removals.serial = subscription->read.gone_serial;
-    if (accounted_copy(&subscription->removals.accounted, &subscription->read.accounted)) {
+    subscription->removals.told_serial = subscription->read.view.told_serial;
+    if (accounted_copy(&subscription->removals.accounted, &subscription->read.view.accounted)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return true;
     }

@@ -27,7 +27,7 @@ static uint64_t find_lag(const struct subscription *subscription)
 
 static void read_on(struct subscription *subscription, enum read_holes holes)
 {
-    subscription->read.holes = holes;
+    subscription->read.view.holes = holes;
     if (subscription->state == SUBSCRIPTION_STARTING) {
         subscription_launch(subscription);
     } else {
@@ -53,7 +53,7 @@ static void begin_waiting(struct subscription *subscription)
 static void give_up(struct subscription *subscription)
 {
     if (subscription->session->features & FEATURE_GONE) {
-        subscription->read.notice_waits = 0;
+        subscription->read.view.notice_waits = 0;
         read_on(subscription, HOLES_REPORTED);
     } else {
         subscription_fail(subscription, WIRE_BUSY,

@@ -32,8 +32,8 @@ void subscription_deliver(struct subscription *subscription, const struct block_
     item_out->head.kind = block->kind == BLOCK_CHUNKS ? DELIVERY_CHUNKS : DELIVERY_SLICES;
     subscription->output.credit -= (int64_t)item_out->length;
     subscription->output.delivered += part->events;
-    subscription->removals.had_setbacks = subscription->removals.setbacks > 0;
-    subscription->removals.setbacks = 0;
+    subscription->reading.had_setbacks = subscription->reading.setbacks > 0;
+    subscription->reading.setbacks = 0;
     if (subscription->options.number_min > 0) {
         subscription_note_numbers(subscription, block);
     }
@@ -220,14 +220,14 @@ void subscription_fill_last(struct subscription *subscription, struct session_it
 int subscription_fill_gone(struct subscription *subscription, struct session_item *item_out)
 {
     const struct gone_report *report = &subscription->read.gone;
-    int err = kept_notice_make(&subscription->removals.notice, buffer_bytes(&report->names),
+    int err = kept_notice_make(&subscription->output.notice, buffer_bytes(&report->names),
                                &report->up_to, report->flags);
     if (err) {
         return err;
     }
     subscription_set_due(subscription, DUE_GONE, false);
     subscription_fill_mark(subscription, MARK_GONE, item_out);
-    item_out->head.mark.gone = subscription->removals.notice.notice;
+    item_out->head.mark.gone = subscription->output.notice.notice;
     item_out->head.mark.gone.numbers = subscription->numbers.missing;
     return 0;
 }

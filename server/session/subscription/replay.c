@@ -182,7 +182,7 @@ static void keep_step(struct subscription *subscription)
         step->block = read->block;
         step->passed = read->vector;
         step->ordinal_next = ordinal_next;
-        step->gone_serial = read->gone_checked;
+        step->gone_serial = read->view.hides_by;
         read->block = NULL;
         read->vector = passed;
         version_vector_clear(&read->vector);
@@ -308,8 +308,9 @@ void subscription_update_step(struct subscription *subscription)
         subscription_is_due(subscription, DUE_GONE) || !subscription_step_is_stale(subscription)) {
         return;
     }
-    subscription->removals.setbacks++;
-    if (!read->reads_past_reports || version_vector_copy(&read->vector, &step->passed) ||
+    subscription->reading.setbacks++;
+    if (read->view.mode != VIEW_REPORTS_AND_READS ||
+        version_vector_copy(&read->vector, &step->passed) ||
         !store_port_update_step(subscription->session->service->port, read, &subscription->cursor,
                                 step->block)) {
         subscription_rewind(subscription);

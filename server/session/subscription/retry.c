@@ -47,12 +47,13 @@ void subscription_avoid_starving(struct subscription *subscription)
         (subscription->options.number_min > 0 && subscription->options.skips_numbers)) {
         return;
     }
-    if (read->reads_past_reports && subscription->removals.setbacks == 0 &&
-        !subscription->removals.had_setbacks) {
-        read->reads_past_reports = false; // whole chunks are much cheaper than slices
+    if (read->view.mode == VIEW_REPORTS_AND_READS && subscription->reading.setbacks == 0 &&
+        !subscription->reading.had_setbacks) {
+        read->view.mode = VIEW_REPORTS; // whole chunks are much cheaper than slices
         read->slices_only = subscription->options.slices_only;
-    } else if (read->reads_past_reports || subscription->removals.setbacks >= SETBACKS_MAX) {
-        read->reads_past_reports = true;
+    } else if (read->view.mode == VIEW_REPORTS_AND_READS ||
+               subscription->reading.setbacks >= SETBACKS_MAX) {
+        read->view.mode = VIEW_REPORTS_AND_READS;
         read->slices_only = true;
         read->events_max = 0; // the store would count events that are cut out later
     }

@@ -178,13 +178,14 @@ static bool has_accounted_for_unseen_slot(const struct subscription *subscriptio
     bool replays = subscription->start.kind != START_END &&
                    (subscription->start.kind != START_LAST || subscription->start.last > 0);
     return replays && is_fresh(subscription) &&
-           subscription->removals.serial > subscription->removals.began_serial;
+           subscription->removals.told_serial > subscription->removals.began_serial;
 }
 
 void subscription_begin(struct subscription *subscription)
 {
     subscription->state = SUBSCRIPTION_STARTING;
-    if (subscription_account_start(subscription, is_fresh(subscription))) {
+    if (gone_view_begin(&subscription->removals, subscription->session->service->port,
+                        is_fresh(subscription))) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     } else if (has_accounted_for_unseen_slot(subscription)) {
         // A read of nothing: when it is back, this loop has caught up with the store.
@@ -207,7 +208,7 @@ void subscription_started(struct subscription *subscription)
         subscription_fail(subscription, wire_error_of(read->result), read->reason.text);
         return;
     }
-    if (read->is_gone_check || subscription->numbers.check) {
+    if (read->view.mode == VIEW_REPORTS_ONLY || subscription->numbers.check) {
         if (!subscription_note_gone(subscription)) {
             subscription_begin_replay(subscription);
         }

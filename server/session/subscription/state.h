@@ -75,6 +75,8 @@ struct subscription_reading {
     enum reading_state state;
     struct session_share share;
     struct place_ticket ticket;
+    uint64_t setbacks; // reports and stale steps since the last delivery
+    bool had_setbacks; // before the last delivery
 };
 
 struct subscription_replay {
@@ -108,16 +110,6 @@ struct subscription_frontier {
     struct timer patience;
 };
 
-struct subscription_removals {
-    uint64_t serial;            // removals and losses up to this serial need no notice
-    uint64_t began_serial;      // the newest one when the subscription began
-    struct accounted accounted; // neither do these; the client gets them with its cursor
-    struct position finished;   // nor do these events, which a group has done already
-    uint64_t setbacks;          // reports and stale steps since the last delivery
-    bool had_setbacks;          // before the last delivery
-    struct kept_notice notice;  // the last MARK_GONE points into it
-};
-
 // The wait for removals that are on their way.
 struct subscription_holes {
     struct waiter waiter;
@@ -149,6 +141,7 @@ struct subscription_output {
     struct instant last_sent;
     struct duration heartbeat_every;
     struct timer heartbeat;
+    struct kept_notice notice; // the last MARK_GONE points into it
 };
 
 // The last message.
@@ -184,7 +177,7 @@ struct subscription {
     struct subscription_replay replay;
     struct subscription_live live;
     struct subscription_frontier frontier;
-    struct subscription_removals removals;
+    struct gone_view removals; // the read has a copy, because its steps run in other threads
     struct subscription_holes holes;
     struct subscription_numbers numbers;
     struct subscription_output output;

@@ -49,9 +49,8 @@ void subscription_free(struct subscription *subscription)
     subscription_numbers_deinit(&subscription->numbers);
     free(subscription->start.rows);
     latest_free(subscription->latest);
-    kept_notice_deinit(&subscription->removals.notice);
-    accounted_deinit(&subscription->removals.accounted);
-    position_deinit(&subscription->removals.finished);
+    kept_notice_deinit(&subscription->output.notice);
+    gone_view_deinit(&subscription->removals);
     filter_unref(subscription->filter);
     free(subscription);
 }

@@ -126,8 +126,6 @@ bool subscription_check_gone_first(struct subscription *subscription);
 // Takes the report of a read that is back. Returns true if the caller must not go on: a mark is
 // due in place of the step, the subscription has failed, or its numbers are being checked.
 bool subscription_note_gone(struct subscription *subscription);
-// Sets the removals that the start has accounted for. ERR_MEMORY.
-int subscription_account_start(struct subscription *subscription, bool is_fresh) MUST_CHECK;
 // Makes the read report the removals that the subscription has not accounted for. ERR_MEMORY.
 int subscription_watch_gone(struct subscription *subscription) MUST_CHECK;
 // Returns true if the read that is back must wait for removals. It then goes on by itself.

@@ -74,10 +74,10 @@ static const char *report(const char *pattern, uint64_t lower, uint64_t upper, u
     read_deinit(&step);
     read_init(&step, READ_CANONICAL);
     step.filter = pattern ? fixture_filter(pattern) : NULL;
-    step.tells_gone = true;
-    step.gone_serial = serial;
-    step.holes = holes;
-    ck_assert_int_eq(accounted_copy(&step.accounted, &accounted), 0);
+    step.view.mode = VIEW_REPORTS;
+    step.view.told_serial = serial;
+    step.view.holes = holes;
+    ck_assert_int_eq(accounted_copy(&step.view.accounted, &accounted), 0);
     ck_assert_int_eq(version_vector_set(&step.lower, 1, lower), 0);
     ck_assert_int_eq(version_vector_set(&step.upper, 1, upper), 0);
     return next_report();
@@ -128,10 +128,10 @@ START_TEST(a_removal_beyond_the_bound_is_told_by_a_later_read)
     remove_range("/kind0/**", 1, 10);
     remove_range("/kind1/**", 80, 80);
     ck_assert_str_eq(report(NULL, 10, 79, 0), "");
-    ck_assert_uint_eq(step.gone_serial, 1);
-    ck_assert_str_eq(report(NULL, 79, 100, step.gone_serial), "/kind1/**");
+    ck_assert_uint_eq(step.view.told_serial, 1);
+    ck_assert_str_eq(report(NULL, 79, 100, step.view.told_serial), "/kind1/**");
     ck_assert_uint_eq(step.gone.flags, GONE_PARTLY | GONE_MAYBE);
-    ck_assert_uint_eq(step.gone_serial, 2);
+    ck_assert_uint_eq(step.view.told_serial, 2);
     end();
 }
 END_TEST
@@ -189,7 +189,7 @@ static void check_loss_is_told(void)
     ck_assert_uint_eq(store_port_gone_serial(fixture.port), 1);
     ck_assert_str_eq(report("/a", 0, 100, 0), ""); // actor 2 is outside its bound
     ck_assert_int_eq(version_vector_set(&step.upper, 2, 10), 0);
-    step.gone_checked = 0;
+    step.view.hides_by = 0;
     read_park(&step);
     const char *told = next_report();
     ck_assert_str_eq(told, "**");
@@ -287,8 +287,8 @@ START_TEST(a_postponed_removal_holds_back_only_the_account_of_its_actor)
     ck_assert_int_eq(version_vector_set(&state->ids, 2, 80), 0);
     ck_assert_int_eq(version_vector_set(&state->postponed, 2, 70), 0);
     ck_assert_str_eq(report("/a", 0, 100, 0), "/a");
-    ck_assert_uint_eq(version_vector_get(&step.accounted.removals, 1), 101);
-    ck_assert_uint_eq(version_vector_get(&step.accounted.removals, 2), 69);
+    ck_assert_uint_eq(version_vector_get(&step.view.accounted.removals, 1), 101);
+    ck_assert_uint_eq(version_vector_get(&step.view.accounted.removals, 2), 69);
     end();
 }
 END_TEST
@@ -306,7 +306,7 @@ START_TEST(a_reader_is_not_told_of_what_it_has_accounted_for)
     ck_assert_uint_eq(store_port_accounted_serial(fixture.port, &accounted), serial);
     ck_assert_str_eq(report("/a", 0, 100, 0), "/a");
     ck_assert_uint_eq(step.gone.flags, GONE_PARTLY);
-    ck_assert_int_eq(accounted_copy(&accounted, &step.accounted), 0);
+    ck_assert_int_eq(accounted_copy(&accounted, &step.view.accounted), 0);
     fixture_close(&fixture);
     fixture_open(&fixture);
     ck_assert_uint_eq(store_port_accounted_serial(fixture.port, &accounted), serial + 1);
@@ -329,7 +329,7 @@ START_TEST(a_notice_is_accounted_for_while_the_holes_of_another_actor_lack_their
     remove_range("/a", 50, 50);
     add_holes(2, 5);
     ck_assert_str_eq(report("/a", 0, 100, 0), "/a");
-    ck_assert_int_eq(accounted_copy(&accounted, &step.accounted), 0);
+    ck_assert_int_eq(accounted_copy(&accounted, &step.view.accounted), 0);
     ck_assert_str_eq(report("/a", 0, 100, 0), "");
     end();
 }
@@ -342,7 +342,7 @@ START_TEST(a_hole_that_may_be_a_superseded_removal_is_not_accounted_for)
     const struct event_id hole = {.counter = 40, .actor = 1};
     add_holes(hole.actor, hole.counter);
     ck_assert_str_eq(report("/a", 40, 100, 0), "/a");
-    ck_assert(!version_vector_covers(&step.accounted.removals, hole));
+    ck_assert(!version_vector_covers(&step.view.accounted.removals, hole));
     end();
 }
 END_TEST
@@ -365,14 +365,14 @@ START_TEST(a_removal_that_is_put_off_is_not_accounted_for_until_it_is_told)
     begin();
     remove_range("/a", 80, 80);
     ck_assert_str_eq(report("/a", 0, 50, 0), "");
-    ck_assert(accounted_is_empty(&step.accounted));
+    ck_assert(accounted_is_empty(&step.view.accounted));
     remove_range("/a", 20, 20);
     read_park(&step);
     version_vector_clear(&step.lower);
     const char *told = next_report();
     ck_assert_str_eq(told, "/a");
     ck_assert_uint_eq(version_vector_get(&step.gone.up_to, 1), 80);
-    ck_assert(version_vector_equal(&step.accounted.removals, &fixture.store->gone->state.ids));
+    ck_assert(version_vector_equal(&step.view.accounted.removals, &fixture.store->gone->state.ids));
     end();
 }
 END_TEST
@@ -397,7 +397,7 @@ START_TEST(a_removal_behind_a_seal_needs_a_notice_while_a_member_lacks_the_seal)
     ck_assert_int_eq(store_note_seal(fixture.store, 1, 100), 0);
     remove_range("/a", 150, 150);
     ck_assert_str_eq(report(NULL, 0, 100, 0), "");
-    ck_assert_uint_eq(step.accounted.removals.count, 0);
+    ck_assert_uint_eq(step.view.accounted.removals.count, 0);
     remove_range("/a", 50, 50);
     ck_assert_str_eq(report(NULL, 0, 100, 0), "/a");
     ck_assert_uint_eq(step.gone.flags & GONE_MAYBE, 0);
@@ -416,10 +416,10 @@ START_TEST(a_removal_after_a_seal_does_not_keep_other_removals_unaccounted)
     ck_assert_int_eq(version_vector_set(&state->needed, 9, 7), 0);
     remove_range("/a", 60, 60);
     ck_assert_str_eq(report(NULL, 50, 100, 0), "/a");
-    ck_assert_uint_eq(version_vector_get(&step.accounted.removals, 1), 0);
+    ck_assert_uint_eq(version_vector_get(&step.view.accounted.removals, 1), 0);
     ck_assert_int_eq(store_note_seal(fixture.store, 9, 6), 0);
     ck_assert_str_eq(report(NULL, 50, 100, 0), "/a");
-    ck_assert_uint_gt(version_vector_get(&step.accounted.removals, 1), 100);
+    ck_assert_uint_gt(version_vector_get(&step.view.accounted.removals, 1), 100);
     end();
 }
 END_TEST
@@ -458,7 +458,7 @@ START_TEST(a_removal_that_never_comes_does_not_end_the_wait_for_others)
     remove_range("/a", 60, 60);
     ck_assert(store_port_misses_only_sealed(fixture.port, &step.gone.awaited));
     ck_assert_str_eq(report(NULL, 0, 100, 0), "/a");
-    ck_assert_uint_ge(version_vector_get(&step.accounted.removals, 1), 101);
+    ck_assert_uint_ge(version_vector_get(&step.view.accounted.removals, 1), 101);
     end();
 }
 END_TEST
@@ -498,7 +498,7 @@ static uint32_t flags_for_cursor(const char *cursor)
 {
     read_deinit(&step);
     read_init(&step, READ_CANONICAL);
-    step.tells_gone = true;
+    step.view.mode = VIEW_REPORTS;
     ck_assert_int_eq(version_vector_parse(bytes_of_text(cursor), &step.lower, NULL), 0);
     ck_assert_int_eq(version_vector_parse(bytes_of_text("@100.1,6.9"), &step.upper, NULL), 0);
     ck_assert_str_eq(next_report(), "/a");

@@ -147,11 +147,11 @@ static uint64_t find_accounted(struct log_fixture *log)
 {
     struct read read;
     read_init(&read, READ_CANONICAL);
-    read.tells_gone = true;
+    read.view.mode = VIEW_REPORTS;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(log->port)), 0);
     fixture_read(log, &read);
     ck_assert(read.result == 0 && read.gone.names.length > 0);
-    uint64_t accounted = version_vector_get(&read.accounted.removals, ORIGIN);
+    uint64_t accounted = version_vector_get(&read.view.accounted.removals, ORIGIN);
     read_deinit(&read);
     return accounted;
 }
@@ -397,7 +397,7 @@ static int count_events(struct log_fixture *log)
 {
     struct read read;
     read_init(&read, READ_COUNTS);
-    read.gone_serial = store_port_gone_serial(log->port);
+    read.view.began_serial = store_port_gone_serial(log->port);
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(log->port)), 0);
     while (read.result == 0 && !read.done) {
         fixture_read(log, &read);

@@ -147,10 +147,10 @@ static uint64_t read_from(const char *pattern, uint64_t lower, uint64_t accounte
     uint64_t before = reads_count;
     read_init(&read, READ_CANONICAL);
     read.filter = fixture_filter(pattern);
-    read.tells_gone = true;
+    read.view.mode = VIEW_REPORTS;
     ck_assert_int_eq(version_vector_set(&read.lower, 1, lower), 0);
     ck_assert_int_eq(version_vector_set(&read.upper, 1, is_told ? newest_removal : lower + 1), 0);
-    ck_assert_int_eq(version_vector_set(&read.accounted.removals, 1, accounted), 0);
+    ck_assert_int_eq(version_vector_set(&read.view.accounted.removals, 1, accounted), 0);
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, 0);
     ck_assert_int_eq(read.gone.names.length > 0, is_told);

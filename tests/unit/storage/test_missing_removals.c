@@ -8,16 +8,16 @@ static uint64_t find_doubted(struct log_fixture *log, struct accounted *accounte
 {
     struct read read;
     read_init(&read, READ_CANONICAL);
-    read.tells_gone = true;
-    read.holes = HOLES_AWAITED;
-    read.gone_serial = store_port_accounted_serial(log->port, accounted);
-    read.began_serial = store_port_gone_serial(log->port);
-    ck_assert_int_eq(accounted_copy(&read.accounted, accounted), 0);
+    read.view.mode = VIEW_REPORTS;
+    read.view.holes = HOLES_AWAITED;
+    read.view.told_serial = store_port_accounted_serial(log->port, accounted);
+    read.view.began_serial = store_port_gone_serial(log->port);
+    ck_assert_int_eq(accounted_copy(&read.view.accounted, accounted), 0);
     ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
     fixture_read(log, &read);
     ck_assert(read.result == 0 && read.gone.awaited.count == 0);
     uint64_t doubted = version_vector_get(&read.gone.up_to, ORIGIN);
-    ck_assert_int_eq(accounted_copy(accounted, &read.accounted), 0);
+    ck_assert_int_eq(accounted_copy(accounted, &read.view.accounted), 0);
     read_deinit(&read);
     return doubted;
 }
@@ -85,9 +85,9 @@ START_TEST(a_running_reader_is_told_of_further_holes_whose_removal_is_lost)
     send_with_other_removal(&pair);
     struct read read;
     read_init(&read, READ_CANONICAL);
-    read.tells_gone = true;
-    read.gone_serial = read.began_serial = began;
-    read.accounted = accounted;
+    read.view.mode = VIEW_REPORTS;
+    read.view.told_serial = read.view.began_serial = began;
+    read.view.accounted = accounted;
     ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
     fixture_read(&pair.copy, &read);
     ck_assert_uint_eq(read.gone.flags, GONE_PARTLY | GONE_MAYBE);
@@ -126,13 +126,13 @@ START_TEST(a_read_awaits_or_reports_the_holes_of_a_later_repair_too)
     remove_counters(&pair.origin, 2, 3);
     pull(&pair.origin, 20, &pair.copy);
     read_init(&read, READ_CANONICAL);
-    read.tells_gone = true;
-    read.holes = awaits ? HOLES_AWAITED : HOLES_REPORTED;
+    read.view.mode = VIEW_REPORTS;
+    read.view.holes = awaits ? HOLES_AWAITED : HOLES_REPORTED;
     ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
     fixture_read(&pair.copy, &read);
     ck_assert_uint_eq(version_vector_get(&read.gone.awaited, ORIGIN), awaits ? 21 : 0);
     pull(&pair.origin, 21, &pair.copy);
-    read.holes = HOLES_IGNORED;
+    read.view.holes = HOLES_IGNORED;
 
     remove_counters(&pair.origin, 15, 15);
     read_chunk(&pair.origin, 11, &thin);
@@ -203,8 +203,8 @@ START_TEST(a_read_during_the_commit_of_a_repair_does_not_pass_its_holes)
     remove_counters(&pair.origin, 11, _i == BY_EMPTY_RANGE ? 20 : 15);
     lose_chunk(&pair.copy, 11);
     read_init(&read, READ_CANONICAL);
-    read.tells_gone = true;
-    read.holes = HOLES_REPORTED;
+    read.view.mode = VIEW_REPORTS;
+    read.view.holes = HOLES_REPORTED;
     ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
     race_begin(&pair.copy, &read);
     if (_i == BY_GIVING_UP) {

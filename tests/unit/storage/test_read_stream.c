@@ -91,7 +91,7 @@ static void prepare_read(struct world *world, const struct load *load, bool uses
     read_init(read, READ_CANONICAL);
     read->events_max = load->events_max;
     read->bytes_max = load->bytes_max > 0 ? load->bytes_max : read->bytes_max;
-    read->as_of_serial = load->as_of_serial;
+    gone_view_pin(&read->view, load->as_of_serial);
     ck_assert_int_eq(filter_new_with(names, 2 - uses_cache, &numbers, &read->filter, NULL), 0);
     ck_assert_int_eq(version_vector_copy(&read->upper, store_port_vector(world->log.port)), 0);
     if (load->start.actor != 0) {

@@ -248,17 +248,16 @@ static uint32_t notice_for(const char *name, uint64_t lower, struct accounted *a
     struct read read;
     read_init(&read, READ_CANONICAL);
     read.filter = fixture_filter(name);
-    read.tells_gone = true;
-    read.is_gone_check = true;
+    read.view.mode = VIEW_REPORTS_ONLY;
     ck_assert_int_eq(version_vector_set(&read.lower, 1, lower), 0);
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
     if (accounted) {
-        ck_assert_int_eq(accounted_copy(&read.accounted, accounted), 0);
+        ck_assert_int_eq(accounted_copy(&read.view.accounted, accounted), 0);
     }
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, 0);
     if (accounted) {
-        ck_assert_int_eq(accounted_copy(accounted, &read.accounted), 0);
+        ck_assert_int_eq(accounted_copy(accounted, &read.view.accounted), 0);
     }
     uint32_t flags = read.gone.flags;
     read_deinit(&read);
