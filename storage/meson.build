@@ -130,7 +130,6 @@ storage_sources = files(
   'removal/gone_walk.c',
   'removal/pattern_skip.c',
   'removal/removed_names.c',
-  'removal/step_update.c',
   'removal/sweep.c',
   'removal/sweep_checkpoints.c',
   'removal/sweep_compaction.c',

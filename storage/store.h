@@ -112,6 +112,11 @@ bool store_port_may_be_gone(struct store_port *port, const struct filter *filter
                             const struct version_vector *lower, const struct version_vector *upper,
                             uint64_t *serial);
 
+// The same, but leaves out the trims: a step that was read before a trim may still be sent.
+bool store_port_may_be_withdrawn(struct store_port *port, const struct filter *filter,
+                                 const struct version_vector *lower,
+                                 const struct version_vector *upper, uint64_t *serial);
+
 // Adds the events to `removed` that the removals above `serial` may take, if they match the filter
 // and reach inside `upper`. Returns false if that needs the disk, or more memory.
 bool store_port_list_removed(struct store_port *port, const struct filter *filter,
@@ -430,7 +435,6 @@ struct read {
     struct latest *latest;      // LATEST: the submitter's; new or reset before the first step
     uint32_t lookups_count;     // ROWS: may be 0
     struct gone_view view;
-    bool stays_in_memory;             // the store's: the search for removals must not read the disk
     struct original_names *originals; // ERASED_COPIES: the submitter's
 
     // results
@@ -496,13 +500,6 @@ bool store_read_is_stale(const struct store_port *port, const struct read *read,
 // Gives back iterators between steps of a read that waits (no credit). The next step reopens them
 // where they were.
 void read_park(struct read *read);
-
-// Applies newer trims to the read's last step, without reading the disk. `block` has the slices of
-// that step, which began at `lower`. Sets read->block to the surviving events, or NULL, and
-// read->gone to the report of these trims. Returns false if the step must be read again instead;
-// resume its view before that.
-bool store_port_update_step(struct store_port *port, struct read *read,
-                            const struct version_vector *lower, const struct block *block);
 
 // --- The latest event of each namespace --------------------------------------------------------
 // A table of the highest id of each namespace. READ_LATEST fills it, and its owner must not use it

@@ -47,6 +47,7 @@ struct search {
     bool is_due;                     // a removal reaches inside `upper`
     bool is_complete;                // no record on the disk can add anything
     bool are_seals_spreading;
+    bool skips_trims;
     bool has_holes;      // the report includes holes whose removals have not arrived
     bool has_new_losses; // the reader has not accounted for all ranges that were given up
     uint64_t lowest;     // serial of the oldest removal that was found
@@ -57,6 +58,8 @@ struct search {
     struct accounted checked;      // the removals and losses up to `newest`
     struct version_vector missing; // `checked` lacks some removals until the log holds these
 };
+
+static const struct accounted NOTHING_ACCOUNTED = {0};
 
 // --- Positions -----------------------------------------------------------------------------------
 
@@ -314,6 +317,7 @@ static int search_removal(void *context, const struct pending_removal *found)
     const struct removal *removal = &found->removal;
     // Events behind a seal are not part of the cluster's log, so no cursor has to pass them.
     if (removal->is_behind_seals || !is_new(search, found->serial, found->id) ||
+        (search->skips_trims && removal->trimmed.length > 0) ||
         !names_may_overlap(search->filter, found) ||
         position_reach(search, &removal->position) == REACH_NONE) {
         return 0;
@@ -599,10 +603,7 @@ static int search_all(struct search *search, struct store *store, struct read *r
         result = search_memory_locked(search, gone);
     }
     pthread_rwlock_unlock(&gone->lock);
-    if (result != 0 || waits || search->is_complete) {
-        return result;
-    }
-    return read->stays_in_memory ? ERR_LIMIT : search_disk(search, store);
+    return result != 0 || waits || search->is_complete ? result : search_disk(search, store);
 }
 
 // The search was cut short, so the notice must include every event that is gone.
@@ -715,9 +716,11 @@ bool gone_proves_intact(struct store *store, const struct filter *filter,
                         uint64_t serial)
 {
     struct gone *gone = store->gone;
-    const struct accounted nothing = {0};
-    struct search search = {
-        .filter = filter, .lower = lower, .upper = upper, .accounted = &nothing, .after = serial};
+    struct search search = {.filter = filter,
+                            .lower = lower,
+                            .upper = upper,
+                            .accounted = &NOTHING_ACCOUNTED,
+                            .after = serial};
     pthread_rwlock_rdlock(&gone->lock);
     bool is_intact = gone->behind_seals_serial <= serial && gone->state.repaired_serial <= serial &&
                      search_memory_locked(&search, gone) == 0;
@@ -731,23 +734,33 @@ bool gone_proves_intact(struct store *store, const struct filter *filter,
 
 // --- For ports -----------------------------------------------------------------------------------
 
+static bool may_find_loss(struct search *search, struct gone *gone, uint64_t *serial)
+{
+    search->accounted = &NOTHING_ACCOUNTED;
+    search->after = *serial;
+    pthread_rwlock_rdlock(&gone->lock);
+    const struct position bound = {.vector = gone->state.bound};
+    bool may_find = search_memory_locked(search, gone) != 0 ||
+                    (!search->is_complete && position_reach(search, &bound) == REACH_NOW);
+    pthread_rwlock_unlock(&gone->lock);
+    *serial = search->newest;
+    return may_find;
+}
+
 bool store_port_may_be_gone(struct store_port *port, const struct filter *filter,
                             const struct version_vector *lower, const struct version_vector *upper,
                             uint64_t *serial)
 {
-    struct gone *gone = port->store->gone;
-    const struct accounted nothing = {0};
-    struct search search = {
-        .filter = filter, .lower = lower, .upper = upper, .accounted = &nothing, .after = *serial};
-    pthread_rwlock_rdlock(&gone->lock);
-    bool may_be_gone = search_memory_locked(&search, gone) != 0;
-    if (!may_be_gone && !search.is_complete) {
-        const struct position bound = {.vector = gone->state.bound};
-        may_be_gone = position_reach(&search, &bound) == REACH_NOW;
-    }
-    pthread_rwlock_unlock(&gone->lock);
-    *serial = search.newest;
-    return may_be_gone;
+    struct search search = {.filter = filter, .lower = lower, .upper = upper};
+    return may_find_loss(&search, port->store->gone, serial);
+}
+
+bool store_port_may_be_withdrawn(struct store_port *port, const struct filter *filter,
+                                 const struct version_vector *lower,
+                                 const struct version_vector *upper, uint64_t *serial)
+{
+    struct search search = {.filter = filter, .lower = lower, .upper = upper, .skips_trims = true};
+    return may_find_loss(&search, port->store->gone, serial);
 }
 
 bool store_port_list_removed(struct store_port *port, const struct filter *filter,
@@ -756,11 +769,10 @@ bool store_port_list_removed(struct store_port *port, const struct filter *filte
 {
     struct gone *gone = port->store->gone;
     const struct version_vector none = {0};
-    const struct accounted nothing = {0};
     struct search search = {.filter = filter,
                             .lower = &none,
                             .upper = upper,
-                            .accounted = &nothing,
+                            .accounted = &NOTHING_ACCOUNTED,
                             .after = serial,
                             .listed = removed};
     pthread_rwlock_rdlock(&gone->lock);

@@ -29,11 +29,21 @@ static bool has_passed_finished(const struct subscription *subscription)
     return true;
 }
 
+// Groups and Redis reads have their own ways past trims. A step of the latest events may bring no
+// vector, and a read that skips numbers needs further reads to check each notice.
+static bool reads_past_reports(const struct subscription *subscription)
+{
+    const struct session *session = subscription->session;
+    return (session->features & FEATURE_GONE) && !session->is_inside && !session->ignores_gaps &&
+           subscription->read.kind != READ_LATEST &&
+           !(subscription->options.number_min > 0 && subscription->options.skips_numbers);
+}
+
 int subscription_watch_gone(struct subscription *subscription)
 {
     struct gone_view *view = &subscription->read.view;
     if (!gone_view_reports(view)) {
-        view->mode = VIEW_REPORTS;
+        view->mode = reads_past_reports(subscription) ? VIEW_REPORTS_AND_READS : VIEW_REPORTS;
         view->holes = subscription->session->ignores_gaps ? HOLES_IGNORED : HOLES_AWAITED;
         view->notice_waits = accounts_for_marks(subscription) ? NOTICE_WAITS_MAX : 0;
     }

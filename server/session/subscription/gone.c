@@ -111,7 +111,6 @@ static bool follow_check(struct subscription *subscription, int outcome)
 static bool take_report(struct subscription *subscription)
 {
     const struct read *read = &subscription->read;
-    subscription->reading.setbacks++;
     subscription_doubt_report(subscription);
     bool must_tell = read->gone.names.length > 0;
     // A check of the step's numbers would overwrite the report.

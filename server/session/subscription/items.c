@@ -32,8 +32,6 @@ void subscription_deliver(struct subscription *subscription, const struct block_
     item_out->head.kind = block->kind == BLOCK_CHUNKS ? DELIVERY_CHUNKS : DELIVERY_SLICES;
     subscription->output.credit -= (int64_t)item_out->length;
     subscription->output.delivered += part->events;
-    subscription->reading.had_setbacks = subscription->reading.setbacks > 0;
-    subscription->reading.setbacks = 0;
     if (subscription->options.number_min > 0) {
         subscription_note_numbers(subscription, block);
     }

@@ -156,7 +156,6 @@ void subscription_read_next(struct subscription *subscription)
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return;
     }
-    subscription_avoid_starving(subscription);
     subscription->reading.share.steps++;
     subscription_launch(subscription);
 }
@@ -300,26 +299,29 @@ static void pass_before_cut(struct subscription *subscription, const struct bloc
     }
 }
 
-void subscription_update_step(struct subscription *subscription)
+// A step keeps its view of the trims, or constant trims would let no step through. A group finishes
+// trimmed events itself, so it must not get them.
+void subscription_check_step(struct subscription *subscription)
 {
+    struct store_port *port = subscription->session->service->port;
     struct subscription_step *step = &subscription->step;
-    struct read *read = &subscription->read;
-    if (!step->block || step->block->events == 0 || subscription->output.credit <= 0 ||
-        subscription_is_due(subscription, DUE_GONE) || !subscription_step_is_stale(subscription)) {
+    if (!step->block || subscription_is_due(subscription, DUE_GONE)) {
         return;
     }
-    subscription->reading.setbacks++;
-    if (read->view.mode != VIEW_REPORTS_AND_READS ||
-        version_vector_copy(&read->vector, &step->passed) ||
-        !store_port_update_step(subscription->session->service->port, read, &subscription->cursor,
-                                step->block)) {
+    if (step->block->events == 0) { // it has only waited for its notice to be sent
+        struct session_item unused;
+        (void)subscription_take_step(subscription, &unused);
+        subscription_advance(subscription);
+        return;
+    }
+    if (subscription->output.credit <= 0 || step->gone_serial >= store_port_gone_serial(port) ||
+        IS_PLANTED(PLANTED_CACHE_KEEPS_GONE)) {
+        return;
+    }
+    if ((subscription->session->is_inside ? store_port_may_be_gone : store_port_may_be_withdrawn)(
+            port, subscription->filter, &subscription->cursor, &step->passed, &step->gone_serial)) {
         subscription_rewind(subscription);
-        return;
     }
-    // The read now looks as if the store had just returned it.
-    subscription_drop_step(subscription);
-    subscription->reading.state = READING_PAUSED;
-    step_completed(subscription);
 }
 
 static bool may_read_ahead(const struct subscription *subscription)

@@ -1,15 +1,9 @@
-// Decides whether and how a subscription tries again after a removal has got in its way.
-//
-// Normally a report ends its step, and a stale step is read again. Constant trims would then let no
-// step through. So after a few such setbacks, the read brings its events together with the report,
-// and later trims are cut out of the waiting step (subscription_update_step).
+// Decides whether a subscription may begin again after a removal has got in the way of its start.
 
-#include "proto/base/planted.h"
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"
 
 enum { SEARCHES_REPEATED_MAX = 8 }; // removals may come faster than a long search ends
-enum { SETBACKS_MAX = 2 };
 
 // A fresh start ignores earlier removals. Until it has delivered an event, it can therefore begin
 // again, unless the removal takes events that were stored after the client was told SUBSCRIBED. A
@@ -34,37 +28,4 @@ bool subscription_may_search_again(const struct subscription *subscription)
     return (subscription->start.kind == START_LAST || subscription->start.kind == START_AT_TIME) &&
            subscription->state == SUBSCRIPTION_STARTING && subscription->options.number_min == 0 &&
            subscription->start.searches_repeated < SEARCHES_REPEATED_MAX;
-}
-
-// Groups and Redis reads have their own ways past trims. A step of the latest events cannot be cut,
-// and a read that skips numbers needs further reads to check each notice.
-void subscription_avoid_starving(struct subscription *subscription)
-{
-    const struct session *session = subscription->session;
-    struct read *read = &subscription->read;
-    if (!(session->features & FEATURE_GONE) || session->is_inside || session->ignores_gaps ||
-        read->kind == READ_LATEST ||
-        (subscription->options.number_min > 0 && subscription->options.skips_numbers)) {
-        return;
-    }
-    if (read->view.mode == VIEW_REPORTS_AND_READS && subscription->reading.setbacks == 0 &&
-        !subscription->reading.had_setbacks) {
-        read->view.mode = VIEW_REPORTS; // whole chunks are much cheaper than slices
-        read->slices_only = subscription->options.slices_only;
-    } else if (read->view.mode == VIEW_REPORTS_AND_READS ||
-               subscription->reading.setbacks >= SETBACKS_MAX) {
-        read->view.mode = VIEW_REPORTS_AND_READS;
-        read->slices_only = true;
-        read->events_max = 0; // the store would count events that are cut out later
-    }
-}
-
-bool subscription_step_is_stale(struct subscription *subscription)
-{
-    struct store_port *port = subscription->session->service->port;
-    struct subscription_step *step = &subscription->step;
-    return step->gone_serial < store_port_gone_serial(port) &&
-           !IS_PLANTED(PLANTED_CACHE_KEEPS_GONE) &&
-           store_port_may_be_gone(port, subscription->filter, &subscription->cursor, &step->passed,
-                                  &step->gone_serial);
 }

@@ -52,7 +52,7 @@ struct subscription_step {
     struct block *block;          // NULL if no step waits; may be empty after a notice
     struct version_vector passed; // the cursor rises by it
     uint64_t ordinal_next;        // LIVE
-    uint64_t gone_serial;         // the block has no event that a removal up to this serial takes
+    uint64_t gone_serial;         // no removal up to this serial forbids sending the block
     struct instant since;         // when it came
     struct timer idle;            // drops it when nobody takes it
 };
@@ -75,8 +75,6 @@ struct subscription_reading {
     enum reading_state state;
     struct session_share share;
     struct place_ticket ticket;
-    uint64_t setbacks; // reports and stale steps since the last delivery
-    bool had_setbacks; // before the last delivery
 };
 
 struct subscription_replay {

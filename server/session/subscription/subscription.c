@@ -322,7 +322,7 @@ static bool take_item(struct subscription *subscription, struct session_item *it
 bool subscription_take(struct subscription *subscription, struct session_item *item_out)
 {
     subscription_skip(subscription);
-    subscription_update_step(subscription);
+    subscription_check_step(subscription);
     if (subscription->reading.state == READING_DEFERRED) {
         subscription->reading.state = READING_PAUSED;
     }

@@ -131,13 +131,9 @@ int subscription_watch_gone(struct subscription *subscription) MUST_CHECK;
 // Returns true if the read that is back must wait for removals. It then goes on by itself.
 bool subscription_await_removals(struct subscription *subscription);
 void subscription_holes_resolved(struct waiter *waiter, int result);
-// Whether a removal that came after the waiting step was read may take one of its events.
-bool subscription_step_is_stale(struct subscription *subscription);
 // Whether the replay, or the search for the start, can be repeated instead of failing on a report.
 bool subscription_may_begin_again(const struct subscription *subscription);
 bool subscription_may_search_again(const struct subscription *subscription);
-// Makes the read go on past its reports if removals keep the subscription from delivering.
-void subscription_avoid_starving(struct subscription *subscription);
 // Takes the seals and the open tail from the accounted bytes of the start. ERR_MEMORY.
 int subscription_take_remarks(struct subscription *subscription, struct bytes accounted) MUST_CHECK;
 
@@ -169,9 +165,9 @@ void subscription_read_completed(struct read *read);
 void subscription_rewind(struct subscription *subscription);
 // Keeps a whole round, which needed no read, as the step. Takes over the block. ERR_MEMORY.
 int subscription_keep_merged(struct subscription *subscription, struct block *block) MUST_CHECK;
-// If the waiting step is stale, cuts the trimmed events out of it or drops it. Call it before an
-// item is taken, because a notice may become due.
-void subscription_update_step(struct subscription *subscription);
+// Passes the waiting step if it is empty, or drops it if a later removal forbids sending it. Call
+// it before an item is taken.
+void subscription_check_step(struct subscription *subscription);
 bool subscription_take_step(struct subscription *subscription, struct session_item *item_out);
 void subscription_drop_step(struct subscription *subscription);
 // Parks the read, and lets other subscriptions of the session and of the loop read.

@@ -1,6 +1,6 @@
 // Subscriptions that read the oldest events of /a while trims keep taking them. Each item is
-// checked when it is taken: no event is trimmed, and every skipped event was named by an earlier
-// notice.
+// checked when it is taken: no event was trimmed before its step could begin, and every skipped
+// event was named by an earlier notice.
 
 #include "proto/base/compress.h"
 #include "proto/base/random.h"
@@ -8,6 +8,7 @@
 #include "proto/model/trimmed.h"
 #include "server/session/block_run.h"
 #include "server/session/session.h"
+#include "server/session/subscription/subscription.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 
@@ -23,6 +24,7 @@ static struct fixture_peer series;
 static uint64_t floor_number;
 static bool is_deleted[NUMBERS + 2]; // never two neighbours
 static bool has_deletes;
+static bool is_hidden[NUMBERS + 2]; // no further step may have this number
 
 static struct {
     bool is_by_number;
@@ -74,6 +76,13 @@ static void fill(void)
 static bool is_gone(uint64_t number)
 {
     return number <= floor_number || is_deleted[number];
+}
+
+static void expect_gone_to_be_hidden(void)
+{
+    for (uint64_t i = 1; i <= NUMBERS; i++) {
+        is_hidden[i] = is_gone(i);
+    }
 }
 
 // Commits a trim of `count` more events, which also names the deleted events.
@@ -142,14 +151,17 @@ static void check_events(const struct session_item *item)
             continue;
         }
         for (unsigned i = 0; i < slice.count; i++) {
-            ck_assert(!is_gone(slice.first - BASE + i));
+            ck_assert(!is_hidden[slice.first - BASE + i]);
+            ck_assert(has_deletes || !seen.is_told[slice.first - BASE + i]);
         }
-        ck_assert_uint_eq(slice.first - BASE, last_explained() + 1);
+        ck_assert_uint_gt(slice.first - BASE, seen.last);
+        ck_assert_uint_le(slice.first - BASE, last_explained() + 1);
         seen.last = slice.first - BASE + slice.count - 1;
         seen.count += slice.count;
     }
     buffer_deinit(&scratch);
     block_unref(item->block);
+    expect_gone_to_be_hidden(); // the next step begins after this one is taken
 }
 
 static void check_notice(const struct gone_notice *notice)
@@ -228,6 +240,7 @@ static void begin(void)
     floor_number = 0;
     memset(is_deleted, 0, sizeof is_deleted);
     has_deletes = false;
+    expect_gone_to_be_hidden();
 }
 
 static void subscribe(int reader, enum end_kind end, uint64_t limit)
@@ -243,13 +256,21 @@ static void subscribe(int reader, enum end_kind end, uint64_t limit)
     take_all();
 }
 
-// Leaves the subscription with a step that it has read after several trims, and with its notice.
+// The plain event may have a step of its own.
+static bool has_waiting_numbers(void)
+{
+    const struct block *block = session_subscription(session, ID)->step.block;
+    return block && block->events > 1;
+}
+
+// Leaves the subscription with a step that it has read between trims, and with its notice.
 static void begin_with_waiting_step(int reader)
 {
     begin();
     fill();
     subscribe(reader, END_NOW, 0);
-    for (unsigned i = 0; i < 3; i++) {
+    for (unsigned i = 0; !has_waiting_numbers(); i++) {
+        ck_assert_uint_lt(i, ROUNDS_MAX);
         take_all();
         step_between_trims();
     }
@@ -302,23 +323,25 @@ START_TEST(a_limit_is_reached_although_each_trim_takes_as_many_events)
 }
 END_TEST
 
-START_TEST(a_trim_of_a_whole_waiting_step_is_told_before_the_cursor_passes_it)
+START_TEST(a_waiting_step_is_sent_although_a_later_trim_takes_all_of_it)
 {
     begin_with_waiting_step(_i);
     trim(NUMBERS / 2);
     run_without_trims();
+    ck_assert_uint_gt(seen.count, NUMBERS - floor_number);
     expect_all_survivors();
     end();
 }
 END_TEST
 
-START_TEST(a_step_is_read_again_after_very_many_trims)
+START_TEST(a_waiting_step_is_sent_after_very_many_trims)
 {
     begin_with_waiting_step(_i);
     for (unsigned i = 0; i < 200; i++) {
         trim(1);
     }
     run_without_trims();
+    ck_assert_uint_gt(seen.count, NUMBERS - floor_number);
     expect_all_survivors();
     end();
 }
@@ -328,6 +351,7 @@ START_TEST(a_stalled_client_gets_the_notice_of_a_dropped_step)
 {
     begin_with_waiting_step(_i);
     node_pass_ms(&fixture, 2000);
+    expect_gone_to_be_hidden();
     run_without_trims();
     expect_all_survivors();
     end();
@@ -338,18 +362,20 @@ START_TEST(an_erasure_among_trims_takes_the_waiting_events)
 {
     begin_with_waiting_step(_i);
     struct removal removal = {.names = {.text = bytes_of_text("/**")}};
+    unsigned plain_count = seen.plain_count;
     floor_number += 50;
     ck_assert_int_eq(position_add(&removal.position, SERIES_ACTOR_MIN, 1, BASE + floor_number), 0);
     fixture_remove(&fixture.log, &removal);
     removal_deinit(&removal);
+    expect_gone_to_be_hidden();
     run_without_trims();
     ck_assert_uint_eq(seen.last, NUMBERS);
-    ck_assert_uint_eq(seen.plain_count, 0);
+    ck_assert_uint_eq(seen.plain_count, plain_count);
     end();
 }
 END_TEST
 
-START_TEST(a_replay_sends_whole_chunks_again_after_the_trims_end)
+START_TEST(a_replay_sends_whole_chunks_beside_trims)
 {
     begin_with_waiting_step(EVERYTHING);
     run_without_trims();
@@ -405,13 +431,13 @@ int main(void)
                    READERS_COUNT);
     suite_add_loop(suite, a_limit_is_reached_although_each_trim_takes_as_many_events, 0,
                    READERS_COUNT);
-    suite_add_loop(suite, a_trim_of_a_whole_waiting_step_is_told_before_the_cursor_passes_it, 0,
+    suite_add_loop(suite, a_waiting_step_is_sent_although_a_later_trim_takes_all_of_it, 0,
                    READERS_COUNT);
-    suite_add_loop(suite, a_step_is_read_again_after_very_many_trims, 0, READERS_COUNT);
+    suite_add_loop(suite, a_waiting_step_is_sent_after_very_many_trims, 0, READERS_COUNT);
     suite_add_loop(suite, a_stalled_client_gets_the_notice_of_a_dropped_step, 0, READERS_COUNT);
     suite_add_loop(suite, an_erasure_among_trims_takes_the_waiting_events, 0, READERS_COUNT);
     suite_add_loop(suite, any_order_of_trims_deletes_and_steps_keeps_the_promises, 0,
                    READERS_COUNT);
-    suite_add(suite, a_replay_sends_whole_chunks_again_after_the_trims_end);
+    suite_add(suite, a_replay_sends_whole_chunks_beside_trims);
     return check_main(suite);
 }
