@@ -190,6 +190,10 @@ static inline uint64_t gone_accountable(const struct gone_state *state, struct v
 // Whether the reader has accounted for the removals that the doubted holes may have had.
 bool gone_are_doubts_accounted(const struct gone_state *state, const struct accounted *accounted);
 
+// Whether it has accounted for the earlier removals that the details of a removal name.
+bool gone_are_sources_accounted(const struct accounted *accounted, struct bytes details);
+bool gone_is_original_accounted(const struct accounted *accounted, struct bytes details);
+
 // Returns a serial up to which the reader has accounted for everything. The caller holds the lock.
 uint64_t gone_accounted_serial(const struct gone *gone, const struct accounted *accounted);
 

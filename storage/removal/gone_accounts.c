@@ -1,5 +1,6 @@
 // Compares cursors, and the removals that they account for, with the summary of all removals.
 
+#include "proto/model/removal_details.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 
@@ -152,4 +153,29 @@ bool gone_is_swept(struct gone *gone, uint64_t serial)
                     gone->state.serial == serial;
     pthread_rwlock_unlock(&gone->lock);
     return is_swept;
+}
+
+bool gone_are_sources_accounted(const struct accounted *accounted, struct bytes details)
+{
+    struct bytes entries = details_entries(details);
+    struct detail detail;
+    while (details_next(&entries, &detail)) {
+        const struct event_id source = {.counter = detail.range.last, .actor = detail.range.actor};
+        if (detail.kind == DETAIL_SOURCE && !version_vector_covers(&accounted->removals, source)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool gone_is_original_accounted(const struct accounted *accounted, struct bytes details)
+{
+    struct detail detail;
+    for (struct bytes entries = details_entries(details); details_next(&entries, &detail);) {
+        if (detail.kind == DETAIL_ORIGINAL &&
+            version_vector_get(&accounted->removals, detail.range.actor) >= detail.range.last) {
+            return true;
+        }
+    }
+    return false;
 }

@@ -217,40 +217,12 @@ static int search_list(struct search *search, const struct pending_removal *foun
     return result;
 }
 
-// Whether the reader has accounted for the removals whose events this one takes once more.
-static bool are_sources_accounted(const struct search *search, struct bytes details)
-{
-    struct bytes entries = details_entries(details);
-    struct detail detail;
-    while (details_next(&entries, &detail)) {
-        const struct event_id source = {.counter = detail.range.last, .actor = detail.range.actor};
-        if (detail.kind == DETAIL_SOURCE &&
-            !version_vector_covers(&search->accounted->removals, source)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static bool is_original_accounted(const struct search *search, struct bytes details)
-{
-    struct detail detail;
-    for (struct bytes entries = details_entries(details); details_next(&entries, &detail);) {
-        if (detail.kind == DETAIL_ORIGINAL &&
-            version_vector_get(&search->accounted->removals, detail.range.actor) >=
-                detail.range.last) {
-            return true;
-        }
-    }
-    return false;
-}
-
 // `loss` has the whole position, which counts only if the details do not explain all of it.
 static int search_details(struct search *search, const struct pending_removal *found,
                           struct loss loss)
 {
     struct bytes details = found->removal.details;
-    bool knows_sources = are_sources_accounted(search, details);
+    bool knows_sources = gone_are_sources_accounted(search->accounted, details);
     struct loss part = loss;
     part.flags |= names_are_wanted(search->filter, found) ? 0 : GONE_MAYBE;
     struct bytes entries = details_entries(details);
@@ -336,7 +308,7 @@ static int search_removal(void *context, const struct pending_removal *found)
                          names_cover(search->filter, found),
     };
     if (removal->details.length > 0) {
-        return is_original_accounted(search, removal->details)
+        return gone_is_original_accounted(search->accounted, removal->details)
                    ? 0
                    : search_details(search, found, loss);
     }
