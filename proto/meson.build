@@ -5,6 +5,7 @@ base_sources = files(
   'base/ed25519.c',
   'base/err.c',
   'base/hash.c',
+  'base/hash_table.c',
   'base/hmac.c',
   'base/message.c',
   'base/random.c',

@@ -20,6 +20,11 @@ unit_tests += {
       'tree',
     ],
   },
+  'proto/base/failing': {
+    'folder': 'proto/base',
+    'dependencies': [base, declare_dependency(link_args: '-Wl,--wrap=calloc')],
+    'names': ['hash_table'],
+  },
 }
 
 unit_tests += {
