@@ -6,10 +6,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-enum {
-    BUCKETS_FIRST = 64,
-    ENTRY_OVERHEAD_BYTES = 112, // of the allocator, the entry's bucket, and `left`
-};
+enum { ENTRY_OVERHEAD_BYTES = 112 }; // of the allocator, the entry's bucket, and `left`
 
 void newest_events_init(struct newest_events *table, uint32_t depth, uint32_t due_excess,
                         uint64_t seed)
@@ -19,8 +16,14 @@ void newest_events_init(struct newest_events *table, uint32_t depth, uint32_t du
     list_init(&table->idle);
 }
 
-static void entry_free(struct newest_entry *entry)
+static struct newest_entry *entry_of(struct hash_node *node)
 {
+    return container_of(node, struct newest_entry, node);
+}
+
+static void entry_free(struct hash_node *node)
+{
+    struct newest_entry *entry = entry_of(node);
     version_vector_deinit(&entry->left);
     free(entry->events);
     free(entry);
@@ -28,14 +31,7 @@ static void entry_free(struct newest_entry *entry)
 
 void newest_events_deinit(struct newest_events *table)
 {
-    for (size_t i = 0; i < table->buckets_count; i++) {
-        while (table->buckets[i]) {
-            struct newest_entry *entry = table->buckets[i];
-            table->buckets[i] = entry->next;
-            entry_free(entry);
-        }
-    }
-    free(table->buckets);
+    hash_table_deinit(&table->by_name, entry_free);
 }
 
 // --- Entries -------------------------------------------------------------------------------------
@@ -56,51 +52,23 @@ static size_t memory_of(const struct newest_entry *entry)
            ENTRY_OVERHEAD_BYTES;
 }
 
-// Returns the pointer to the name's entry, or to NULL at the end of its chain.
-static struct newest_entry **find_slot(const struct newest_events *table, struct bytes name)
+static struct newest_entry *find_entry(const struct newest_events *table, struct bytes name)
 {
-    struct newest_entry **at =
-        &table->buckets[hash64_keyed(name, table->seed) & (table->buckets_count - 1)];
-    while (*at && !bytes_equal(name_of(*at), name)) {
-        at = &(*at)->next;
+    struct hash_node *node = hash_table_find(&table->by_name, hash64_keyed(name, table->seed));
+    while (node && !bytes_equal(name_of(entry_of(node)), name)) {
+        node = hash_table_find_next(node);
     }
-    return at;
-}
-
-static int grow_buckets(struct newest_events *table)
-{
-    struct newest_entry **old = table->buckets;
-    size_t old_count = table->buckets_count;
-    size_t count = old_count > 0 ? 2 * old_count : BUCKETS_FIRST;
-    struct newest_entry **buckets = calloc(count, sizeof(struct newest_entry *));
-    if (!buckets) {
-        return ERR_MEMORY;
-    }
-    table->buckets = buckets;
-    table->buckets_count = count;
-    for (size_t i = 0; i < old_count; i++) {
-        while (old[i]) {
-            struct newest_entry *entry = old[i];
-            old[i] = entry->next;
-            entry->next = NULL;
-            *find_slot(table, name_of(entry)) = entry;
-        }
-    }
-    free(old);
-    return 0;
+    return node ? entry_of(node) : NULL;
 }
 
 // Returns NULL if there is no memory.
 static struct newest_entry *find_or_add(struct newest_events *table, struct bytes name)
 {
-    if (table->count == table->buckets_count && grow_buckets(table)) {
-        return NULL;
+    struct newest_entry *entry = find_entry(table, name);
+    if (entry) {
+        return entry;
     }
-    struct newest_entry **at = find_slot(table, name);
-    if (*at) {
-        return *at;
-    }
-    struct newest_entry *entry = malloc(sizeof *entry + name.length);
+    entry = malloc(sizeof *entry + name.length);
     if (!entry) {
         return NULL;
     }
@@ -108,9 +76,8 @@ static struct newest_entry *find_or_add(struct newest_events *table, struct byte
                                    .name_length = (uint16_t)name.length};
     memcpy(entry->name, name.data, name.length);
     list_init(&entry->link);
-    table->count++;
     table->memory_bytes += memory_of(entry);
-    *at = entry;
+    hash_table_insert(&table->by_name, &entry->node, hash64_keyed(name, table->seed));
     return entry;
 }
 
@@ -260,7 +227,7 @@ static void drop_removed(struct newest_events *table, struct newest_entry *entry
 static void drop_removed_of(struct newest_events *table, struct bytes name,
                             const struct removal *removal)
 {
-    struct newest_entry *entry = table->count > 0 ? *find_slot(table, name) : NULL;
+    struct newest_entry *entry = find_entry(table, name);
     if (entry) {
         drop_removed(table, entry, removal);
     }
@@ -280,11 +247,9 @@ void newest_events_note_removal(struct newest_events *table, const struct remova
         }
         return;
     }
-    for (size_t i = 0; i < table->buckets_count; i++) {
-        for (struct newest_entry *entry = table->buckets[i]; entry; entry = entry->next) {
-            if (glob_matches(glob, name_of(entry))) {
-                drop_removed(table, entry, removal);
-            }
+    for (struct hash_node *node = NULL; (node = hash_table_walk(&table->by_name, node));) {
+        if (glob_matches(glob, name_of(entry_of(node)))) {
+            drop_removed(table, entry_of(node), removal);
         }
     }
 }
@@ -302,11 +267,10 @@ bool newest_events_shrink(struct newest_events *table, size_t bytes_max)
         if (newest > table->forgotten_counter) {
             table->forgotten_counter = newest;
         }
-        *find_slot(table, name_of(entry)) = entry->next;
+        hash_table_remove(&table->by_name, &entry->node);
         list_remove(&entry->link);
-        table->count--;
         table->memory_bytes -= memory_of(entry);
-        entry_free(entry);
+        entry_free(&entry->node);
     }
     return table->memory_bytes <= bytes_max;
 }

@@ -2,6 +2,7 @@
 // forgets the namespaces that have been idle longest, and their events must be read again.
 #pragma once
 
+#include "proto/base/hash_table.h"
 #include "proto/base/list.h"
 #include "proto/model/removal.h"
 #include "proto/model/reply.h"
@@ -16,7 +17,7 @@ struct newest_event {
 
 struct newest_entry {
     struct list_node link; // in `due` or `idle`
-    struct newest_entry *next;
+    struct hash_node node;
     struct newest_event *events; // in canonical order, from `start` on; none of them is removed
     uint32_t start;
     uint32_t count;
@@ -35,9 +36,7 @@ struct newest_events {
     uint32_t depth;      // the length of a full array
     uint32_t due_excess; // a full entry with this excess is due
     uint64_t seed;
-    struct newest_entry **buckets;
-    size_t buckets_count; // 0 or a power of two
-    size_t count;
+    struct hash_table by_name;
     size_t memory_bytes;
     struct list_node due; // entries that need a removal or a read, the longest waiting first
     uint32_t due_count;
