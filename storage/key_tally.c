@@ -327,19 +327,9 @@ void store_pin_key(struct store *store, struct bytes name, bool is_pinned)
     pthread_mutex_unlock(&tally->lock);
 }
 
-static bool has_series(const struct position *position)
-{
-    for (uint32_t i = 0; i < position_spans_count(position); i++) {
-        if (position_span(position, i).actor >= SERIES_ACTOR_MIN) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void note_removal(struct key_tally *tally, const struct removal *removal)
 {
-    if (removal_has_list(removal) && !has_series(&removal->position)) {
+    if (removal_has_list(removal) && !position_has_series(&removal->position)) {
         return; // only plain events have expired
     }
     if (removal->names.is_exact) {

@@ -6,6 +6,7 @@ endif
 storage_sources = files(
   'damage.c',
   'heads.c',
+  'hole_marks.c',
   'identity.c',
   'key_tally.c',
   'mend.c',
@@ -90,6 +91,7 @@ storage_sources = files(
   'read/latest.c',
   'read/passage.c',
   'read/read.c',
+  'read/read_absent.c',
   'read/read_arrival.c',
   'read/read_canonical.c',
   'read/read_counts.c',

@@ -38,6 +38,16 @@ struct number_runs {
     uint32_t count_max; // a lookup reads at most so many runs; 0 means NUMBER_RUNS_MAX
 };
 
+// A search for absent numbers ends after so many runs with surviving events.
+enum { ABSENT_RUNS_MAX = 16384 };
+
+// The numbers whose events are gone, also through removals that are not the leader's trims.
+struct absent_numbers {
+    uint64_t serial;    // the removals up to this serial are taken into account
+    uint64_t after;     // the numbers up to this one were not searched
+    struct buffer gaps; // without counters (gaps.h); may be empty if only trims have left gaps
+};
+
 struct row_lookup {
     enum row_kind kind;
     struct bytes name;                // a valid namespace
@@ -59,12 +69,16 @@ struct row_lookup {
     // With `trimmed`: gets up to `gaps_max` gaps from the number `window->first` on.
     struct gaps_window *window;
     uint32_t gaps_max;
+    // With `trimmed`, and without `counts_removals`: it is brought up to date, except where
+    // optional runs are not read.
+    struct absent_numbers *absent;
 
     // results
     bool is_found; // `row` is set
     bool is_known; // VERSION: the namespace has events; without a row, they are all plain
     // PRODUCER: `row` has this epoch and a higher sequence, and `older` is the request asked about.
     bool has_older;
+    bool may_have_holes;     // `absent` was searched, up to the number of `row`
     struct event_id trim_id; // VERSION: the removal that `trimmed` is from, or the none id
     uint64_t trim_serial;    // its serial
     bool has_waited;         // the store's: for the rows of that removal's slot

@@ -41,6 +41,7 @@ static struct store *store_new(const struct store_config *config, struct disk *l
     pthread_mutex_init(&store->publishing, NULL);
     pthread_mutex_init(&store->published.lock, NULL);
     damage_init(&store->damage);
+    store->hole_marks.seed = config->seed;
     store->gone = gone_new(config->seed);
     store->ttl = ttl_list_new();
     store->readers = readers_new(config->seed);
@@ -169,4 +170,9 @@ void store_interrupt(struct store *store)
     readers_interrupt(store->readers);
     indexer_interrupt(store);
     sweep_wake(store);
+}
+
+uint64_t store_holes_serial(struct store *store, struct bytes name)
+{
+    return hole_marks_serial(&store->hole_marks, name);
 }

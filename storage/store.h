@@ -550,6 +550,9 @@ int store_erasure_result(struct store *store, uint64_t ticket, struct reason *re
 // Returns the number of trims that the sweep has not settled yet. Any thread.
 size_t store_removals_pending(struct store *store);
 
+// As hole_marks_serial. Any thread.
+uint64_t store_holes_serial(struct store *store, struct bytes name);
+
 // Sets the time, in ms since 1970, by which the sweep judges the age of stubs. 0 means that the
 // time is not known, as after a start. The sweep then drops no stub.
 void store_set_keeper_time(struct store *store, uint64_t now_ms);

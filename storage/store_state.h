@@ -13,6 +13,7 @@
 #include "storage/damage.h"
 #include "storage/disk/disk.h"
 #include "storage/heads.h"
+#include "storage/hole_marks.h"
 #include "storage/index/index.h"
 #include "storage/recent.h"
 #include "storage/sealed_tails.h"
@@ -166,6 +167,7 @@ struct store {
     struct readers *readers; // read/readers.h
     struct indexer *indexer; // indexer/indexer_state.h
     struct key_tally *keys;  // key_tally.h
+    struct hole_marks hole_marks;
     struct numbered_names *numbered_names;
     struct gone *gone;    // removal/gone.h
     struct ttl_list *ttl; // removal/ttl_list.h

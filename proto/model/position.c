@@ -3,6 +3,7 @@
 
 #include "proto/model/position.h"
 
+#include "proto/model/numbered.h"
 #include <assert.h>
 #include <stdlib.h>
 
@@ -480,4 +481,14 @@ int position_keep(struct position *position, const struct position *other, bool 
     position_deinit(position);
     *position = kept;
     return err;
+}
+
+bool position_has_series(const struct position *position)
+{
+    for (uint32_t i = 0; i < position_spans_count(position); i++) {
+        if (position_span(position, i).actor >= SERIES_ACTOR_MIN) {
+            return true;
+        }
+    }
+    return false;
 }

@@ -86,3 +86,6 @@ int position_decode(struct bytes *rest, struct position *position) MUST_CHECK;
 
 // Passes over it as position_decode, without keeping it. ERR_INVALID.
 int position_skip(struct bytes *rest) MUST_CHECK;
+
+// Whether it has ids of numbered events.
+bool position_has_series(const struct position *position);

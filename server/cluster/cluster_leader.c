@@ -99,6 +99,12 @@ static size_t removals_pending(void *context)
     return store_removals_pending(cluster->node->store);
 }
 
+static uint64_t holes_serial(void *context, struct bytes name)
+{
+    const struct cluster *cluster = context;
+    return store_holes_serial(cluster->node->store, name);
+}
+
 // Counters only grow, so their sum changes whenever one of these strands does.
 static uint64_t foreign_ordinal(void *context, uint16_t series)
 {
@@ -179,6 +185,7 @@ int cluster_make_leader(struct cluster *cluster)
                 .series_start = series_start,
                 .format = cluster_format,
                 .probe_keys = probe_keys,
+                .holes_serial = holes_serial,
             },
         .seed = cluster->node->seed,
         .cache_bytes_max = cache_share < CACHE_BYTES_MAX ? cache_share : CACHE_BYTES_MAX,

@@ -85,6 +85,7 @@ struct leader_env {
     uint32_t (*format)(void *context); // of the cluster
     // As store_probe_keys.
     void (*probe_keys)(void *context, uint64_t ordinal, struct key_probe *probes, uint32_t count);
+    uint64_t (*holes_serial)(void *context, struct bytes name); // see store_holes_serial
 };
 
 struct leader_config {

@@ -167,8 +167,14 @@ static uint64_t window_start(const struct runs_question *question, uint64_t back
 // reaches past the question's number, because at most every second number begins a gap.
 static void prepare_lookup(struct runs_fetch *fetch, uint32_t i, uint32_t runs_max)
 {
-    const struct runs_question *question = &fetch->questions[i];
-    const struct trimming *trimming = question->row->trimming;
+    struct runs_question *question = &fetch->questions[i];
+    struct trimming *trimming = question->row->trimming;
+    bool needs_absent = trimming->absent.serial < trimming->absent_wanted;
+    if (needs_absent) {
+        fetch->absent[i] = trimming->absent; // no step is planned during the fetch
+        trimming->absent = (struct absent_numbers){0};
+    }
+    question->version = question->row->last.number;
     fetch->runs[i] = (struct number_runs){
         .has_bound = question->has_bound, .bound = question->bound, .count_max = runs_max};
     fetch->windows[i] = (struct gaps_window){.first = window_start(question, WINDOW_GAPS_MAX)};
@@ -178,10 +184,11 @@ static void prepare_lookup(struct runs_fetch *fetch, uint32_t i, uint32_t runs_m
         .kind = ROW_VERSION,
         .name = question->row->key.name,
         .number = window_start(question, runs_max / 4),
-        .trimmed = trimming->is_loaded && !needs_gaps ? NULL : &fetch->trimmed[i],
+        .trimmed = trimming->is_loaded && !needs_gaps && !needs_absent ? NULL : &fetch->trimmed[i],
         .window = needs_gaps ? &fetch->windows[i] : NULL,
         .gaps_max = WINDOW_GAPS_MAX,
         .runs = &fetch->runs[i],
+        .absent = needs_absent ? &fetch->absent[i] : NULL,
     };
     question->row->references++;
 }
@@ -211,6 +218,9 @@ static bool is_answered(const struct runs_fetch *fetch)
         const struct runs_question *question = &fetch->questions[i];
         const struct row *row = &fetch->lookups[i].row;
         const struct event_number last = {row->number, row->time_ms};
+        if (fetch->lookups[i].may_have_holes && last.number < question->version) {
+            return false;
+        }
         if (question->has_bound ? event_number_compare(last, question->bound) < 0
                                 : last.number < question->number) {
             return false;
@@ -235,6 +245,10 @@ static void keep_answer(struct leader *leader, struct runs_fetch *fetch, uint32_
         buffer_deinit(&trimming->window.gaps);
         trimming->window = fetch->windows[i];
         fetch->windows[i] = (struct gaps_window){0};
+    }
+    if (fetch->lookups[i].absent) {
+        trimming->absent = fetch->absent[i];
+        fetch->absent[i] = (struct absent_numbers){0};
     }
     row_cache_weigh(&leader->cache, row);
 }
@@ -265,6 +279,7 @@ void leader_fetch_end(struct leader *leader)
         trimmed_deinit(&fetch->trimmed[i]);
         buffer_deinit(&fetch->runs[i].rows);
         buffer_deinit(&fetch->windows[i].gaps);
+        buffer_deinit(&fetch->absent[i].gaps);
     }
     leader->is_fetching = false;
     read_deinit(read);

@@ -342,6 +342,8 @@ static void begin_lookups(struct leader *leader)
         if (reads_runs) {
             row->trimming->runs.count_max = row_cache_runs_max(&leader->cache);
         }
+        bool is_capped = reads_runs && row->trimming->demand == RUNS_ONCE_TRIMMED;
+        bool reads_absent = is_capped && env->holes_serial(env->context, row->key.name) > 0;
         batch->lookups[count++] = (struct row_lookup){
             .kind = row->key.kind == CACHED_VERSION ? ROW_VERSION : ROW_PRODUCER,
             .name = row->key.name,
@@ -353,7 +355,8 @@ static void begin_lookups(struct leader *leader)
             .trimmed = row->trimming ? &row->trimming->trimmed : NULL,
             .tells_plain = row->key.kind == CACHED_VERSION,
             .runs = reads_runs ? &row->trimming->runs : NULL,
-            .are_runs_optional = reads_runs && row->trimming->demand == RUNS_ONCE_TRIMMED,
+            .are_runs_optional = is_capped,
+            .absent = reads_absent ? &row->trimming->absent : NULL,
         };
     }
     read_init(&leader->lookup, READ_ROWS);

@@ -33,9 +33,10 @@ struct coverage {
 // The runs or gaps that a request needs, and that the windows of a row lack.
 struct runs_question {
     struct cached_row *row;
-    uint64_t number; // the windows must have it; 0 if any runs and gaps will do
-    bool looks_back; // they should begin a little earlier
-    bool has_bound;  // it must have the first event that does not sort before `bound`
+    uint64_t number;  // the windows must have it; 0 if any runs and gaps will do
+    uint64_t version; // of the row when the fetch began
+    bool looks_back;  // they should begin a little earlier
+    bool has_bound;   // it must have the first event that does not sort before `bound`
     struct event_number bound;
 };
 
@@ -53,6 +54,7 @@ struct runs_fetch {
     struct trimmed trimmed[FETCH_QUESTIONS_MAX];
     struct number_runs runs[FETCH_QUESTIONS_MAX];
     struct gaps_window windows[FETCH_QUESTIONS_MAX];
+    struct absent_numbers absent[FETCH_QUESTIONS_MAX];
 };
 
 enum { PLAIN_BUCKETS = 1024 };
@@ -191,6 +193,7 @@ struct steps_plan {
     bool stores_gaps;          // as the leader's
     struct slot_room removals; // the additional room that the slot owes; `events` are trims
     struct runs_fetch *fetch;  // collects the questions
+    const struct leader_env *env;
 };
 
 // Takes the rows of the steps. After ERR_MEMORY the request must fail.

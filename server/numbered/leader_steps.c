@@ -8,6 +8,9 @@
 // Trims are planned in counts of events, which needs no lookup. Only the final floor of each
 // namespace, a bound in time, and a deleted number need the windows of runs and gaps. A step keeps
 // each answer that it gets, so a request makes progress even if its steps need many windows.
+//
+// The counts include events that expired, or that `weir rm` or a policy took. Where the store
+// reports such holes, a trim by length is limited so that enough surviving events stay.
 
 #include <stdlib.h>
 
@@ -46,15 +49,16 @@ struct leader_step {
     struct leader_step *previous; // the step before it in the same namespace, or NULL
     bool is_last;                 // of its namespace
     bool is_resolved;
+    uint32_t deletes;    // planned in its namespace, up to here; neighbouring numbers count once
     struct bytes events; // appends
-    uint64_t before;     // TRIM_BEFORE, resolved: the highest stored number before the bound
+    uint64_t before;     // a resolved trim: the highest stored number before the bound
     struct gap_answers answers;
+    uint64_t holes_serial; // a trim by length must know the removals up to here
 
     // The plan.
     struct event_id id; // APPEND: its first event
     struct step_result result;
     struct extent after;
-    uint32_t deletes; // in its namespace, up to this step; neighbouring numbers count once
 };
 static_assert(sizeof(struct leader_step) + STEP_RESULT_LENGTH <= STEP_MEMORY_BYTES,
               "it is counted");
@@ -276,17 +280,46 @@ static bool count_resolved(struct steps_plan *plan, struct leader_step *step, ui
     return true;
 }
 
-// Counts the events that are left below the step's number.
-static bool count_below(struct steps_plan *plan, struct leader_step *step, uint64_t *count_out)
+// Counts the events that are left up to the number `last`.
+static bool count_up_to(struct steps_plan *plan, struct leader_step *step, uint64_t last,
+                        uint64_t *count_out)
 {
-    uint64_t last = step->step.number > 0 ? step->step.number - 1 : 0;
     if (last >= step->row->last.number) {
         *count_out = length_up_to(step, last < step->after.version ? last : step->after.version);
         return true;
     }
+    step->answers.is_known &= step->before == last;
     step->before = last;
     step->is_resolved = true;
     return count_resolved(plan, step, count_out);
+}
+
+// Lowers the count of a trim by length, so that absent events do not displace surviving ones. The
+// serial is taken only once, so constant removals cannot starve the step.
+static bool spare_survivors(struct steps_plan *plan, struct leader_step *step, uint64_t *count)
+{
+    struct trimming *trimming = step->row->trimming;
+    if (step->holes_serial == 0) {
+        step->holes_serial = plan->env->holes_serial(plan->env->context, step->step.name);
+    }
+    if (trimming->absent.serial < step->holes_serial) {
+        uint64_t floor = trimming->trimmed.floor + *count;
+        trimming->absent_wanted = step->holes_serial;
+        return miss_number(plan, step,
+                           floor < step->row->last.number ? floor : step->row->last.number);
+    }
+    if (gaps_count(&trimming->absent.gaps) == 0) {
+        return true;
+    }
+    uint64_t more;
+    uint64_t excess;
+    uint64_t last = trimming_last_excess(trimming, step->after.version, step->step.number, &more);
+    if (!count_up_to(plan, step, last, &excess)) {
+        return false;
+    }
+    excess = excess > more ? excess - more : 0;
+    *count = excess < *count ? excess : *count;
+    return true;
 }
 
 // Counts the events that are left before the step's bound. The request's own events share one time.
@@ -313,16 +346,28 @@ static bool count_before(struct steps_plan *plan, struct leader_step *step, uint
     return count_resolved(plan, step, count_out);
 }
 
+static bool is_worth_trimming(const struct step *trim, uint64_t count, uint64_t length)
+{
+    return count > 0 && (!trim->is_approximate || count >= STEP_APPROXIMATE_MIN || count >= length);
+}
+
 static bool plan_trim(struct steps_plan *plan, struct leader_step *step)
 {
     const struct step *trim = &step->step;
     uint64_t length = length_up_to(step, step->after.version);
     uint64_t count = length > trim->number ? length - trim->number : 0;
     if ((trim->kind == STEP_TRIM_BEFORE && !count_before(plan, step, &count)) ||
-        (trim->kind == PART_TRIM_BEFORE && !count_below(plan, step, &count))) {
+        (trim->kind == PART_TRIM_BEFORE &&
+         !count_up_to(plan, step, trim->number > 0 ? trim->number - 1 : 0, &count))) {
         return false;
     }
-    if (count == 0 || (trim->is_approximate && count < STEP_APPROXIMATE_MIN && count < length)) {
+    if (keeps_newest(trim) && trim->number > 0) {
+        step->is_resolved = false; // the bound moves with each append
+        if (is_worth_trimming(trim, count, length) && !spare_survivors(plan, step, &count)) {
+            return false;
+        }
+    }
+    if (!is_worth_trimming(trim, count, length)) {
         return true;
     }
     step->result.number = trim->count > 0 && trim->count < count ? trim->count : count;
@@ -530,7 +575,8 @@ bool leader_steps_plan(struct leader *leader, struct leader_request *request,
     assert(!leader->is_fetching);
     *plan = (struct steps_plan){.next_id = slot_next_id(&leader->slot),
                                 .stores_gaps = leader->stores_gaps,
-                                .fetch = &leader->fetch};
+                                .fetch = &leader->fetch,
+                                .env = &leader->config.env};
     leader->fetch.serial++;
     leader->fetch.count = 0;
     plan_request(plan, request, leader->slot.place.timestamp_ms);
@@ -594,7 +640,7 @@ static void foresee_trims(struct steps_plan *plan, const struct leader_request *
 
 void leader_steps_look_ahead(struct leader *leader)
 {
-    struct steps_plan plan = {.fetch = &leader->fetch};
+    struct steps_plan plan = {.fetch = &leader->fetch, .env = &leader->config.env};
     uint32_t steps = 0;
     for (struct list_node *link = leader->prepared.next->next;
          link != &leader->prepared && steps < LOOK_AHEAD_STEPS_MAX; link = link->next) {

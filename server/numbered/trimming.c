@@ -32,6 +32,7 @@ void trimming_free(struct trimming *trimming)
         trimmed_deinit(&trimming->trimmed);
         buffer_deinit(&trimming->window.gaps);
         buffer_deinit(&trimming->runs.rows);
+        buffer_deinit(&trimming->absent.gaps);
         free(trimming);
     }
 }
@@ -39,7 +40,7 @@ void trimming_free(struct trimming *trimming)
 size_t trimming_bytes(const struct trimming *trimming)
 {
     return sizeof *trimming + trimming->trimmed.gaps.capacity + trimming->window.gaps.capacity +
-           trimming->runs.rows.capacity;
+           trimming->runs.rows.capacity + trimming->absent.gaps.capacity;
 }
 
 bool trimming_has_only_floor(const struct trimming *trimming)
@@ -121,11 +122,27 @@ static void note_change(struct trimming *trimming)
     trimming->walked = (struct kept_prefix){0};
 }
 
+// If the list cannot take the number, the next trim by length reads it anew.
+static void note_absent(struct absent_numbers *absent, uint64_t number)
+{
+    if (gaps_count(&absent->gaps) == 0) {
+        return;
+    }
+    if (gaps_count(&absent->gaps) >= 2 * (size_t)ABSENT_RUNS_MAX ||
+        buffer_reserve(&absent->gaps, sizeof(struct gap))) {
+        buffer_deinit(&absent->gaps);
+        *absent = (struct absent_numbers){0};
+        return;
+    }
+    gaps_add(&absent->gaps, (struct gap){.first = number, .last = number});
+}
+
 void trimming_delete(struct trimming *trimming, struct event_number number, struct gap gap)
 {
     struct gaps_window *window = &trimming->window;
     trimmed_delete(&trimming->trimmed, number.number, number.time_ms, gap);
     note_change(trimming);
+    note_absent(&trimming->absent, number.number);
     const struct gap *joined = gaps_find(&trimming->trimmed.gaps, number.number);
     if (!joined || joined->first > window->last || joined->last < window->first) {
         return;
@@ -143,6 +160,10 @@ void trimming_raise_floor(struct trimming *trimming, struct kept_prefix prefix, 
 {
     trimmed_raise_floor(&trimming->trimmed, prefix.number, counter, prefix.kept);
     note_change(trimming);
+    struct buffer *absent = &trimming->absent.gaps;
+    if (gaps_index_from(absent, trimming->trimmed.floor + 1) == gaps_count(absent)) {
+        buffer_deinit(absent);
+    }
 }
 
 size_t trimming_count_gaps_to_store(const struct trimming *trimming)
@@ -154,6 +175,22 @@ size_t trimming_count_gaps_to_store(const struct trimming *trimming)
                      : 0;
     old = old >= STORED_TOGETHER_MIN ? old : 0;
     return count - old > RECENT_GAPS_MAX ? count - RECENT_GAPS_MAX / 2 : old;
+}
+
+uint64_t trimming_last_excess(const struct trimming *trimming, uint64_t version, uint64_t keep,
+                              uint64_t *more_out)
+{
+    const struct absent_numbers *absent = &trimming->absent;
+    assert(gaps_count(&absent->gaps) > 0);
+    uint64_t floor = trimming->trimmed.floor;
+    uint64_t after = absent->after > floor ? absent->after : floor;
+    uint64_t surviving = gaps_count_kept(&absent->gaps, after, version);
+    *more_out = surviving < keep && after > floor ? keep - surviving : 0;
+    if (*more_out > 0) {
+        return after;
+    }
+    uint64_t excess = surviving > keep ? surviving - keep : 0;
+    return gaps_skip_kept(&absent->gaps, after, excess + 1) - 1;
 }
 
 // --- Runs --------------------------------------------------------------------------------------

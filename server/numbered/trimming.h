@@ -32,6 +32,8 @@ struct trimming {
     struct kept_prefix walked; // where trimming_walk has left the window
     uint64_t changes;          // counts the changes of the trimmed numbers
     struct number_runs runs;
+    struct absent_numbers absent;
+    uint64_t absent_wanted;  // the next fetch updates `absent` if its serial is lower
     uint64_t asked_in;       // the serial of the last set of questions that named this namespace
     uint64_t waiting_events; // of the appends that the look-ahead `waiting_in` has passed
     uint64_t waiting_in;
@@ -68,6 +70,12 @@ void trimming_raise_floor(struct trimming *trimming, struct kept_prefix prefix, 
 
 // Returns how many of the recent gaps, the lowest first, should be stored now.
 size_t trimming_count_gaps_to_store(const struct trimming *trimming);
+
+// Returns the highest number that a trim may take if it keeps `keep` surviving events up to
+// `version`. `absent` must have gaps. If it does not reach back far enough, the trim must also keep
+// *more_out of the numbers up to the result.
+uint64_t trimming_last_excess(const struct trimming *trimming, uint64_t version, uint64_t keep,
+                              uint64_t *more_out);
 
 // --- Runs --------------------------------------------------------------------------------------
 

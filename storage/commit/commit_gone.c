@@ -256,6 +256,7 @@ static void publish_removals(struct store *store)
         recent_drop_up_to(&store->recent, newest_touched(store));
     }
     key_tally_note_removals(store->keys, &store->commit->removals, &store->commit->gone);
+    hole_marks_note(&store->hole_marks, &store->commit->removals);
     gone_add(store->gone, &store->commit->removals, &store->commit->gone);
     store->commit->has_changed_gone = false;
 }

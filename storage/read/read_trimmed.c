@@ -4,6 +4,7 @@
 
 #include <assert.h>
 
+#include "storage/read/read_absent.h"
 #include "storage/read/readers.h"
 #include "storage/read/remaining.h"
 #include "storage/read/trim_reader.h"
@@ -155,6 +156,20 @@ static int find_last_gone(struct row_reader *reader, struct remaining *remaining
     return search.err ? fail_in_log(reason, search.err) : err;
 }
 
+static int update_absent(struct row_reader *reader, struct remaining *remaining,
+                         struct row_lookup *lookup, struct trim_reader *trims)
+{
+    if (lookup->are_runs_optional && lookup->trimmed->floor == 0) {
+        return 0;
+    }
+    lookup->may_have_holes = trims->others->leave_holes;
+    int err = lookup->may_have_holes ? lookup_read_absent(reader, remaining, trims, lookup) : 0;
+    if (err == 0) {
+        lookup->absent->serial = remaining->hides_by;
+    }
+    return err;
+}
+
 static int read_trimmed(struct row_reader *reader, struct remaining *remaining,
                         struct row_lookup *lookup, struct trim_reader *trims, struct reason *reason)
 {
@@ -172,8 +187,11 @@ static int read_trimmed(struct row_reader *reader, struct remaining *remaining,
         trimmed->version = lookup->row.number;
         trimmed->time_ms = lookup->row.time_ms;
     }
+    if (!lookup->counts_removals) {
+        return lookup->absent ? update_absent(reader, remaining, lookup, trims) : 0;
+    }
     uint64_t last_gone = 0;
-    err = trims->others ? find_last_gone(reader, remaining, lookup, trims, reason, &last_gone) : 0;
+    err = find_last_gone(reader, remaining, lookup, trims, reason, &last_gone);
     if (err || last_gone <= trimmed->floor) {
         return err;
     }
@@ -186,7 +204,7 @@ int lookup_read_trimmed(struct row_reader *reader, struct remaining *remaining,
 {
     struct other_removals others = {0};
     struct trim_reader trims = {remaining->store, lookup->name, lookup->trimmed,
-                                lookup->counts_removals ? &others : NULL};
+                                lookup->counts_removals || lookup->absent ? &others : NULL};
     trimmed_deinit(lookup->trimmed);
     int err = read_trimmed(reader, remaining, lookup, &trims, reason);
     trim_reader_close(&trims);

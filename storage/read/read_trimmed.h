@@ -5,9 +5,9 @@
 
 struct remaining;
 
-// Fills `trimmed` and `window` after row_reader_find. With `counts_removals`, the floor also passes
-// the events that other removals have taken. Errors of the log set the reason, and the others are
-// those of row_reader_find.
+// Fills `trimmed`, `window` and `absent` after row_reader_find. With `counts_removals`, the floor
+// also passes the events that other removals have taken. Errors of the log set the reason, and the
+// others are those of row_reader_find.
 int lookup_read_trimmed(struct row_reader *reader, struct remaining *remaining,
                         struct row_lookup *lookup, struct reason *reason) MUST_CHECK;
 

@@ -46,32 +46,30 @@ bool remaining_has_rows(struct remaining *remaining, struct event_id id)
            (header.stubs & position);
 }
 
-bool remaining_has_any(struct remaining *remaining, struct event_id last, uint32_t count)
+uint64_t remaining_visible(struct remaining *remaining, struct event_id last, uint32_t count)
 {
     assert(count > 0 && count <= CHUNK_EVENTS_MAX);
     const struct chunk_place *place = &remaining->place;
     struct chunk_header header;
     struct reason ignored;
     uint64_t hidden;
+    uint64_t run = UINT64_MAX >> (CHUNK_EVENTS_MAX - count);
     if (!find_place(remaining, last)) {
-        return true;
+        return run;
     }
     if (place->record.is_empty || place->record.is_hollow) {
-        return false;
+        return 0;
     }
-    uint64_t run = UINT64_MAX >> (CHUNK_EVENTS_MAX - count);
-    uint64_t positions = (run << (last.counter - (count - 1) - place->first)) & ~place->record.gone;
-    if (positions == 0) {
-        return false;
+    uint64_t shift = last.counter - (count - 1) - place->first;
+    uint64_t unswept = run & ~(place->record.gone >> shift);
+    if (unswept == 0 || atomic_load(&remaining->store->gone->pending_count) == 0 ||
+        !load_chunk(remaining, &header) ||
+        chunk_hidden(remaining->store, remaining->hides_by, &header,
+                     buffer_bytes(&remaining->chunk), &remaining->scratch, &hidden,
+                     &ignored) != 0) {
+        return unswept;
     }
-    if (atomic_load(&remaining->store->gone->pending_count) == 0) {
-        return true;
-    }
-    return !load_chunk(remaining, &header) ||
-           chunk_hidden(remaining->store, remaining->hides_by, &header,
-                        buffer_bytes(&remaining->chunk), &remaining->scratch, &hidden,
-                        &ignored) != 0 ||
-           (positions & ~hidden) != 0;
+    return unswept & ~(hidden >> shift);
 }
 
 static bool may_match(struct remaining *remaining, struct filter_cache *cache,

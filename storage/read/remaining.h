@@ -20,8 +20,15 @@ void remaining_deinit(struct remaining *remaining);
 // Whether the log has the event or its stub, so that a rebuilt index would have its rows.
 bool remaining_has_rows(struct remaining *remaining, struct event_id id);
 
-// Whether readers see any of the `count` events that end with `last`. They are in one chunk.
-bool remaining_has_any(struct remaining *remaining, struct event_id last, uint32_t count);
+// Takes the `count` events that end with `last`, which are in one chunk. Returns a bit for each
+// event that readers see; the lowest bit stands for the first event.
+uint64_t remaining_visible(struct remaining *remaining, struct event_id last, uint32_t count);
+
+static inline bool remaining_has_any(struct remaining *remaining, struct event_id last,
+                                     uint32_t count)
+{
+    return remaining_visible(remaining, last, count) != 0;
+}
 
 // Whether readers see no event of the namespace above `lower` and inside `upper`. Returns false if
 // the search needs more than `chunks_max` chunks. No row reader may be open.

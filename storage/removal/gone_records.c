@@ -766,6 +766,7 @@ int gone_load(struct store *store)
     }
     if (result == 0) {
         store->published.gone_serial = state.serial;
+        atomic_store(&store->hole_marks.of_all, state.serial);
         gone_add(store->gone, &removals, &state);
         result = gone_load_marks(store);
     }

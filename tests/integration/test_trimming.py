@@ -12,6 +12,7 @@ import struct
 
 import wire
 from cluster import Cluster
+from http_requests import ask
 from resp_client import Resp
 from weir_test import Server, expect, expect_equal, main, slow_test, test, test_seed, wait_until
 
@@ -357,6 +358,63 @@ def the_length_leaves_out_the_oldest_events_that_other_removals_took(folder):
     server.weir("retention", "set", "/*", "--age", "1s", "--yes")
     wait_until(lambda: not numbers(server, "/a"), "the policy removes the rest", 30)
     expect_equal(length(server, "/a"), 0, "length after the policy")
+
+
+def produce_numbered(server: Server, name: str, count: int, *options: str) -> list[str]:
+    lines = "x\n" * count
+    arguments = ("produce", "-n", name, "--expect", "any", "--lines", "-", *options)
+    return [line.split()[0] for line in server.weir(*arguments, stdin=lines).lines]
+
+
+@test
+def a_maximum_length_does_not_count_expired_events(folder: str) -> None:
+    server = Server(folder)
+    for name in ("/t/redis", "/t/http", "/t/restarted"):
+        produce_numbered(server, name, 3)
+        run(server, step(TRIM_LENGTH, name, number=2), step(APPEND, name, 1))
+        produce_numbered(server, name, 5, "--ttl", "1ms")
+    wait_until(lambda: len(server.events("-n", "/t/*")) == 9, "the events expire", 30)
+    with Resp(server.port) as client:
+        expect_equal(client.call("XTRIM", "/t/redis", "MAXLEN", 5), 0, "removed entries")
+        expect_equal(numbers(server, "/t/redis"), [2, 3, 4])
+        for _ in range(3):
+            client.call("XADD", "/t/redis", "MAXLEN", 5, "*", "n", 1)
+        expect_equal(numbers(server, "/t/redis"), [3, 4, 10, 11, 12])
+    for keep, expected in (5, [2, 3, 4]), (1, [4]):
+        trim = json.dumps({"namespace": "/t/http", "trim": {"keep": keep}})
+        ask(server, "POST", "/transactions", trim.encode())
+        expect_equal(numbers(server, "/t/http"), expected)
+    server.restart()
+    run(server, step(TRIM_LENGTH, "/t/restarted", number=2))
+    expect_equal(numbers(server, "/t/restarted"), [3, 4])
+
+
+@test
+def a_maximum_length_keeps_the_newest_survivors_of_any_removals(folder: str) -> None:
+    rng = random.Random(test_seed(4))
+    server = Server(folder)
+    times: dict[int, int] = {}
+    for turn in range(40):
+        if turn == 25:
+            server.kill()
+            shutil.rmtree(os.path.join(server.data, "index"))
+            server.start()
+        count = rng.randint(1, 8)
+        ((_, first, time),) = run(server, step(APPEND, "/a", count))
+        times.update({first + i: time for i in range(count)})
+        ids = {event["number"]: event["id"] for event in server.events("-n", "/a")}
+        for number in rng.sample(sorted(ids), min(len(ids), rng.randint(0, 3))):
+            event = ids.pop(number)
+            if rng.random() < 0.5:
+                server.weir("rm", event, "--yes")
+            if rng.random() < 0.3 or number in numbers(server, "/a"):
+                run(server, step(DELETE, "/a", number=number, time=times[number]))
+        added, keep = rng.randint(0, 3), rng.randint(1, 16)
+        appends = [step(APPEND, "/a", added)] if added else []
+        results = run(server, *appends, step(TRIM_LENGTH, "/a", number=keep))
+        new = {first + count + i: results[0][2] for i in range(added)}
+        times.update(new)
+        expect_equal(numbers(server, "/a"), [*ids, *new][-keep:], f"numbers in turn {turn}")
 
 
 @test

@@ -299,6 +299,13 @@ static uint64_t env_series_start(void *context, uint16_t series)
     return 0;
 }
 
+static uint64_t env_holes_serial(void *context, struct bytes name)
+{
+    (void)context;
+    (void)name;
+    return 0;
+}
+
 static size_t env_removals_pending(void *context)
 {
     return ((struct leader_fixture *)context)->removals_pending;
@@ -342,7 +349,8 @@ struct leader_fixture *fixture_new(struct leader_config limits)
     struct leader_config config = {
         .env = {fixture, env_series, env_propose, env_read, env_ordinal, env_clock, env_refusal,
                 env_wall_ms, env_compress_state, env_wake, env_foreign_ordinal, env_vector,
-                env_removals_pending, env_series_start, env_format, env_probe_keys},
+                env_removals_pending, env_series_start, env_format, env_probe_keys,
+                env_holes_serial},
         .cache_bytes_max = limits.cache_bytes_max ? limits.cache_bytes_max : 16 * MIB,
         .lag_events_max = limits.lag_events_max ? limits.lag_events_max : 1000000,
         .request_bytes_max = limits.request_bytes_max ? limits.request_bytes_max : 16 * MIB,
