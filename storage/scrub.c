@@ -3,11 +3,15 @@
 // it. A step checks a few chunks behind where the last one ended; a round ends behind the last
 // strand. Its place is written down now and then, by a commit that writes anyway, so that a node
 // that is restarted often comes around too.
+//
+// A failed read is repeated in the next steps. If it keeps failing, the scrub passes only the
+// unreadable part, and the round is not counted.
 #include "proto/base/limits.h"
 #include "proto/model/chunk.h"
 #include "storage/store_state.h"
 
 enum { CHUNKS_PER_STEP = 64, BYTES_PER_STEP = 1 << 20, STEPS_PER_SAVE = 64, SAVED_LENGTH = 12 };
+enum { READ_ATTEMPTS = 3 };
 
 void scrub_deinit(struct store *store)
 {
@@ -145,15 +149,58 @@ static int scrub_strand(struct store *store, struct disk_iterator *strands,
     return result;
 }
 
+static void leave_strand(struct store *store)
+{
+    store->scrub.actor++;
+    store->scrub.last = 0;
+}
+
+// Passes the next chunk. If its record is unreadable too, the length of the unreadable part is not
+// known, so this looks for a readable record at growing distances.
+static void pass_unreadable(struct store *store, struct disk_iterator *strands,
+                            const struct strand_end *end)
+{
+    uint64_t last = store->scrub.last;
+    store->scrub.failures = 0;
+    store->scrub.has_hash = false;
+    store->scrub.has_passed_chunks = true;
+    for (uint64_t distance = 1; last < end->last && distance <= end->last - last; distance *= 2) {
+        struct chunk_place place;
+        if (strand_find_next(strands, end->actor, last + distance, &place) == 0) {
+            store->scrub.last = distance == 1 ? place.record.last : last + distance - 1;
+            return;
+        }
+    }
+    leave_strand(store);
+}
+
+static void step_in_strand(struct store *store, const struct strand_end *end)
+{
+    struct disk_iterator *strands;
+    if (disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands) != 0) {
+        return; // the next step may find the memory
+    }
+    uint64_t last = store->scrub.last;
+    int result = scrub_strand(store, strands, end);
+    unsigned earlier_failures = store->scrub.last == last ? store->scrub.failures : 0;
+    store->scrub.failures = result < 0 ? earlier_failures + 1 : 0;
+    if (result == STRAND_NONE) {
+        leave_strand(store);
+    } else if (store->scrub.failures == READ_ATTEMPTS) {
+        pass_unreadable(store, strands, end);
+    }
+    disk_iterator_close(strands);
+}
+
 bool store_step_scrub(struct store *store)
 {
     struct strand_end end;
-    struct disk_iterator *strands;
     if (!end_from(store, store->scrub.actor, &end)) {
         store->scrub.actor = 0;
         store->scrub.last = 0;
         atomic_store(&store->scrub.checked, 0);
-        atomic_fetch_add(&store->scrub.rounds, 1);
+        atomic_fetch_add(&store->scrub.rounds, !store->scrub.has_passed_chunks);
+        store->scrub.has_passed_chunks = false;
         return false;
     }
     if (end.actor != store->scrub.actor) {
@@ -165,16 +212,8 @@ bool store_step_scrub(struct store *store)
         store->scrub.hash = (struct hash128){{0}};
     }
     store_begin_reading(store);
-    int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
-    if (result == 0) {
-        result = scrub_strand(store, strands, &end);
-        disk_iterator_close(strands);
-    }
+    step_in_strand(store, &end);
     store_end_reading(store);
-    if (result == STRAND_NONE || result < 0) {
-        store->scrub.last = 0; // what cannot be told now is looked at in the next round
-        store->scrub.actor = end.actor + 1U;
-    }
     scrub_note(store);
     return true;
 }

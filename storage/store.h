@@ -653,7 +653,7 @@ struct store_status {
     uint32_t repaired_chunks;
     uint64_t scrub_checked; // chunks, in the round that runs
     uint64_t scrub_total;   // about, in a round
-    uint64_t scrub_rounds;  // completed since the start
+    uint64_t scrub_rounds;  // since the start, without those that could not read every chunk
     struct reason last_corruption;
     struct reason damaged_file; // of the log, one that anything has met since the start; or empty
 };

@@ -207,6 +207,8 @@ struct store {
         struct hash128 hash; // of the chunk that ends there
         struct buffer chunk;
         unsigned steps_unsaved;
+        unsigned failures;       // of consecutive attempts to read on from `last`
+        bool has_passed_chunks;  // that could not be read, in this round
         atomic_bool is_save_due; // the next commit writes down where it is, under published.lock
         atomic_uint_fast64_t checked; // chunks, in this round
         atomic_uint_fast64_t rounds;

@@ -107,9 +107,50 @@ START_TEST(a_read_that_fails_is_no_damage_and_no_end)
 }
 END_TEST
 
+// Returns the chunks that a round has checked. The `nth` read of each of its first steps fails.
+static uint64_t scrub_with_failures(struct log_fixture *fixture, unsigned nth, unsigned steps)
+{
+    struct store_status status;
+    for (unsigned step = 0;; step++) {
+        store_status(fixture->store, &status);
+        disk_medium_fail(fixture->log_medium, DISK_FAULT_READ, step < steps ? nth : 0, false);
+        if (!store_step_scrub(fixture->store)) {
+            disk_medium_fail(fixture->log_medium, DISK_FAULT_READ, 0, false);
+            return status.scrub_checked;
+        }
+    }
+}
+
+START_TEST(the_scrub_passes_only_an_unreadable_chunk_and_does_not_count_the_round)
+{
+    enum { CHUNKS = 10, ATTEMPTS = 3 };
+    struct log_fixture fixture;
+    struct store_status status;
+    fixture_init(&fixture, 16);
+    fixture_open(&fixture);
+    for (unsigned i = 0; i < CHUNKS; i++) {
+        fixture_produce(&fixture, 3);
+    }
+    uint64_t rounds = 0;
+    for (unsigned nth = 1; nth < 3 * CHUNKS; nth++, rounds++) {
+        ck_assert_uint_eq(scrub_with_failures(&fixture, nth, ATTEMPTS - 1), CHUNKS);
+    }
+    ck_assert_uint_eq(scrub_with_failures(&fixture, 1, ATTEMPTS), CHUNKS - 1);
+    store_status(fixture.store, &status);
+    ck_assert_uint_eq(status.scrub_rounds, rounds);
+    ck_assert_uint_eq(scrub_with_failures(&fixture, 1, 0), CHUNKS);
+    store_status(fixture.store, &status);
+    ck_assert_uint_eq(status.scrub_rounds, rounds + 1);
+    ck_assert_uint_eq(status.corrupt_chunks, 0);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("log_failing_reads");
     suite_add(suite, a_read_that_fails_is_no_damage_and_no_end);
+    suite_add(suite, the_scrub_passes_only_an_unreadable_chunk_and_does_not_count_the_round);
     return check_main(suite);
 }
