@@ -208,7 +208,7 @@ paths:
         - $ref: "#/components/parameters/timeout"
         - name: before
           in: query
-          description: Only events before this id or time. A text that could be both is refused.
+          description: Only events before this id or time. A text that could be both is refused, as is an id of an unknown actor.
           schema: {type: string, examples: [10m]}
       responses: &remove_responses
         "200":

@@ -476,12 +476,31 @@ static bool is_answered(struct groups *groups, enum subscription_event_kind kind
     return true;
 }
 
+// A mistyped id would skip the jobs below its counter. Returns whether the reset was refused.
+static bool refuse_unknown_actor(struct groups *groups, const struct change_order *order,
+                                 groups_done *done, void *context)
+{
+    if (order->kind != SUBSCRIPTION_RESET ||
+        (order->start->kind != START_AT_ID && order->start->kind != START_AT_AFTER_ID) ||
+        service_knows_actor(groups->service, order->start->id.actor)) {
+        return false;
+    }
+    struct reason reason;
+    reason_set(&reason, ERR_INVALID,
+               "nothing was reset: the start is an id of actor %u, but this node has no events of "
+               "that actor. Copy the id of an event, or start at a time or a cursor",
+               order->start->id.actor);
+    done(context, ERR_INVALID, reason.text);
+    return true;
+}
+
 void groups_order_change(struct groups *groups, const struct change_order *order, groups_done *done,
                          void *context)
 {
     const struct subscription_definition *definition = order->definition;
     struct subscription_definition before;
-    if (is_answered(groups, order->kind, order->name, done, context)) {
+    if (is_answered(groups, order->kind, order->name, done, context) ||
+        refuse_unknown_actor(groups, order, done, context)) {
         return;
     }
     if (order->kind == SUBSCRIPTION_RESET) {

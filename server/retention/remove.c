@@ -764,6 +764,9 @@ void removes_take_request(struct retention *retention, struct call *call)
     if (!error) {
         error = retention_check_removal(retention, &why_not);
     }
+    if (!error) {
+        error = retention_check_bound(retention, call->request.remove.before_id, &why_not);
+    }
     if (error) {
         retention_refuse(retention, call, error, why_not.text);
         return;

@@ -43,6 +43,25 @@ enum wire_error retention_check_removal(const struct retention *retention, struc
     return WIRE_REFUSED; // a retry at another node could take another event with that id
 }
 
+enum wire_error retention_check_bound(const struct retention *retention, struct event_id bound,
+                                      struct reason *why_not)
+{
+    bool is_known = event_id_is_none(bound) || service_knows_actor(retention->service, bound.actor);
+    for (uint32_t i = 0; !is_known && i < replica_members_count(retention->replica); i++) {
+        struct replica_member member;
+        replica_member_at(retention->replica, i, &member);
+        is_known = member.actor == bound.actor;
+    }
+    if (is_known) {
+        return 0;
+    }
+    reason_set(why_not, 0,
+               "nothing was removed: the bound is an id of actor %u, but this node knows no such "
+               "actor. Copy the id of an event, or write a time like 2026-11-21T09:30:00Z",
+               bound.actor);
+    return WIRE_INVALID_ARGUMENT;
+}
+
 void retention_refuse(struct retention *retention, struct call *call, enum wire_error error,
                       const char *text)
 {

@@ -193,6 +193,10 @@ enum wire_error retention_check_node(const struct retention *retention, struct r
 // the branch name other events on the other nodes.
 enum wire_error retention_check_removal(const struct retention *retention, struct reason *why_not);
 
+// Refuses an id whose actor is unknown: its counter was probably not copied from an event either.
+enum wire_error retention_check_bound(const struct retention *retention, struct event_id bound,
+                                      struct reason *why_not);
+
 // Answers the call with an error, and gives it back to its loop.
 void retention_refuse(struct retention *retention, struct call *call, enum wire_error error,
                       const char *text);

@@ -55,9 +55,27 @@ def a_bound_that_could_be_a_time_or_an_id_removes_nothing(folder):
         for said in (result.stderr, answer.json()["detail"]):
             expect(digits(text) in said, "the id's digits are not offered", said)
     expect_equal(data(server), ["today"])
-    for text in ("900.1", "5.1", "1042-1", digits("2020-11")):
+    for text in ("900.1", "5.1", "1042-1", digits("2026.1")):
         answer = as_json(server, "rm", "-n", "/n", "--before", text, "--dry-run")
         expect_equal(answer["before_id"], text if len(text) == 25 else digits(text))
+
+
+@test
+def a_bound_of_an_unknown_actor_removes_and_skips_nothing(folder: str) -> None:
+    server = Server(folder)
+    root = administrator(server)
+    server.weir("subscriptions", "create", "s", "--namespace", "/n", "--from", "beginning")
+    server.produce("/n", "today")
+    for text in ("930.15", digits("930.15")):
+        for words in ("rm -n /n --before", "subscriptions reset s --from"):
+            result = server.weir(*words.split(), text, "--yes", status=FAILED)
+            expect("actor 15" in result.stderr, "the actor is not named", result)
+        ask(server, "DELETE", f"/events/n?before={text}", headers=root, status=400)
+        ask(server, "POST", f"/subscriptions/s/reset?from={text}", headers=root, status=400)
+    jobs = server.weir("consume", "--subscription", "s", "--stop-when-empty", "--output", "raw")
+    expect_equal(jobs.lines, ["today"])
+    server.weir("rm", "-n", "/n", "--before", "930.1", "--yes")
+    expect_equal(data(server), [])
 
 
 @test
