@@ -390,7 +390,7 @@ static int strand_cut(struct store *store, struct disk_iterator *strands, const 
         }
         from = place.record.last + 1;
     }
-    return result == STRAND_NONE ? strand_cut_chunks(store, end) : result;
+    return result == STRAND_NONE ? 0 : result;
 }
 
 static int strand_end(struct store *store, struct disk_iterator *strands, struct head *head,
@@ -443,7 +443,8 @@ static int recover_hole(struct walk *walk, struct head *head, struct store_recov
     // The node may have voted for the lost events, so it must become another voter. The record goes
     // in the same write as the cut, because a later start finds no hole.
     disk_batch_delete(store->commit->batch, LOG_META, bytes_of_text(META_RECORD VOTE_RECORD_KEY));
-    return strand_end(store, walk->strands, head, &walk->sound);
+    int result = strand_cut_chunks(store, &walk->sound);
+    return result ? result : strand_end(store, walk->strands, head, &walk->sound);
 }
 
 static int recover_walk(struct store *store, struct store_recovery *recovery, bool *lost_out,
@@ -517,6 +518,9 @@ static int recover_cut(struct store *store, struct disk_iterator *strands, uint1
     struct disk_batch *batch = store->commit->batch;
     if (head->last > counter) {
         result = head_below(store, strands, counter, &end);
+        // A damaged table may end that scan early, but the strand names its own chunks.
+        int scanned = result ? 0 : strand_cut_chunks(store, &end);
+        result = scanned && scanned != ERR_CORRUPT ? scanned : result;
         result = result ? result : strand_end(store, strands, head, &end);
         if (result == 0) {
             // They are stored again. On a branch, the old ones name ids of the other history.
@@ -758,7 +762,7 @@ int store_recover(struct store *store, struct store_recovery *recovery, bool *lo
     }
     if (result == 0) {
         result = recover_totals(store);
-        result = result == ERR_CORRUPT && !*lost_out ? 0 : result; // a later start counts them
+        result = result == ERR_CORRUPT ? 0 : result; // a later start counts them
     }
     if (result == 0 && *lost_out) {
         result = recover_ordinal(store); // the newest arrivals may be gone
