@@ -466,9 +466,7 @@ static bool take_refusal(struct produces *produces, struct outgoing *outgoing, u
     if (outgoing->conditional && err == ERR_UNKNOWN) {
         note_unanswered(outgoing);
     }
-    if (code == WIRE_DISK_FULL) {
-        outgoing->full_count++;
-    }
+    outgoing->full_count = code == WIRE_DISK_FULL ? outgoing->full_count + 1 : 0;
     if (outgoing->is_behind_failure) {
         settle(produces, outgoing, outgoing->err);
         return false;

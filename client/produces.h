@@ -52,7 +52,7 @@ struct outgoing {
     struct event_id first;
     uint32_t nodes_durable;
     uint32_t remarks;
-    uint32_t full_count;    // attempts that were refused because a disk is full
+    uint32_t full_count;    // consecutive attempts that were refused because a disk is full
     bool is_behind_failure; // and therefore not sent again
     bool is_denied;         // on this connection, and queued for a newer token; see `reason`
     struct reason reason;   // must come last, because only its first byte is zeroed

@@ -91,10 +91,12 @@ static bool redirect_request(struct weir *weir, struct asked *asked, const struc
 {
     uint32_t code = reply->kind == REPLY_ERROR ? reply->error.code : 0;
     bool has_lost_leader = code == WIRE_UNKNOWN_OUTCOME && asked->request.kind == REQUEST_BARRIER;
-    bool is_not_ready =
-        code == WIRE_BUSY || code == WIRE_NOT_MEMBER || code == WIRE_NO_LEADER || has_lost_leader;
-    // A node that has no leader has waited already.
-    bool waits = !request_type_of(asked->request.kind)->is_diagnostic && code != WIRE_NO_LEADER;
+    bool awaits_repair = code == WIRE_CORRUPT && asked->request.kind == REQUEST_VERSION;
+    bool is_not_ready = code == WIRE_BUSY || code == WIRE_NOT_MEMBER || code == WIRE_NO_LEADER ||
+                        has_lost_leader || awaits_repair;
+    // A node that has no leader has waited already, and a repair may never come.
+    bool waits = !request_type_of(asked->request.kind)->is_diagnostic && code != WIRE_NO_LEADER &&
+                 !awaits_repair;
     return is_not_ready && !asked->is_here && !asked->never_moves &&
            weir_try_next_node(weir, &asked->refusals, waits, reply->error.text);
 }

@@ -12,7 +12,7 @@ enum {
     ACTOR_LIST_BYTES = VOTERS_MAX * sizeof " or 65535",
 };
 
-static bool can_be_replaced(const struct replica *replica)
+static void judge_others(const struct replica *replica, struct series_status *status)
 {
     const struct voters *voters = &replica->series.leading.voters;
     struct voters others = {0};
@@ -21,8 +21,13 @@ static bool can_be_replaced(const struct replica *replica)
             (void)voters_put(&others, voters->items[i]);
         }
     }
-    return series_voters_available(replica, &others, VOTING_DISK_FULL) >= voters_majority(voters) &&
-           series_voters_available(replica, &others, VOTING_DISK_FULL | VOTING_LACKS_ROWS) > 0;
+    uint32_t storing = series_voters_available(replica, &others, VOTING_DISK_FULL);
+    uint32_t away = others.count - series_voters_available(replica, &others, 0);
+    status->can_be_replaced =
+        storing >= voters_majority(voters) &&
+        series_voters_available(replica, &others, VOTING_DISK_FULL | VOTING_LACKS_ROWS) > 0;
+    status->awaits_voters =
+        storing < voters_majority(voters) && storing + away >= voters_majority(voters);
 }
 
 static bool has_slow_voters(const struct replica *replica)
@@ -49,7 +54,7 @@ static void describe_term(const struct replica *replica, struct series_status *s
     status->phase = leading->phase == LEADING_SERVING ? SERIES_LEADING : SERIES_OPENING;
     status->leader = replica->actor;
     status->ballot = leading->ballot;
-    status->can_be_replaced = can_be_replaced(replica);
+    judge_others(replica, status);
     status->is_blocked = status->lacks_space && is_round_blocked(replica);
     status->round = leading->serial;
     status->confirmed_round = leading->confirmed_round;

@@ -27,6 +27,8 @@ struct series_status {
     bool has_slow_voters;
     // OPENING, LEADING: the other voters have a majority that can store, and one of them can lead.
     bool can_be_replaced;
+    // OPENING, LEADING: the other voters lack that majority, unless absent ones return.
+    bool awaits_voters;
     // The voters that can be reached have a majority only with one whose disk is full. They can
     // elect a leader, but choose no new events.
     bool lacks_space;

@@ -45,7 +45,10 @@ void request_fail_for_memory(struct leader *leader, struct leader_request *reque
 void request_fail_for_read(struct leader *leader, struct leader_request *request,
                            const struct read *read)
 {
-    request_fail(leader, request, read->result == ERR_CORRUPT ? WIRE_CORRUPT : WIRE_INTERNAL,
+    // A leader that awaits a repair hands over if it can, and the request then goes to its
+    // successor.
+    enum wire_error damaged = leader->series.can_be_replaced ? WIRE_NO_LEADER : WIRE_CORRUPT;
+    request_fail(leader, request, read->result == ERR_CORRUPT ? damaged : WIRE_INTERNAL,
                  "nothing was stored: the leader cannot read its index: %s",
                  read->reason.text[0] != '\0' ? read->reason.text : err_text(read->result));
 }

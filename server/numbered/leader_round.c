@@ -49,8 +49,9 @@ static bool fail_if_refused(struct leader *leader, struct round_draft *round,
         round->refusal = env->refusal(env->context, &round->why_refused);
     }
     if (round->refusal != 0) {
-        // If another voter is about to take over, the asking node sends the request there.
-        bool is_final = round->refusal == ERR_FULL && !leader->series.can_be_replaced;
+        // If another voter takes over, now or after its return, the request is sent there.
+        bool is_final = round->refusal == ERR_FULL && !leader->series.can_be_replaced &&
+                        !leader->series.awaits_voters;
         request_fail(leader, request, is_final ? WIRE_DISK_FULL : WIRE_NO_LEADER,
                      "nothing was stored: at the leader, node %u, %s", leader->series.leader,
                      round->why_refused.text);

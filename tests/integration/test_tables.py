@@ -8,7 +8,7 @@ import shutil
 
 from cluster import Cluster
 from data_files import files, flip
-from weir_test import Failure, Server, expect, expect_equal, main, test, wait_until
+from weir_test import Failure, Server, expect, expect_equal, main, run_weir, test, wait_until
 
 
 def lines(count, size, seed):
@@ -191,6 +191,61 @@ def a_table_that_was_repaired_and_is_merged_later_ends_nothing(folder):
         cluster.wait_equal()
         expect_equal(len(cluster.check_same_events()), 27000, "events")
         expect_equal(damaged_files(third), [], "damaged files")
+
+
+@test
+def a_node_with_a_repaired_table_starts_after_it_has_stored_events_again(folder: str) -> None:
+    """The damaged table holds older chunks than the cut, or newer ones."""
+    for is_damage_newer in (False, True):
+        with Cluster(os.path.join(folder, str(is_damage_newer)), 3) as cluster:
+            first, holder, retired = cluster[1], cluster[2], cluster[3]
+            if not is_damage_newer:
+                produce(retired, "/large", 0)
+            retired.produce("/a", "common")
+            cluster.wait_equal()
+            first.stop()
+            retired.produce("/a", "alone")
+            if is_damage_newer:
+                produce(retired, "/large", 0)
+            wait_until(lambda: holder.cursor() == retired.cursor(), "node 2 has the events")
+            holder.stop()
+            flip(largest_table(holder), 0.5)
+            holder.start()
+            holder.weir("consume", "--output", "json", status=None)
+            wait_until(lambda: holder.cluster_status()["repaired_chunks"] > 0, "a repair")
+            wait_until(lambda: holder.weir("consume", status=None).status == 0, "all repairs")
+            retired.kill()
+            holder.stop()
+            first.start_with(options=["--start-wait=500ms"])
+            wait_until(first.may_produce, "node 1 produces alone")
+            first.weir("cluster", "retire", "3", "--force", "--yes", seconds=30)
+            holder.start()
+            wait_until(lambda: holder.has_alarm("stored_again"), "the events are stored again", 30)
+            holder.restart()
+            cluster.wait_equal()
+            expect_equal(len(cluster.check_same_events()), 1002, "events")
+
+
+@test
+def a_producer_gets_its_epoch_beside_a_node_that_awaits_a_repair(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        damaged, other = cluster[3], cluster[1]
+        producer = ("produce", "-n", "/n", "--producer", "p", "--lines", "-", "--quiet")
+        other.weir(*producer, stdin="\n".join(lines(1000, 2000, 0)), seconds=60)
+        cluster.wait_equal()
+        damaged.stop()
+        flip(largest_table(damaged), 0.5)
+        shutil.rmtree(os.path.join(damaged.data, "index"))
+        damaged.env = {"WEIR_DISK_RESERVE_MB": str(1 << 30)}  # a full node cannot repair
+        damaged.start()
+        wait_until(lambda: "damaged" in str(damaged.alarms()), "the node finds the damage")
+        addresses = f"127.0.0.1:{damaged.port},127.0.0.1:{other.port}"
+        run_weir("--host", addresses, *producer, stdin="next\n", seconds=60)
+        waiting = damaged.weir_start("produce", "-n", "/m", "--producer", "p", "-d", "x")
+        waiting.stderr.wait_line(".*trying again", 30)
+        damaged.env = {}
+        damaged.restart()
+        expect_equal(waiting.wait(60), 0, "the exit status after the repair")
 
 
 if __name__ == "__main__":

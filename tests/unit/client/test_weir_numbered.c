@@ -182,6 +182,24 @@ START_TEST(a_full_disk_ends_a_produce_only_after_each_address_was_tried)
 }
 END_TEST
 
+START_TEST(a_full_disk_does_not_end_a_produce_while_another_node_awaits_a_leader)
+{
+    begin((struct weir_options){0});
+    produce_expecting(0, 0);
+    for (unsigned round = 0; round < 2; round++) {
+        pass_ms(10);
+        cluster_error(&cluster, take_id(), WIRE_DISK_FULL);
+        leave();
+        cluster_greet(&cluster, "b:2");
+        pass_ms(10);
+        cluster_error(&cluster, take_id(), WIRE_NO_LEADER);
+        leave();
+        cluster_greet(&cluster, "a:1");
+    }
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 START_TEST(when_time_is_over_only_a_produce_that_no_leader_got_is_not_stored)
 {
     begin((struct weir_options){0});
@@ -507,6 +525,7 @@ int main(void)
     suite_add(suite, each_call_is_a_request_and_results_keep_their_order);
     suite_add(suite, a_conflict_tells_the_version_and_stops_nothing);
     suite_add(suite, a_full_disk_ends_a_produce_only_after_each_address_was_tried);
+    suite_add(suite, a_full_disk_does_not_end_a_produce_while_another_node_awaits_a_leader);
     suite_add(suite, unfinished_produces_go_to_the_next_node_in_order_with_their_keys);
     suite_add(suite, when_time_is_over_only_a_produce_that_no_leader_got_is_not_stored);
     suite_add(suite, a_node_that_does_not_answer_in_time_is_left);
