@@ -418,6 +418,17 @@ def a_maximum_length_keeps_the_newest_survivors_of_any_removals(folder: str) -> 
 
 
 @test
+def a_maximum_length_beyond_the_searched_appends_spares_the_survivors(folder: str) -> None:
+    server = Server(folder)
+    for _ in range(68):
+        run(server, *[step(APPEND, "/a", 1), step(APPEND, "/b", 1)] * 250)
+    (removed,) = produce_numbered(server, "/a", 1)
+    server.weir("rm", removed, "--yes")
+    run(server, step(TRIM_LENGTH, "/a", number=16_900))
+    expect_equal(numbers(server, "/a"), list(range(101, 17_001)))
+
+
+@test
 def malformed_steps_are_refused_and_store_nothing(folder):
     server = Server(folder)
     event = wire.event("/a", b"x")
