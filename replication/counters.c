@@ -1,6 +1,6 @@
 // One broken counter would raise the clocks of the whole cluster for good. So this node does not
-// believe a counter that is further above all known ones than any cluster can get: it refuses the
-// link, and takes nothing of that actor's strand until an operator forgives the actor. A node
+// believe a counter that is further above all plausible ones than any cluster can get: it refuses
+// the link, and takes nothing of that actor's strand until an operator forgives the actor. A node
 // without an actor knows no counters and believes all; at its admission it gets the clock of the
 // cluster.
 
@@ -36,8 +36,8 @@ static void counters_refuse(struct replica *replica, struct link *link, uint16_t
     if (!member || !member->is_retired) { // else there is nothing left to do about it
         alarm_raise(&replica->alarms, ALARM_COUNTER_FROM_NOWHERE, at_fault,
                     "actor %u is said to be at counter %" PRIu64 ", %" PRIu64
-                    " above the highest known counter, which is impossible. It is ignored; if it "
-                    "is right after all: weir cluster forgive %u",
+                    " above the highest plausible counter. It is ignored. Check the clocks of both "
+                    "machines; if it is right after all: weir cluster forgive %u",
                     at_fault, counter, counter - known, at_fault);
     }
     if (replica->actions) {
@@ -63,15 +63,25 @@ static void raise_clock(struct replica *replica, uint64_t counter)
     replica->raise_to = counter > replica->raise_to ? counter : replica->raise_to;
 }
 
+// Any member may be restored or started with --last-member at any time, and then continues at the
+// counter that the age of its log gives. That log can be older than this one, and than all events.
+static uint64_t highest_plausible(const struct replica *replica)
+{
+    const struct replica_config *config = &replica->config;
+    uint64_t at_start = config->clock_unheard > config->clock_of_oldest ? config->clock_unheard
+                                                                        : config->clock_of_oldest;
+    uint64_t uptime_ms = (uint64_t)((replica->now.ns - config->now.ns) / duration_ms(1).ns);
+    uint64_t by_age = at_start + uptime_ms * COUNTERS_PER_MS_MAX;
+    uint64_t known =
+        replica->counters.known > replica->clock ? replica->counters.known : replica->clock;
+    return by_age > known ? by_age : known;
+}
+
 bool counters_believe(struct replica *replica, struct link *link, uint16_t actor, uint64_t counter,
                       bool raises)
 {
     struct counters_state *state = &replica->counters;
-    uint64_t known = state->known > replica->clock ? state->known : replica->clock;
-    const struct replica_config *config = &replica->config;
-    if ((config->is_restored || config->is_last) && config->clock_unheard > known) {
-        known = config->clock_unheard; // others that were restored go on there
-    }
+    uint64_t known = highest_plausible(replica);
     uint64_t ahead = counter > known ? counter - known : 0;
     bool is_exempt = !knows_counters(replica) || IS_PLANTED(PLANTED_COUNTER_POISON) ||
                      is_forgiven(replica, actor_at_fault(replica, link, actor));
@@ -86,7 +96,7 @@ bool counters_believe(struct replica *replica, struct link *link, uint16_t actor
         alarm_raise(
             &replica->alarms, ALARM_COUNTER_JUMP, actor,
             "actor %u jumped to counter %" PRIu64 ", %" PRIu64
-            " above the highest known counter. It is accepted; find out what happened on that node",
+            " above the highest plausible counter. It is accepted; find out what happened there",
             actor, counter, ahead);
     }
     if (counter > state->known) {

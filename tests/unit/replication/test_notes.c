@@ -2,6 +2,7 @@
 // noticed; counters from nowhere are not believed.
 
 #include "proto/base/limits.h"
+#include "replication/replica_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
 
@@ -248,13 +249,38 @@ START_TEST(equal_counters_with_other_hashes_are_divergence)
 }
 END_TEST
 
+static uint64_t counter_of_age(uint64_t age_ms)
+{
+    return age_ms * COUNTERS_PER_MS_MAX;
+}
+
+// The node has either started in an old cluster, or has been running since it was new.
+START_TEST(the_age_of_a_cluster_explains_a_jump_but_not_a_counter_from_nowhere)
+{
+    const uint64_t age_ms = UINT64_C(30) * 365 * 24 * 3600 * 1000;
+    struct network *network = running(3, 3000);
+    struct replica_config *config = &network->nodes[2].replica->config;
+    if (_i == 0) {
+        config->clock_of_oldest = counter_of_age(age_ms);
+    } else {
+        config->now.ns -= duration_ms((int64_t)age_ms).ns;
+    }
+    send_note(network, 0, 2, 0, 1, counter_of_age(age_ms + 4000) + COUNTER_JUMP_MAX, 0);
+    ck_assert(has_alarm(network, 2, "counter_from_nowhere"));
+    send_note(network, 1, 2, 0, 2, counter_of_age(age_ms), 0);
+    ck_assert_uint_eq(network->nodes[2].clock, counter_of_age(age_ms));
+    ck_assert(!has_alarm(network, 2, "counter_jump"));
+    network_free(network);
+}
+END_TEST
+
 START_TEST(a_counter_from_nowhere_is_refused_and_leaves_the_clock_alone)
 {
     struct network *network = running(3, 3000);
     network_produce(network, 0, NULL);
     network_run(network, 300);
     uint64_t clock = network->nodes[2].clock;
-    send_note(network, 1, 2, 0, 2, clock + COUNTER_JUMP_MAX + 1, 0);
+    send_note(network, 1, 2, 0, 2, counter_of_age(4000) + COUNTER_JUMP_MAX, 0);
     ck_assert(has_alarm(network, 2, "counter_from_nowhere"));
     ck_assert_uint_ge(network->nodes[2].drops[REFUSAL_COUNTER], 1);
     ck_assert_uint_eq(network->nodes[2].clock, clock);
@@ -265,7 +291,7 @@ END_TEST
 START_TEST(a_counter_far_ahead_is_believed_with_an_alarm)
 {
     struct network *network = running(3, 3000);
-    uint64_t counter = network->nodes[2].clock + COUNTER_JUMP_ALARM + 1;
+    uint64_t counter = counter_of_age(4000) + COUNTER_JUMP_ALARM;
     send_note(network, 1, 2, 0, 2, counter, 0);
     ck_assert(has_alarm(network, 2, "counter_jump"));
     ck_assert_uint_eq(network->nodes[2].clock, counter);
@@ -320,6 +346,8 @@ int main(void)
     suite_add(suite, a_note_that_is_too_long_is_sent_in_two);
     suite_add(suite, what_does_not_fit_a_note_is_not_taken_for_lost);
     suite_add(suite, equal_counters_with_other_hashes_are_divergence);
+    suite_add_loop(suite, the_age_of_a_cluster_explains_a_jump_but_not_a_counter_from_nowhere, 0,
+                   2);
     suite_add(suite, a_counter_from_nowhere_is_refused_and_leaves_the_clock_alone);
     suite_add(suite, a_counter_far_ahead_is_believed_with_an_alarm);
     suite_add(suite, a_broken_promise_is_refused);

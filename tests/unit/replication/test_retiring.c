@@ -75,8 +75,7 @@ START_TEST(counter_from_nowhere_ends_with_its_actor)
 {
     struct network *network = network_of(3);
     // the clock may move while the message is on its way
-    struct promise promise = {.actor = 3,
-                              .counter = network->nodes[0].clock + COUNTER_JUMP_MAX + 1000000};
+    struct promise promise = {.actor = 3, .counter = 2 * COUNTER_JUMP_MAX};
     struct peer_message message = {.kind = PEER_PROMISES,
                                    .promises = {.entries = &promise, .count = 1}};
     network_send(network, 2, 0, &message);
