@@ -19,8 +19,7 @@ enum {
     YIELD_MS = 500,       // more, after it has let another candidate go first or has failed itself
     DOUBLINGS_MAX = 3,    // of YIELD_MS, one for each further candidacy that has failed
     WRITE_MS_MAX = 10000, // a longer write makes the waits no longer
-    RESEND_MS = 250,
-    STALL_MS = 1500,              // of the leader's own write, before another voter takes over
+    STALL_MS = 1500,      // of the leader's own write, before another voter takes over
     STALL_AMONG_SLOW_MS = 10000,  // the same if the other voters are slow too
     SLOW_BYTES_PER_MS = 4 * 1024, // these wait longer for a large slot
 };
@@ -94,42 +93,10 @@ static uint32_t bit_of(const struct leading_state *state, uint16_t actor)
     return voter ? 1U << (voter - state->voters.items) : 0;
 }
 
-static struct peer_voting round_message(const struct leading_state *state)
-{
-    return (struct peer_voting){
-        .step = state->phase == LEADING_PREPARING ? VOTING_PREPARE : VOTING_ACCEPT,
-        .series = state->series,
-        .ballot = state->ballot,
-        .serial = state->serial,
-        .head = state->head,
-        .hash = state->hash,
-    };
-}
-
-// The message points into the slot. A step that ends the term before the driver has sent it must
-// not free that, so the step holds a reference.
-static void ask_others(struct replica *replica)
-{
-    struct leading_state *state = &replica->series.leading;
-    struct peer_message message = {.kind = PEER_VOTING, .voting = round_message(state)};
-    if (state->phase != LEADING_PREPARING && state->slot.block) {
-        proposal_copy(&replica->series.sent, &state->slot);
-        message.voting.slot = proposal_bytes(&state->slot);
-    }
-    for (uint32_t i = 0; i < state->voters.count; i++) {
-        struct link *link = series_link(replica, state->voters.items[i].actor);
-        if (link && !(state->granted & 1U << i)) {
-            push_send(replica, link, &message);
-        }
-    }
-    int64_t ms = RESEND_MS + transfer_ms(message.voting.slot.length);
-    state->resend_at = instant_add(replica->now, duration_ms(ms));
-}
-
 static void ask_self(struct replica *replica)
 {
     struct leading_state *state = &replica->series.leading;
-    struct vote_request request = {.is_open = true, .message = round_message(state)};
+    struct vote_request request = {.is_open = true, .message = leading_request(state)};
     if (state->phase != LEADING_PREPARING) {
         proposal_copy(&request.slot, &state->slot);
         proposal_copy(&request.chosen, &state->chosen);
@@ -160,7 +127,8 @@ static void begin_round(struct replica *replica)
     state->round_began = replica->now;
     state->granted = 0;
     state->has_asked_self = false;
-    ask_others(replica);
+    memset(state->deliveries, 0, sizeof state->deliveries);
+    leading_ask_others(replica);
     if (state->phase != LEADING_PREPARING) {
         ask_self(replica);
     }
@@ -222,14 +190,23 @@ void leading_vote(struct replica *replica, uint16_t actor, const struct peer_vot
 {
     struct leading_state *state = &replica->series.leading;
     const struct voter *voter = voters_find(&state->voters, actor);
+    if (!state->is_round_open || !ballot_equal(vote->ballot, state->ballot) || !voter ||
+        voter->incarnation != vote->incarnation) {
+        return;
+    }
+    uint32_t index = (uint32_t)(voter - state->voters.items);
+    bool is_probe = vote->serial >= PROBE_SERIAL_MIN;
     bool is_current = vote->serial == state->serial ||
                       (IS_PLANTED(PLANTED_OLD_SERIAL_COUNTS) && actor != replica->actor);
-    if (!state->is_round_open || !ballot_equal(vote->ballot, state->ballot) || !is_current ||
-        !voter || voter->incarnation != vote->incarnation) {
+    if (is_probe ? vote->serial != state->deliveries[index].probe_serial : !is_current) {
         return;
     }
     if (!(vote->flags & VOTING_GRANTED)) {
         take_refusal(replica, actor, vote);
+        return;
+    }
+    if (is_probe) {
+        leading_probe_granted(replica, index);
         return;
     }
     if (state->phase == LEADING_PREPARING && !note_accepted(state, vote)) {
@@ -454,7 +431,7 @@ void leading_step(struct replica *replica)
         ask_self(replica);
     }
     if (instant_reached(state->resend_at, replica->now)) {
-        ask_others(replica);
+        leading_ask_others(replica);
     }
 }
 

@@ -13,6 +13,7 @@ replication_sources = files(
   'joining_report.c',
   'joining_state.c',
   'leading.c',
+  'leading_requests.c',
   'leading_terms.c',
   'leaving.c',
   'leftovers.c',

@@ -267,6 +267,7 @@ static void on_message(struct replica *replica, link_id id, const struct peer_me
     link->heard = replica->now;
     switch (message->kind) {
     case PEER_NOTE:
+        link->note_heard = replica->now;
         notes_received(replica, link, &message->note);
         return;
     case PEER_PROMISES:

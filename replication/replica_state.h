@@ -61,6 +61,7 @@ struct link {
     struct instant said;        // when the last message other than a heartbeat was sent
     struct instant heartbeat;   // when the last heartbeat was sent
     struct instant noted;       // when the last whole note was sent
+    struct instant note_heard;  // when its last note came
     struct version_vector held; // what its notes say it holds
     struct hash128 *hashes;     // of held.entries, one by one
     uint32_t hashes_capacity;

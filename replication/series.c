@@ -135,12 +135,25 @@ static bool is_able(const struct replica *replica)
            voting_is_ready(replica) && replica_may_produce(replica, NULL);
 }
 
+// The notes of other members can announce a slot that is still on the line from the leader, or in
+// this node's current write. The leader's own notes come after its ACCEPT.
+static bool has_missed_slot(const struct replica *replica)
+{
+    const struct series_state *series = &replica->series;
+    const struct source *source = sources_of(replica, series->open);
+    if (!source || series->voting.writing.is_open ||
+        !instant_reached(instant_add(source->behind_since, duration_ms(BEHIND_MS)), replica->now)) {
+        return false;
+    }
+    const struct link *leader = link_find(replica, series->leader_link);
+    return !leader || version_vector_get(&leader->held, series->open) > series_head(replica) ||
+           instant_reached(source->behind_since, leader->note_heard);
+}
+
 static void decide_pulling(struct replica *replica)
 {
     struct series_state *series = &replica->series;
-    const struct source *source = sources_of(replica, series->open);
-    if (source &&
-        instant_reached(instant_add(source->behind_since, duration_ms(BEHIND_MS)), replica->now)) {
+    if (has_missed_slot(replica)) {
         series->voting.lags_until = instant_add(replica->now, duration_ms(VOTER_PULL_MS));
     }
     bool is_in_step = series->leader_link != 0 && series->is_able &&
@@ -219,7 +232,7 @@ static void take_request(struct replica *replica, struct link *link,
     }
     int err = message->step == VOTING_ACCEPT ? proposal_of_bytes(&request.slot, message->slot) : 0;
     if (err == ERR_MEMORY) {
-        return; // the leader sends it again
+        return; // the leader finds out by a probe
     }
     const struct proposal *slot = &request.slot;
     if (err || (slot->block && (slot->prev != message->head ||

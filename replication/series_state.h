@@ -11,6 +11,8 @@ struct member;
 
 // Each election adds one round, so only a faulty node sends a higher round than this.
 #define BALLOT_ROUND_MAX ((uint64_t)1 << 48)
+// Serials from here on belong to probes, and never to a round. See leading_requests.c.
+#define PROBE_SERIAL_MIN ((uint64_t)1 << 62)
 
 enum {
     LEADER_SILENT_MS = 1000, // two heartbeats of the link
@@ -84,6 +86,12 @@ enum leading_phase {
     LEADING_SERVING,
 };
 
+// The last time that the request of the current round was sent to one voter.
+struct request_delivery {
+    link_id link;          // 0: it was not sent
+    uint64_t probe_serial; // of the probes that follow it
+};
+
 struct leading_state {
     enum leading_phase phase;
     uint16_t series;
@@ -99,6 +107,8 @@ struct leading_state {
     struct instant round_began;
     uint32_t granted; // a bit for each voter
     bool has_asked_self;
+    struct request_delivery deliveries[VOTERS_MAX];
+    uint64_t deliveries_count; // in all rounds
     struct instant resend_at;
     uint64_t head; // the end of the last chosen slot
     struct hash128 hash;
@@ -207,7 +217,7 @@ void voting_written(struct replica *replica, int result);
 // The duration of the last write, or of the current one if that has already taken longer.
 int64_t voting_write_ms(const struct replica *replica);
 
-// --- leading.c, leading_terms.c ----------------------------------------------------------------
+// --- leading.c, leading_requests.c, leading_terms.c --------------------------------------------
 
 // Ends the term or candidacy, if there is one; logs the reason for a term.
 void leading_end(struct replica *replica, const char *why);
@@ -221,6 +231,12 @@ uint64_t leading_counter(const struct replica *replica); // new ids lie above it
 bool leading_promise(struct replica *replica, uint64_t clock, struct promise *promise_out);
 void leading_step(struct replica *replica);
 struct instant leading_deadline(const struct replica *replica);
+
+struct peer_voting leading_request(const struct leading_state *state); // without its slot
+// Asks the other voters that have not granted the open round, and sets `resend_at`.
+void leading_ask_others(struct replica *replica);
+// The voter with this index has granted a probe, but not the open round.
+void leading_probe_granted(struct replica *replica, uint32_t index);
 
 // Fills in the next TERM, but for its id and lease. False: no TERM is needed now.
 bool leading_needs_term(struct replica *replica, struct term_event *term_out);

@@ -11,7 +11,7 @@ import time
 import wire
 from cluster import Cluster, Member, wait_for_one_cluster
 from data_files import copy_data, files, revert
-from sick_node import adjustable_env, set_sync_ms
+from sick_node import adjustable_env, set_clock_offset, set_sync_ms
 from weir_test import (
     CLI, ROOT, SERVER, Process, expect, expect_equal, main, run_weir, slow_test, test,
     wait_until,
@@ -102,6 +102,50 @@ def any_node_accepts_and_shows_its_own_writes(folder):
         expect_equal(outcome_and_number(ask(node, b"x", key="at 3")), (REPEATED, 3), "a retry")
         expect_equal(outcome_and_number(ask(node, b"x", version=1))[0], CONFLICT, "outcome")
         expect_numbers(node, 4)
+
+
+@test
+def a_slot_crosses_each_slow_line_once(folder: str) -> None:
+    data = os.urandom(400_000)
+    with Cluster(folder, 3, env={"WEIR_CLUSTER_TIMEOUT": "20s"}) as cluster:
+        nodes = cluster.running()
+        append(nodes[0], 1)
+        leader = leader_of(*nodes)
+        for node in nodes:
+            expect_numbers(node, 1)
+        for source, target in itertools.permutations(cluster.nodes, 2):
+            cluster.proxy.rule(source, target, bytes_per_second=250_000)
+        cluster.proxy.seen = bytearray()
+        expect_equal(outcome_and_number(ask(leader, data)), (STORED, 2), "verdict")
+        append(leader, 3)
+        cluster.wait_equal()
+        # A busy machine can make a voter pull the slot as well.
+        copies = len(cluster.proxy.seen) / len(data)
+        expect(copies < 4.5, "the slot was repeated", copies)
+
+
+@test
+def members_of_an_old_cluster_follow_one_that_started_as_the_last(folder: str) -> None:
+    env = adjustable_env(folder)
+    with Cluster(folder, 3, "--start-wait=200ms", env=env) as cluster:
+        last, *others = nodes = cluster.running()
+        append(last, 1)
+        leader_of(*nodes)
+        for node in nodes:
+            node.stop()
+        set_clock_offset(env, 200 * 24 * 3600)
+        last.options.append("--last-member")
+        last.start()
+        wait_until(last.may_produce, "the last member accepts events")
+        last.produce("/b", "after the jump")
+        for node in others:
+            node.start()
+        cluster.wait_ready()
+        append(others[0], 2)
+        cluster.wait_equal()
+        for node in nodes:
+            alarms = [alarm for alarm in node.alarms() if alarm["code"].startswith("counter_")]
+            expect_equal(alarms, [], "alarms about counters")
 
 
 @test

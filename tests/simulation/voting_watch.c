@@ -67,7 +67,8 @@ static void take_voting(struct voting_watch *watch, unsigned from, unsigned to,
                         const struct peer_voting *voting)
 {
     struct world *world = watch->world;
-    if (voting->step == VOTING_ACCEPT && !is_of_round(&watch->rounds[from], voting)) {
+    if (voting->step == VOTING_ACCEPT && voting->serial < PROBE_SERIAL_MIN &&
+        !is_of_round(&watch->rounds[from], voting)) {
         watch->rounds[from] =
             (struct watched_round){.ballot = voting->ballot, .serial = voting->serial};
     }

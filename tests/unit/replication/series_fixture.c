@@ -28,6 +28,7 @@ static void note_sent(link_id to, const struct peer_message *message)
     } else if (message->kind == PEER_VOTING) {
         struct peer_voting *kept = &fixture.voting[to][message->voting.step];
         *kept = message->voting;
+        fixture.slots_bytes[to] += kept->slot.length;
         fixture.votes_count[to] += kept->step == VOTING_VOTE;
         if (kept->step != VOTING_STATUS) {
             ck_assert_int_eq(proposal_of_bytes(&fixture.slots[to], kept->slot), 0);

@@ -25,6 +25,7 @@ struct series_fixture {
     struct peer_voting voting[4][VOTING_VOTE + 1]; // by step; `slot` points into `slots`
     struct proposal slots[4];
     uint32_t votes_count[4];
+    size_t slots_bytes[4]; // of all messages
     struct peer_ask ask[4];
     struct peer_answer answer[4];
     struct member_event written; // the last event of members that it wrote

@@ -21,9 +21,10 @@ START_TEST(a_candidate_promises_to_itself_last)
 {
     fixture_open();
     fixture_stand();
+    struct peer_voting vote = fixture_grant(3, VOTING_PREPARE);
     fixture_run(2000);
     ck_assert(!fixture.is_writing);
-    fixture_send_voting(3, fixture_grant(3, VOTING_PREPARE));
+    fixture_send_voting(3, vote);
     ck_assert(fixture.is_writing);
     fixture_close();
 }
@@ -80,6 +81,108 @@ START_TEST(a_vote_counts_only_for_its_ballot_serial_and_incarnation)
     ck_assert(!fixture_status().may_propose);
     fixture_finish_round();
     ck_assert(fixture_status().may_propose);
+    fixture_close();
+}
+END_TEST
+
+static void note_head(uint16_t from)
+{
+    const struct note_entry entry = {SERIES, fixture.head.last, fixture.head.hash};
+    fixture_send(from, (struct peer_message){PEER_NOTE, .note = {.entries = &entry, .count = 1}});
+}
+
+static void send_flags(uint32_t flags)
+{
+    fixture_send_voting(
+        2,
+        (struct peer_voting){.step = VOTING_STATUS, .flags = flags, .incarnation = INCARNATION_2});
+}
+
+// Leaves a round open that only the leader has voted for. Returns the length of its slot.
+static size_t open_round_with_slot(uint32_t flags_of_2)
+{
+    fixture_open();
+    fixture_lead();
+    send_flags(flags_of_2);
+    fixture.slots_bytes[2] = fixture.slots_bytes[3] = 0;
+    propose(500);
+    fixture_finish_write(0);
+    return fixture.slots_bytes[3];
+}
+
+START_TEST(a_slot_crosses_a_slow_link_once)
+{
+    size_t length = open_round_with_slot(VOTING_ABLE);
+    struct peer_voting vote = fixture_grant(2, VOTING_ACCEPT);
+    note_head(2);
+    fixture_run(30000);
+    struct peer_voting probe_vote = fixture_grant(2, VOTING_ACCEPT);
+    fixture_send_voting(2, vote);
+    fixture_send_voting(2, probe_vote);
+    ck_assert(fixture_status().may_propose);
+    ck_assert_uint_eq(fixture.slots_bytes[2], length);
+    ck_assert_uint_eq(fixture.slots_bytes[3], length);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_voter_that_has_dropped_the_slot_gets_it_once_more)
+{
+    size_t length = open_round_with_slot(VOTING_ABLE);
+    note_head(2);
+    fixture_run(1000);
+    struct peer_voting probe_vote = fixture_grant(2, VOTING_ACCEPT);
+    for (int i = 0; i < 3; i++) {
+        fixture_send_voting(2, probe_vote);
+    }
+    ck_assert(!fixture_status().may_propose);
+    ck_assert_uint_eq(fixture.slots_bytes[2], 2 * length);
+    fixture_finish_round();
+    ck_assert(fixture_status().may_propose);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(no_probe_replaces_the_slot_at_a_voter_that_catches_up)
+{
+    open_round_with_slot(VOTING_ABLE);
+    fixture_run(3000);
+    ck_assert_uint_gt(fixture.voting[2][VOTING_ACCEPT].slot.length, 0);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_voter_that_is_full_or_cannot_vote_gets_the_slot_when_it_has_recovered)
+{
+    size_t length = open_round_with_slot(_i == 0 ? VOTING_ABLE | VOTING_DISK_FULL : 0);
+    size_t before = _i == 0 ? length : 0;
+    note_head(2);
+    for (int i = 0; i < 4; i++) {
+        fixture_run(300);
+        fixture_send_voting(2, fixture_grant(2, VOTING_ACCEPT));
+    }
+    ck_assert_uint_eq(fixture.slots_bytes[2], before);
+    send_flags(VOTING_ABLE);
+    fixture_run(250);
+    fixture_send_voting(2, fixture_grant(2, VOTING_ACCEPT));
+    ck_assert_uint_eq(fixture.slots_bytes[2], before + length);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_candidate_asks_for_the_accepted_slot_again_only_if_its_request_was_dropped)
+{
+    const struct peer_voting *sent = &fixture.voting[2][VOTING_PREPARE];
+    fixture_open();
+    fixture_stand();
+    const struct peer_voting first = *sent;
+    for (int i = 0; i < 10; i++) {
+        fixture_run(250);
+        ck_assert(sent->head == COUNTER_MAX && ballot_equal(sent->ballot, first.ballot));
+    }
+    fixture_send_voting(2, fixture_grant(2, VOTING_PREPARE));
+    ck_assert(!fixture.is_writing); // the vote for a probe lacks the slot, so it must not count
+    ck_assert(sent->head == first.head && sent->serial == first.serial);
     fixture_close();
 }
 END_TEST
@@ -365,6 +468,12 @@ int main(void)
     suite_add_loop(suite, a_new_leader_proposes_the_slot_with_the_highest_ballot_again, 0, 2);
     suite_add(suite, a_slot_is_confirmed_only_by_the_round_after_it);
     suite_add_loop(suite, a_vote_counts_only_for_its_ballot_serial_and_incarnation, 0, 3);
+    suite_add(suite, a_slot_crosses_a_slow_link_once);
+    suite_add(suite, a_voter_that_has_dropped_the_slot_gets_it_once_more);
+    suite_add(suite, no_probe_replaces_the_slot_at_a_voter_that_catches_up);
+    suite_add_loop(suite, a_voter_that_is_full_or_cannot_vote_gets_the_slot_when_it_has_recovered,
+                   0, 2);
+    suite_add(suite, a_candidate_asks_for_the_accepted_slot_again_only_if_its_request_was_dropped);
     suite_add(suite, promises_stay_below_the_open_slot_and_the_lease);
     suite_add(suite, the_next_term_begins_above_the_lease);
     suite_add_loop(suite, a_later_term_of_another_leader_ends_the_term_before_the_head_moves, 0, 2);

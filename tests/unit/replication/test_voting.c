@@ -57,6 +57,37 @@ START_TEST(the_chosen_slot_and_the_next_record_are_one_write)
 }
 END_TEST
 
+START_TEST(a_probe_keeps_the_accepted_slot_and_gets_no_copy_of_it)
+{
+    struct proposal slot = open_with_accepted_slot();
+    accept_slot(2, LOW, NULL, NULL);
+    ck_assert(!fixture.is_writing && fixture.votes_count[2] == 2);
+    fixture_send_voting(
+        3, (struct peer_voting){.step = VOTING_PREPARE, .ballot = HIGH, .head = COUNTER_MAX});
+    fixture_finish_write(0);
+    ck_assert(vote_to(3)->flags == VOTING_GRANTED && fixture.slots_bytes[3] == 0);
+    prepare_at_start(3, HIGH);
+    ck_assert(bytes_equal(vote_to(3)->slot, proposal_bytes(&slot)));
+    proposal_clear(&slot);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_slot_that_may_be_on_its_way_from_the_leader_is_not_pulled)
+{
+    const struct note_entry entry = {.actor = SERIES, .counter = 200};
+    const struct peer_message note = {PEER_NOTE, .note = {.entries = &entry, .count = 1}};
+    fixture_open();
+    fixture_send_status(2, INCARNATION_2, LOW);
+    fixture_send(3, note);
+    fixture_run(3000);
+    ck_assert(fixture.replica->series.is_pushed);
+    fixture_send(2, _i == 0 ? note : (struct peer_message){.kind = PEER_NOTE});
+    ck_assert(!fixture.replica->series.is_pushed);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(only_the_survivor_of_two_voters_appends_its_slot_before_the_seal)
 {
     for (uint8_t voters = 2; voters <= 3; voters++) {
@@ -429,6 +460,8 @@ int main(void)
 {
     Suite *suite = suite_create("voting");
     suite_add(suite, the_chosen_slot_and_the_next_record_are_one_write);
+    suite_add(suite, a_probe_keeps_the_accepted_slot_and_gets_no_copy_of_it);
+    suite_add_loop(suite, a_slot_that_may_be_on_its_way_from_the_leader_is_not_pulled, 0, 2);
     suite_add(suite, only_the_survivor_of_two_voters_appends_its_slot_before_the_seal);
     suite_add(suite, the_survivor_of_two_voters_appends_its_slot_before_it_accepts_a_fence);
     suite_add(suite, it_also_appends_its_slot_if_the_fence_arrives_while_it_stands);
