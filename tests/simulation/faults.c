@@ -367,7 +367,7 @@ static bool fault_poison(struct faults *faults)
     faults->was_poisoned = true;
     faults->poisoned = machine->index;
     machine->is_poisoned = true;
-    machine->store->commit->clock += (uint64_t)1 << 50;
+    machine->store->commit->clock += world->age_ms * COUNTERS_PER_MS_MAX + ((uint64_t)1 << 50);
     schedule_set(&world->schedule, &faults->end_poison, world_after_ms(world, 4000));
     return true;
 }

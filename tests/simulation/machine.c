@@ -402,7 +402,7 @@ void machine_open_store(struct machine *machine)
         .index_stale_min = 20,
         .list_bytes_max = world->options.short_lists ? 700 : 0,
         .seed = 7,
-        .now_ms = wall_ms(machine),
+        .now_ms = wall_ms(machine) - (machine->life <= 1 ? world->age_ms : 0), // a log's birth
     };
     struct store_recovery recovery = {0};
     struct reason reason = {0};

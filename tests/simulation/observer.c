@@ -20,7 +20,7 @@
 #include "tests/simulation/narration.h"
 #include "tests/simulation/upgrade.h"
 
-// No clock gets there by itself.
+// No clock gets so far above the counter that the age of the cluster gives.
 #define POISON_COUNTER ((uint64_t)1 << 49)
 
 static uint32_t *held_of(struct machine *machine, uint16_t actor)
@@ -168,7 +168,8 @@ static void take_chunk(struct machine *machine, const struct chunk_header *heade
     }
     // A node that is alone takes its counters from its clock, which may be years ahead.
     bool follows_clock = world->machines_count == 1 && world->options.wrong_clock;
-    if (header->first > POISON_COUNTER && !machine->is_poisoned && !follows_clock) {
+    uint64_t counter_max = world->age_ms * COUNTERS_PER_MS_MAX + POISON_COUNTER;
+    if (header->first > counter_max && !machine->is_poisoned && !follows_clock) {
         world_violation(world, "poison",
                         "m%u holds event %" PRIu64 ".%u, whose counter comes from nowhere",
                         machine->index, header->first, header->actor);

@@ -223,7 +223,38 @@ static void lose_what_nobody_holds(struct world *world)
     }
 }
 
-void reverts_run_last_member(struct world *world)
+static bool does_last_member_produce(struct world *world)
+{
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        if (world->machines[i]->is_last) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// The operator was wrong: the other members return with their data, and must follow the jump.
+static void start_one_as_last(struct world *world)
+{
+    struct machine *last = any_of(world, EVERYBODY);
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        machine_crash(world->machines[i], true);
+        schedule_clear(&world->schedule, &world->machines[i]->start);
+    }
+    world_trace(world, "the last member", last->index, 0, 0);
+    last->is_last = true;
+    machine_start(last);
+    await(world, does_last_member_produce, "the last member accepts no events");
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        if (world->machines[i] != last) {
+            start_soon(world->machines[i]);
+        }
+    }
+    await(world, are_all_members, "a machine is not a member");
+    run_clients(world, 1000);
+}
+
+static void restore_last_members(struct world *world)
 {
     struct snapshot *snapshots[HOSTS_WITH_PATHS_MAX] = {0};
     bool is_backup = world_chance(world, 50);
@@ -262,4 +293,13 @@ void reverts_run_last_member(struct world *world)
     add_again(world, ~kept);
     world_note(world, RARE_LAST_MEMBER);
     world_pass(world, 1000);
+}
+
+void reverts_run_last_member(struct world *world)
+{
+    if (world_chance(world, 33)) {
+        start_one_as_last(world);
+    } else {
+        restore_last_members(world);
+    }
 }

@@ -88,6 +88,7 @@ struct world {
     bool is_traced;      // printed as it happens
     uint64_t trace;      // hash of all that happened
     uint64_t wall_ms;    // of instant 0
+    uint64_t age_ms;     // of the first logs, at that instant
 };
 
 // The first violation counts; the run ends with it.

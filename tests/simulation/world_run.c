@@ -23,11 +23,24 @@
 
 enum { HAPPENINGS_PER_SECOND_MAX = 3000000 };
 
+// A third of the clusters is new. The others are up to a year old, or up to 30 years.
+static uint64_t choose_age_ms(uint64_t seed)
+{
+    const uint64_t year_ms = UINT64_C(365) * 24 * 3600 * 1000;
+    const uint64_t limits_ms[] = {1, year_ms, 30 * year_ms};
+    struct random random;
+    random_init(&random, ~seed);
+    uint64_t limit_ms = limits_ms[random_below(&random, 3)];
+    return random_below(&random, limit_ms);
+}
+
 struct world *world_new(const struct options *options, bool is_traced)
 {
     struct world *world = memory_new(1, sizeof *world);
     // So late that the ids of a restored cluster exceed COUNTER_JUMP_MAX.
     *world = (struct world){.options = *options, .is_traced = is_traced, .wall_ms = 1817000000000};
+    world->age_ms = choose_age_ms(options->seed);
+    world->wall_ms += world->age_ms;
     random_init(&world->random, options->seed);
     network_init(&world->network, &world->schedule, &world->random);
     history_init(&world->history, world);
