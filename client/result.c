@@ -480,8 +480,10 @@ int weir_result_token(const struct weir_result *result, const struct weir_token 
 
 int weir_result_unreached(const struct weir_result *result, uint16_t *actor_out)
 {
-    struct bytes *rest = &asked_of(result)->rest;
-    if (result->kind != WEIR_RESULT_REMOVED || rest->length < sizeof *actor_out) {
+    struct asked *asked = asked_of(result);
+    bool is_policy = result->kind == WEIR_RESULT_RETENTION && result->err == 0;
+    struct bytes *rest = is_policy ? &asked->reply.retention.unreached : &asked->rest;
+    if ((result->kind != WEIR_RESULT_REMOVED && !is_policy) || rest->length < sizeof *actor_out) {
         return WEIR_NOTHING;
     }
     *actor_out = load_be16(rest->data);

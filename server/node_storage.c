@@ -541,7 +541,6 @@ int node_storage_open(struct node_storage *storage, const struct config *config,
         .accept_loss = config->accept_loss,
         .has_peers = storage->has_peers,
         .has_lost_log = has_lost_log,
-        .bars_old_versions = identity_format(&storage->identity) >= FORMAT_COMPACT,
         // An event takes more than a byte, so this is above all that were in it.
         .counters_dropped = is_dropping ? dropped.bytes : storage->received_clock,
         .recent_bytes_max = budget->recent_bytes,

@@ -14,6 +14,7 @@
 #include "proto/base/planted.h"
 #include "server/cluster/access.h"
 #include "server/cluster/cluster.h"
+#include "server/cluster/lost_changes.h"
 #include "server/cluster/lost_commands.h"
 #include "server/cluster/peer.h"
 #include "server/durable/groups.h"
@@ -237,6 +238,9 @@ static void give_back_append(struct service *service, struct append *append)
     case APPEND_OF_HOLLOW:
         lost_commands_answer(service->cluster, append);
         cluster_hollow_appended(service->cluster, append);
+        break;
+    case APPEND_OF_LOST_CHANGES:
+        lost_changes_appended(service->cluster);
         break;
     case APPEND_OF_REPAIR:
         cluster_repair_appended(service->cluster, append);

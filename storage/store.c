@@ -125,9 +125,10 @@ int store_open(const struct store_config *config, struct disk *log, struct disk 
         }
     }
     if (result == 0) {
-        result = commit_copy_old_access_events(store);
+        result = commit_copy_old_changes(store);
         if (result != 0) {
-            reason_set(reason, result, "cannot copy the log's tokens: %s", err_text(result));
+            reason_set(reason, result, "cannot copy the log's tokens and policies: %s",
+                       err_text(result));
         }
     }
     if (result != 0) {

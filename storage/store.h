@@ -37,7 +37,6 @@ struct store_config {
     bool accept_loss;          // open although the walk of the strands found a hole
     bool has_peers;            // the same: what is lost is pulled from them again
     bool has_lost_log;         // the newest part of the log of writes is missing, which is accepted
-    bool bars_old_versions;    // by its format, no version without copies of access can open it
     uint64_t counters_dropped; // that may have been issued above the lease: see --drop-torn-log
     uint64_t recent_bytes_max; // the cache of recent blocks
     uint64_t index_bytes_max;  // memory of the indexer
@@ -292,6 +291,12 @@ typedef int store_event_found(void *context, struct bytes space, struct event_id
                               struct bytes data);
 int store_system_events(struct store *store, const char *name, store_event_found *found,
                         void *context) MUST_CHECK;
+// Visits the copies of the changes of access, policies and subscriptions whose events were given
+// up. Blocking; any thread. Returns the first error of the callback or the disk.
+int store_lost_changes(struct store *store, store_event_found *found, void *context) MUST_CHECK;
+// Finds the end of the newest lost range that had system events without such copies, or the none
+// id. Only damage under a version up to 1.0.0 leaves these. Blocking; any thread. ERR_*.
+int store_find_uncopied_loss(struct store *store, struct event_id *last_out) MUST_CHECK;
 // Returns the time, in ms since 1970, from which a counter that grows by COUNTERS_PER_MS_MAX stays
 // above the ids of this log. It is not later than the log's creation or its oldest event. 0:
 // neither is known; 1, long ago, where it cannot be read. At a start, too.

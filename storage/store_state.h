@@ -37,6 +37,8 @@ enum { LOG_FORMAT = 1 };
 enum { RECORD_PREFIX_LENGTH = 7, RECORD_KEY_BYTES_MAX = 200 };
 #define META_SYSTEM "system/"         // and the key of a chunk with CHUNK_HAS_SYSTEM
 #define META_REMOVAL_CHUNKS "remove/" // the same for some that hold only removals
+// The value of META_SYSTEM if the chunk's changes have copies. Versions up to 1.0.0 write "1".
+#define SYSTEM_CHUNK_COPIED "2"
 enum { SYSTEM_PREFIX_LENGTH = 7 };
 
 struct totals {
@@ -257,6 +259,8 @@ enum { STRAND_NONE = 1 };
 // Puts the chunk, its strand record and its arrival into the batch, and lists a system chunk.
 void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *header,
                       struct bytes chunk, uint64_t timestamp_ms_max, uint64_t ordinal);
+// Lists a system chunk whose changes have their copies (change_copies.h).
+void strand_list_system_chunk(struct disk_batch *batch, struct event_id first);
 // Takes the chunk off the list of system chunks, if it is there. Unless the caller is the sweep,
 // removal_chunks_forget must follow.
 void strand_unlist_system_chunk(struct disk_batch *batch, const struct chunk_place *place);

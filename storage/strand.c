@@ -62,8 +62,8 @@ int strand_get(struct disk *log, struct event_id first, struct chunk_place *plac
 void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *header,
                       struct bytes chunk, uint64_t timestamp_ms_max, uint64_t ordinal)
 {
-    uint8_t key[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH] = META_SYSTEM;
-    uint8_t *chunk_key = key + SYSTEM_PREFIX_LENGTH;
+    const struct event_id first = {.counter = header->first, .actor = header->actor};
+    uint8_t chunk_key[EVENT_ID_KEY_LENGTH];
     uint8_t strand_key[STRAND_KEY_LENGTH];
     uint8_t strand_value[STRAND_THIN_LENGTH];
     uint8_t arrival_key[ARRIVAL_KEY_LENGTH];
@@ -72,8 +72,7 @@ void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *heade
         .actor = header->actor, .first = header->first, .count = header->count};
     const struct strand_record record = {
         .last = chunk_last(header), .timestamp_ms_max = timestamp_ms_max, .ordinal = ordinal};
-    event_id_encode_key((struct event_id){.counter = header->first, .actor = header->actor},
-                        chunk_key);
+    event_id_encode_key(first, chunk_key);
     strand_key_encode(header->actor, header->first, strand_key);
     strand_record_encode(&record, strand_value);
     store_be64(strand_value + STRAND_VALUE_LENGTH, header->gone);
@@ -86,8 +85,15 @@ void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *heade
     disk_batch_put(batch, LOG_ARRIVALS, bytes_of(arrival_key, sizeof arrival_key),
                    bytes_of(arrival_value, sizeof arrival_value));
     if (header->flags & CHUNK_HAS_SYSTEM) {
-        disk_batch_put(batch, LOG_META, bytes_of(key, sizeof key), bytes_of_text("1"));
+        strand_list_system_chunk(batch, first);
     }
+}
+
+void strand_list_system_chunk(struct disk_batch *batch, struct event_id first)
+{
+    uint8_t key[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH] = META_SYSTEM;
+    event_id_encode_key(first, key + SYSTEM_PREFIX_LENGTH);
+    disk_batch_put(batch, LOG_META, bytes_of(key, sizeof key), bytes_of_text(SYSTEM_CHUNK_COPIED));
 }
 
 void strand_unlist_system_chunk(struct disk_batch *batch, const struct chunk_place *place)

@@ -18,6 +18,7 @@
 #include "storage/store_state.h"
 
 #define OLD_LOG "log.unused"
+#define META_ACCESS_COPIED "access copied"     // written by version 1.0.0
 #define RUN_RECORD META_RECORD "run/"          // and an actor: the last known start of that member
 #define PROMISES_RECORD META_RECORD "promises" // a restart skips ids, and remembers that here
 

@@ -493,6 +493,19 @@ static int print_result(struct output *output, const struct options *options,
                : print_change(output, options, removed, effects);
 }
 
+static int report_unreached(const struct weir_result *result)
+{
+    int status = 0;
+    uint16_t actor;
+    while (weir_result_unreached(result, &actor) == 0) {
+        cli_say("the member with actor %u was not reached, and may remove events by the earlier "
+                "policy until it has the change: see `weir cluster status'",
+                actor);
+        status = STATUS_NOT_CURRENT;
+    }
+    return status;
+}
+
 static int run_retention(struct cli *cli, int argc, char **argv)
 {
     struct options options = {.connection = &cli->connection,
@@ -519,6 +532,9 @@ static int run_retention(struct cli *cli, int argc, char **argv)
         output_init(&output, cli->signal);
         status = output_end(&output, print_result(&output, &options, result, &effects, count));
         output_deinit(&output);
+    }
+    if (status == 0) {
+        status = report_unreached(result);
     }
     policy_effects_deinit(&effects);
     buffer_deinit(&options.names);

@@ -322,6 +322,15 @@ bool access_fold_knows(const struct access_fold *fold, const struct uuid *id)
     return uuid_is_zero(id) || find(fold, id) || has_ended(fold, id);
 }
 
+struct event_id access_fold_latest(const struct access_fold *fold, const struct uuid *id)
+{
+    if (has_ended(fold, id)) {
+        return slot_of(fold->ended, fold->ended_slots, id)->latest;
+    }
+    const struct access_entry *entry = find(fold, id);
+    return entry ? entry->latest : (struct event_id){0};
+}
+
 int access_fold_append_held(const struct access_fold *fold, struct buffer *out)
 {
     struct version_vector held = {0};

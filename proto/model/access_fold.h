@@ -65,6 +65,10 @@ const struct access_entry *access_fold_find(const struct access_fold *fold, cons
 // Whether an event about this token or ON has come; true of zeros.
 bool access_fold_knows(const struct access_fold *fold, const struct uuid *id);
 
+// Returns the id of the event that decides about this token or ON, also if that has ended it.
+// Returns the none id if it is unknown.
+struct event_id access_fold_latest(const struct access_fold *fold, const struct uuid *id);
+
 // Appends the encoding of a version vector that covers all events that count. ERR_MEMORY.
 int access_fold_append_held(const struct access_fold *fold, struct buffer *out) MUST_CHECK;
 

@@ -35,6 +35,7 @@
     ROW(ALARM_MEMBERS_LOST, "members_lost")                                                        \
     ROW(ALARM_NO_LEADER, "no_leader")                                                              \
     ROW(ALARM_PLAIN_TEXT, "plain_text")                                                            \
+    ROW(ALARM_POLICY_PAUSED, "policy_paused")                                                      \
     ROW(ALARM_PRODUCERS_SLOWED, "producers_slowed")                                                \
     ROW(ALARM_PROMISE_BROKEN, "promise_broken")                                                    \
     ROW(ALARM_READ_ONLY, "read_only")                                                              \

@@ -34,6 +34,7 @@ enum peer_message_kind {
     PEER_NUMBERED = 114, // a numbered produce or a barrier, to the leader
     PEER_JUDGED = 115,   // the leader's answer
     PEER_REMOVALS = 116, // which removals explain the holes in the chunks that follow
+    PEER_POLICIES = 117, // the sender's retention policies, or a receipt for the receiver's
 };
 
 enum { PEER_VERSION_MIN = 1, PEER_VERSION_MAX = 1 };
@@ -58,6 +59,7 @@ enum peer_ability {
     PEER_READS_FORMAT_3 = 1 << 8,
     PEER_JUDGES_TRANSACTIONS = 1 << 9, // as a leader; of each link alone
     PEER_KNOWS_SAFEGUARDS = 1 << 11,   // keep-after-done and the right to read; version_gate.c
+    PEER_TELLS_POLICIES = 1 << 12,     // sends and takes POLICIES; of each link alone
 };
 #define PEER_ABILITIES ((uint32_t)(PEER_READS_CHUNK_1 | PEER_READS_LZ4 | PEER_COORDINATES))
 #define PEER_READS_ALL_FORMATS ((uint32_t)(PEER_READS_FORMAT_2 | PEER_READS_FORMAT_3))
@@ -181,6 +183,12 @@ struct peer_lost {
 
 struct peer_removals {
     struct bytes vector; // encoded; it includes the events of those removals
+};
+
+struct peer_policies {
+    uint64_t serial;      // of `changes`; it grows while the sender runs. 0: only a receipt
+    uint64_t receipt;     // the receiver's serial whose changes the sender has saved, or 0
+    struct bytes changes; // the newest of each pattern, back to back (policy_next_change)
 };
 
 enum voting_step {
@@ -355,5 +363,6 @@ struct peer_message {
         struct peer_numbered numbered;
         struct peer_judged judged;
         struct peer_removals removals;
+        struct peer_policies policies;
     };
 };

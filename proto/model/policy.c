@@ -192,3 +192,23 @@ int policy_next(struct bytes *rest, struct policy *policy_out)
     *policy_out = policy;
     return 0;
 }
+
+int policy_encode_change(struct event_id id, const struct policy *policy, struct buffer *out)
+{
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key(id, key);
+    return buffer_append(out, bytes_of(key, sizeof key)) ? ERR_MEMORY : policy_encode(policy, out);
+}
+
+int policy_next_change(struct bytes *rest, struct event_id *id_out, struct policy *policy_out)
+{
+    if (rest->length < EVENT_ID_KEY_LENGTH) {
+        return ERR_INVALID;
+    }
+    *id_out = event_id_decode_key(rest->data);
+    *rest = bytes_of(rest->data + EVENT_ID_KEY_LENGTH, rest->length - EVENT_ID_KEY_LENGTH);
+    if (id_out->actor == 0 || id_out->counter == 0 || id_out->counter > COUNTER_MAX) {
+        return ERR_INVALID;
+    }
+    return policy_next(rest, policy_out);
+}

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
+#include "proto/model/event_id.h"
 
 #define RETENTION_NAMESPACE "/$weir/retention"
 
@@ -52,3 +53,10 @@ int policy_encode(const struct policy *policy, struct buffer *out) MUST_CHECK;
 // Takes a policy off the front of *rest, into which its glob points. ERR_INVALID if it is cut or
 // fails policy_check; ERR_VERSION, ERR_MEMORY.
 int policy_next(struct bytes *rest, struct policy *policy_out) MUST_CHECK;
+
+// The same two for a change outside of the log: the key of its event's id, and then the policy.
+// After an error, `out` or *rest may have a part of the change.
+int policy_encode_change(struct event_id id, const struct policy *policy,
+                         struct buffer *out) MUST_CHECK;
+int policy_next_change(struct bytes *rest, struct event_id *id_out,
+                       struct policy *policy_out) MUST_CHECK;

@@ -236,6 +236,7 @@ struct reply_retention {
     struct removal_count count; // SET
     struct bytes text;          // for people; may be empty
     struct bytes rows;          // LIST: policies back to back (policy_next)
+    struct bytes unreached;     // as in reply_removed: they may follow the replaced policy
     bool has_unreached;         // as in reply_access
 };
 

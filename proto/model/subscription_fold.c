@@ -256,6 +256,11 @@ struct event_id subscription_fold_generation(const struct subscription_fold *fol
     return made ? made->id : (struct event_id){0};
 }
 
+struct event_id subscription_fold_barrier(const struct subscription_fold *fold)
+{
+    return fold->barrier;
+}
+
 struct event_id subscription_fold_only_deletion(const struct subscription_fold *fold)
 {
     return made_by(fold) || fold->checkpoints.count > 0 ? (struct event_id){0} : fold->barrier;

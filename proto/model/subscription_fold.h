@@ -20,6 +20,9 @@ int subscription_fold_add(struct subscription_fold *fold,
 // (event_id_is_none), also when the last word is DELETED.
 struct event_id subscription_fold_generation(const struct subscription_fold *fold);
 
+// Returns the id of the newest RESET or DELETED event, or the none id.
+struct event_id subscription_fold_barrier(const struct subscription_fold *fold);
+
 // Returns the id of the DELETED event if the fold keeps nothing else, and otherwise the none id.
 struct event_id subscription_fold_only_deletion(const struct subscription_fold *fold);
 

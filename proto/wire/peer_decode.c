@@ -268,6 +268,13 @@ static void unpack_swept_first(struct unpack *unpack, struct peer_answer *answer
     }
 }
 
+static void unpack_policies(struct unpack *unpack, struct peer_policies *policies)
+{
+    policies->serial = unpack_uint(unpack, UINT64_MAX, "serial");
+    policies->receipt = unpack_uint(unpack, UINT64_MAX, "receipt");
+    policies->changes = unpack_bin(unpack, "changes");
+}
+
 static void unpack_lost(struct unpack *unpack, struct peer_lost *lost)
 {
     lost->actor = unpack_actor(unpack);
@@ -331,6 +338,18 @@ static void unpack_pull(struct unpack *unpack, struct peer_pull *pull)
     pull->hash = unpack_hash(unpack);
 }
 
+static void unpack_chunks(struct unpack *unpack, struct peer_chunks *chunks)
+{
+    chunks->actor = unpack_actor(unpack);
+    chunks->chunks = unpack_bin(unpack, "chunks");
+}
+
+static void unpack_refuse(struct unpack *unpack, struct peer_refuse *refuse)
+{
+    refuse->code = unpack_u32(unpack, "code");
+    refuse->text = unpack_text_within(unpack, PEER_TEXT_BYTES_MAX, "text");
+}
+
 static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scratch *scratch,
                             struct peer_message *message)
 {
@@ -360,8 +379,7 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
         unpack_credit(unpack, &message->credit);
         return;
     case PEER_CHUNKS:
-        message->chunks.actor = unpack_actor(unpack);
-        message->chunks.chunks = unpack_bin(unpack, "chunks");
+        unpack_chunks(unpack, &message->chunks);
         return;
     case PEER_HEARTBEAT:
         message->heartbeat = (struct peer_heartbeat){0};
@@ -373,8 +391,7 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
         unpack_answer(unpack, id, &message->answer);
         return;
     case PEER_REFUSE:
-        message->refuse.code = unpack_u32(unpack, "code");
-        message->refuse.text = unpack_text_within(unpack, PEER_TEXT_BYTES_MAX, "text");
+        unpack_refuse(unpack, &message->refuse);
         return;
     case PEER_FORWARD:
     case PEER_FORWARDED:
@@ -393,6 +410,9 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
         return;
     case PEER_NUMBERED:
         unpack_numbered(unpack, id, &message->numbered);
+        return;
+    case PEER_POLICIES:
+        unpack_policies(unpack, &message->policies);
         return;
     case PEER_REMOVALS:
         message->removals.vector = unpack_bin(unpack, "removals");
@@ -429,6 +449,7 @@ static const struct {
     [PEER_NUMBERED - PEER_HELLO] = {"numbered", 6 + CONDITIONS_ELEMENTS},
     [PEER_JUDGED - PEER_HELLO] = {"judged", 4 + VERDICT_ELEMENTS},
     [PEER_REMOVALS - PEER_HELLO] = {"removals", 1},
+    [PEER_POLICIES - PEER_HELLO] = {"policies", 3},
 };
 
 // What earlier versions leave out of it. Returns how many elements there are.

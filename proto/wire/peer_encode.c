@@ -206,6 +206,13 @@ static void pack_proof(struct pack *pack, const struct peer_proof *proof)
     pack_bin(pack, proof->mac);
 }
 
+static void pack_policies(struct pack *pack, const struct peer_policies *policies)
+{
+    pack_uint(pack, policies->serial);
+    pack_uint(pack, policies->receipt);
+    pack_bin(pack, policies->changes);
+}
+
 static uint32_t heartbeat_elements(const struct peer_heartbeat *heartbeat)
 {
     if (heartbeat->has_alarms) {
@@ -231,6 +238,12 @@ static void pack_heartbeat(struct pack *pack, const struct peer_heartbeat *heart
     if (elements > 3) {
         pack_uint(pack, heartbeat->pace);
     }
+}
+
+static void pack_refuse(struct pack *pack, const struct peer_refuse *refuse)
+{
+    pack_uint(pack, refuse->code);
+    pack_text_within(pack, refuse->text, PEER_TEXT_BYTES_MAX);
 }
 
 static void pack_elements(struct pack *pack, const struct peer_message *message)
@@ -274,8 +287,7 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         pack_answer(pack, &message->answer);
         return;
     case PEER_REFUSE:
-        pack_uint(pack, message->refuse.code);
-        pack_text_within(pack, message->refuse.text, PEER_TEXT_BYTES_MAX);
+        pack_refuse(pack, &message->refuse);
         return;
     case PEER_FORWARD:
     case PEER_FORWARDED:
@@ -292,6 +304,9 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         return;
     case PEER_NUMBERED:
         pack_numbered(pack, &message->numbered);
+        return;
+    case PEER_POLICIES:
+        pack_policies(pack, &message->policies);
         return;
     case PEER_REMOVALS:
         pack_bin(pack, message->removals.vector);
@@ -317,6 +332,8 @@ static uint32_t elements_of(enum peer_message_kind kind)
     case PEER_FORWARDED:
     case PEER_REMOVALS:
         return 1;
+    case PEER_POLICIES:
+        return 3;
     case PEER_NOTE:
     case PEER_CHUNKS:
     case PEER_REFUSE:
@@ -375,6 +392,7 @@ static uint64_t id_of(const struct peer_message *message)
     case PEER_LOST:
     case PEER_VOTING:
     case PEER_REMOVALS:
+    case PEER_POLICIES:
         break;
     }
     return 0;

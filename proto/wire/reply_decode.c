@@ -232,6 +232,7 @@ static void unpack_retention(struct unpack *unpack, struct reply_retention *rete
     unpack_count(unpack, &retention->count);
     retention->text = unpack_text(unpack, "text");
     retention->rows = unpack_bin(unpack, "rows");
+    retention->unreached = bytes_of(NULL, 0);
 }
 
 static void unpack_gone(struct unpack *unpack, struct gone_notice *gone)
@@ -448,6 +449,8 @@ static uint32_t unpack_tail(struct unpack *unpack, struct reply *reply)
         unpack_cluster_tail(unpack, &reply->cluster_status);
     } else if (reply->kind == REPLY_REMOVED) {
         reply->removed.id = envelope_unpack_event_id(unpack, "the removal's id");
+    } else if (reply->kind == REPLY_RETENTION) {
+        reply->retention.unreached = unpack_bin(unpack, "unreached members");
     } else if (reply->kind == REPLY_SUBSCRIBED) {
         reply->subscribed.entries = unpack_text(unpack, "what the token may read");
     } else if (reply->kind == REPLY_ERROR) {

@@ -452,6 +452,17 @@ static void pack_removed(struct pack *pack, const struct reply *reply, struct bu
     }
 }
 
+static void pack_retention(struct pack *pack, const struct reply *reply, struct buffer *out)
+{
+    const struct reply_retention *retention = &reply->retention;
+    bool has_unreached = retention->unreached.length > 0;
+    pack_front(pack, reply, has_unreached ? 6 : 5, out);
+    pack_counted(pack, &retention->count, retention->text, retention->rows);
+    if (has_unreached) {
+        pack_bin(pack, retention->unreached);
+    }
+}
+
 int reply_encode(const struct reply *reply, struct buffer *out)
 {
     struct pack pack;
@@ -494,8 +505,7 @@ int reply_encode(const struct reply *reply, struct buffer *out)
         pack_removed(&pack, reply, out);
         break;
     case REPLY_RETENTION:
-        pack_front(&pack, reply, 5, out);
-        pack_counted(&pack, &reply->retention.count, reply->retention.text, reply->retention.rows);
+        pack_retention(&pack, reply, out);
         break;
     case DELIVERY_ASSIGNED:
     case DELIVERY_ASSIGNED_CHUNKS:

@@ -352,6 +352,7 @@ static void tell_peers(struct cluster *cluster)
         peer_must_check_tokens(peer);
         peer_return_credit(peer);
         peer_tell_access(peer);
+        peer_tell_policies(peer);
         peer_tell_alarms(peer);
         peer_tell_flags(peer);
         peer_tell_clock(peer);
@@ -381,6 +382,8 @@ void cluster_turn(struct cluster *cluster)
     cluster_tell_vote(cluster);
     cluster_check_series(cluster);
     cluster_fill_sealed(cluster);
+    cluster_learn_policies(cluster);
+    lost_changes_turn(cluster, cluster_has_all_news(cluster));
     cluster_access_turn(cluster);
     cluster_access_store_seed(cluster);
     cluster_dispatch(cluster); // behind the news, which `after` may name
@@ -442,6 +445,7 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     cluster->upgrade_until = INSTANT_NEVER;
     cluster->timer.expired = timer_expired;
     cluster->repair.next_at = service->now;
+    cluster->lost_changes.retry_at = service->now;
     cluster->are_ends_stale = true;
     list_init(&cluster->peers);
     list_init(&cluster->deferred);
@@ -565,6 +569,7 @@ void cluster_free(struct service *service)
     cluster_actions_clear(cluster);
     cluster_news_deinit(cluster);
     cluster_refold_deinit(cluster);
+    buffer_deinit(&cluster->lost_changes.events);
     cluster_access_deinit(&cluster->access);
     cluster_reissue_deinit(cluster);
     cluster_counts_end(cluster);

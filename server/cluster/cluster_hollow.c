@@ -31,6 +31,7 @@ void cluster_hollow_appended(struct cluster *cluster, struct append *append)
     struct hollow_append *filling = container_of(append, struct hollow_append, append);
     if (append->result == 0) {
         retention_take_loss(cluster->retention, append->actor, append->first, append->last);
+        cluster->lost_changes.stage = LOST_CHANGES_TO_FOLD;
     }
     if (append->result < 0) {
         service_log(cluster->service, LOG_WARNING,

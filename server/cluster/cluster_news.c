@@ -11,6 +11,7 @@
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/folded_events.h"
 #include "server/durable/groups.h"
+#include "server/retention/retention.h"
 
 enum { SCAN_READ_BYTES = 256 * 1024 };
 
@@ -341,6 +342,9 @@ static int record_found(void *context, struct bytes key, struct bytes value)
         .kind = REPLICA_RECORD_FOUND,
         .record = {.key = key, .value = value},
     };
+    if (bytes_equal(key, bytes_of_text(UNLOGGED_POLICIES_RECORD))) {
+        return cluster_take_saved_policies(context, value);
+    }
     cursor_gate_take_record(context, key);
     return cluster_tell(context, &event);
 }

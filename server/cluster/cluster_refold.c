@@ -56,6 +56,18 @@ int cluster_fold_event(struct cluster *cluster, struct bytes name, struct event_
     return fold_event(cluster, name, id, data, false);
 }
 
+int cluster_fold_unlogged_policy(struct cluster *cluster, struct event_id id,
+                                 const struct policy *policy)
+{
+    if (is_after_seal(&cluster->refold, id)) {
+        return ERR_LIMIT;
+    }
+    if (version_vector_raise(&cluster->refold.newest, id.actor, id.counter)) {
+        return ERR_MEMORY;
+    }
+    return retention_take_unlogged_policy(cluster->retention, id, policy);
+}
+
 // A seal can rise, if two members retired the actor. Then the skipped events count after all.
 void cluster_refold_note_seal(struct cluster *cluster, uint16_t actor, uint64_t seal)
 {

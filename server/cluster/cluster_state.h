@@ -8,8 +8,10 @@
 #pragma once
 
 #include "proto/model/chunk.h"
+#include "proto/model/policy.h"
 #include "server/cluster/access.h"
 #include "server/cluster/cluster.h"
+#include "server/cluster/lost_changes.h"
 #include "server/cluster/member_waits.h"
 #include "server/cluster/peer_state.h"
 #include "server/session/call.h"
@@ -210,6 +212,7 @@ struct cluster {
     struct cluster_access access;
     struct member_scan scan;
     struct refold refold;
+    struct lost_changes lost_changes;
     struct reissue reissue;
     struct repair repair;
     struct comparison comparison;
@@ -303,11 +306,25 @@ int cluster_read_log(struct cluster *cluster, struct reason *reason) MUST_CHECK;
 // subscription after its actor's seal. ERR_MEMORY.
 int cluster_fold_event(struct cluster *cluster, struct bytes name, struct event_id id,
                        struct bytes data) MUST_CHECK;
+// The same for a change of a policy whose event the log lacks. ERR_LIMIT if it is not taken.
+int cluster_fold_unlogged_policy(struct cluster *cluster, struct event_id id,
+                                 const struct policy *policy) MUST_CHECK;
 // Call it again and again for each retired actor, because it does nothing without memory.
 void cluster_refold_note_seal(struct cluster *cluster, uint16_t actor, uint64_t seal);
 void cluster_refold_turn(struct cluster *cluster);
 struct instant cluster_refold_deadline(const struct cluster *cluster);
 void cluster_refold_deinit(struct cluster *cluster);
+
+// --- peer_policies.c ---------------------------------------------------------------------------
+
+// Sends this node's policies if they have changed, and a receipt that is due.
+void peer_tell_policies(struct peer *peer);
+// ERR_MEMORY has ended the link.
+int peer_take_policies(struct peer *peer, const struct peer_message *message) MUST_CHECK;
+// Folds the policies that members have told. Call it in every turn, before that of retention.
+void cluster_learn_policies(struct cluster *cluster);
+// Folds the value of UNLOGGED_POLICIES_RECORD, before the log is read. ERR_MEMORY.
+int cluster_take_saved_policies(struct cluster *cluster, struct bytes changes) MUST_CHECK;
 
 // --- cluster_series.c --------------------------------------------------------------------------
 

@@ -178,7 +178,7 @@ static void send_hello(struct peer *peer)
                 .abilities = PEER_ABILITIES | PEER_CHECKS_TOKENS | PEER_TELLS_LOST |
                              PEER_READS_ALL_FORMATS | PEER_READS_ACCOUNTED |
                              PEER_JUDGES_TRANSACTIONS | PEER_KNOWS_SAFEGUARDS |
-                             (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
+                             PEER_TELLS_POLICIES | (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
                 .server_version = bytes_of_text("weir " WEIR_VERSION),
                 .cluster_name = bytes_of_text(identity->cluster_name),
                 .cluster = identity->cluster,
@@ -387,6 +387,7 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor);
     peer->is_up = true;
     cluster_update_cursor_gate(peer->cluster);
+    peer_tell_policies(peer); // before the first note, for which the other side's keeper waits
     if (cluster_tell(peer->cluster, &event)) {
         peer->is_up = false;
         peer_end(peer, 0, "out of memory");
@@ -438,6 +439,8 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
     switch (message->kind) {
     case PEER_CHUNKS:
         return peer_take_chunks(peer, &message->chunks);
+    case PEER_POLICIES:
+        return peer_take_policies(peer, message);
     case PEER_REMOVALS:
         return peer_take_removals(peer, &message->removals);
     case PEER_PULL:

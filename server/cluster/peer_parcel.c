@@ -44,14 +44,19 @@ static void pack_members(struct packer *packer, struct peer_members *members)
     }
 }
 
+static void pack_hello(struct packer *packer, struct peer_hello *hello)
+{
+    pack(packer, &hello->server_version);
+    pack(packer, &hello->cluster_name);
+    pack(packer, &hello->address);
+    pack(packer, &hello->access_held);
+}
+
 static void pack_message(struct packer *packer, struct peer_message *message)
 {
     switch (message->kind) {
     case PEER_HELLO:
-        pack(packer, &message->hello.server_version);
-        pack(packer, &message->hello.cluster_name);
-        pack(packer, &message->hello.address);
-        pack(packer, &message->hello.access_held);
+        pack_hello(packer, &message->hello);
         return;
     case PEER_PROOF:
         pack(packer, &message->proof.mac);
@@ -92,6 +97,9 @@ static void pack_message(struct packer *packer, struct peer_message *message)
         pack(packer, &message->numbered.conditions.producer);
         pack(packer, &message->numbered.events);
         pack(packer, &message->numbered.steps);
+        return;
+    case PEER_POLICIES:
+        pack(packer, &message->policies.changes);
         return;
     case PEER_REMOVALS:
         pack(packer, &message->removals.vector);

@@ -129,6 +129,7 @@ void peer_release(struct peer *peer)
     free(peer->hello);
     free(peer->access_to_tell);
     free(peer->access_heard);
+    free(peer->policies_heard);
     free(peer->taken);
     free(peer);
 }

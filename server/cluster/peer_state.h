@@ -132,6 +132,11 @@ struct peer {
     struct instant access_due;
     struct peer_parcel *access_heard; // the other side's last HEARTBEAT with access; NULL: none
 
+    // peer_policies.c
+    uint64_t policies_told;             // see retention_policies_serial
+    struct peer_parcel *policies_heard; // the other side's POLICIES, until they are folded
+    uint64_t policies_receipt;          // their serial, until the receipt is sent; or 0
+
     // peer_health.c
     uint64_t alarms_version_told; // see cluster.health; 0: none were told
     uint64_t pace_told;

@@ -42,6 +42,13 @@ int groups_stored_progress(struct groups *groups, struct bytes name, struct prog
     return find_progress(groups, name, false, progress_out);
 }
 
+bool groups_is_decided_by(struct groups *groups, struct bytes name, struct event_id id)
+{
+    const struct durable *durable = durable_find(groups, name);
+    return durable && (event_id_compare(subscription_fold_generation(durable->fold), id) == 0 ||
+                       event_id_compare(subscription_fold_barrier(durable->fold), id) == 0);
+}
+
 int groups_live_progress(struct groups *groups, struct bytes name, struct progress *progress_out)
 {
     return find_progress(groups, name, true, progress_out);

@@ -14,6 +14,9 @@ struct progress {
 // Returns false while the log is read again, because a subscription may have an outdated state.
 bool groups_are_folded(const struct groups *groups);
 
+// Whether this event is the subscription's generation, or its newest reset or deletion.
+bool groups_is_decided_by(struct groups *groups, struct bytes name, struct event_id id);
+
 // Gives the start and the checkpoints in this node's log, united. ERR_NOT_FOUND and ERR_MEMORY
 // leave nothing to free.
 int groups_stored_progress(struct groups *groups, struct bytes name,

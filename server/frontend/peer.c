@@ -105,6 +105,8 @@ static size_t views_length(const struct peer_message *message)
     case PEER_NUMBERED:
         return message->numbered.conditions.producer.length + message->numbered.events.length +
                message->numbered.steps.length;
+    case PEER_POLICIES:
+        return message->policies.changes.length;
     case PEER_REMOVALS:
         return message->removals.vector.length;
     case PEER_JUDGED:

@@ -15,7 +15,7 @@ void retention_read_done(struct read *read)
 void retention_append_done(struct append *append)
 {
     struct event_writer *writer = container_of(append, struct event_writer, append);
-    if (append->result == 0) {
+    if (append->result == 0 && append->kind == APPEND_SYSTEM) {
         writer->first = (struct event_id){.counter = append->first, .actor = append->actor};
         writer->last =
             (struct event_id){.counter = append->first + writer->count - 1, .actor = append->actor};

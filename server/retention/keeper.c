@@ -44,7 +44,8 @@ static struct enforcement *next_enforcement(const struct retention *retention)
     LIST_FOR_EACH(&retention->enforcements, link)
     {
         struct enforcement *enforcement = container_of(link, struct enforcement, link);
-        if (enforcement->round != retention->keeper.round) {
+        if (enforcement->round != retention->keeper.round &&
+            !policies_is_paused(retention, enforcement)) {
             return enforcement;
         }
     }

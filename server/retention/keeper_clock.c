@@ -248,7 +248,7 @@ void keeper_clock_turn(struct retention *retention)
     }
 }
 
-void retention_raise_alarms(const struct retention *retention, struct alarm_set *set)
+void keeper_clock_raise_alarm(const struct retention *retention, struct alarm_set *set)
 {
     if (retention->clock.trouble == CLOCK_FINE || !keeper_needs_clock(retention)) {
         return;

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "proto/model/alarm.h"
 #include "server/retention/enforcement.h"
 #include "server/retention/retention_state.h"
 
@@ -13,6 +14,7 @@ struct policy_entry {
     struct list_node link; // sorted by glob
     struct event_id id;
     struct enforcement *enforcement; // NULL if the policy is deleted
+    bool is_logged;                  // the log has the event; see unlogged_policies.c
     size_t glob_length;
     uint8_t glob[];
 };
@@ -115,21 +117,37 @@ static int add_entry(struct retention *retention, struct bytes glob, struct even
     return 0;
 }
 
-static int fold_policy(struct retention *retention, struct event_id id, const struct policy *policy)
+static void set_logged(struct retention *retention, struct policy_entry *entry, bool is_logged)
+{
+    entry->is_logged = is_logged;
+    retention->unlogged.serial += !is_logged;
+}
+
+static int fold_policy(struct retention *retention, struct event_id id, const struct policy *policy,
+                       bool is_logged)
 {
     struct policy_entry *entry = find_entry(retention, policy->glob);
     struct enforcement *enforcement = NULL;
     int err = entry ? 0 : add_entry(retention, policy->glob, id, &entry);
-    if (err || event_id_compare(id, entry->id) <= 0) {
+    if (err || event_id_compare(id, entry->id) < 0) {
         return err;
+    }
+    if (event_id_compare(id, entry->id) == 0) {
+        if (is_logged != entry->is_logged) {
+            set_logged(retention, entry, is_logged);
+        }
+        return 0;
     }
     if (policy_has_limit(policy) && enforcement_new(retention, policy, false, &enforcement)) {
         return ERR_MEMORY;
     }
     end_enforcement(retention, entry);
+    set_logged(retention, entry, is_logged);
     entry->id = id;
     entry->enforcement = enforcement;
+    retention->policies.serial++;
     if (enforcement) {
+        enforcement->id = id;
         list_append(&retention->enforcements, &enforcement->link);
         retention->policies.count++;
         keeper_wake(retention, id.actor == node_actor(retention->service->node));
@@ -137,12 +155,18 @@ static int fold_policy(struct retention *retention, struct event_id id, const st
     return 0;
 }
 
+int retention_take_unlogged_policy(struct retention *retention, struct event_id id,
+                                   const struct policy *policy)
+{
+    return fold_policy(retention, id, policy, false);
+}
+
 int policies_take_event(struct retention *retention, struct event_id id, struct bytes data)
 {
     struct policy policy;
     int err = policy_next(&data, &policy);
     if (err == 0) {
-        err = fold_policy(retention, id, &policy);
+        err = fold_policy(retention, id, &policy, true);
     }
     if (err == 0 || err == ERR_MEMORY) {
         return err;
@@ -208,6 +232,7 @@ void retention_forget_policies_after(struct retention *retention, uint16_t actor
         if (entry->id.actor == actor && entry->id.counter > counter) {
             end_enforcement(retention, entry);
             entry->id = (struct event_id){0};
+            retention->unlogged.serial += !entry->is_logged;
             retention->policies.is_refolding = true;
         }
     }
@@ -226,7 +251,9 @@ void policies_turn(struct retention *retention)
     if (policies->has_read_log) {
         return;
     }
-    policies->has_read_log = !store_next_damage(retention->service->node->store, damage, &damage);
+    struct store *store = retention->service->node->store;
+    policies->has_read_log = !store_next_damage(store, damage, &damage) &&
+                             store_find_uncopied_loss(store, &policies->doubted) == 0;
     if (!policies->has_read_log && policies->count > 0 && !policies->has_warned) {
         policies->has_warned = true;
         service_log(retention->service, LOG_WARNING,
@@ -238,6 +265,69 @@ void policies_turn(struct retention *retention)
 bool policies_are_known(const struct retention *retention)
 {
     return retention->policies.has_read_log && !retention->policies.is_refolding;
+}
+
+bool policies_is_paused(const struct retention *retention, const struct enforcement *enforcement)
+{
+    return event_id_compare(enforcement->id, retention->policies.doubted) < 0;
+}
+
+void policies_raise_alarm(const struct retention *retention, struct alarm_set *set)
+{
+    LIST_FOR_EACH(&retention->enforcements, link)
+    {
+        const struct enforcement *enforcement = container_of(link, struct enforcement, link);
+        const struct bytes glob = enforcement->policy.glob;
+        if (policies_is_paused(retention, enforcement)) {
+            alarm_raise(set, ALARM_POLICY_PAUSED, 0,
+                        "events that were given up may have changed a policy, so it is paused: "
+                        "confirm it with weir retention set, or delete it. Its pattern is %.*s",
+                        (int)glob.length, (const char *)glob.data);
+            return;
+        }
+    }
+}
+
+bool policies_next_change(const struct retention *retention, struct policy_change *change)
+{
+    const struct list_node *end = &retention->policies.entries;
+    for (struct list_node *link = (change->link ? change->link : end)->next; link != end;
+         link = link->next) {
+        const struct policy_entry *entry = entry_of(link);
+        const struct policy deletion = {.glob = bytes_of(entry->glob, entry->glob_length)};
+        if (!event_id_is_none(entry->id)) {
+            *change = (struct policy_change){
+                .link = link,
+                .id = entry->id,
+                .policy = entry->enforcement ? entry->enforcement->policy : deletion,
+                .is_logged = entry->is_logged,
+            };
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t retention_policies_serial(const struct retention *retention)
+{
+    return retention->policies.serial;
+}
+
+int retention_append_policies(const struct retention *retention, struct buffer *out)
+{
+    struct policy_change change = {0};
+    while (policies_next_change(retention, &change)) {
+        if (policy_encode_change(change.id, &change.policy, out)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+struct event_id policies_newest_change(const struct retention *retention, struct bytes glob)
+{
+    const struct policy_entry *entry = find_entry(retention, glob);
+    return entry ? entry->id : (struct event_id){0};
 }
 
 bool policies_have(const struct retention *retention, struct bytes glob)

@@ -1,9 +1,10 @@
 // RETENTION: lists the policies, writes a policy's event, or makes a dry run. The answer to a
-// change waits until this node has folded it, and until the linked members hold it or two seconds
-// pass.
+// change waits until this node has folded it, and until the linked members hold or follow it, or
+// two seconds pass.
 
 #include <stdlib.h>
 
+#include "replication/fitness.h"
 #include "server/retention/enforcement.h"
 #include "server/retention/retention_state.h"
 
@@ -15,7 +16,10 @@ struct policy_request {
     struct call *call;
     struct enforcement *dry_run; // NULL for a change
     struct event_writer writer;
-    struct timer timer; // is set while the answer waits for the members
+    bool is_replacing;             // the pattern had a policy before
+    uint64_t serial;               // of the policies, once this node has folded the change; or 0
+    struct version_vector reached; // the actors that have sent a receipt for it
+    struct timer timer;            // is set while the answer waits for the members
 };
 
 static void request_free(struct policy_request *request)
@@ -24,6 +28,7 @@ static void request_free(struct policy_request *request)
     timer_clear(&request->retention->service->timers, &request->timer);
     enforcement_free(request->dry_run);
     event_writer_deinit(&request->writer);
+    version_vector_deinit(&request->reached);
     free(request);
 }
 
@@ -53,9 +58,32 @@ static void remark_obstacle(struct retention *retention, struct call *call)
     }
 }
 
+// Lists the members that may still follow the replaced policy. ERR_MEMORY.
+static int list_unreached(struct policy_request *request, struct spreading_event change)
+{
+    struct call *call = request->call;
+    uint32_t next = 0;
+    uint16_t actor;
+    while (request->is_replacing &&
+           (actor = retention_next_unreached(request->retention, change, &next))) {
+        uint8_t row[sizeof actor];
+        store_be16(row, actor);
+        if (buffer_append(&call->details, bytes_of(row, sizeof row))) {
+            return ERR_MEMORY;
+        }
+    }
+    call->reply.retention.unreached = buffer_bytes(&call->details);
+    return 0;
+}
+
 static void answer_change(struct policy_request *request)
 {
-    const struct spreading_event change = {.id = request->writer.last};
+    const struct spreading_event change = {.id = request->writer.last,
+                                           .reached = &request->reached};
+    if (list_unreached(request, change)) {
+        refuse_request(request, WIRE_UNKNOWN_OUTCOME, TEXT_NO_MEMORY);
+        return;
+    }
     uint32_t next = 0;
     uint16_t actor = retention_next_unreached(request->retention, change, &next);
     request->call->reply.retention.has_unreached = actor != 0;
@@ -63,7 +91,8 @@ static void answer_change(struct policy_request *request)
         bool has_more = retention_next_unreached(request->retention, change, &next);
         reason_set(&request->call->letter.reason, 0,
                    "the change has not reached actor %u%s yet. A member follows its old policies "
-                   "until it is linked again; if its disk is full, run this command there too",
+                   "until it is linked again; if it runs 1.0.0 or older and its disk is full, run "
+                   "this command there too",
                    actor, has_more ? " and other members" : "");
     }
     remark_obstacle(request->retention, request->call);
@@ -71,16 +100,48 @@ static void answer_change(struct policy_request *request)
     request_free(request);
 }
 
+// Without memory, the member counts as not reached.
+void retention_take_receipt(struct retention *retention, uint16_t actor, uint64_t serial)
+{
+    LIST_FOR_EACH(&retention->policy_requests, link)
+    {
+        struct policy_request *request = container_of(link, struct policy_request, link);
+        if (request->serial != 0 && request->serial <= serial) {
+            (void)!version_vector_set(&request->reached, actor, 1);
+        }
+    }
+}
+
+// The event is safer than a receipt, so the answer waits for it at members that can store.
+static bool has_spread(const struct policy_request *request)
+{
+    const struct replica *replica = request->retention->replica;
+    for (uint32_t i = 0; i < replica_members_count(replica); i++) {
+        struct replica_member member;
+        replica_member_at(replica, i, &member);
+        if (!member.is_connected ||
+            (member.holds && version_vector_covers(member.holds, request->writer.last))) {
+            continue;
+        }
+        if (version_vector_get(&request->reached, member.actor) == 0 ||
+            replica_fitness(replica, member.link) != FITNESS_CANNOT_STORE) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void check_change(struct policy_request *request)
 {
     struct retention *retention = request->retention;
-    const struct spreading_event change = {.id = request->writer.last};
     if (request->writer.is_writing) {
         return;
     }
-    bool has_spread = version_vector_covers(retention->heard, change.id) &&
-                      retention_is_spread(retention, change);
-    if (has_spread || retention->is_over || !timer_is_set(&request->timer)) {
+    if (request->serial == 0 && version_vector_covers(retention->heard, request->writer.last)) {
+        request->serial = retention->policies.serial;
+    }
+    if ((request->serial != 0 && has_spread(request)) || retention->is_over ||
+        !timer_is_set(&request->timer)) {
         answer_change(request);
     }
 }
@@ -110,7 +171,11 @@ static void begin_change(struct policy_request *request)
 {
     const struct request_retention *asked = &request->call->request.retention;
     const struct policy deletion = {.glob = asked->policy.glob};
+    const struct event_id replaced = policies_newest_change(request->retention, deletion.glob);
     struct buffer data = {0};
+    request->is_replacing = !event_id_is_none(replaced);
+    // A member may have told that change, and then the clock can be below its id.
+    store_clock_raise(request->retention->service->node->store, replaced.counter);
     if (policy_encode(asked->which == RETENTION_SET ? &asked->policy : &deletion, &data) ||
         event_writer_add(&request->writer, RETENTION_NAMESPACE, buffer_bytes(&data))) {
         refuse_request(request, WIRE_BUSY, TEXT_NO_MEMORY);

@@ -28,6 +28,7 @@ int retention_new(struct service *service, const struct replica *replica, struct
     parked_copies_init(retention);
     lost_removals_init(retention);
     superseded_init(retention);
+    unlogged_policies_init(retention);
     int err = done_histories_init(retention);
     if (err) {
         retention_free(retention);
@@ -51,6 +52,7 @@ void retention_free(struct retention *retention)
     parked_copies_deinit(retention);
     lost_removals_deinit(retention);
     superseded_deinit(retention);
+    unlogged_policies_deinit(retention);
     free(retention);
 }
 
@@ -95,10 +97,17 @@ void retention_turn(struct retention *retention, bool is_repairing)
     if (!is_repairing) { // the damage ends before the loop has read the chunk
         policies_turn(retention);
     }
+    unlogged_policies_turn(retention);
     policy_requests_turn(retention);
     done_histories_turn(retention);
     keeper_turn(retention);
     pacer_turn(retention);
+}
+
+void retention_raise_alarms(const struct retention *retention, struct alarm_set *set)
+{
+    policies_raise_alarm(retention, set);
+    keeper_clock_raise_alarm(retention, set);
 }
 
 void retention_shut_down(struct retention *retention)

@@ -9,6 +9,7 @@ struct alarm_set;
 struct append;
 struct call;
 struct groups;
+struct policy;
 struct position;
 struct read;
 struct replica;
@@ -34,6 +35,22 @@ int retention_take_event(struct retention *retention, struct bytes name, struct 
 // earlier changes to retention_take_event again.
 void retention_forget_policies_after(struct retention *retention, uint16_t actor, uint64_t counter);
 void retention_end_refold(struct retention *retention);
+
+// Takes the change of a policy whose event the log lacks, and saves it in the record with this key.
+// At a start, the caller passes the changes in the record before the log's events. ERR_MEMORY;
+// ERR_LIMIT if there are too many policies.
+#define UNLOGGED_POLICIES_RECORD "unlogged policies"
+int retention_take_unlogged_policy(struct retention *retention, struct event_id id,
+                                   const struct policy *policy) MUST_CHECK;
+// Whether all such changes are durable.
+bool retention_has_saved_policies(const struct retention *retention);
+
+// Returns a number that grows with each change of a policy, from 0 at the start.
+uint64_t retention_policies_serial(const struct retention *retention);
+// Appends the newest change of each pattern, with policy_encode_change. ERR_MEMORY.
+int retention_append_policies(const struct retention *retention, struct buffer *out) MUST_CHECK;
+// Notes that a member follows the changes that this node had at that serial.
+void retention_take_receipt(struct retention *retention, uint16_t actor, uint64_t serial);
 
 // Takes a range of events that this log has given up as lost, so that no policy counts them.
 void retention_take_loss(struct retention *retention, uint16_t actor, uint64_t first,

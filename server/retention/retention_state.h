@@ -57,9 +57,22 @@ struct policies {
     uint32_t entries_count;
     uint32_t count;            // of the policies in force
     struct event_id forgotten; // the newest deletion that has no entry any more
+    struct event_id doubted;   // an unknown, lost change may have replaced the policies before it
+    uint64_t serial;           // see retention_policies_serial
     bool has_read_log;         // no chunk that the start could not read is still damaged
     bool has_warned;           // of such a chunk
     bool is_refolding;         // an entry may have an outdated policy
+};
+
+// The changes of policies whose events the log lacks (unlogged_policies.c).
+struct unlogged_policies {
+    uint64_t serial;         // grows when the record must be written
+    uint64_t saving_serial;  // when the last write of the record began
+    uint64_t saved_serial;   // the same for the last write that succeeded
+    uint64_t settled_serial; // the log had all changes then
+    struct instant retry_at;
+    struct buffer data;
+    struct event_writer writer;
 };
 
 // When the events of the policies with `keep_after_done_ms` were finished (done_history.c).
@@ -175,6 +188,7 @@ struct retention {
     struct lost_removals lost;
     struct superseded superseded;
     struct policies policies;
+    struct unlogged_policies unlogged;
     struct list_node enforcements;    // one for each policy in force
     struct list_node policy_requests; // under way
     struct done_histories done_histories;
@@ -238,6 +252,20 @@ int policies_take_event(struct retention *retention, struct event_id id,
                         struct bytes data) MUST_CHECK;
 int policies_take_removal(struct retention *retention, struct bytes data) MUST_CHECK;
 
+// The newest change of a pattern.
+struct policy_change {
+    const struct list_node *link; // of its entry; NULL before the first
+    struct event_id id;
+    struct policy policy; // views, valid until the next change; without a limit if it is deleted
+    bool is_logged;
+};
+
+// Advances *change, which must be zeroed at first. Returns false after the last one.
+bool policies_next_change(const struct retention *retention, struct policy_change *change);
+
+// Returns the id of the pattern's newest change, which may be a deletion, or the none id.
+struct event_id policies_newest_change(const struct retention *retention, struct bytes glob);
+
 bool policies_have(const struct retention *retention, struct bytes glob);
 // Appends the policies in force, sorted by glob. ERR_MEMORY.
 // If the request has a glob, only the policies that match it as a namespace.
@@ -249,9 +277,18 @@ uint32_t policies_find_naming(void *context, struct bytes name,
                               struct filter_entry patterns_out[PATTERNS_MAX]);
 void policies_deinit(struct retention *retention);
 void policies_turn(struct retention *retention);
+void policies_raise_alarm(const struct retention *retention, struct alarm_set *set);
 
 // Returns false while a change of a policy may be in the log and unread.
 bool policies_are_known(const struct retention *retention);
+// Whether a change that was lost without a copy may have replaced this policy.
+bool policies_is_paused(const struct retention *retention, const struct enforcement *enforcement);
+
+// --- unlogged_policies.c -------------------------------------------------------------------------
+
+void unlogged_policies_init(struct retention *retention);
+void unlogged_policies_deinit(struct retention *retention);
+void unlogged_policies_turn(struct retention *retention);
 
 // --- done_history.c ------------------------------------------------------------------------------
 
@@ -313,6 +350,7 @@ void expiry_end_pass(struct retention *retention); // no read may be under way
 // Returns the time by which events expire, in ms since 1970, or 0 while none may expire.
 uint64_t keeper_clock_now(struct retention *retention);
 void keeper_clock_turn(struct retention *retention);
+void keeper_clock_raise_alarm(const struct retention *retention, struct alarm_set *set);
 
 // --- remove.c ------------------------------------------------------------------------------------
 

@@ -11,7 +11,7 @@
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
 #include "proto/model/thin_chunk.h"
-#include "storage/commit/access_copies.h"
+#include "storage/change_copies.h"
 #include "storage/commit/commit.h"
 #include "storage/removal/sweep.h"
 #include "storage/removal/ttl_list.h"
@@ -117,7 +117,7 @@ static int builder_put(struct builder *builder, const struct chunk_header *heade
     if (!(header->flags & CHUNK_HAS_SYSTEM)) {
         return 0;
     }
-    if (access_copies_add(store, header, bytes_of(chunk, length))) {
+    if (change_copies_add(store->commit->batch, header, bytes_of(chunk, length))) {
         return ERR_MEMORY;
     }
     return commit_add_removals(store, header, bytes_of(chunk, length));

@@ -13,6 +13,7 @@
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
 #include "proto/model/thin_chunk.h"
+#include "storage/change_copies.h"
 #include "storage/commit/commit.h"
 #include "storage/indexer/indexer.h"
 #include "storage/removal/sweep.h"
@@ -253,6 +254,9 @@ static int repair_with_copy(struct store *store, struct append *append,
         return 0;
     }
     store->commit->must_write = true;
+    if (change_copies_add(store->commit->batch, copy, append->bytes)) {
+        return ERR_MEMORY;
+    }
     if ((copy->gone | place->record.gone) != 0 && !IS_PLANTED(PLANTED_REPAIR_IGNORES_MASK)) {
         return put_thin_copy(store, append, copy, place);
     }

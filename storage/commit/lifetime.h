@@ -3,8 +3,6 @@
 
 #include "storage/store.h"
 
-#define META_ACCESS_COPIED "access copied" // every event of access has its copy, and will have
-
 // Makes store->commit. Call commit_deinit also after a failure. ERR_MEMORY.
 int commit_init(struct store *store) MUST_CHECK;
 void commit_deinit(struct store *store);
@@ -21,5 +19,5 @@ int store_count_system_events(struct store *store) MUST_CHECK;
 // Records the ranges that versions without such records gave up. ERR_*.
 int commit_record_old_losses(struct store *store) MUST_CHECK;
 int commit_load_spared(struct store *store) MUST_CHECK; // ERR_*
-// Copies the events of access that older versions stored without a copy. ERR_*.
-int commit_copy_old_access_events(struct store *store) MUST_CHECK;
+// Copies the changes that older versions stored without a copy. ERR_*.
+int commit_copy_old_changes(struct store *store) MUST_CHECK;

@@ -1,8 +1,7 @@
 // What is read once, at a start: the records that the cluster keeps beside the log, and the events
 // of a system namespace.
 #include "proto/model/chunk.h"
-#include "proto/model/namespace.h"
-#include "storage/commit/access_copies.h"
+#include "storage/change_copies.h"
 #include "storage/commit/commit.h"
 #include "storage/commit/lifetime.h"
 #include "storage/removal/hidden.h"
@@ -44,6 +43,18 @@ static bool is_named(struct bytes space, struct bytes name)
     bool is_prefix = name.length > 0 && name.data[name.length - 1] == '/';
     return is_prefix ? space.length > name.length && memcmp(space.data, name.data, name.length) == 0
                      : bytes_equal(space, name);
+}
+
+struct named_visitor {
+    struct bytes name;
+    store_event_found *found;
+    void *context;
+};
+
+static int visit_if_named(void *context, struct bytes space, struct event_id id, struct bytes data)
+{
+    const struct named_visitor *visitor = context;
+    return is_named(space, visitor->name) ? visitor->found(visitor->context, space, id, data) : 0;
 }
 
 // The events of that name in one system chunk.
@@ -89,8 +100,8 @@ static int system_key_visit(struct store *store, struct event_id first, struct b
     if (result == 0) {
         result = chunk_visit(&header, buffer_bytes(&chunk), hidden, name, found, context);
     } else if (result == ERR_CORRUPT) {
-        bool has_copies = is_named(bytes_of_text(ACCESS_NAMESPACE), name);
-        result = has_copies ? access_copies_visit(store, first, found, context) : 0;
+        result = change_copies_visit(store, first, visit_if_named,
+                                     &(struct named_visitor){name, found, context});
     }
     buffer_deinit(&chunk);
     return result;
@@ -238,30 +249,47 @@ uint64_t store_counters_origin(struct store *store)
     return first;
 }
 
-// An unused founder that joins an older cluster takes its format, and the key then proves nothing.
-static bool has_all_access_copies(struct store *store)
+// A damaged chunk stays marked as uncopied until a start after its repair.
+static int copy_old_chunk(void *context, struct bytes key, struct bytes value)
 {
-    if (!store->config.bars_old_versions) {
-        return false;
+    enum { BATCH_BYTES_ENOUGH = MIB };
+    struct store *store = context;
+    struct disk_batch *batch = store->commit->batch;
+    if (key.length != EVENT_ID_KEY_LENGTH ||
+        bytes_equal(value, bytes_of_text(SYSTEM_CHUNK_COPIED)) ||
+        !version_vector_covers(&store->published.vector, event_id_decode_key(key.data))) {
+        return 0;
     }
-    struct buffer value = {0};
-    int result = disk_get(store->log, LOG_META, bytes_of_text(META_ACCESS_COPIED), &value);
-    buffer_deinit(&value);
-    return result == 0;
+    const struct event_id first = event_id_decode_key(key.data);
+    struct chunk_header header;
+    struct buffer chunk = {0};
+    struct reason ignored;
+    store_begin_reading(store);
+    int err = chunk_load_hit(store, first.actor, first.counter, &chunk, &header, &ignored);
+    store_end_reading(store);
+    if (err == 0) {
+        err = change_copies_add(batch, &header, buffer_bytes(&chunk));
+    }
+    buffer_deinit(&chunk);
+    if (err) {
+        return err == ERR_CORRUPT ? 0 : err;
+    }
+    strand_list_system_chunk(batch, first);
+    if (disk_batch_bytes(batch) >= BATCH_BYTES_ENOUGH) {
+        err = disk_write(store->log, batch);
+        disk_batch_clear(batch);
+    }
+    return err;
 }
 
-// A damaged chunk gets its copies at the first start after its repair.
-int commit_copy_old_access_events(struct store *store)
+int commit_copy_old_changes(struct store *store)
 {
-    if (store->config.is_read_only || has_all_access_copies(store)) {
+    if (store->config.is_read_only) {
         return 0;
     }
     struct disk_batch *batch = store->commit->batch;
     size_t empty_bytes = disk_batch_bytes(batch);
-    int err = store_system_events(store, ACCESS_NAMESPACE, access_copies_add_missing, store);
-    if (store->config.bars_old_versions && store->damage.found == 0) {
-        disk_batch_put(batch, LOG_META, bytes_of_text(META_ACCESS_COPIED), bytes_of_text("1"));
-    }
+    int err = store_visit_meta(store, bytes_of_text(META_SYSTEM), copy_old_chunk, store);
     if (err == 0 && disk_batch_bytes(batch) > empty_bytes) {
         err = disk_write(store->log, batch);
     }

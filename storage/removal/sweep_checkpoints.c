@@ -14,6 +14,7 @@
 #include "proto/model/format.h"
 #include "proto/model/removal.h"
 #include "proto/model/subscription_event.h"
+#include "storage/change_copies.h"
 #include "storage/removal/gone.h"
 #include "storage/removal/sweep_state.h"
 
@@ -145,6 +146,7 @@ static int judge_change(struct sweep *sweep, struct hash128 name,
     struct newest_ids *barriers = &sweep->checkpoints.barriers;
     if (is_before_barrier(sweep, name, change->id)) {
         sweep_targets_add(targets, change->id, true);
+        change_copies_drop(sweep->edit.batch, change->id);
     }
     bool is_new_barrier = change->kind != SUBSCRIPTION_CREATED &&
                           !has_newer(barriers, &name, change->id) &&

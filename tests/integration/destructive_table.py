@@ -98,9 +98,9 @@ EVENTS = [
 
 SETTINGS = [
     Row(Policy, "weir retention set {ns} --last 2 --yes", "done: cdz, last 2",
-        "weir retention set {ns} --last 1", "asks", wrong_node="done"),
+        "weir retention set {ns} --last 1", "asks", **OF_A_NAME),
     Row(Policy, "weir retention delete {ns}", "done: abcdz, no limit",
-        "weir retention delete {ns}/**", "missing", **OF_ONE_THING),
+        "weir retention delete {ns}/**", "missing", **OF_ONE_THING, down="partial"),
     Row(Policy, "PUT /retention?pattern={ns}&last=2", "done: cdz, last 2",
         "PUT /retention?pattern={ns}&last=1&dry-run", "done", **OF_A_NAME),
     Row(Policy, "DELETE /retention?pattern={ns}", "done: abcdz, no limit",

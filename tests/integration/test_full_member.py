@@ -97,5 +97,17 @@ def status_and_commands_name_the_disk(folder):
         expect("disk is full" in result.stderr, "the cause", result)
 
 
+@test
+def a_change_of_a_policy_reaches_a_full_member_or_names_it(folder):
+    with leader_and_full_follower(folder) as (leader, full):
+        for age in ("1h", "365d"):
+            leader.weir("retention", "set", "/a", "--age", age, "--yes")
+        expect("365d" in full.weir("retention", "list").stdout, "the full member's policy")
+        full.stop()
+        result = leader.weir("retention", "delete", "/a", status=NOT_REACHED)
+        expect(f"actor {full.number} was not reached" in result.stderr, "the member", result)
+        leader.weir("retention", "set", "/new", "--age", "1h", "--yes")
+
+
 if __name__ == "__main__":
     main()

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "server/cluster/cluster_state.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
@@ -24,7 +25,7 @@ struct survivors {
     uint64_t bytes;
 };
 
-struct match {
+struct name_match {
     struct event_id id; // lost events come after all others
     uint64_t bytes;     // after sum_matches, with those of all later matches
 };
@@ -35,7 +36,7 @@ struct judging {
     const struct known_removal *known;
     uint64_t now_ms;
     struct survivors survivors;
-    struct match *matches; // newest first
+    struct name_match *matches; // newest first
     uint32_t matches_count;
     uint32_t matches_capacity;
 };
@@ -100,11 +101,12 @@ static void count_survivors(struct judging *judging)
                 judging->survivors.bytes += event->length;
             }
             if (lists_matches) {
-                judging->matches = memory_grow(judging->matches, &judging->matches_capacity,
-                                               judging->matches_count + 1, sizeof(struct match));
+                judging->matches =
+                    memory_grow(judging->matches, &judging->matches_capacity,
+                                judging->matches_count + 1, sizeof(struct name_match));
                 judging->matches[judging->matches_count++] =
-                    (struct match){.id = {is_lost(event) ? UINT64_MAX : event->counter, actor},
-                                   .bytes = event->length};
+                    (struct name_match){.id = {is_lost(event) ? UINT64_MAX : event->counter, actor},
+                                        .bytes = event->length};
             }
         }
     }
@@ -112,13 +114,15 @@ static void count_survivors(struct judging *judging)
 
 static int compare_newest_first(const void *left, const void *right)
 {
-    return event_id_compare(((const struct match *)right)->id, ((const struct match *)left)->id);
+    return event_id_compare(((const struct name_match *)right)->id,
+                            ((const struct name_match *)left)->id);
 }
 
 static void sum_matches(struct judging *judging)
 {
     if (judging->matches_count > 1) {
-        qsort(judging->matches, judging->matches_count, sizeof(struct match), compare_newest_first);
+        qsort(judging->matches, judging->matches_count, sizeof(struct name_match),
+              compare_newest_first);
     }
     for (uint32_t i = 1; i < judging->matches_count; i++) {
         judging->matches[i].bytes += judging->matches[i - 1].bytes;
@@ -303,7 +307,9 @@ static bool can_be_in_force(const struct judging *judging, const struct known_po
             return false;
         }
     }
+    // A member may have told the writer of the change before its event came.
     return known->came_ns[writer->index] > 0 ||
+           version_vector_covers(&writer->service->cluster->refold.newest, known->id) ||
            version_vector_covers(&writer->store->published.vector, known->id);
 }
 

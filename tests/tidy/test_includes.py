@@ -14,6 +14,7 @@ PROGRAM = BASE + TEXT + ["client/weir.h", "client/weir_json.h"]  # as any user o
 COMMAND = PROGRAM + ["client-cli/common/"]
 COPYING_COMMAND = COMMAND + ["proto/model/ttl.h"]  # a copy gets the time to live that is left
 PART_OF_LOG = MODEL + [
+    "storage/change_copies.h",
     "storage/disk/disk.h",
     "storage/identity.h",
     "storage/index/rows.h",

@@ -4,6 +4,7 @@
 #include "proto/model/cut_record.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
+#include "tests/unit/storage/old_chunk.h"
 
 static void setup(struct log_fixture *fixture)
 {
@@ -723,8 +724,8 @@ static void check_access_survives_damage(bool is_of_older_version)
 {
     struct log_fixture fixture;
     struct store_status status;
-    uint8_t copy_key[sizeof "access/" - 1 + EVENT_ID_KEY_LENGTH] = "access/";
-    uint8_t *key = copy_key + strlen("access/");
+    struct event_id uncopied;
+    uint8_t key[EVENT_ID_KEY_LENGTH];
     setup(&fixture);
     fixture_produce(&fixture, 3);
     struct event_id id = store_access_event(&fixture);
@@ -732,39 +733,28 @@ static void check_access_survives_damage(bool is_of_older_version)
     fixture_produce(&fixture, 3);
     event_id_encode_key(id, key);
     if (is_of_older_version) {
-        fixture.config.bars_old_versions = true; // as a founder that later joins an older cluster
-        ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
-        ck_assert_int_eq(
-            disk_medium_remove(fixture.log_medium, LOG_META, bytes_of(copy_key, sizeof copy_key)),
-            0);
-        fixture.config.bars_old_versions = false;
-        ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
-        fixture.config.bars_old_versions = true; // so this is the last start that looks for it
+        old_chunk_make(fixture.store, id);
         ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
     }
     ck_assert_int_eq(
-        disk_medium_flip(fixture.log_medium, LOG_CHUNKS, bytes_of(key, EVENT_ID_KEY_LENGTH), 99),
-        0);
+        disk_medium_flip(fixture.log_medium, LOG_CHUNKS, bytes_of(key, sizeof key), 99), 0);
     ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
     store_status(fixture.store, &status);
     ck_assert_uint_eq(status.damaged_chunks, 1);
-    fixture_close(&fixture);
-    fixture_open(&fixture);
-    store_status(fixture.store, &status);
-    ck_assert_uint_eq(status.damaged_chunks, !is_of_older_version); // only a search finds it
-    ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
     struct append give_up = {.kind = APPEND_HOLLOW,
                              .actor = id.actor,
                              .first = id.counter,
                              .last = id.counter,
                              .bytes = bytes_of(hash.bytes, sizeof hash.bytes)};
     ck_assert_int_eq(fixture_submit(&fixture, &give_up), 0);
-    ck_assert_uint_eq(access_after_restart(&fixture), 0);
+    ck_assert_uint_eq(access_after_restart(&fixture), id.counter);
+    ck_assert_int_eq(store_find_uncopied_loss(fixture.store, &uncopied), 0);
+    ck_assert(event_id_is_none(uncopied));
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }
 
-START_TEST(a_start_finds_a_change_of_access_in_a_damaged_chunk_until_that_is_given_up)
+START_TEST(a_start_finds_a_change_of_access_in_a_damaged_or_lost_chunk)
 {
     check_access_survives_damage(false);
     check_access_survives_damage(true);
@@ -791,6 +781,6 @@ int main(void)
     suite_add(suite, counters_that_are_ahead_of_their_events_move_the_origin_back);
     suite_add(suite, clock_of_an_empty_log_is_given_up_with_its_actor);
     suite_add(suite, a_system_chunk_that_was_cut_off_is_not_taken_for_damage);
-    suite_add(suite, a_start_finds_a_change_of_access_in_a_damaged_chunk_until_that_is_given_up);
+    suite_add(suite, a_start_finds_a_change_of_access_in_a_damaged_or_lost_chunk);
     return check_main(suite);
 }

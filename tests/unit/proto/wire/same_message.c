@@ -589,6 +589,7 @@ static void assert_same_retention_reply(const struct reply *a, const struct repl
     assert_same_count(&a->retention.count, &b->retention.count);
     assert_same_bytes(a->retention.text, b->retention.text);
     assert_same_bytes(a->retention.rows, b->retention.rows);
+    assert_same_bytes(a->retention.unreached, b->retention.unreached);
 }
 
 static void assert_same_subscriptions_reply(const struct reply *a, const struct reply *b)

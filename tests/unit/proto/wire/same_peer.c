@@ -154,6 +154,13 @@ static void assert_same_credit(const struct peer_credit *a, const struct peer_cr
     ck_assert_uint_eq(a->counter, b->counter);
 }
 
+static void assert_same_policies(const struct peer_policies *a, const struct peer_policies *b)
+{
+    ck_assert_uint_eq(a->serial, b->serial);
+    ck_assert_uint_eq(a->receipt, b->receipt);
+    assert_same_text(a->changes, b->changes);
+}
+
 static void assert_same_heartbeat(const struct peer_heartbeat *a, const struct peer_heartbeat *b)
 {
     ck_assert_uint_eq(a->wall_ms, b->wall_ms);
@@ -162,6 +169,18 @@ static void assert_same_heartbeat(const struct peer_heartbeat *a, const struct p
     ck_assert(a->has_alarms == b->has_alarms);
     ck_assert_uint_eq(a->pace, b->pace);
     assert_same_text(a->alarms, b->alarms);
+}
+
+static void assert_same_chunks(const struct peer_chunks *a, const struct peer_chunks *b)
+{
+    ck_assert_uint_eq(a->actor, b->actor);
+    assert_same_text(a->chunks, b->chunks);
+}
+
+static void assert_same_refuse(const struct peer_refuse *a, const struct peer_refuse *b)
+{
+    ck_assert_uint_eq(a->code, b->code);
+    assert_same_text(a->text, b->text);
 }
 
 void assert_same_peer(const struct peer_message *a, const struct peer_message *b)
@@ -196,8 +215,7 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
         assert_same_credit(&a->credit, &b->credit);
         return;
     case PEER_CHUNKS:
-        ck_assert_uint_eq(a->chunks.actor, b->chunks.actor);
-        assert_same_text(a->chunks.chunks, b->chunks.chunks);
+        assert_same_chunks(&a->chunks, &b->chunks);
         return;
     case PEER_ASK:
         assert_same_ask(&a->ask, &b->ask);
@@ -206,8 +224,7 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
         assert_same_answer(&a->answer, &b->answer);
         return;
     case PEER_REFUSE:
-        ck_assert_uint_eq(a->refuse.code, b->refuse.code);
-        assert_same_text(a->refuse.text, b->refuse.text);
+        assert_same_refuse(&a->refuse, &b->refuse);
         return;
     case PEER_FORWARD:
     case PEER_FORWARDED:
@@ -222,6 +239,9 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
         return;
     case PEER_NUMBERED:
         assert_same_numbered(&a->numbered, &b->numbered);
+        return;
+    case PEER_POLICIES:
+        assert_same_policies(&a->policies, &b->policies);
         return;
     case PEER_REMOVALS:
         assert_same_text(a->removals.vector, b->removals.vector);

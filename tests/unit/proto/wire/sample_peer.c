@@ -11,7 +11,7 @@ const enum peer_message_kind PEER_KINDS[] = {
     PEER_HELLO,    PEER_PROOF,   PEER_NOTE,      PEER_PROMISES,    PEER_MEMBERS, PEER_PULL,
     PEER_UNPULL,   PEER_CREDIT,  PEER_CHUNKS,    PEER_HEARTBEAT,   PEER_ASK,     PEER_ANSWER,
     PEER_REFUSE,   PEER_FORWARD, PEER_FORWARDED, PEER_FORWARD_END, PEER_LOST,    PEER_VOTING,
-    PEER_NUMBERED, PEER_JUDGED,  PEER_REMOVALS,
+    PEER_NUMBERED, PEER_JUDGED,  PEER_REMOVALS,  PEER_POLICIES,
 };
 const size_t PEER_KINDS_COUNT = sizeof PEER_KINDS / sizeof PEER_KINDS[0];
 
@@ -250,6 +250,13 @@ static void sample_credit(struct sample *sample, struct peer_credit *credit)
                                    .counter = number(sample, 63)};
 }
 
+static void sample_policies(struct sample *sample, struct peer_policies *policies)
+{
+    policies->serial = number(sample, 63);
+    policies->receipt = number(sample, 63);
+    policies->changes = text(sample, 1000);
+}
+
 static void sample_heartbeat(struct sample *sample, struct peer_heartbeat *heartbeat)
 {
     heartbeat->wall_ms = 1 + number(sample, 50);
@@ -258,6 +265,22 @@ static void sample_heartbeat(struct sample *sample, struct peer_heartbeat *heart
     heartbeat->has_alarms = true;
     heartbeat->alarms = text(sample, NAME_BYTES_MAX);
     heartbeat->pace = 1 + number(sample, 40);
+}
+
+static void sample_pull(struct sample *sample, struct peer_pull *pull)
+{
+    *pull = (struct peer_pull){actor(sample), .from = number(sample, 63), .hash = hash(sample)};
+}
+
+static void sample_chunks(struct sample *sample, struct peer_chunks *chunks)
+{
+    *chunks = (struct peer_chunks){.actor = actor(sample), .chunks = text(sample, 70000)};
+}
+
+static void sample_forward(struct sample *sample, struct peer_forward *forward)
+{
+    forward->channel = number(sample, 64);
+    forward->message = text(sample, 70000);
 }
 
 void sample_peer(struct sample *sample, enum peer_message_kind kind,
@@ -285,8 +308,7 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
         sample_members(sample, &message_out->members);
         return;
     case PEER_PULL:
-        message_out->pull =
-            (struct peer_pull){actor(sample), .from = number(sample, 63), .hash = hash(sample)};
+        sample_pull(sample, &message_out->pull);
         return;
     case PEER_UNPULL:
         message_out->unpull.actor = actor(sample);
@@ -295,8 +317,7 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
         sample_credit(sample, &message_out->credit);
         return;
     case PEER_CHUNKS:
-        message_out->chunks =
-            (struct peer_chunks){.actor = actor(sample), .chunks = text(sample, 70000)};
+        sample_chunks(sample, &message_out->chunks);
         return;
     case PEER_ASK:
         sample_ask(sample, &message_out->ask);
@@ -309,14 +330,16 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
         return;
     case PEER_FORWARD:
     case PEER_FORWARDED:
-        message_out->forward.channel = number(sample, 64);
-        message_out->forward.message = text(sample, 70000);
+        sample_forward(sample, &message_out->forward);
         return;
     case PEER_FORWARD_END:
         sample_forward_end(sample, &message_out->forward_end);
         return;
     case PEER_NUMBERED:
         sample_numbered(sample, &message_out->numbered);
+        return;
+    case PEER_POLICIES:
+        sample_policies(sample, &message_out->policies);
         return;
     case PEER_REMOVALS:
         message_out->removals.vector = text(sample, 1000);

@@ -171,7 +171,7 @@ static struct reply_removed reply_removed(struct sample *sample)
 static struct reply_retention reply_retention(struct sample *sample)
 {
     return (struct reply_retention){removal_count(sample), bytes_up_to(sample, 300),
-                                    bytes_up_to(sample, 65536)};
+                                    bytes_up_to(sample, 65536), bytes_up_to(sample, 16)};
 }
 
 static void sample_namespaces_reply(struct sample *sample, struct reply *reply)

@@ -101,6 +101,7 @@ static const struct {
      {PEER_JUDGED, .judged = {5, .head = {.counter = 1062, .actor = 60001},
                               .verdict = {OUTCOME_CONFLICT, .version = 3}}}},
     {"peer-removals", {PEER_REMOVALS, .removals = {{(const uint8_t *)"\x81\x02\x07", 3}}}},
+    {"peer-policies-receipt", {PEER_POLICIES, .policies = {.receipt = 7}}},
     {"peer-heartbeat", {PEER_HEARTBEAT}},
     {"peer-heartbeat-clock", {PEER_HEARTBEAT, .heartbeat = {1700000000000}}},
     {"peer-ask",
