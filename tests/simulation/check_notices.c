@@ -1,6 +1,9 @@
 // Each notice needs a cause: a removal that the reader has not accounted for, and that takes an
 // event above its position. A node cannot know the attributes or the time of an event that is gone,
 // so only the names of the reader's filter count.
+//
+// A notice without such a cause needs exceptions. The checker takes away each exception that the
+// notice can do without, and counts the rest.
 
 #include "tests/simulation/check_notices.h"
 
@@ -16,18 +19,35 @@
 #define ON_ITS_WAY_NS ((int64_t)1000000000) // a notice reaches its reader within this time
 #define COUNTED_NS ((int64_t)1000000000) // an undisturbed `rm` counts its events within this time
 
+#define ALLOWANCE(name) ((uint64_t)1 << EXCEPTION_NOTICE_##name)
+#define ALL_ALLOWANCES (2 * ALLOWANCE(POSTPONED) - ALLOWANCE(POLICY))
+
+// One notice, as judged with some of the exceptions.
+struct trial {
+    const struct stream *stream;
+    uint32_t names; // a bit for each name that the notice and the reader share
+    bool is_maybe;
+    bool may_be_holes;
+    uint64_t allowed; // a bit for each `enum exception`
+};
+
 void reader_place_deinit(struct reader_place *place)
 {
     version_vector_deinit(&place->passed);
-    free(place->is_accounted);
+    free(place->accounted);
     *place = (struct reader_place){0};
 }
 
 // --- Accounted removals --------------------------------------------------------------------------
 
-static bool is_accounted(const struct stream *stream, uint32_t removal)
+static bool is_accounted(const struct trial *trial, uint32_t removal)
 {
-    return removal < stream->place.accounted_capacity && stream->place.is_accounted[removal];
+    const struct reader_place *place = &trial->stream->place;
+    enum accounting state =
+        removal < place->accounted_capacity ? place->accounted[removal] : ACCOUNTING_OPEN;
+    return state == ACCOUNTING_DONE ||
+           (state == ACCOUNTING_AFTER_WAIT && !(trial->allowed & ALLOWANCE(AFTER_WAIT))) ||
+           (state == ACCOUNTING_POSTPONED && !(trial->allowed & ALLOWANCE(POSTPONED)));
 }
 
 static uint64_t last_counter(const struct known_removal *known, uint16_t actor)
@@ -58,29 +78,33 @@ static bool has_postponed(const struct stream *stream, struct event_id id, int64
 }
 
 // Accounts for the removals that the reader's node has got by this time.
-static void account_until(struct stream *stream, int64_t until_ns, bool is_fresh)
+static void account_until(struct stream *stream, int64_t until_ns, enum accounting state,
+                          bool is_fresh)
 {
     const struct removal_book *book = &stream->world->removals;
     struct reader_place *place = &stream->place;
-    place->is_accounted = memory_grow(place->is_accounted, &place->accounted_capacity,
-                                      book->removals_count, sizeof *place->is_accounted);
+    place->accounted = memory_grow(place->accounted, &place->accounted_capacity,
+                                   book->removals_count, sizeof *place->accounted);
     for (uint32_t i = 0; i < book->removals_count; i++) {
         int64_t held_ns = book->removals[i].held_ns[stream->machine];
-        place->is_accounted[i] |=
-            held_ns > 0 && held_ns <= until_ns &&
-            (is_fresh || !has_postponed(stream, book->removals[i].id, until_ns));
+        if (held_ns <= 0 || held_ns > until_ns || place->accounted[i] >= state) {
+            continue;
+        }
+        bool is_postponed = state == ACCOUNTING_DONE && !is_fresh &&
+                            has_postponed(stream, book->removals[i].id, until_ns);
+        place->accounted[i] = is_postponed ? ACCOUNTING_POSTPONED : state;
     }
 }
 
 void notices_start_fresh(struct stream *stream)
 {
-    account_until(stream, stream->asked_ns - LEARNT_NS, true);
+    account_until(stream, stream->asked_ns - LEARNT_NS, ACCOUNTING_DONE, true);
 }
 
 void notices_forget(struct stream *stream)
 {
-    free(stream->place.is_accounted);
-    stream->place.is_accounted = NULL;
+    free(stream->place.accounted);
+    stream->place.accounted = NULL;
     stream->place.accounted_capacity = 0;
 }
 
@@ -105,27 +129,33 @@ static bool reaches_reader(const struct stream *stream, const struct known_remov
     return reaches;
 }
 
-// A removal with sources names the earlier removals of its events. That spares a reader who has
-// accounted for all of them, but only if the writer knew them.
-static bool spares_reader(const struct stream *stream, uint32_t removal)
+// Returns the exceptions by which the removal may tell the reader again of an old loss. A removal
+// with sources names the earlier removals of its events. That spares a reader who has accounted for
+// all of them, but only if the writer knew them.
+static uint64_t allowances_to_repeat(const struct trial *trial, uint32_t removal)
 {
-    const struct removal_book *book = &stream->world->removals;
+    const struct removal_book *book = &trial->stream->world->removals;
     const struct known_removal *known = &book->removals[removal];
+    if (!known->has_sources) {
+        bool is_cumulative = !known->removal.is_erasure && known->removal.due_ms == 0;
+        return is_cumulative ? ALLOWANCE(POSITION_REPEATED) : ALLOWANCE(TWO_WRITERS);
+    }
+    uint64_t allowances = known->writer_knew_all ? 0 : ALLOWANCE(TWO_WRITERS);
     for (uint32_t i = 0; i < removal; i++) {
-        if ((book->removals[i].names & known->names) && !is_accounted(stream, i)) {
-            return false;
+        if ((book->removals[i].names & known->names) && !is_accounted(trial, i)) {
+            return allowances | ALLOWANCE(SOME_SOURCES);
         }
     }
-    return known->has_sources && known->writer_knew_all;
+    return allowances;
 }
 
 // Whether the event was removed before, by a removal that the reader has accounted for.
-static bool is_old_loss(const struct stream *stream, uint32_t removal, uint16_t actor,
+static bool is_old_loss(const struct trial *trial, uint32_t removal, uint16_t actor,
                         const struct history_event *event)
 {
-    const struct known_removal *removals = stream->world->removals.removals;
+    const struct known_removal *removals = trial->stream->world->removals.removals;
     for (uint32_t i = 0; i < removal; i++) {
-        if (is_accounted(stream, i) && removals[i].at_ns < removals[removal].at_ns - COUNTED_NS &&
+        if (is_accounted(trial, i) && removals[i].at_ns < removals[removal].at_ns - COUNTED_NS &&
             known_removal_takes(&removals[i], actor, event)) {
             return true;
         }
@@ -133,12 +163,13 @@ static bool is_old_loss(const struct stream *stream, uint32_t removal, uint16_t 
     return false;
 }
 
-// Whether the removal takes an event of these names above the reader's position.
-static bool takes_from_reader(const struct stream *stream, uint32_t removal, uint32_t names)
+// Whether the removal takes an event of the notice's names above the reader's position.
+static bool takes_from_reader(const struct trial *trial, uint32_t removal)
 {
+    const struct stream *stream = trial->stream;
     const struct history *history = &stream->world->history;
     const struct known_removal *known = &stream->world->removals.removals[removal];
-    bool is_spared = spares_reader(stream, removal);
+    bool is_spared = !(trial->allowed & allowances_to_repeat(trial, removal));
     for (uint16_t actor = 1; actor < history->strands_count; actor++) {
         const struct history_strand *strand = history->strands[actor];
         uint64_t passed = version_vector_get(&stream->place.passed, actor);
@@ -146,8 +177,8 @@ static bool takes_from_reader(const struct stream *stream, uint32_t removal, uin
              strand && i < strand->events_count; i++) {
             struct history_event event = strand->events[i];
             event.name = event.name_at_issue;
-            if ((names >> event.name & 1) && known_removal_takes(known, actor, &event) &&
-                !(is_spared && is_old_loss(stream, removal, actor, &event))) {
+            if ((trial->names >> event.name & 1) && known_removal_takes(known, actor, &event) &&
+                !(is_spared && is_old_loss(trial, removal, actor, &event))) {
                 return true;
             }
         }
@@ -234,66 +265,88 @@ static bool ends_after_seal(const struct stream *stream, const struct known_remo
     return false;
 }
 
+// Returns the exceptions by which the removal itself may be vague for this reader.
+static uint64_t allowances_of_removal(const struct stream *stream,
+                                      const struct known_removal *known)
+{
+    if (!known->may_be_vague) {
+        return trims_across_seal(stream, known) ? ALLOWANCE(TRIM_END) : 0;
+    }
+    if (known->removal.is_erasure) {
+        return ALLOWANCE(RM_UNCOUNTED);
+    }
+    if (known->removal.due_ms != 0) {
+        return ALLOWANCE(TTL_SUMMARY);
+    }
+    return known->removal.trimmed.length > 0 ? ALLOWANCE(TRIM_END) : ALLOWANCE(POLICY);
+}
+
 // An `rm` includes the positions of its sources, so it is as vague as they are, unless the reader
 // has accounted for them all. A range that was given up is vague, because it has no names.
-static bool repeats_vague_removal(const struct stream *stream, uint32_t removal)
+static uint64_t allowances_of_sources(const struct trial *trial, uint32_t removal)
 {
+    const struct stream *stream = trial->stream;
     const struct known_removal *removals = stream->world->removals.removals;
-    bool has_vague = ends_after_seal(stream, &removals[removal]);
+    const struct known_removal *known = &removals[removal];
+    uint64_t allowances = ends_after_seal(stream, known) ? ALLOWANCE(RM_BOUND) : 0;
     bool has_new = false;
-    for (uint32_t i = 0; removals[removal].has_sources && i < removal; i++) {
-        if (removals[i].names & removals[removal].names) {
-            has_vague |=
-                (removals[i].may_be_vague || includes_loss(&removals[removal], &removals[i])) &&
-                reaches_reader(stream, &removals[i]);
-            has_vague |= ends_before_source(stream, &removals[removal], &removals[i]);
-            has_vague |= trims_across_seal(stream, &removals[i]);
-            has_new |= !is_accounted(stream, i);
+    for (uint32_t i = 0; known->has_sources && i < removal; i++) {
+        if (!(removals[i].names & known->names)) {
+            continue;
         }
+        bool reaches = reaches_reader(stream, &removals[i]);
+        allowances |= reaches ? allowances_of_removal(stream, &removals[i]) : 0;
+        if ((reaches && includes_loss(known, &removals[i])) ||
+            ends_before_source(stream, known, &removals[i])) {
+            allowances |= ALLOWANCE(RM_BOUND);
+        }
+        has_new |= !is_accounted(trial, i);
     }
-    return has_vague && has_new;
+    return has_new ? allowances : 0;
 }
 
 // Holes have no names until their removals arrive, so an `rm` must include them. Only a reader that
 // has accounted for those removals can tell them from its own events.
-static bool includes_unknown_holes(const struct stream *stream, const struct known_removal *known)
+static bool includes_unknown_holes(const struct trial *trial, const struct known_removal *known)
 {
-    const struct removal_book *book = &stream->world->removals;
+    const struct removal_book *book = &trial->stream->world->removals;
     for (uint32_t i = 0; known->had_unknown_holes && i < book->removals_count; i++) {
         if (version_vector_covers(&known->sources, book->removals[i].id) &&
-            !is_accounted(stream, i)) {
+            !is_accounted(trial, i)) {
             return true;
         }
     }
     return false;
 }
 
-static bool is_cause(const struct stream *stream, uint32_t removal, uint32_t names, bool is_maybe)
+static bool is_cause(const struct trial *trial, uint32_t removal)
 {
+    const struct stream *stream = trial->stream;
     const struct known_removal *known = &stream->world->removals.removals[removal];
-    if (is_accounted(stream, removal) || known->is_loss || known->removal.is_behind_seals ||
-        !reaches_reader(stream, known)) {
+    if (is_accounted(trial, removal) || known->is_loss || known->removal.is_behind_seals ||
+        !(known->names & trial->names) || !reaches_reader(stream, known)) {
         return false;
     }
-    if (!(known->names & names)) {
-        return false;
+    if (!trial->is_maybe) {
+        return takes_from_reader(trial, removal) ||
+               ((trial->allowed & ALLOWANCE(BRANCH)) && reaches_by_branch(stream, known));
     }
-    if (is_maybe) {
-        return known->may_be_vague || known->had_doubts || repeats_vague_removal(stream, removal) ||
-               includes_unknown_holes(stream, known) || trims_across_seal(stream, known);
-    }
-    return takes_from_reader(stream, removal, names) || reaches_by_branch(stream, known);
+    return (trial->allowed & allowances_of_removal(stream, known)) ||
+           ((trial->allowed & ALLOWANCE(RANGE_SKIPPED)) && known->had_doubts) ||
+           ((trial->allowed & ALLOWANCE(RM_AT_HOLES)) && includes_unknown_holes(trial, known)) ||
+           (trial->allowed & allowances_of_sources(trial, removal));
 }
 
 // Returns the earliest time at which the node can have got a cause, or INT64_MAX if there is none.
-static int64_t find_first_cause(const struct stream *stream, uint32_t names, bool is_maybe)
+static int64_t find_first_cause(const struct trial *trial)
 {
+    const struct stream *stream = trial->stream;
     const struct removal_book *book = &stream->world->removals;
     int64_t first_ns = INT64_MAX;
     for (uint32_t i = 0; i < book->removals_count; i++) {
         int64_t held_ns = book->removals[i].held_ns[stream->machine];
         held_ns = held_ns > 0 ? held_ns : book->removals[i].at_ns;
-        if (held_ns < first_ns && is_cause(stream, i, names, is_maybe)) {
+        if (held_ns < first_ns && is_cause(trial, i)) {
             first_ns = held_ns;
         }
     }
@@ -341,16 +394,14 @@ static bool cannot_be_accounted_for(const struct stream *stream)
     return false;
 }
 
-// Whether the node lacks a removal that never arrives under its id.
-static bool lacks_sealed_removal(const struct stream *stream)
+bool notices_lacks_sealed_removal(struct world *world, unsigned machine)
 {
-    const struct removal_book *book = &stream->world->removals;
+    const struct removal_book *book = &world->removals;
     for (uint32_t i = 0; i < book->removals_count; i++) {
         const struct known_removal *known = &book->removals[i];
-        const struct history_strand *strand =
-            history_strand(&stream->world->history, known->id.actor);
+        const struct history_strand *strand = history_strand(&world->history, known->id.actor);
         if (strand->is_retired && known->id.counter > strand->seal &&
-            known->came_ns[stream->machine] == 0) {
+            known->came_ns[machine] == 0) {
             return true;
         }
     }
@@ -359,12 +410,14 @@ static bool lacks_sealed_removal(const struct stream *stream)
 
 // Whether a new `rm` of these names has a retired actor's removals as sources. A reader cannot
 // account for those while one of them is missing.
-static bool repeats_sealed_removal(const struct stream *stream, uint32_t names)
+static bool repeats_sealed_removal(const struct trial *trial)
 {
+    const struct stream *stream = trial->stream;
     const struct removal_book *book = &stream->world->removals;
     for (uint32_t i = 0; i < book->removals_count; i++) {
         const struct known_removal *known = &book->removals[i];
-        if (is_accounted(stream, i) || !(known->names & names) || !reaches_reader(stream, known)) {
+        if (is_accounted(trial, i) || !(known->names & trial->names) ||
+            !reaches_reader(stream, known)) {
             continue;
         }
         for (uint32_t k = 0; k < known->sources.count; k++) {
@@ -384,6 +437,42 @@ static bool has_words(struct bytes text, const char *words)
     return memmem(text.data, text.length, words, strlen(words));
 }
 
+static bool is_due_to_holes(const struct trial *trial)
+{
+    const struct stream *stream = trial->stream;
+    return trial->may_be_holes &&
+           (((trial->allowed & ALLOWANCE(HOLES_AWAITED)) && has_waited_in_vain(stream)) ||
+            ((trial->allowed & ALLOWANCE(RANGE_SKIPPED)) &&
+             removal_book_may_have_skipped(&stream->world->removals, stream->machine)));
+}
+
+static bool is_justified(struct trial trial, uint64_t allowed)
+{
+    trial.allowed = allowed;
+    bool has_cause = is_due_to_holes(&trial);
+    for (uint32_t i = 0; !has_cause && i < trial.stream->world->removals.removals_count; i++) {
+        has_cause = is_cause(&trial, i);
+    }
+    return has_cause;
+}
+
+// Counts a set of exceptions that justifies the notice, and none of which can be left out.
+static void count_allowances(const struct trial *trial)
+{
+    if (is_justified(*trial, 0)) {
+        return;
+    }
+    uint64_t needed = ALL_ALLOWANCES;
+    for (unsigned i = EXCEPTION_NOTICE_POSTPONED; i >= EXCEPTION_NOTICE_POLICY; i--) {
+        uint64_t fewer = needed & ~((uint64_t)1 << i);
+        if (is_justified(*trial, fewer)) {
+            needed = fewer;
+        } else {
+            exception_note(trial->stream->world, i);
+        }
+    }
+}
+
 // Returns the time up to which the notice has covered the node's removals, at least.
 static int64_t check_notice(const struct stream *stream, uint32_t named, uint32_t flags,
                             struct bytes text)
@@ -394,15 +483,24 @@ static int64_t check_notice(const struct stream *stream, uint32_t named, uint32_
         !version_vector_includes(&stream->place.passed, &world->removals.given_up)) {
         return 0; // a range that was given up has no names
     }
-    bool may_be_holes = is_maybe && has_words(text, "**") && !has_words(text, "/**");
-    if (may_be_holes && (has_waited_in_vain(stream) ||
-                         removal_book_may_have_skipped(&world->removals, stream->machine))) {
+    const struct trial trial = {
+        .stream = stream,
+        .names = names_of_reader(stream) & (is_maybe ? UINT32_MAX : named),
+        .is_maybe = is_maybe,
+        .may_be_holes = is_maybe && has_words(text, "**") && !has_words(text, "/**"),
+        .allowed = ALL_ALLOWANCES,
+    };
+    if (is_due_to_holes(&trial)) {
+        count_allowances(&trial);
         return 0;
     }
-    uint32_t names = names_of_reader(stream) & (is_maybe ? UINT32_MAX : named);
-    int64_t first_ns = find_first_cause(stream, names, is_maybe);
-    if (is_maybe && (may_be_holes || first_ns == INT64_MAX) && lacks_sealed_removal(stream) &&
-        (may_be_holes || repeats_sealed_removal(stream, names))) {
+    int64_t first_ns = find_first_cause(&trial);
+    if (first_ns != INT64_MAX) {
+        count_allowances(&trial);
+    }
+    if (is_maybe && (trial.may_be_holes || first_ns == INT64_MAX) &&
+        notices_lacks_sealed_removal(world, stream->machine) &&
+        (trial.may_be_holes || repeats_sealed_removal(&trial))) {
         if (first_ns == INT64_MAX) {
             exception_note(world, EXCEPTION_REMOVAL_SEALED_OFF);
         }
@@ -419,16 +517,15 @@ static int64_t check_notice(const struct stream *stream, uint32_t named, uint32_
         return 0;
     }
     world_note(world, is_maybe ? RARE_TOLD_MAYBE : RARE_TOLD_CERTAINLY);
-    if (cannot_be_accounted_for(stream)) {
-        return 0;
-    }
     return first_ns > stream->asked_ns - LEARNT_NS ? first_ns : stream->asked_ns - LEARNT_NS;
 }
 
 void notices_check_mark(struct stream *stream, const struct gone_notice *notice)
 {
     uint32_t named = names_matching(&(struct filter_entry){.text = notice->names});
-    account_until(stream, check_notice(stream, named, notice->flags, notice->names), false);
+    int64_t until_ns = check_notice(stream, named, notice->flags, notice->names);
+    account_until(stream, until_ns,
+                  cannot_be_accounted_for(stream) ? ACCOUNTING_AFTER_WAIT : ACCOUNTING_DONE, false);
 }
 
 // The error has its flags only in words.

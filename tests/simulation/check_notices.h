@@ -6,11 +6,20 @@
 #include "proto/model/version_vector.h"
 
 struct stream;
+struct world;
+
+// Whether a removal may still cause a notice. Each value overrides the earlier ones.
+enum accounting {
+    ACCOUNTING_OPEN,
+    ACCOUNTING_AFTER_WAIT, // the reader was told while its node had unexplained holes
+    ACCOUNTING_POSTPONED,  // the reader was told while its node had postponed the removal
+    ACCOUNTING_DONE,
+};
 
 // What a node knows of one reader. Zero-initialised, the reader is at the beginning.
 struct reader_place {
     struct version_vector passed; // its cursors and its events
-    bool *is_accounted;           // by index in the removal book: it must cause no further notice
+    enum accounting *accounted;   // by index in the removal book
     uint32_t accounted_capacity;
 };
 
@@ -33,3 +42,6 @@ bool notices_is_wait_error(const struct reply *reply);
 
 // Checks that the node has really waited so long.
 void notices_check_wait_error(const struct stream *stream);
+
+// Whether the machine lacks a removal that lies after a seal, and so never arrives under its id.
+bool notices_lacks_sealed_removal(struct world *world, unsigned machine);

@@ -1,5 +1,6 @@
 // The cases in which a checker accepts a broken promise, because no system could keep it. Each has
 // a row in docs/internals/simulation.md, and the promise in docs/consistency.md names it.
+// Those of notices are in docs/retention.md instead.
 #pragma once
 
 #include <stdint.h>
@@ -19,6 +20,25 @@ enum exception {
     EXCEPTION_SEAL_UNKNOWN,
     EXCEPTION_CLOCK_AHEAD,
     EXCEPTION_ALL_COPIES_DAMAGED,
+    // Needless notices to readers. If several explain a notice, the earlier ones are counted.
+    EXCEPTION_NOTICE_POLICY,
+    EXCEPTION_NOTICE_RM_BOUND,
+    EXCEPTION_NOTICE_TRIM_END,
+    EXCEPTION_NOTICE_TTL_SUMMARY,
+    EXCEPTION_NOTICE_RM_UNCOUNTED,
+    EXCEPTION_NOTICE_RM_AT_HOLES,
+    EXCEPTION_NOTICE_RANGE_SKIPPED,
+    EXCEPTION_NOTICE_HOLES_AWAITED,
+    EXCEPTION_NOTICE_TWO_WRITERS,
+    EXCEPTION_NOTICE_POSITION_REPEATED,
+    EXCEPTION_NOTICE_SOME_SOURCES,
+    EXCEPTION_NOTICE_BRANCH,
+    EXCEPTION_NOTICE_AFTER_WAIT,
+    EXCEPTION_NOTICE_POSTPONED,
+    // Needless notices to the consumers of durable subscriptions.
+    EXCEPTION_GROUP_CHECKPOINT_LATE,
+    EXCEPTION_GROUP_AMONG_OPEN,
+    EXCEPTION_GROUP_AT_HOLES,
     EXCEPTIONS_COUNT,
 };
 

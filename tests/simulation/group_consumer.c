@@ -8,6 +8,7 @@
 
 #include "proto/model/chunk.h"
 #include "proto/model/slice.h"
+#include "tests/simulation/check_group_notices.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -316,6 +317,12 @@ static void take_refusal(struct group_consumer *consumer, const struct reply *re
     }
     consumer->creates |= code == WIRE_NOT_FOUND;
     consumer->is_dismissed = code == WIRE_GONE;
+    if (code == WIRE_GONE) {
+        // The error has no flags, so it counts as the vaguest kind of notice.
+        const struct gone_notice notice = {.names = reply->error.text, .flags = GONE_MAYBE};
+        group_notices_check(consumer->ledger, consumer->coordinator, consumer->asked_at.ns,
+                            &notice);
+    }
     // The node refuses a start that would let a policy remove jobs, and advises an earlier one.
     bool skips_jobs = code == WIRE_INVALID_ARGUMENT && world->options.policies &&
                       !consumer->starts_early && consumer->ledger->start.kind != START_BEGINNING &&
@@ -349,6 +356,9 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
         take_assigned(consumer, reply);
     } else if (reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_MOVED) {
         take_moved(consumer);
+    } else if (reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_GONE) {
+        group_notices_check(consumer->ledger, consumer->coordinator, consumer->asked_at.ns,
+                            &reply->mark.gone);
     } else if (reply->kind == REPLY_ERROR) {
         take_refusal(consumer, reply);
     } else if (reply->kind == DELIVERY_END) {

@@ -192,6 +192,11 @@ static void reply_taken(struct http_gateway *gateway, const json_t *answer)
         gateway_take_event(gateway, event, &slices);
         world_note(gateway->world, RARE_HTTP_LEASED);
     }
+    const json_t *notice = json_object_get(answer, "gone");
+    if (notice) {
+        reply.taken.gone.names = member_text(notice, "names");
+        reply.taken.gone.flags = gateway_notice_flags(notice);
+    }
     reply.taken.ack_wait_ms = (uint32_t)member_number(answer, "ack_wait_ms");
     reply.taken.attempts = buffer_bytes(&attempts);
     reply.taken.slices = buffer_bytes(&slices);

@@ -100,6 +100,7 @@ uint64_t member_time_ms(const json_t *object);
 
 // Returns NULL after a violation.
 json_t *gateway_parse(struct http_gateway *gateway, struct bytes text);
+uint32_t gateway_notice_flags(const json_t *notice); // enum gone_flag
 // Appends the event as a slice of its own.
 void gateway_take_event(struct http_gateway *gateway, const json_t *event, struct buffer *slices);
 // Appends the two parts of a cursor as the native protocol has them. `accounted` may be NULL.

@@ -219,6 +219,12 @@ static uint32_t flag_if(const json_t *notice, const char *key, uint32_t flag)
     return json_is_true(json_object_get(notice, key)) ? flag : 0;
 }
 
+uint32_t gateway_notice_flags(const json_t *notice)
+{
+    return flag_if(notice, "partial", GONE_PARTLY) | flag_if(notice, "lost", GONE_LOST) |
+           flag_if(notice, "others", GONE_SEVERAL) | flag_if(notice, "maybe", GONE_MAYBE);
+}
+
 // The notices of a document and of a page backwards have no cursor, and the latter no `up_to`.
 static void reply_gone(struct http_gateway *gateway, const json_t *notice)
 {
@@ -232,8 +238,7 @@ static void reply_gone(struct http_gateway *gateway, const json_t *notice)
     reply.mark.gone = (struct gone_notice){
         .names = member_text(notice, "names"),
         .up_to = buffer_bytes(up_to.length > 0 ? &up_to : &passed),
-        .flags = flag_if(notice, "partial", GONE_PARTLY) | flag_if(notice, "lost", GONE_LOST) |
-                 flag_if(notice, "others", GONE_SEVERAL) | flag_if(notice, "maybe", GONE_MAYBE),
+        .flags = gateway_notice_flags(notice),
         .numbers = {member_number(notice, "first_number"), member_number(notice, "last_number")},
     };
     if (json_object_get(notice, "cursor")) {

@@ -8,6 +8,7 @@
 
 #include "server/cluster/cluster_state.h"
 #include "server/durable/holders.h"
+#include "tests/simulation/check_group_notices.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -244,6 +245,11 @@ static void take_taken(struct lease_worker *worker, const struct reply_taken *ta
     struct ledger *ledger = worker->ledger;
     struct sighting sighting = find_holder(worker, taken);
     bool is_repeated = worker->leased_count > 0 && is_same_holder(worker->sighting, sighting);
+    if (taken->gone.names.length > 0) { // the group may have kept the notice for any time
+        group_notices_check(ledger,
+                            sighting.has_answered ? sighting.coordinator : COORDINATOR_UNKNOWN, 0,
+                            &taken->gone);
+    }
     if (taken->slices.length == 0) {
         ledger->silences -= ledger->silences > 0 && was_single_try(worker);
         worker->leased_count = 0;

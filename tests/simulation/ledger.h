@@ -102,6 +102,14 @@ struct ledger_records {
     uint32_t capacity;
 };
 
+// A removed event that a coordinator's checkpoint has passed, and that needs a notice.
+struct ledger_owed {
+    struct event_id event;
+    struct event_id generation;
+    uint32_t life;    // of the machine
+    int64_t since_ns; // 0: no notice is owed
+};
+
 // A machine, as far as it coordinates this subscription.
 struct ledger_view {
     uint64_t epoch;     // another one when its group may be another one
@@ -113,6 +121,7 @@ struct ledger_view {
     int64_t unread_ns;  // since when it has not read all news of its log; 0: it has
     int64_t lagged_ns;  // when that last lasted longer than LEDGER_KNOWN_NS
     int64_t changed_ns; // when it came to hold another creation, reset or deletion
+    struct ledger_owed owed;
     uint64_t first_epoch;
     struct event_id first_last[LEDGER_KEYS_MAX]; // by key: what was handed out first, last
     int64_t first_ns[LEDGER_KEYS_MAX];           // when that was
@@ -210,6 +219,10 @@ bool ledger_knows_seal_before(const struct machine *machine, struct event_id id)
 // may also lag with the news of its log, or close a group that it has handed over.
 void ledgers_observe_turn(const struct machine *machine);
 
+// Whether the machine has held the record since before `before_ns`. For UINT32_MAX, whether any
+// machine still holds it.
+bool ledger_is_held(const struct ledger *ledger, const struct ledger_record *record,
+                    unsigned machine, int64_t before_ns);
 // The record that made the generation; NULL: there is no subscription. Of what this machine holds
 // since before `before_ns`; UINT32_MAX: of everything that is not lost.
 const struct ledger_record *ledger_generation(const struct ledger *ledger, unsigned machine,

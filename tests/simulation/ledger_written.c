@@ -7,6 +7,7 @@
 #include "proto/model/event.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups_state.h"
+#include "tests/simulation/check_group_notices.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
@@ -145,6 +146,7 @@ static void take_record(struct ledger *ledger, struct event_id id, uint32_t chun
     if (is_checkpoint) {
         take_tail(ledger, event.tail);
         ledger_judge_checkpoint(ledger, record);
+        group_notices_take_checkpoint(ledger, record);
     } else if (event.kind == SUBSCRIPTION_CREATED) {
         judge_start(ledger, record);
     }
@@ -299,6 +301,7 @@ void ledgers_observe_turn(const struct machine *machine)
         look_for_seals(ledger, machine);
         look_for_lag(&ledger->views[machine->index], machine);
         look_for_closing(ledger, machine);
+        group_notices_observe_turn(ledger, machine);
     }
 }
 
@@ -363,7 +366,7 @@ void ledgers_look_for_mended(struct machine *machine)
 
 // --- What it amounts to ------------------------------------------------------------------------
 
-static bool is_held(const struct ledger *ledger, const struct ledger_record *record,
+bool ledger_is_held(const struct ledger *ledger, const struct ledger_record *record,
                     unsigned machine, int64_t before_ns)
 {
     struct world *world = ledger->world;
@@ -390,7 +393,7 @@ const struct ledger_record *ledger_generation(const struct ledger *ledger, unsig
     const struct ledger_record *records = ledger->changes.items;
     for (uint32_t i = 0; i < ledger->changes.count; i++) {
         bool is_barrier = records[i].kind != SUBSCRIPTION_CREATED;
-        if (is_barrier && is_held(ledger, &records[i], machine, before_ns) &&
+        if (is_barrier && ledger_is_held(ledger, &records[i], machine, before_ns) &&
             (!barrier || event_id_compare(records[i].id, barrier->id) > 0)) {
             barrier = &records[i];
         }
@@ -400,7 +403,7 @@ const struct ledger_record *ledger_generation(const struct ledger *ledger, unsig
     }
     for (uint32_t i = 0; i < ledger->changes.count; i++) {
         bool counts = records[i].kind == SUBSCRIPTION_CREATED &&
-                      is_held(ledger, &records[i], machine, before_ns) &&
+                      ledger_is_held(ledger, &records[i], machine, before_ns) &&
                       (!barrier || event_id_compare(records[i].id, barrier->id) > 0);
         if (counts && (!lowest || event_id_compare(records[i].id, lowest->id) < 0)) {
             lowest = &records[i];
@@ -416,7 +419,7 @@ bool ledger_is_covered(const struct ledger *ledger, unsigned machine, struct eve
         const struct ledger_record *record = &ledger->checkpoints.items[i - 1];
         if (event_id_compare(record->generation, generation) == 0 &&
             position_is_done(&record->position, id) &&
-            is_held(ledger, record, machine, before_ns)) {
+            ledger_is_held(ledger, record, machine, before_ns)) {
             return true;
         }
     }
@@ -431,7 +434,7 @@ void ledger_position(const struct ledger *ledger, const struct ledger_record *ge
     for (uint32_t i = 0; i < ledger->checkpoints.count; i++) {
         const struct ledger_record *record = &ledger->checkpoints.items[i];
         if (event_id_compare(record->generation, generation->id) == 0 &&
-            record->id.actor <= UINT8_MAX && is_held(ledger, record, UINT32_MAX, 0)) {
+            record->id.actor <= UINT8_MAX && ledger_is_held(ledger, record, UINT32_MAX, 0)) {
             const struct ledger_record **of_writer = &last[record->id.actor];
             bool is_later = !*of_writer || event_id_compare(record->id, (*of_writer)->id) > 0;
             *of_writer = is_later ? record : *of_writer;

@@ -43,6 +43,7 @@ simulation = executable(
     'check_convergence.c',
     'check_disks.c',
     'check_durability.c',
+    'check_group_notices.c',
     'check_groups.c',
     'check_notices.c',
     'check_numbered.c',

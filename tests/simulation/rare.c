@@ -62,6 +62,7 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_GONE_PASSED] = "a consumer passes a removed event after a notice",
     [RARE_TOLD_CERTAINLY] = "a reader is told that events are gone",
     [RARE_TOLD_MAYBE] = "a removal tells a reader that events may be gone",
+    [RARE_GROUP_TOLD] = "a durable subscription tells a consumer of removed events",
     [RARE_LISTS_SUMMARISED] = "a summary replaces lists of expired namespaces",
     [RARE_NAME_EMPTIED] = "the index marks an emptied namespace",
     [RARE_ERASED_NOW] = "an erasure is awaited and checked",
