@@ -212,6 +212,7 @@ static void take_slices(struct lease_worker *worker, const struct reply_taken *t
         .consumer = LEDGER_WORKER,
         .machine = worker->client.machine,
         .coordinator = worker->is_repeating ? COORDINATOR_UNKNOWN : worker->sighting.coordinator,
+        .may_be_inherited = !worker->sighting.has_answered,
         .attachment = worker->attachment,
         .asked_ns = worker->asked_at.ns,
         .attached_ns = worker->asked_at.ns,
