@@ -4,6 +4,7 @@
 
 #include "storage/change_copies.h"
 
+#include "proto/model/access_event.h"
 #include "proto/model/namespace.h"
 #include "proto/model/policy.h"
 #include "proto/model/subscription_event.h"
@@ -79,10 +80,65 @@ struct copy_visitor {
     store_event_found *found;
     void *context;
     const char *prefix;
+    bool is_lost; // else the chunk is only damaged
 };
+
+// Returns 1 if the event's chunk was last readable under a version up to 1.0.0, or 0. ERR_*.
+static int is_in_old_chunk(struct store *store, struct event_id id)
+{
+    static_assert(sizeof META_SYSTEM == sizeof META_ACCESS, "the keys have one length");
+    struct buffer mark = {0};
+    int result = DISK_NOT_FOUND;
+    for (unsigned i = 0; i < CHUNK_EVENTS_MAX && i < id.counter && result == DISK_NOT_FOUND; i++) {
+        const struct event_id first = {.counter = id.counter - i, .actor = id.actor};
+        struct copy_key key;
+        result = disk_get(store->log, LOG_META, key_of(META_SYSTEM, first, &key), &mark);
+    }
+    bool is_copied =
+        result == 0 && bytes_equal(buffer_bytes(&mark), bytes_of_text(SYSTEM_CHUNK_COPIED));
+    buffer_deinit(&mark);
+    return result == 0 || result == DISK_NOT_FOUND ? !is_copied : result;
+}
+
+struct switch_search {
+    struct uuid about;
+    bool is_found;
+};
+
+static int note_if_switch(void *context, struct bytes key, struct bytes value)
+{
+    struct switch_search *search = context;
+    struct access_event event;
+    (void)key;
+    search->is_found |= access_event_decode(value, &event) == 0 &&
+                        event.kind == ACCESS_SWITCHED_ON &&
+                        memcmp(&event.about, &search->about, sizeof event.about) == 0;
+    return 0;
+}
+
+// Version 1.0.0 ignored the copies in a lost range, and an upgrade must not let more clients in. So
+// only the end of a token counts there. Returns 1 if this copy of access does not count, or 0.
+// ERR_*.
+static int is_given_up(struct store *store, struct event_id id, struct bytes copy)
+{
+    struct access_event event;
+    int is_old = is_in_old_chunk(store, id);
+    if (is_old != 1 || access_event_decode(copy, &event) != 0 || event.kind != ACCESS_ENDED) {
+        return is_old;
+    }
+    struct switch_search search = {.about = event.about};
+    int err = store_visit_meta(store, bytes_of_text(META_ACCESS), note_if_switch, &search);
+    return err ? err : search.is_found;
+}
 
 static int tell_copy(const struct copy_visitor *visitor, struct event_id id, struct bytes copy)
 {
+    if (visitor->is_lost && strcmp(visitor->prefix, META_ACCESS) == 0) {
+        int result = is_given_up(visitor->store, id, copy);
+        if (result != 0) {
+            return result == 1 ? 0 : result;
+        }
+    }
     struct event event = {.name = bytes_of_text(ACCESS_NAMESPACE), .data = copy};
     if (strcmp(visitor->prefix, META_CHANGE) == 0 && event_next(&copy, &event) != 0) {
         return ERR_CORRUPT;
@@ -117,6 +173,7 @@ int change_copies_visit(struct store *store, struct event_id first, store_event_
     if (result != 0 && result != ERR_CORRUPT) {
         return result == STRAND_NONE ? 0 : result;
     }
+    visitor.is_lost = result == 0 && place.record.is_hollow;
     // If the record is damaged or hollow, some events may be visited twice, which changes no fold.
     uint64_t last = first.counter + CHUNK_EVENTS_MAX - 1;
     if (result == 0 && place.record.last < last) {
@@ -159,7 +216,11 @@ static int tell_if_lost(void *context, struct bytes key, struct bytes value)
 int store_lost_changes(struct store *store, store_event_found *found, void *context)
 {
     for (size_t i = 0; i < PREFIXES_COUNT; i++) {
-        struct copy_visitor visitor = {store, found, context, PREFIXES[i]};
+        struct copy_visitor visitor = {.store = store,
+                                       .found = found,
+                                       .context = context,
+                                       .prefix = PREFIXES[i],
+                                       .is_lost = true};
         int err = store_visit_meta(store, bytes_of_text(PREFIXES[i]), tell_if_lost, &visitor);
         if (err) {
             return err;

@@ -445,6 +445,7 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     cluster->upgrade_until = INSTANT_NEVER;
     cluster->timer.expired = timer_expired;
     cluster->repair.next_at = service->now;
+    cluster->lost_changes.stage = LOST_CHANGES_TO_FOLD; // the last run may not have finished
     cluster->lost_changes.retry_at = service->now;
     cluster->are_ends_stale = true;
     list_init(&cluster->peers);

@@ -18,6 +18,7 @@ static int fold_lost_change(void *context, struct bytes space, struct event_id i
 {
     struct cluster *cluster = context;
     struct policy policy;
+    cluster->lost_changes.count++;
     if (bytes_equal(space, bytes_of_text(ACCESS_NAMESPACE))) {
         return cluster_access_take_event(&cluster->access, space, id, data);
     }
@@ -91,7 +92,7 @@ static bool may_store(const struct cluster *cluster)
     const struct cluster_view *view = &cluster->node->view;
     return atomic_load(&view->may_produce) && !atomic_load(&view->may_lack_tokens) &&
            !cluster->access.is_closed && groups_are_folded(cluster->groups) &&
-
+           retention_has_heard_members(cluster->retention) &&
            version_vector_covers(&cluster->scan.seen, cluster->lost_changes.last);
 }
 
@@ -129,14 +130,15 @@ void lost_changes_turn(struct cluster *cluster, bool has_all_news)
         return;
     }
     if (lost->stage == LOST_CHANGES_TO_FOLD) { // the chunk may have been damaged before the scan
+        lost->count = 0;
         int err = store_lost_changes(cluster->node->store, fold_lost_change, cluster);
         if (err) {
             try_later(cluster, err);
             return;
         }
-        lost->stage = LOST_CHANGES_TO_STORE;
+        lost->stage = lost->count > 0 ? LOST_CHANGES_TO_STORE : LOST_CHANGES_DONE;
     }
-    if (has_all_news && may_store(cluster)) {
+    if (lost->stage == LOST_CHANGES_TO_STORE && has_all_news && may_store(cluster)) {
         store_changes(cluster);
     }
 }

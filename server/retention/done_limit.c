@@ -203,6 +203,18 @@ static int find_held(const struct retention *retention, struct position *held)
     return 0;
 }
 
+// A log that lacks the policy's event may also lack an earlier reset of its subscriptions.
+static bool is_policy_unlogged(const struct enforcement *enforcement)
+{
+    struct policy_change change = {0};
+    while (policies_next_change(enforcement->retention, &change)) {
+        if (event_id_compare(change.id, enforcement->id) == 0) {
+            return !change.is_logged;
+        }
+    }
+    return false;
+}
+
 // No pass runs afterwards if there is an obstacle, or no time for `keep_ms`.
 static int begin_pass(struct enforcement *enforcement)
 {
@@ -210,7 +222,8 @@ static int begin_pass(struct enforcement *enforcement)
     struct done_limit *done = &enforcement->done;
     struct reason ignored;
     done->now_ms = enforcement->policy.keep_ms != 0 ? keeper_clock_now(retention) : 0;
-    if (enforcement->policy.keep_ms != 0 && done->now_ms == 0) {
+    if ((enforcement->policy.keep_ms != 0 && done->now_ms == 0) ||
+        is_policy_unlogged(enforcement)) {
         enforcement->count.is_at_least = true;
         return 0;
     }

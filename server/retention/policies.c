@@ -355,8 +355,8 @@ uint32_t policies_find_naming(void *context, struct bytes name,
     return count;
 }
 
-static int append_row(const struct enforcement *enforcement, const struct request_retention *asked,
-                      struct buffer *rows)
+static int append_row(const struct enforcement *enforcement, bool is_logged,
+                      const struct request_retention *asked, struct buffer *rows)
 {
     struct policy row = enforcement->policy;
     struct reason obstacle;
@@ -369,6 +369,9 @@ static int append_row(const struct enforcement *enforcement, const struct reques
         row.done_by.length = 0;
     } else if (done_limit_has_obstacle(enforcement->retention, &row, &obstacle)) {
         row.obstacle = bytes_of_text(obstacle.text);
+    } else if (row.done_by.length > 0 && !is_logged) {
+        row.obstacle = bytes_of_text("this node has not stored the policy's event yet: see weir "
+                                     "cluster status");
     }
     return policy_encode(&row, rows);
 }
@@ -381,7 +384,7 @@ int policies_list(const struct retention *retention, const struct request_retent
     {
         const struct enforcement *enforcement = entry_of(link)->enforcement;
         bool is_listed = enforcement && (name.length == 0 || glob_matches(enforcement->glob, name));
-        if (is_listed && append_row(enforcement, asked, rows)) {
+        if (is_listed && append_row(enforcement, entry_of(link)->is_logged, asked, rows)) {
             return ERR_MEMORY;
         }
     }

@@ -16,7 +16,7 @@ struct policy_request {
     struct call *call;
     struct enforcement *dry_run; // NULL for a change
     struct event_writer writer;
-    bool is_replacing;             // the pattern had a policy before
+    bool is_relaxing;              // the replaced policy can remove events that the new one keeps
     uint64_t serial;               // of the policies, once this node has folded the change; or 0
     struct version_vector reached; // the actors that have sent a receipt for it
     struct timer timer;            // is set while the answer waits for the members
@@ -58,14 +58,21 @@ static void remark_obstacle(struct retention *retention, struct call *call)
     }
 }
 
-// Lists the members that may still follow the replaced policy. ERR_MEMORY.
+// Lists the members that may still remove too much by the replaced policy. In a large cluster, a
+// healthy member need not be linked to this node. ERR_MEMORY.
 static int list_unreached(struct policy_request *request, struct spreading_event change)
 {
+    const struct replica *replica = request->retention->replica;
     struct call *call = request->call;
     uint32_t next = 0;
     uint16_t actor;
-    while (request->is_replacing &&
+    while (request->is_relaxing &&
            (actor = retention_next_unreached(request->retention, change, &next))) {
+        struct replica_member member;
+        replica_member_at(replica, next - 1, &member);
+        if (!member.is_connected && replica_active_count(replica) > LINKS_FULL_MESH) {
+            continue;
+        }
         uint8_t row[sizeof actor];
         store_be16(row, actor);
         if (buffer_append(&call->details, bytes_of(row, sizeof row))) {
@@ -167,16 +174,53 @@ static void change_written(struct event_writer *writer, int err)
     }
 }
 
+static bool is_limit_relaxed(uint64_t before, uint64_t after)
+{
+    return before != 0 && (after == 0 || after > before);
+}
+
+static bool is_done_by_relaxed(const struct policy *before, const struct policy *after)
+{
+    struct bytes name;
+    if (before->done_by.length == 0) {
+        return false;
+    }
+    for (struct bytes rest = after->done_by; policy_next_name(&rest, &name);) {
+        if (!policy_names_include(before->done_by, name)) {
+            return true;
+        }
+    }
+    return after->done_by.length == 0 || after->keep_ms > before->keep_ms ||
+           after->keep_after_done_ms > before->keep_after_done_ms;
+}
+
+// Whether the pattern's current policy can remove an event that `after` keeps.
+static bool relaxes_policy(const struct retention *retention, const struct policy *after)
+{
+    struct policy_change change = {0};
+    while (policies_next_change(retention, &change)) {
+        const struct policy *before = &change.policy;
+        if (bytes_equal(before->glob, after->glob)) {
+            return is_limit_relaxed(before->age_ms, after->age_ms) ||
+                   is_limit_relaxed(before->events, after->events) ||
+                   is_limit_relaxed(before->bytes, after->bytes) ||
+                   is_limit_relaxed(before->last, after->last) || is_done_by_relaxed(before, after);
+        }
+    }
+    return false;
+}
+
 static void begin_change(struct policy_request *request)
 {
     const struct request_retention *asked = &request->call->request.retention;
     const struct policy deletion = {.glob = asked->policy.glob};
     const struct event_id replaced = policies_newest_change(request->retention, deletion.glob);
     struct buffer data = {0};
-    request->is_replacing = !event_id_is_none(replaced);
+    const struct policy *policy = asked->which == RETENTION_SET ? &asked->policy : &deletion;
+    request->is_relaxing = relaxes_policy(request->retention, policy);
     // A member may have told that change, and then the clock can be below its id.
     store_clock_raise(request->retention->service->node->store, replaced.counter);
-    if (policy_encode(asked->which == RETENTION_SET ? &asked->policy : &deletion, &data) ||
+    if (policy_encode(policy, &data) ||
         event_writer_add(&request->writer, RETENTION_NAMESPACE, buffer_bytes(&data))) {
         refuse_request(request, WIRE_BUSY, TEXT_NO_MEMORY);
     } else {

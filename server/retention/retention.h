@@ -44,6 +44,8 @@ int retention_take_unlogged_policy(struct retention *retention, struct event_id 
                                    const struct policy *policy) MUST_CHECK;
 // Whether all such changes are durable.
 bool retention_has_saved_policies(const struct retention *retention);
+// Whether every member that is not retired is linked, and this node has folded all their events.
+bool retention_has_heard_members(const struct retention *retention);
 
 // Returns a number that grows with each change of a policy, from 0 at the start.
 uint64_t retention_policies_serial(const struct retention *retention);

@@ -53,12 +53,36 @@ static void save_record(struct retention *retention)
     event_writer_submit_record(&unlogged->writer, retention->service, record);
 }
 
+bool retention_has_heard_members(const struct retention *retention)
+{
+    const struct replica *replica = retention->replica;
+    for (uint32_t i = 0; i < replica_members_count(replica); i++) {
+        struct replica_member member;
+        replica_member_at(replica, i, &member);
+        if (member.is_self || member.is_series || member.state == MEMBER_GONE) {
+            continue;
+        }
+        if (!member.holds) {
+            return false;
+        }
+        for (uint32_t j = 0; j < member.holds->count; j++) {
+            const struct version_entry *held = &member.holds->entries[j];
+            uint64_t counter = version_vector_get(retention->heard, held->actor);
+            if (counter < held->counter && counter < replica_takes_up_to(replica, held->actor)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
 // The new event would supersede later changes too, so the node must know those of its members.
 static bool may_store_again(const struct retention *retention)
 {
     struct reason ignored;
     return policies_are_known(retention) && retention_check_removal(retention, &ignored) == 0 &&
            !atomic_load(&retention->service->node->view.may_lack_tokens) &&
+           retention_has_heard_members(retention) &&
            version_vector_covers(retention->heard, retention->unlogged.writer.last);
 }
 

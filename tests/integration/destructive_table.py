@@ -98,7 +98,7 @@ EVENTS = [
 
 SETTINGS = [
     Row(Policy, "weir retention set {ns} --last 2 --yes", "done: cdz, last 2",
-        "weir retention set {ns} --last 1", "asks", **OF_A_NAME),
+        "weir retention set {ns} --last 1", "asks", wrong_node="done"),
     Row(Policy, "weir retention delete {ns}", "done: abcdz, no limit",
         "weir retention delete {ns}/**", "missing", **OF_ONE_THING, down="partial"),
     Row(Policy, "PUT /retention?pattern={ns}&last=2", "done: cdz, last 2",

@@ -104,9 +104,11 @@ def a_change_of_a_policy_reaches_a_full_member_or_names_it(folder):
             leader.weir("retention", "set", "/a", "--age", age, "--yes")
         expect("365d" in full.weir("retention", "list").stdout, "the full member's policy")
         full.stop()
+        for age, status in (("365d", 0), ("30d", 0), ("60d", NOT_REACHED)):
+            leader.weir("retention", "set", "/a", "--age", age, "--yes", status=status)
         result = leader.weir("retention", "delete", "/a", status=NOT_REACHED)
         expect(f"actor {full.number} was not reached" in result.stderr, "the member", result)
-        leader.weir("retention", "set", "/new", "--age", "1h", "--yes")
+        leader.weir("retention", "set", "/a", "--age", "1h", "--yes")
 
 
 if __name__ == "__main__":

@@ -307,7 +307,8 @@ static bool can_be_in_force(const struct judging *judging, const struct known_po
             return false;
         }
     }
-    // A member may have told the writer of the change before its event came.
+    // A member may have told the writer of the change before its event came. This also accepts an
+    // untold change, if the writer has heard of a later change by the same actor.
     return known->came_ns[writer->index] > 0 ||
            version_vector_covers(&writer->service->cluster->refold.newest, known->id) ||
            version_vector_covers(&writer->store->published.vector, known->id);

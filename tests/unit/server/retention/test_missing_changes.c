@@ -150,14 +150,43 @@ START_TEST(a_lost_removal_of_a_token_holds_on_all_members)
 }
 END_TEST
 
-static void change_subscription(enum subscriptions_request_kind which, enum start_kind start)
+// Version 1.0.0 had copies of access events, but ignored them in a lost range.
+START_TEST(an_upgrade_revives_no_token_that_was_given_up)
+{
+    keeper_cluster_open(1);
+    change_token(ACCESS_ADD);
+    if (_i == 1) {
+        change_token(ACCESS_REMOVE);
+    }
+    const struct event_id id = remains_of(0, ACCESS_NAMESPACE).newest;
+    produce_to(0, "/a", 1, 100);
+    uint8_t key[SYSTEM_PREFIX_LENGTH + EVENT_ID_KEY_LENGTH];
+    struct disk *log = cluster.nodes[0].store->log;
+    struct disk_batch *batch = disk_batch_new(log);
+    disk_batch_put(batch, LOG_META, old_chunk_key(META_SYSTEM, id, key), bytes_of_text("1"));
+    ck_assert_int_eq(disk_write(log, batch), 0);
+    disk_batch_free(batch);
+    give_up_event(id);
+    restart_node(0);
+    ck_assert_uint_eq(driver_of(0)->access.fold.count, 0);
+    keeper_cluster_close();
+}
+END_TEST
+
+static void change_subscription_at(unsigned index, enum subscriptions_request_kind which,
+                                   enum start_kind start)
 {
     struct request request = {.kind = REQUEST_SUBSCRIPTIONS};
     request.subscriptions.which = which;
     request.subscriptions.name = bytes_of_text("s");
     request.subscriptions.start.kind = start;
     subscription_definition_init(&request.subscriptions.definition);
-    ck_assert_uint_eq(ask(0, request).error, 0);
+    ck_assert_uint_eq(ask(index, request).error, 0);
+}
+
+static void change_subscription(enum subscriptions_request_kind which, enum start_kind start)
+{
+    change_subscription_at(0, which, start);
 }
 
 // The index chooses a deletion, a reset to the beginning, or a creation after a deletion.
@@ -183,6 +212,54 @@ START_TEST(a_lost_change_of_a_subscription_holds_on_all_members)
             position_deinit(&progress.done);
         }
     }
+    keeper_cluster_close();
+}
+END_TEST
+
+// The index chooses whether the policy or the subscription is lost.
+START_TEST(a_lost_change_does_not_replace_the_later_one_of_an_absent_member)
+{
+    keeper_cluster_open(2);
+    set_policy(0, "/a", (struct policy){.events = 2});
+    change_subscription(SUBSCRIPTIONS_CREATE, START_END);
+    const struct event_id id =
+        remains_of(0, _i == 0 ? RETENTION_NAMESPACE : SUBSCRIPTIONS_NAMESPACE "s").newest;
+    produce_to(0, "/b", 1, 10);
+    cluster_pass_ms(&cluster, 1000);
+    cluster_part(&cluster, 0, 1, true);
+    cluster_pass_ms(&cluster, 10000);
+    set_policy(1, "/a", (struct policy){.age_ms = YEAR_MS});
+    change_subscription_at(1, SUBSCRIPTIONS_DELETE, START_END);
+    produce_to(1, "/a", 1, 100);
+    produce_to(0, "/b", 1, 1000); // so the next event of node 0 has the highest id
+    give_up_event(id);
+    cluster_pass_ms(&cluster, 60000);
+    cluster_part(&cluster, 0, 1, false);
+    cluster_pass_ms(&cluster, 20000);
+    for (unsigned i = 0; i < 2; i++) {
+        struct progress progress;
+        ck_assert_uint_eq(count_of(i, "/a"), 100);
+        ck_assert_int_eq(
+            groups_stored_progress(driver_of(i)->groups, bytes_of_text("s"), &progress),
+            ERR_NOT_FOUND);
+    }
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_lost_change_is_stored_again_also_after_a_restart)
+{
+    keeper_cluster_open(2);
+    change_token(ACCESS_ADD);
+    cluster_part(&cluster, 0, 1, true);
+    change_token(ACCESS_REMOVE);
+    const struct event_id id = remains_of(0, ACCESS_NAMESPACE).newest;
+    produce_to(0, "/a", 1, 100);
+    give_up_event(id);
+    restart_node(0);
+    cluster_part(&cluster, 0, 1, false);
+    cluster_pass_ms(&cluster, 20000);
+    ck_assert_uint_eq(driver_of(1)->access.fold.count, 0);
     keeper_cluster_close();
 }
 END_TEST
@@ -226,6 +303,27 @@ START_TEST(a_full_member_learns_a_deletion_when_it_is_back)
     keeper_node_open(1);
     cluster_pass_ms(&cluster, 10000);
     ck_assert_uint_eq(count_of(1, "/a"), 100);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_full_member_removes_no_jobs_by_an_outdated_position)
+{
+    keeper_cluster_open(2);
+    produce_to(0, "/a", 1, 100);
+    change_subscription(SUBSCRIPTIONS_CREATE, START_END);
+    cluster_pass_ms(&cluster, 1000);
+    set_full(1, true);
+    change_subscription(SUBSCRIPTIONS_RESET, START_BEGINNING);
+    set_policy(0, "/a", (struct policy){.done_by = bytes_of_text("s")});
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert_uint_eq(count_of(1, "/a"), 100);
+    set_full(1, false);
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert_uint_eq(count_of(0, "/a"), 100);
+    change_subscription(SUBSCRIPTIONS_RESET, START_END);
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert_uint_eq(count_of(1, "/a"), 0);
     keeper_cluster_close();
 }
 END_TEST
@@ -282,8 +380,12 @@ int main(void)
     suite_add(suite, a_change_that_is_lost_without_a_copy_pauses_older_policies);
     suite_add(suite, a_lost_removal_of_a_token_holds_on_all_members);
     suite_add_loop(suite, a_lost_change_of_a_subscription_holds_on_all_members, 0, 3);
+    suite_add_loop(suite, an_upgrade_revives_no_token_that_was_given_up, 0, 2);
+    suite_add_loop(suite, a_lost_change_does_not_replace_the_later_one_of_an_absent_member, 0, 2);
+    suite_add(suite, a_lost_change_is_stored_again_also_after_a_restart);
     suite_add(suite, a_full_member_follows_a_raised_age_also_after_a_restart);
     suite_add(suite, a_full_member_learns_a_deletion_when_it_is_back);
+    suite_add(suite, a_full_member_removes_no_jobs_by_an_outdated_position);
     suite_add(suite, one_policy_frees_all_full_members);
     suite_add(suite, a_told_policy_after_a_seal_is_taken_back);
     return check_main(suite);
