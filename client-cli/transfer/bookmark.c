@@ -131,8 +131,14 @@ static int reset_or_create(const struct bookmark *bookmark, struct weir *weir,
     if (err != 0 && err != ERR_NOT_FOUND) {
         return err;
     }
-    err = err == 0 ? weir_subscriptions_reset(weir, bookmark->name, wanted, NULL, &ticket)
-                   : weir_subscriptions_create(weir, bookmark->name, wanted, NULL, &ticket);
+    bool exists = err == 0;
+    // The check comes last: the client repeats a question at another node, but not the change.
+    err = check_reached(weir, wanted->start_cursor, reason);
+    if (err != 0) {
+        return err;
+    }
+    err = exists ? weir_subscriptions_reset(weir, bookmark->name, wanted, NULL, &ticket)
+                 : weir_subscriptions_create(weir, bookmark->name, wanted, NULL, &ticket);
     return await_result(weir, err, ticket, &result, reason);
 }
 
@@ -156,8 +162,8 @@ int bookmark_move(struct bookmark *bookmark, struct weir *weir, const char *curs
         .start = WEIR_START_CURSOR,
         .start_cursor = bare,
     };
-    int err = check_reached(weir, bare, reason);
-    if (err == 0 && (err = reset_or_create(bookmark, weir, &definition, reason)) == ERR_DENIED) {
+    int err = reset_or_create(bookmark, weir, &definition, reason);
+    if (err == ERR_DENIED) {
         err = reset_or_create(bookmark, weir, &definition, reason); // a rival may have created it
     }
     free(bare);

@@ -109,7 +109,8 @@ def a_follower_stops_when_an_earlier_clone_takes_the_place_of_its_node(folder: s
     high.kill()
     expect_equal(follower.wait(LIMIT), FAILED, "the status")
     expect("is ahead of this cluster" in follower.stderr.text(), "no cause", follower.stderr)
-    expect_equal(bookmark(low), None, "the bookmark")
+    # A move that was checked just before the kill can reach the clone, and the stop takes it back.
+    expect(bookmark(low) in (None, "@"), "the bookmark lets a policy remove events", bookmark(low))
 
 
 @test
