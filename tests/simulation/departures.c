@@ -31,6 +31,7 @@ struct terminal {
     struct plain_client client;
     struct departures *departures;
     enum cluster_request_kind command;
+    uint16_t retired_last; // the actor of the last repair by `retire`
     struct instant abandon_at;
 };
 
@@ -160,17 +161,19 @@ static void order_departure(struct departures *departures)
 
 // --- Repairs -------------------------------------------------------------------------------------
 
-// Returns an active member that the machine has fenced, or 0.
-static uint16_t find_fenced_member(const struct replica *replica)
+// Returns an active member that the machine has fenced, or 0. It prefers the first after `last`.
+static uint16_t find_fenced_member(const struct replica *replica, uint16_t last)
 {
-    for (uint32_t i = 0; i < replica->members.count; i++) {
+    uint16_t found = 0;
+    for (uint32_t i = 0; i < replica->members.count && found <= last; i++) {
         const struct member *member = &replica->members.members[i];
         if (member_is_active_node(member) && retiring_is_fenced(replica, member->actor) &&
-            !uuid_equal(&member->node, &replica->config.node)) {
-            return member->actor;
+            !uuid_equal(&member->node, &replica->config.node) &&
+            (found == 0 || member->actor > last)) {
+            found = member->actor;
         }
     }
-    return 0;
+    return found;
 }
 
 static bool does_any_produce(const struct world *world)
@@ -225,10 +228,11 @@ static void repair_machine(struct departures *departures, const struct machine *
             (is_last_hope || by_chance(departures, 50)) && may_force_rescue(departures, machine);
         send_command(departures, machine,
                      (struct request_cluster){.which = CLUSTER_RESCUE, .is_forced = is_forced});
-    } else if (departures->is_finishing && find_fenced_member(replica) != 0) {
+    } else if (departures->is_finishing && find_fenced_member(replica, 0) != 0) {
+        uint16_t *actor = &departures->terminals[machine->index].retired_last;
+        *actor = find_fenced_member(replica, *actor); // each alarm gets its turn
         send_command(departures, machine,
-                     (struct request_cluster){.which = CLUSTER_RETIRE,
-                                              .actor = find_fenced_member(replica)});
+                     (struct request_cluster){.which = CLUSTER_RETIRE, .actor = *actor});
     }
 }
 
@@ -259,7 +263,7 @@ static const struct machine *find_unwell_machine(const struct departures *depart
         const struct machine *machine = world->machines[i];
         const struct replica *replica = replica_of(machine);
         (void)reason_set(why, 0, "a retirement has not finished");
-        if (!replica || !replica_may_produce(replica, why) || find_fenced_member(replica) != 0 ||
+        if (!replica || !replica_may_produce(replica, why) || find_fenced_member(replica, 0) != 0 ||
             rejoining_former_actor(replica) != 0 || replica->retiring.agreement.command != 0 ||
             membership_active_count(&replica->members) != world->machines_count ||
             is_terminal_busy(departures, machine)) {
