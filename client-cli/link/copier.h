@@ -35,7 +35,7 @@ enum copier_tone { COPIER_REMARK, COPIER_WARNING };
 // What to do with an event that the target has produced, and has lost in a restore or a wipe.
 enum copier_on_lost { COPIER_LOST_WAIT, COPIER_LOST_RETURN, COPIER_LOST_SKIP };
 
-// What a reset does with the older events of new patterns.
+// Says whether a reset copies or skips the older events of new patterns.
 enum copier_older { COPIER_OLDER_REFUSE, COPIER_OLDER_COPY, COPIER_OLDER_SKIP };
 
 struct copier_config {
