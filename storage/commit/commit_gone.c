@@ -113,6 +113,25 @@ static int note_first_hole(struct gone_state *state, struct done_range holes)
                : 0;
 }
 
+// Keeps `orphaned` complete. The new holes' removals are in `needed` already, but the holes are not
+// yet in `unexplained`: a vector cannot tell where they begin.
+static int note_orphans(struct gone *gone, struct gone_state *state, struct done_range holes)
+{
+    for (uint32_t i = 0; i < state->needed.count; i++) {
+        const struct version_entry removal = state->needed.entries[i];
+        if (removal.counter > state->orphaned_below && gone_is_after_seal(gone, removal)) {
+            state->orphaned_below = removal.counter;
+            if (version_vector_merge_up_to(&state->orphaned, &state->unexplained,
+                                           removal.counter)) {
+                return ERR_MEMORY;
+            }
+        }
+    }
+    return holes.first < state->orphaned_below
+               ? version_vector_raise(&state->orphaned, holes.actor, holes.last)
+               : 0;
+}
+
 int commit_add_hole(struct store *store, const struct append *append, struct done_range chunk)
 {
     if (!append->removals || IS_PLANTED(PLANTED_HOLE_UNMARKED)) {
@@ -131,6 +150,7 @@ int commit_add_hole(struct store *store, const struct append *append, struct don
     struct gone_state *state = commit_change_gone(store);
     if (!state || note_first_hole(state, chunk) ||
         version_vector_merge(&state->needed, append->removals) ||
+        note_orphans(store->gone, state, chunk) ||
         version_vector_raise(&state->unexplained, chunk.actor, chunk.last) ||
         version_vector_raise(&state->bound, chunk.actor, chunk.last)) {
         return ERR_MEMORY;
@@ -178,20 +198,54 @@ int commit_add_lost(struct store *store, struct done_range range)
     return 0;
 }
 
-int commit_put_gone(struct store *store)
+// Whether the log holds all needed removals that can still arrive, and its state does not say so.
+static bool can_explain_holes(struct store *store, const struct version_vector *held)
 {
     const struct gone_state *state = newest_state(store);
-    const struct version_vector *held =
-        commit_has_moved(store) ? &store->commit->vector : &store->published.vector;
-    if (state->needed.count > 0 && !store->config.is_read_only &&
-        version_vector_includes(held, &state->needed) &&
-        !own_branches_reach(&store->commit->branches, &state->needed)) {
-        struct gone_state *explained = commit_change_gone(store);
-        if (!explained) {
+    if (state->needed.count == 0 || store->config.is_read_only ||
+        own_branches_reach(&store->commit->branches, &state->needed)) {
+        return false;
+    }
+    bool has_arrivals = false;
+    for (uint32_t i = 0; i < state->needed.count; i++) {
+        const struct version_entry removal = state->needed.entries[i];
+        if (version_vector_get(held, removal.actor) >= removal.counter) {
+            has_arrivals = true;
+        } else if (removal.counter > state->orphaned_below ||
+                   !gone_is_after_seal(store->gone, removal)) {
+            return false;
+        }
+    }
+    return has_arrivals || !version_vector_includes(&state->orphaned, &state->unexplained);
+}
+
+// Leaves only the orphaned holes unexplained, and only their removals needed. ERR_MEMORY.
+static int explain_holes(struct gone_state *state, const struct version_vector *held)
+{
+    for (uint32_t i = state->needed.count; i-- > 0;) {
+        const struct version_entry removal = state->needed.entries[i];
+        if (version_vector_get(held, removal.actor) >= removal.counter &&
+            version_vector_set(&state->needed, removal.actor, 0)) {
             return ERR_MEMORY;
         }
-        version_vector_clear(&explained->needed);
-        version_vector_clear(&explained->unexplained);
+    }
+    if (state->needed.count == 0 || state->orphaned.count == 0) {
+        version_vector_clear(&state->needed);
+        version_vector_clear(&state->orphaned);
+        state->orphaned_below = 0;
+    }
+    return version_vector_copy(&state->unexplained, &state->orphaned);
+}
+
+int commit_put_gone(struct store *store)
+{
+    const struct version_vector *held =
+        commit_has_moved(store) ? &store->commit->vector : &store->published.vector;
+    if (can_explain_holes(store, held)) {
+        struct gone_state *state = commit_change_gone(store);
+        if (!state || explain_holes(state, held)) {
+            return ERR_MEMORY;
+        }
     }
     struct commit *commit = store->commit;
     if (!commit->has_changed_gone) {

@@ -84,6 +84,7 @@ int gone_state_copy(struct gone_state *to, const struct gone_state *from)
 {
     to->serial = from->serial;
     to->unexplained_serial = from->unexplained_serial;
+    to->orphaned_below = from->orphaned_below;
     to->doubted_serial = from->doubted_serial;
     to->repaired_serial = from->repaired_serial;
     to->losses = from->losses;
@@ -91,6 +92,7 @@ int gone_state_copy(struct gone_state *to, const struct gone_state *from)
                       version_vector_copy(&to->bound, &from->bound) ||
                       version_vector_copy(&to->unexplained, &from->unexplained) ||
                       version_vector_copy(&to->needed, &from->needed) ||
+                      version_vector_copy(&to->orphaned, &from->orphaned) ||
                       version_vector_copy(&to->skipped_firsts, &from->skipped_firsts) ||
                       version_vector_copy(&to->skipped_lasts, &from->skipped_lasts) ||
                       version_vector_copy(&to->doubted, &from->doubted) ||
@@ -115,6 +117,7 @@ void gone_state_deinit(struct gone_state *state)
     version_vector_deinit(&state->bound);
     version_vector_deinit(&state->unexplained);
     version_vector_deinit(&state->needed);
+    version_vector_deinit(&state->orphaned);
     version_vector_deinit(&state->skipped_firsts);
     version_vector_deinit(&state->skipped_lasts);
     version_vector_deinit(&state->doubted);

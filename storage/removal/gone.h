@@ -49,6 +49,10 @@ struct gone_state {
     struct version_vector unexplained;
     struct version_vector needed;
     uint64_t unexplained_serial;
+    // A needed removal after a seal never arrives. `orphaned` includes the unexplained holes below
+    // its counter, which remain when the other removals have explained the rest.
+    struct version_vector orphaned;
+    uint64_t orphaned_below; // that counter, or 0
     // The span of each actor's lost ranges that this log has never held. They may have had
     // removals.
     struct version_vector skipped_firsts;
@@ -170,6 +174,8 @@ bool gone_is_swept(struct gone *gone, uint64_t serial);
 uint32_t gone_seals_count(struct gone *gone);
 int gone_copy_seals(struct gone *gone, struct version_vector *seals,
                     bool *lacks_removals_out) MUST_CHECK;
+
+bool gone_is_after_seal(struct gone *gone, struct version_entry removal);
 
 // Sets `removals` to include those that explain the holes of a log that holds `held`. ERR_MEMORY.
 int gone_list_causes(struct gone *gone, const struct version_vector *held,

@@ -149,7 +149,7 @@ static struct bytes list_entries(const struct removal *removal)
 
 // --- Writing -------------------------------------------------------------------------------------
 
-// This part follows the others, and only in a log that has skipped a lost range.
+// This part follows the others, and only in a log with a skipped range or orphaned holes.
 static int doubts_encode(const struct gone_state *state, struct buffer *out)
 {
     uint8_t serial[SERIAL_LENGTH];
@@ -158,6 +158,12 @@ static int doubts_encode(const struct gone_state *state, struct buffer *out)
                       version_vector_encode(&state->skipped_firsts, out) ||
                       version_vector_encode(&state->skipped_lasts, out) ||
                       version_vector_encode(&state->doubted, out);
+    if (!has_failed && state->orphaned_below != 0) { // 1.0.0 ignores these bytes
+        uint8_t below[sizeof state->orphaned_below];
+        store_be64(below, state->orphaned_below);
+        has_failed = buffer_append(out, bytes_of(below, sizeof below)) ||
+                     version_vector_encode(&state->orphaned, out);
+    }
     return has_failed ? ERR_MEMORY : 0;
 }
 
@@ -167,12 +173,13 @@ int gone_put_state(struct disk_batch *batch, const struct gone_state *state)
     uint8_t serials[2 * SERIAL_LENGTH];
     store_be64(serials, state->serial);
     store_be64(serials + SERIAL_LENGTH, state->unexplained_serial);
+    bool has_doubts = state->skipped_lasts.count > 0 || state->orphaned_below != 0;
     bool has_failed = buffer_append(&value, bytes_of(serials, sizeof serials)) ||
                       version_vector_encode(&state->ids, &value) ||
                       version_vector_encode(&state->bound, &value) ||
                       version_vector_encode(&state->unexplained, &value) ||
                       version_vector_encode(&state->needed, &value) ||
-                      (state->skipped_lasts.count > 0 && doubts_encode(state, &value));
+                      (has_doubts && doubts_encode(state, &value));
     if (!has_failed) {
         disk_batch_put(batch, LOG_META, bytes_of_text(META_GONE), buffer_bytes(&value));
     }
@@ -691,6 +698,18 @@ static int vectors_decode(struct bytes *rest, struct version_vector *const *vect
     return 0;
 }
 
+static int orphans_decode(struct bytes value, struct gone_state *state)
+{
+    const size_t head = sizeof state->orphaned_below;
+    if (value.length < head) {
+        return ERR_CORRUPT;
+    }
+    state->orphaned_below = load_be64(value.data);
+    struct bytes rest = bytes_of(value.data + head, value.length - head);
+    struct version_vector *orphaned = &state->orphaned;
+    return vectors_decode(&rest, &orphaned, 1);
+}
+
 static int doubts_decode(struct bytes value, struct gone_state *state)
 {
     if (value.length < SERIAL_LENGTH) {
@@ -700,7 +719,8 @@ static int doubts_decode(struct bytes value, struct gone_state *state)
     struct bytes rest = bytes_of(value.data + SERIAL_LENGTH, value.length - SERIAL_LENGTH);
     struct version_vector *vectors[] = {&state->skipped_firsts, &state->skipped_lasts,
                                         &state->doubted};
-    return vectors_decode(&rest, vectors, sizeof vectors / sizeof vectors[0]);
+    int err = vectors_decode(&rest, vectors, sizeof vectors / sizeof vectors[0]);
+    return err || rest.length == 0 ? err : orphans_decode(rest, state);
 }
 
 static int state_decode(struct bytes value, struct gone_state *state)

@@ -51,6 +51,14 @@ int gone_copy_seals(struct gone *gone, struct version_vector *seals, bool *lacks
     return err;
 }
 
+bool gone_is_after_seal(struct gone *gone, struct version_entry removal)
+{
+    pthread_rwlock_rdlock(&gone->lock);
+    uint64_t after_seal = version_vector_get(&gone->seals, removal.actor);
+    pthread_rwlock_unlock(&gone->lock);
+    return after_seal != 0 && removal.counter >= after_seal;
+}
+
 // A log cuts off the removals after a seal once it has stored them again under new ids. A receiver
 // would wait for the old ids forever.
 static int drop_cut_removals(const struct gone *gone, const struct version_vector *held,

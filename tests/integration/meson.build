@@ -90,6 +90,7 @@ integration_tests = {
   'minio': 300,
   'mixed_events': 120,
   'notices': 300,
+  'notices_retired': 300,
   'numbered_cli': 180,
   'numbered_http': 120,
   'numbered_reading': 180,

@@ -204,9 +204,25 @@ static void mark_events(struct world *world, const struct known_removal *known,
     }
 }
 
+// A node that never gets a removal relies on this, to tell which holes that removal may have made.
+static void check_takes_only_older(struct world *world, const struct known_removal *known)
+{
+    const struct position *position = &known->removal.position;
+    for (uint32_t i = 0; i < position_spans_count(position); i++) {
+        const struct done_range span = position_span(position, i);
+        if (span.last >= known->id.counter) {
+            world_violation(world, "removal", "%" PRIu64 ".%u reaches the later id %" PRIu64 ".%u",
+                            known->id.counter, known->id.actor, span.last, span.actor);
+        }
+    }
+}
+
 static void add_removal(struct removal_book *book, const struct machine *writer,
                         struct known_removal known)
 {
+    if (!known.is_loss && !known.removal.is_behind_seals) {
+        check_takes_only_older(book->world, &known);
+    }
     mark_events(book->world, &known, writer);
     book->removals = memory_grow(book->removals, &book->removals_capacity, book->removals_count + 1,
                                  sizeof known);

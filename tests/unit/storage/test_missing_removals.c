@@ -115,6 +115,62 @@ START_TEST(holes_are_doubted_if_a_lost_removal_may_have_replaced_theirs)
 }
 END_TEST
 
+// Sends the origin's next chunk with its own removals, and with the removal 5.2.
+static void send_with_sealed_removal(struct pair *pair)
+{
+    struct read read;
+    strand_init(&read, head_of(&pair->copy), head_of(&pair->copy) + 10);
+    fixture_read(&pair->origin, &read);
+    ck_assert_int_eq(version_vector_set(&read.removals, 2, 5), 0);
+    struct append append = {
+        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.removals};
+    ck_assert_int_eq(fixture_submit(&pair->copy, &append), 0);
+    read_deinit(&read);
+}
+
+static void expect_unexplained(const struct log_fixture *log, uint64_t up_to, uint32_t needed_count)
+{
+    const struct gone_state *state = &log->store->gone->state;
+    ck_assert_uint_eq(version_vector_get(&state->unexplained, ORIGIN), up_to);
+    ck_assert_uint_eq(state->needed.count, needed_count);
+}
+
+static const struct {
+    uint64_t first_hole;
+    uint64_t seal; // of actor 2
+    bool is_seal_late;
+    uint64_t unexplained;
+    uint32_t needed_count;
+} SEAL_CASES[] = {
+    {.first_hole = 4, .seal = 4, .unexplained = 10, .needed_count = 1},
+    {.first_hole = 4, .seal = 4, .is_seal_late = true, .unexplained = 5, .needed_count = 1},
+    {.first_hole = 4, .seal = 5, .unexplained = 20, .needed_count = 2}, // the removal will come
+    {.first_hole = 12, .seal = 4, .unexplained = 0},
+};
+
+START_TEST(a_removal_after_a_seal_leaves_only_older_holes_unexplained)
+{
+    struct pair pair;
+    setup(&pair);
+    produce_chunks(&pair.origin, 2);
+    remove_counters(&pair.origin, SEAL_CASES[_i].first_hole, 13);
+    if (!SEAL_CASES[_i].is_seal_late) {
+        ck_assert_int_eq(store_note_seal(pair.copy.store, 2, SEAL_CASES[_i].seal), 0);
+    }
+    send_with_sealed_removal(&pair);
+    ck_assert_int_eq(store_note_seal(pair.copy.store, 2, SEAL_CASES[_i].seal), 0);
+    send_with_sealed_removal(&pair);
+    fixture_close(&pair.copy);
+    fixture_open(&pair.copy);
+    ck_assert_int_eq(store_note_seal(pair.copy.store, 2, SEAL_CASES[_i].seal), 0);
+    fixture_produce(&pair.copy, 1);
+    expect_unexplained(&pair.copy, 20, 2); // the origin's removal is still missing
+    pull(&pair.origin, 21, &pair.copy);
+    expect_unexplained(&pair.copy, SEAL_CASES[_i].unexplained, SEAL_CASES[_i].needed_count);
+    teardown(&pair);
+}
+END_TEST
+
 START_TEST(a_read_awaits_or_reports_the_holes_of_a_later_repair_too)
 {
     bool awaits = _i == 0;
@@ -263,6 +319,8 @@ int main(void)
     suite_add_loop(suite, holes_whose_removal_is_lost_are_told_once_also_after_a_restart, 0, 2);
     suite_add(suite, a_running_reader_is_told_of_further_holes_whose_removal_is_lost);
     suite_add(suite, holes_are_doubted_if_a_lost_removal_may_have_replaced_theirs);
+    suite_add_loop(suite, a_removal_after_a_seal_leaves_only_older_holes_unexplained, 0,
+                   sizeof SEAL_CASES / sizeof *SEAL_CASES);
     suite_add_loop(suite, a_read_awaits_or_reports_the_holes_of_a_later_repair_too, 0, 2);
     suite_add_loop(suite, a_read_during_the_commit_of_a_repair_does_not_pass_its_holes, 0,
                    REPLACEMENTS_COUNT);
