@@ -70,15 +70,16 @@ struct row_lookup {
     struct gaps_window *window;
     uint32_t gaps_max;
     // With `trimmed`, and without `counts_removals`: it is brought up to date, except where
-    // optional runs are not read.
+    // optional runs are not read, or where the result is `is_absent_stale`.
     struct absent_numbers *absent;
+    uint64_t absent_version; // a search needs the rows up to this number
 
     // results
     bool is_found; // `row` is set
     bool is_known; // VERSION: the namespace has events; without a row, they are all plain
     // PRODUCER: `row` has this epoch and a higher sequence, and `older` is the request asked about.
     bool has_older;
-    bool may_have_holes;     // `absent` was searched, up to the number of `row`
+    bool is_absent_stale;    // the index has not reached `absent_version`
     struct event_id trim_id; // VERSION: the removal that `trimmed` is from, or the none id
     uint64_t trim_serial;    // its serial
     bool has_waited;         // the store's: for the rows of that removal's slot

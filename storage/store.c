@@ -41,7 +41,7 @@ static struct store *store_new(const struct store_config *config, struct disk *l
     pthread_mutex_init(&store->publishing, NULL);
     pthread_mutex_init(&store->published.lock, NULL);
     damage_init(&store->damage);
-    store->hole_marks.seed = config->seed;
+    hole_marks_init(&store->hole_marks, config->seed);
     store->gone = gone_new(config->seed);
     store->ttl = ttl_list_new();
     store->readers = readers_new(config->seed);
@@ -70,6 +70,7 @@ void store_abandon(struct store *store)
     ttl_list_free(store->ttl);
     gone_free(store->gone);
     damage_deinit(&store->damage);
+    hole_marks_deinit(&store->hole_marks);
     pthread_rwlock_destroy(&store->chunks_lock);
     pthread_rwlock_destroy(&store->repair_lock);
     scrub_deinit(store);

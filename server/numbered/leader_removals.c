@@ -174,7 +174,6 @@ static void prepare_lookup(struct runs_fetch *fetch, uint32_t i, uint32_t runs_m
         fetch->absent[i] = trimming->absent; // no step is planned during the fetch
         trimming->absent = (struct absent_numbers){0};
     }
-    question->version = question->row->last.number;
     fetch->runs[i] = (struct number_runs){
         .has_bound = question->has_bound, .bound = question->bound, .count_max = runs_max};
     fetch->windows[i] = (struct gaps_window){.first = window_start(question, WINDOW_GAPS_MAX)};
@@ -189,6 +188,7 @@ static void prepare_lookup(struct runs_fetch *fetch, uint32_t i, uint32_t runs_m
         .gaps_max = WINDOW_GAPS_MAX,
         .runs = &fetch->runs[i],
         .absent = needs_absent ? &fetch->absent[i] : NULL,
+        .absent_version = question->row->last.number,
     };
     question->row->references++;
 }
@@ -218,7 +218,7 @@ static bool is_answered(const struct runs_fetch *fetch)
         const struct runs_question *question = &fetch->questions[i];
         const struct row *row = &fetch->lookups[i].row;
         const struct event_number last = {row->number, row->time_ms};
-        if (fetch->lookups[i].may_have_holes && last.number < question->version) {
+        if (fetch->lookups[i].is_absent_stale) {
             return false;
         }
         if (question->has_bound ? event_number_compare(last, question->bound) < 0

@@ -33,10 +33,9 @@ struct coverage {
 // The runs or gaps that a request needs, and that the windows of a row lack.
 struct runs_question {
     struct cached_row *row;
-    uint64_t number;  // the windows must have it; 0 if any runs and gaps will do
-    uint64_t version; // of the row when the fetch began
-    bool looks_back;  // they should begin a little earlier
-    bool has_bound;   // it must have the first event that does not sort before `bound`
+    uint64_t number; // the windows must have it; 0 if any runs and gaps will do
+    bool looks_back; // they should begin a little earlier
+    bool has_bound;  // it must have the first event that does not sort before `bound`
     struct event_number bound;
 };
 

@@ -162,8 +162,14 @@ static int update_absent(struct row_reader *reader, struct remaining *remaining,
     if (lookup->are_runs_optional && lookup->trimmed->floor == 0) {
         return 0;
     }
-    lookup->may_have_holes = trims->others->leave_holes;
-    int err = lookup->may_have_holes ? lookup_read_absent(reader, remaining, trims, lookup) : 0;
+    bool needs_search = trims->others->leave_holes;
+    // Without a row, the removals were not read.
+    lookup->is_absent_stale =
+        (needs_search || !lookup->is_found) && lookup->row.number < lookup->absent_version;
+    if (lookup->is_absent_stale) {
+        return 0;
+    }
+    int err = needs_search ? lookup_read_absent(reader, remaining, trims, lookup) : 0;
     if (err == 0) {
         lookup->absent->serial = remaining->hides_by;
     }

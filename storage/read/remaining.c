@@ -46,13 +46,32 @@ bool remaining_has_rows(struct remaining *remaining, struct event_id id)
            (header.stubs & position);
 }
 
+// Returns the hidden positions of the current chunk. Neighbouring runs often share their chunk.
+static uint64_t hidden_positions(struct remaining *remaining)
+{
+    const struct event_id first = {.counter = remaining->place.first,
+                                   .actor = remaining->place.actor};
+    struct chunk_header header;
+    struct reason ignored;
+    if (event_id_compare(first, remaining->masked) == 0 &&
+        remaining->masked_by == remaining->hides_by) {
+        return remaining->hidden;
+    }
+    remaining->masked = first;
+    remaining->masked_by = remaining->hides_by;
+    if (!load_chunk(remaining, &header) ||
+        chunk_hidden(remaining->store, remaining->hides_by, &header,
+                     buffer_bytes(&remaining->chunk), &remaining->scratch, &remaining->hidden,
+                     &ignored) != 0) {
+        remaining->hidden = 0;
+    }
+    return remaining->hidden;
+}
+
 uint64_t remaining_visible(struct remaining *remaining, struct event_id last, uint32_t count)
 {
     assert(count > 0 && count <= CHUNK_EVENTS_MAX);
     const struct chunk_place *place = &remaining->place;
-    struct chunk_header header;
-    struct reason ignored;
-    uint64_t hidden;
     uint64_t run = UINT64_MAX >> (CHUNK_EVENTS_MAX - count);
     if (!find_place(remaining, last)) {
         return run;
@@ -62,14 +81,10 @@ uint64_t remaining_visible(struct remaining *remaining, struct event_id last, ui
     }
     uint64_t shift = last.counter - (count - 1) - place->first;
     uint64_t unswept = run & ~(place->record.gone >> shift);
-    if (unswept == 0 || atomic_load(&remaining->store->gone->pending_count) == 0 ||
-        !load_chunk(remaining, &header) ||
-        chunk_hidden(remaining->store, remaining->hides_by, &header,
-                     buffer_bytes(&remaining->chunk), &remaining->scratch, &hidden,
-                     &ignored) != 0) {
+    if (unswept == 0 || atomic_load(&remaining->store->gone->pending_count) == 0) {
         return unswept;
     }
-    return unswept & ~(hidden >> shift);
+    return unswept & ~(hidden_positions(remaining) >> shift);
 }
 
 static bool may_match(struct remaining *remaining, struct filter_cache *cache,

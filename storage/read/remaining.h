@@ -11,6 +11,9 @@ struct remaining {
     uint64_t hides_by; // of the read
     struct strand_finder finder;
     struct chunk_place place; // the record that was looked up last
+    struct event_id masked;   // the first event of the chunk that `hidden` belongs to
+    uint64_t masked_by;       // `hides_by` at that time
+    uint64_t hidden;
     struct buffer chunk;
     struct buffer scratch;
 };

@@ -426,6 +426,32 @@ def a_maximum_length_beyond_the_searched_appends_spares_the_survivors(folder: st
     server.weir("rm", removed, "--yes")
     run(server, step(TRIM_LENGTH, "/a", number=16_900))
     expect_equal(numbers(server, "/a"), list(range(101, 17_001)))
+    ids = {event["number"]: event["id"] for event in server.events("-n", "/a")}
+    for number in (200, 9000):
+        server.weir("rm", ids.pop(number), "--yes")
+    run(server, step(TRIM_LENGTH, "/a", number=16_890))
+    expect_equal(numbers(server, "/a"), list(ids)[-16_890:], "numbers after the second search")
+
+
+@test
+def a_maximum_length_sees_each_expiry_also_among_those_of_many_keys(folder: str) -> None:
+    server = Server(folder)
+
+    def expire(names: list[str]) -> None:
+        events = [{"data": "x", "ttl_ms": 1}]
+        parts = [{"namespace": name, "expect": "any", "events": events} for name in names]
+        for at in range(0, len(parts), 100):
+            body = json.dumps(parts[at : at + 100]).encode()
+            ask(server, "POST", "/transactions", body, status=201)
+        wait_until(lambda: len(server.events("-n", "/t/*")) == 10, "the events expire", 30)
+
+    run(server, step(APPEND, "/t/a", 10))
+    kept = list(range(1, 11))
+    for other_keys in (0, 0, 4200):  # more than the store has records for
+        expire(["/t/a", *(f"/t/{i}" for i in range(other_keys))])
+        results = run(server, step(APPEND, "/t/a", 1), step(TRIM_LENGTH, "/t/a", number=10))
+        kept = [*kept[1:], results[0][1]]
+        expect_equal(numbers(server, "/t/a"), kept)
 
 
 @test
