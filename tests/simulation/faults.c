@@ -340,6 +340,7 @@ static bool fault_clone(struct faults *faults)
     machine_crash(from, true);
     machine_crash(to, true);
     machine_restore(to, machine_snapshot(from));
+    removal_book_note_clone(&world->removals, from->index, to->index);
     to->may_have_lost = true;
     to->is_restored = true;
     faults->was_cloned = true;

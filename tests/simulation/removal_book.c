@@ -409,6 +409,33 @@ static void take_policy(struct removal_book *book, struct event_id id, uint32_t 
     book->policies[book->policies_count++] = known;
 }
 
+void removal_book_note_policies(struct removal_book *book, unsigned machine, struct bytes changes,
+                                bool is_receipt)
+{
+    while (changes.length > 0) {
+        struct event_id id;
+        struct policy policy;
+        memory_must(policy_next_change(&changes, &id, &policy));
+        for (uint32_t i = 0; i < book->policies_count; i++) {
+            struct known_policy *known = &book->policies[i];
+            if (event_id_compare(known->id, id) != 0) {
+                continue;
+            }
+            known->is_told[machine] = true;
+            if (is_receipt && known->receipt_ns[machine] == 0) {
+                known->receipt_ns[machine] = book->world->schedule.now.ns;
+            }
+        }
+    }
+}
+
+void removal_book_note_clone(struct removal_book *book, unsigned from, unsigned to)
+{
+    for (uint32_t i = 0; i < book->policies_count; i++) {
+        book->policies[i].is_told[to] = book->policies[i].is_told[from];
+    }
+}
+
 static void check_reissued(const struct machine *writer, const struct history_event *again)
 {
     struct world *world = writer->world;
@@ -646,6 +673,12 @@ void removal_book_begin_life(struct removal_book *book, const struct machine *ma
         if (may_be_clone || !version_vector_covers(held, book->removals[i].id)) {
             book->removals[i].held_ns[machine->index] = 0;
             book->removals[i].came_ns[machine->index] = 0;
+        }
+    }
+    // A receipt outlasts a crash, but not a wiped, restored or damaged disk.
+    if (held->count == 0 || machine->may_have_lost || machine->is_rotten || has_cut) {
+        for (uint32_t i = 0; i < book->policies_count; i++) {
+            book->policies[i].receipt_ns[machine->index] = 0;
         }
     }
 }

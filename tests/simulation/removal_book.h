@@ -42,6 +42,9 @@ struct known_policy {
     uint32_t chunk;       // of its strand; UINT32_MAX on a branch
     uint32_t names;
     int64_t came_ns[HOSTS_WITH_PATHS_MAX]; // by machine: when it last arrived there, or 0
+    int64_t
+        receipt_ns[HOSTS_WITH_PATHS_MAX]; // when the machine first confirmed it to a member, or 0
+    bool is_told[HOSTS_WITH_PATHS_MAX];   // the machine has received it in a POLICIES message
 };
 
 struct removal_book {
@@ -79,6 +82,13 @@ void removal_book_end_steps(struct removal_book *book, uint32_t first, uint32_t 
 // Takes an event that `writer` is the first to hold. It must be the last one of its strand.
 void removal_book_take(struct removal_book *book, const struct machine *writer,
                        struct history_strand *strand, uint16_t actor, const struct event *event);
+
+// Notes that the machine has received the changes of a POLICIES message, or sent their receipt.
+void removal_book_note_policies(struct removal_book *book, unsigned machine, struct bytes changes,
+                                bool is_receipt);
+
+// Notes that a machine starts with a copy of the disks of another machine.
+void removal_book_note_clone(struct removal_book *book, unsigned from, unsigned to);
 
 // Whether the machine has skipped a lost range, and cannot rule out that a removal was in it.
 bool removal_book_may_have_skipped(const struct removal_book *book, unsigned machine);

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "server/cluster/cluster_state.h"
 #include "tests/simulation/branch.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
@@ -236,6 +235,12 @@ static bool reaches_size(const struct policy *policy, struct survivors survivors
            (policy->bytes > 0 && survivors.bytes >= policy->bytes);
 }
 
+static bool has_stored(const struct machine *writer, const struct known_policy *known)
+{
+    return known->came_ns[writer->index] > 0 ||
+           version_vector_covers(&writer->store->published.vector, known->id);
+}
+
 static bool is_finished(const struct judging *judging, const struct known_policy *known,
                         struct event_id id, const struct history_event *event)
 {
@@ -243,7 +248,8 @@ static bool is_finished(const struct judging *judging, const struct known_policy
     struct world *world = judging->book->world;
     int64_t before_ns = writer->sweeping.queued_ns - (int64_t)HEARD_MS * 1000000;
     uint64_t keep_ms = known->policy.keep_ms;
-    if (known->done_by == 0 || (keep_ms != 0 && event->timestamp_ms + keep_ms > judging->now_ms)) {
+    if (known->done_by == 0 || !has_stored(writer, known) ||
+        (keep_ms != 0 && event->timestamp_ms + keep_ms > judging->now_ms)) {
         return false;
     }
     for (unsigned i = 0; i < world->ledgers_count; i++) {
@@ -288,13 +294,16 @@ static bool must_have_heard(const struct machine *writer, const struct known_pol
     const struct history_strand *strand = writer->world->history.strands[known->id.actor];
     if (known->chunk == UINT32_MAX || strand->chunks[known->chunk].is_lost ||
         (strand->is_sealed && known->id.counter > strand->seal) ||
-        branch_lacks(writer, known->id) ||
-        !version_vector_covers(&writer->store->published.vector, known->id)) {
+        branch_lacks(writer, known->id)) {
         return false;
     }
     int64_t before_ns = writer->sweeping.queued_ns - (int64_t)HEARD_MS * 1000000;
     int64_t came_ns = known->came_ns[writer->index]; // 0 if it is in the commit of the removal
-    return came_ns > 0 && came_ns < before_ns && writer->frozen_until.ns < before_ns;
+    int64_t receipt_ns = known->receipt_ns[writer->index];
+    bool has_held = came_ns > 0 && came_ns < before_ns &&
+                    version_vector_covers(&writer->store->published.vector, known->id);
+    bool has_confirmed = receipt_ns > 0 && receipt_ns < before_ns;
+    return (has_held || has_confirmed) && writer->frozen_until.ns < before_ns;
 }
 
 static bool can_be_in_force(const struct judging *judging, const struct known_policy *known)
@@ -307,11 +316,7 @@ static bool can_be_in_force(const struct judging *judging, const struct known_po
             return false;
         }
     }
-    // A member may have told the writer of the change before its event came. This also accepts an
-    // untold change, if the writer has heard of a later change by the same actor.
-    return known->came_ns[writer->index] > 0 ||
-           version_vector_covers(&writer->service->cluster->refold.newest, known->id) ||
-           version_vector_covers(&writer->store->published.vector, known->id);
+    return has_stored(writer, known) || known->is_told[writer->index];
 }
 
 static bool has_cause(const struct judging *judging, struct event_id id,

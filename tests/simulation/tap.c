@@ -54,9 +54,11 @@ static bool may_have_removed(const struct world *world, uint8_t kind)
            (kind == PEER_CHUNKS || kind == PEER_ANSWER);
 }
 
-static bool is_watched(const struct world *world, uint8_t kind)
+static bool is_watched(const struct world *world, uint8_t kind, bool is_sent)
 {
-    return is_of_voting(world, kind) || may_have_removed(world, kind);
+    return kind == PEER_POLICIES ||
+           (is_sent &&
+            (world_is_told(world) || is_of_voting(world, kind) || may_have_removed(world, kind)));
 }
 
 static void check_sent_chunks(const struct tap *tap, struct world *world, struct bytes frame)
@@ -87,6 +89,24 @@ static void check_sent_chunks(const struct tap *tap, struct world *world, struct
     peer_scratch_deinit(&scratch);
 }
 
+static void note_policies(struct tap *tap, struct world *world, const struct tap_stream *stream)
+{
+    struct peer_scratch scratch = {0};
+    struct peer_message message;
+    struct reason reason;
+    memory_must(peer_decode(buffer_bytes(&stream->message), &scratch, &message, &reason));
+    if (stream == &tap->in && message.policies.serial != 0) {
+        tap->policies_serial = message.policies.serial;
+        buffer_clear(&tap->policies);
+        memory_must(buffer_append(&tap->policies, message.policies.changes));
+        removal_book_note_policies(&world->removals, tap->machine, message.policies.changes, false);
+    } else if (stream == &tap->out && message.policies.receipt == tap->policies_serial) {
+        removal_book_note_policies(&world->removals, tap->machine, buffer_bytes(&tap->policies),
+                                   true);
+    }
+    peer_scratch_deinit(&scratch);
+}
+
 static void take_frame(struct tap *tap, struct world *world, const struct tap_stream *stream)
 {
     uint8_t kind = stream->front[kind_at(stream)];
@@ -109,6 +129,9 @@ static void take_frame(struct tap *tap, struct world *world, const struct tap_st
     if (stream == &tap->out && is_of_voting(world, kind)) {
         voting_watch_message(&world->voting, tap->machine, tap->other,
                              buffer_bytes(&stream->message));
+    }
+    if (kind == PEER_POLICIES) {
+        note_policies(tap, world, stream);
     }
     if (stream == &tap->in && kind == PEER_CREDIT) {
         tap->granted += read_uint(stream->front, &at);
@@ -139,9 +162,10 @@ static void listen(struct tap *tap, struct world *world, struct tap_stream *stre
         memcpy(stream->front + stream->front_length, bytes.data, kept);
         bool is_in_head = stream->front_length < FRAME_HEADER_LENGTH;
         stream->front_length += kept;
-        bool may_be_watched = stream->front_length <= kind_at(stream) ||
-                              is_watched(world, stream->front[kind_at(stream)]);
-        if ((world_is_told(world) || may_be_watched) && !is_in_head && stream == &tap->out) {
+        bool may_be_watched =
+            stream->front_length <= kind_at(stream) ||
+            is_watched(world, stream->front[kind_at(stream)], stream == &tap->out);
+        if (may_be_watched && !is_in_head) {
             memory_must(buffer_append(&stream->message, bytes_of(bytes.data, step)));
         }
         bytes = bytes_of(bytes.data + step, bytes.length - step);
@@ -160,6 +184,7 @@ static void listen(struct tap *tap, struct world *world, struct tap_stream *stre
 
 void tap_deinit(struct tap *tap)
 {
+    buffer_deinit(&tap->policies);
     buffer_deinit(&tap->in.message);
     buffer_deinit(&tap->out.message);
 }

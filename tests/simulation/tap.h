@@ -22,9 +22,11 @@ struct tap {
     unsigned other;
     struct tap_stream in;
     struct tap_stream out;
-    int64_t opened_ns; // when it first sent something
-    uint64_t granted;  // beyond the first window
-    uint64_t sent;     // bytes of chunks
+    int64_t opened_ns;        // when it first sent something
+    uint64_t granted;         // beyond the first window
+    uint64_t sent;            // bytes of chunks
+    uint64_t policies_serial; // of the last changes that it has received
+    struct buffer policies;   // those changes
     bool has_received_hello;
     bool has_received_proof;
 };
