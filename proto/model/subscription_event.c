@@ -5,23 +5,30 @@
 
 #include <assert.h>
 
+#include "proto/model/accounted.h"
 #include "proto/model/namespace.h"
 
 enum {
     LAYOUT_VERSION = 1,
     HEAD_LENGTH = 2, // version, kind
-    START_HEAD_LENGTH = 4,
+    FIELD_HEAD_LENGTH = 4,
 };
 
 // --- To bytes ----------------------------------------------------------------------------------
 
+static int append_field(struct bytes field, struct buffer *out)
+{
+    uint8_t length[FIELD_HEAD_LENGTH];
+    store_be32(length, (uint32_t)field.length);
+    int err = buffer_append(out, bytes_of(length, sizeof length));
+    return err ? err : buffer_append(out, field);
+}
+
 static int append_made(const struct subscription_event *event, struct buffer *out)
 {
     int err = subscription_definition_encode(&event->definition, out);
-    uint8_t length[START_HEAD_LENGTH];
-    store_be32(length, (uint32_t)event->start.length);
-    err = err ? err : buffer_append(out, bytes_of(length, sizeof length));
-    return err ? err : buffer_append(out, event->start);
+    err = err ? err : append_field(event->start, out);
+    return err || event->accounted.length == 0 ? err : append_field(event->accounted, out);
 }
 
 static int append_checkpoint(const struct subscription_event *event, struct buffer *out)
@@ -60,25 +67,30 @@ int subscription_event_encode(const struct subscription_event *event, struct buf
 
 // --- From bytes --------------------------------------------------------------------------------
 
-static bool take_start(struct bytes *rest, struct bytes *start_out)
+static bool take_field(struct bytes *rest, struct bytes *field_out)
 {
-    if (rest->length < START_HEAD_LENGTH) {
+    if (rest->length < FIELD_HEAD_LENGTH ||
+        load_be32(rest->data) > rest->length - FIELD_HEAD_LENGTH) {
         return false;
     }
-    size_t length = load_be32(rest->data);
-    struct bytes behind =
-        bytes_of(rest->data + START_HEAD_LENGTH, rest->length - START_HEAD_LENGTH);
-    if (length > behind.length) {
-        return false;
-    }
-    struct bytes start = bytes_of(behind.data, length);
-    struct bytes end = start;
-    if (version_vector_skip(&end) != 0 || end.length != 0) {
-        return false;
-    }
-    *start_out = start;
-    *rest = bytes_of(behind.data + length, behind.length - length);
+    *field_out = bytes_of(rest->data + FIELD_HEAD_LENGTH, load_be32(rest->data));
+    size_t used = FIELD_HEAD_LENGTH + field_out->length;
+    *rest = bytes_of(rest->data + used, rest->length - used);
     return true;
+}
+
+// Version 1.0.0 ignores the bytes after the start, so they cannot make the event invalid.
+static bool take_start(struct bytes *rest, struct subscription_event *event)
+{
+    struct bytes accounted;
+    if (!take_field(rest, &event->start)) {
+        return false;
+    }
+    if (take_field(rest, &accounted) && accounted_is_well_formed(accounted)) {
+        event->accounted = accounted;
+    }
+    struct bytes end = event->start;
+    return version_vector_skip(&end) == 0 && end.length == 0;
 }
 
 static bool take_generation(struct bytes *rest, struct event_id *generation_out)
@@ -112,7 +124,7 @@ static bool take_content(struct bytes *rest, struct subscription_event *event)
     case SUBSCRIPTION_CREATED:
     case SUBSCRIPTION_RESET:
         return subscription_definition_decode(rest, &event->definition) == 0 &&
-               take_start(rest, &event->start);
+               take_start(rest, event);
     case SUBSCRIPTION_CHECKPOINT:
         return take_generation(rest, &event->generation) && take_position(rest, &event->position);
     case SUBSCRIPTION_DELETED:

@@ -46,9 +46,10 @@ struct subscription_event {
     struct event_id id;                        // of the event itself; not encoded
     struct subscription_definition definition; // CREATED, RESET
     struct bytes start;                        // CREATED, RESET: a cursor, encoded
-    struct event_id generation;                // CHECKPOINT
-    struct bytes position;                     // CHECKPOINT: position_encode
-    struct bytes tail;                         // CHECKPOINT: all that follows (checkpoint_tail.h)
+    struct bytes accounted;     // CREATED, RESET: accounted_encode with the filter hash 0, or empty
+    struct event_id generation; // CHECKPOINT
+    struct bytes position;      // CHECKPOINT: position_encode
+    struct bytes tail;          // CHECKPOINT: all that follows (checkpoint_tail.h)
 };
 
 // The definition, cursor and position must be sound. ERR_LIMIT (beyond

@@ -282,6 +282,15 @@ void subscription_fold_definition(const struct subscription_fold *fold,
     *definition_out = event.definition;
 }
 
+struct bytes subscription_fold_accounted(const struct subscription_fold *fold)
+{
+    const struct kept *made = made_by(fold);
+    assert(made);
+    struct subscription_event event;
+    decode_kept(made, &event);
+    return event.accounted;
+}
+
 static int cover_start(const struct kept *made, struct position *position)
 {
     struct subscription_event event;

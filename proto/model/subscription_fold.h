@@ -31,6 +31,9 @@ struct event_id subscription_fold_only_deletion(const struct subscription_fold *
 void subscription_fold_definition(const struct subscription_fold *fold,
                                   struct subscription_definition *definition_out);
 
+// Returns the generation's `accounted`, under the same conditions.
+struct bytes subscription_fold_accounted(const struct subscription_fold *fold);
+
 // The start, and the last checkpoint of each writer in this generation, united. Only while there
 // is one; `position` must be empty. ERR_MEMORY: it has a part of it.
 int subscription_fold_position(const struct subscription_fold *fold,

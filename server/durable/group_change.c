@@ -101,27 +101,50 @@ static bool has_written_rival(struct change *change)
     return false;
 }
 
+// On the other nodes, the ids of this node's branch name other events.
+static void cut_at_branch(const struct groups *groups, struct version_vector *vector)
+{
+    if (version_vector_get(vector, groups->branch.actor) > groups->branch.counter) {
+        int err = version_vector_set(vector, groups->branch.actor, groups->branch.counter);
+        assert(err == 0); // the entry exists
+    }
+}
+
+// Encodes the removals so far, of which a start at the beginning needs no notice. ERR_MEMORY.
+static int encode_accounted(const struct groups *groups, struct buffer *out)
+{
+    struct gone_view view = {0};
+    int err = gone_view_begin(&view, groups->service->port, true);
+    if (err == 0) {
+        cut_at_branch(groups, &view.accounted.removals);
+        err = accounted_encode(&view.accounted, 0, out);
+    }
+    gone_view_deinit(&view);
+    return err;
+}
+
 static int encode_event(struct change *change)
 {
     struct buffer start = {0};
+    struct buffer accounted = {0};
     struct buffer data = {0};
-    // On the other nodes, the ids of this node's branch name other events.
-    const struct event_id branch = change->groups->branch;
-    if (version_vector_get(&change->read.vector, branch.actor) > branch.counter) {
-        int err = version_vector_set(&change->read.vector, branch.actor, branch.counter);
-        assert(err == 0); // the entry exists
-    }
+    cut_at_branch(change->groups, &change->read.vector);
     int err = version_vector_encode(&change->read.vector, &start);
+    if (err == 0 && change->read.vector.count == 0) {
+        err = encode_accounted(change->groups, &accounted);
+    }
     const struct subscription_event event = {
         .kind = change->kind,
         .definition = change->definition,
         .start = buffer_bytes(&start),
+        .accounted = buffer_bytes(&accounted),
     };
     err = err ? err : subscription_event_encode(&event, &data);
     err = err ? err
               : writer_event(&change->event, SUBSCRIPTIONS_NAMESPACE, change_name(change),
                              buffer_bytes(&data), bytes_of(NULL, 0));
     buffer_deinit(&data);
+    buffer_deinit(&accounted);
     buffer_deinit(&start);
     return err;
 }
