@@ -257,6 +257,19 @@ uint64_t position_run(const struct position *position, uint16_t actor, uint64_t 
     return (end < last ? end : last) - first + 1;
 }
 
+bool position_includes(const struct position *position, const struct position *part)
+{
+    for (uint32_t i = 0; i < part->ranges_count; i++) {
+        const struct done_range *range = &part->ranges[i];
+        bool is_inside;
+        uint64_t run = position_run(position, range->actor, range->first, range->last, &is_inside);
+        if (!is_inside || run <= range->last - range->first) {
+            return false;
+        }
+    }
+    return version_vector_includes(&position->vector, &part->vector);
+}
+
 bool position_equal(const struct position *a, const struct position *b)
 {
     if (!version_vector_equal(&a->vector, &b->vector) || a->ranges_count != b->ranges_count) {

@@ -66,6 +66,7 @@ uint64_t position_run(const struct position *position, uint16_t actor, uint64_t 
 // Returns the index of the first range that does not end before this event, or `ranges_count`.
 uint32_t position_range_from(const struct position *position, uint16_t actor, uint64_t counter);
 
+bool position_includes(const struct position *position, const struct position *part);
 bool position_equal(const struct position *a, const struct position *b);
 
 // Ranges as they stand in positions and messages: actor 2, first 8, last 8, big-endian. next takes

@@ -195,16 +195,7 @@ bool removal_covers(const struct removal *later, const struct removal *earlier)
     if (earlier->is_erasure && !later->is_erasure) {
         return false; // a member that was away must still learn that it has to erase
     }
-    for (uint32_t i = 0; i < earlier->position.ranges_count; i++) {
-        const struct done_range *range = &earlier->position.ranges[i];
-        bool is_inside;
-        uint64_t run =
-            position_run(&later->position, range->actor, range->first, range->last, &is_inside);
-        if (!is_inside || run <= range->last - range->first) {
-            return false;
-        }
-    }
-    return version_vector_includes(&later->position.vector, &earlier->position.vector);
+    return position_includes(&later->position, &earlier->position);
 }
 
 bool removal_cut(struct removal *removal, struct event_id last)

@@ -70,7 +70,7 @@ static bool detail_is_valid(const struct detail *detail, bool is_named)
         return detail->kind == DETAIL_TAKEN && detail->name.length > 0 &&
                detail->name.length <= NAMESPACE_BYTES_MAX;
     }
-    return detail->kind >= DETAIL_TAKEN && detail->kind <= DETAIL_ORIGINAL &&
+    return detail->kind >= DETAIL_TAKEN && detail->kind <= DETAIL_FINISHED_BY &&
            detail->name.length == 0;
 }
 
@@ -97,6 +97,19 @@ bool details_have_sources(struct bytes details)
     struct detail detail;
     while (details_next(&entries, &detail)) {
         if (detail.kind == DETAIL_SOURCE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool details_are_finished_by(struct bytes details, struct event_id generation)
+{
+    struct bytes entries = details_entries(details);
+    struct detail detail;
+    while (!event_id_is_none(generation) && details_next(&entries, &detail)) {
+        if (detail.kind == DETAIL_FINISHED_BY && detail.range.actor == generation.actor &&
+            detail.range.last == generation.counter) {
             return true;
         }
     }

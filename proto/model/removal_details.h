@@ -22,6 +22,9 @@ enum detail_kind {
     DETAIL_REPEATED = 2, // the same for events that one of its sources has taken already
     DETAIL_SOURCE = 3,   // the removals of this actor up to the counter `last` are its sources
     DETAIL_ORIGINAL = 4, // it is a copy of this actor's removal `last`, which lies after a seal
+    // The stored position of a durable subscription includes the removal's whole position. The
+    // actor and `last` are the id of its generation. Version 1.0.0 ignores details with this kind.
+    DETAIL_FINISHED_BY = 5,
 };
 
 struct detail {
@@ -55,6 +58,7 @@ static inline bool details_have_flag(struct bytes details, enum details_flag fla
 }
 
 bool details_have_sources(struct bytes details);
+bool details_are_finished_by(struct bytes details, struct event_id generation);
 
 // Returns the entries, for details_next.
 struct bytes details_entries(struct bytes details);

@@ -24,20 +24,33 @@ const struct gone_notice *groups_last_notice(struct groups *groups, struct bytes
     return durable ? &durable->gone.notice : NULL;
 }
 
-// A new generation that starts at the beginning needs no notice of earlier removals. While a start
-// reads the old events, nobody knows which losses were earlier.
+// A generation that starts at the beginning needs no notice of earlier removals. Version 1.0.0 does
+// not record those, so they are known only while its event arrives, and not after a restart.
 void durable_reset_gone(struct durable *durable)
 {
     struct store_port *port = durable->groups->service->port;
     struct event_id generation = subscription_fold_generation(durable->fold);
     struct position start = {0};
-    bool is_fresh = !event_id_is_none(generation) &&
-                    store_port_ordinal(port) > durable->groups->start_ordinal &&
-                    subscription_fold_position(durable->fold, &start) == 0 &&
-                    start.vector.count == 0;
+    bool is_fresh =
+        !event_id_is_none(generation) && subscription_fold_accounted(durable->fold).length == 0 &&
+        store_port_ordinal(port) > durable->groups->start_ordinal &&
+        subscription_fold_position(durable->fold, &start) == 0 && start.vector.count == 0;
     position_deinit(&start);
     kept_notice_deinit(&durable->gone);
     durable->told_serial = is_fresh ? store_port_gone_before(port, generation.counter) : 0;
+}
+
+int durable_begin_view(const struct durable *durable, struct gone_view *view)
+{
+    int err = accounted_decode(subscription_fold_accounted(durable->fold), 0, &view->accounted);
+    if (err || (err = gone_view_begin(view, durable->groups->service->port, false))) {
+        return err;
+    }
+    view->generation = subscription_fold_generation(durable->fold);
+    if (view->told_serial < durable->told_serial) {
+        view->told_serial = durable->told_serial;
+    }
+    return 0;
 }
 
 void durable_keep_report(struct durable *durable, const struct gone_report *report)
@@ -163,6 +176,8 @@ static bool check_launch(struct hosting *hosting, const struct position *done, u
     check->read.filter = filter_ref(hosting->filter);
     check->read.view.mode = VIEW_REPORTS_ONLY;
     check->read.view.told_serial = serial;
+    // A removed lease must end, also if its removal needs no notice.
+    check->read.view.generation = is_for_leases ? (struct event_id){0} : hosting->generation;
     // The reader has dealt with the holes that it passed, but a repair may have added others since.
     check->read.view.holes_serial = serial;
     check->read.view.holes_before = HOLES_REPORTED;

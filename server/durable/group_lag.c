@@ -213,7 +213,6 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
         return;
     }
     count->read.view.mode = bounds ? VIEW_NEWEST : VIEW_REPORTS;
-    count->read.view.told_serial = durable->told_serial;
     count->name_length = durable->name_length;
     memcpy(count->name, durable->name, durable->name_length);
     int err = prepare(count, durable);
@@ -223,6 +222,7 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
     }
     if (err == 0 && !version_vector_includes(&count->read.lower, held)) {
         bool has_failed = version_vector_copy(&count->read.upper, held) ||
+                          durable_begin_view(durable, &count->read.view) ||
                           position_merge(&count->read.view.finished, &count->done);
         err = has_failed ? ERR_MEMORY : 0;
         err = err ? err : make_filter(durable, &count->read.filter);

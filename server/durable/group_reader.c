@@ -109,8 +109,9 @@ static void reader_open(struct hosting *hosting)
         return;
     }
     struct subscription *subscription = session_subscription(hosting->session, READER_ID);
-    if (subscription) {
-        subscription->removals.told_serial = hosting->durable->told_serial; // it has not read yet
+    // The subscription has not read yet.
+    if (subscription && durable_begin_view(hosting->durable, &subscription->removals)) {
+        try_again(hosting, "out of memory");
     }
 }
 

@@ -525,6 +525,10 @@ void host_tell_trims(struct hosting *hosting);
 // Forgets the notices of the generation before. Call it when the generation has changed.
 void durable_reset_gone(struct durable *durable);
 
+// Starts a view that accounts for nothing yet, so that it reports only the removals of which the
+// subscription needs a notice. ERR_MEMORY.
+int durable_begin_view(const struct durable *durable, struct gone_view *view) MUST_CHECK;
+
 // Keeps a read's report for `subscriptions show`. Without memory the older notice stays.
 void durable_keep_report(struct durable *durable, const struct gone_report *report);
 

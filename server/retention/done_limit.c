@@ -178,6 +178,31 @@ bool done_limit_confirm(struct enforcement *enforcement)
            generations == done->generations;
 }
 
+int done_limit_add_details(const struct enforcement *enforcement, struct buffer *details)
+{
+    const struct policy *policy = &enforcement->policy;
+    struct bytes name;
+    for (struct bytes rest = policy->done_by; policy_next_name(&rest, &name);) {
+        struct progress progress;
+        struct reason ignored;
+        int err = find_progress(enforcement->retention, policy, name, &progress, &ignored);
+        if (err == ERR_INVALID) {
+            continue; // another limit has caused the removal
+        }
+        if (err) {
+            return err;
+        }
+        const struct event_id id = progress.generation;
+        const struct detail detail = {DETAIL_FINISHED_BY, {id.actor, id.counter, id.counter}};
+        bool has_finished = position_includes(&progress.done, &enforcement->taken);
+        position_deinit(&progress.done);
+        if (has_finished && details_add(details, &detail)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
 // --- A pass --------------------------------------------------------------------------------------
 
 // Finds the events whose ids mean the same here as in every position. A start may lie in the

@@ -102,8 +102,9 @@ int enforcement_begin_scan(struct enforcement *enforcement, bool tells_events,
 // --- A pass --------------------------------------------------------------------------------------
 
 // Each part of the position ends at an event.
-static int write_details(const struct position *taken, struct buffer *out)
+static int write_details(const struct enforcement *enforcement, struct buffer *out)
 {
+    const struct position *taken = &enforcement->taken;
     if (details_begin(out, DETAILS_COMPLETE) ||
         details_add_vector(out, DETAIL_TAKEN, &taken->vector)) {
         return ERR_MEMORY;
@@ -113,13 +114,13 @@ static int write_details(const struct position *taken, struct buffer *out)
             return ERR_MEMORY;
         }
     }
-    return 0;
+    return done_limit_add_details(enforcement, out);
 }
 
 static int add_removal(struct enforcement *enforcement, struct event_writer *writer)
 {
     struct buffer details = {0};
-    int err = write_details(&enforcement->taken, &details);
+    int err = write_details(enforcement, &details);
     const struct removal removal = {.names.text = enforcement->policy.glob,
                                     .position = enforcement->taken,
                                     .details = buffer_bytes(&details)};

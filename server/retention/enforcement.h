@@ -134,6 +134,10 @@ int done_limit_step(struct enforcement *enforcement) MUST_CHECK;
 // Call it before the removals are submitted. Returns false if they must be dropped, because a
 // subscription was reset or deleted, or the time was set back, since the pass began.
 bool done_limit_confirm(struct enforcement *enforcement);
+// Names the policy's subscriptions that have finished all of `taken`, in the details of its
+// removal. A coordinator may get the removal before their checkpoints. ERR_MEMORY.
+int done_limit_add_details(const struct enforcement *enforcement,
+                           struct buffer *details) MUST_CHECK;
 // Returns whether something keeps the policy's `done_by` from removing any event, and says what.
 bool done_limit_has_obstacle(const struct retention *retention, const struct policy *policy,
                              struct reason *obstacle);

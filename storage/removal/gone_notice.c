@@ -36,6 +36,7 @@ struct search {
     const struct version_vector *upper;
     const struct accounted *accounted;
     const struct position *finished; // may be NULL
+    struct event_id generation;      // as in a view
     uint64_t after;                  // serials above this one are searched
     uint64_t newest;                 // up to this one
     uint64_t began;                  // as `began_serial` of a view
@@ -118,6 +119,23 @@ static enum reach position_reach(const struct search *search, const struct posit
     return highest;
 }
 
+// A removal certainly takes only the last event of each span. If the reader has finished those, its
+// unfinished events before them may have other names.
+static bool may_take_only_finished(const struct search *search, const struct loss *loss)
+{
+    if (!search->report || loss->covers_filter || (loss->flags & GONE_LOST)) {
+        return false;
+    }
+    for (uint32_t i = position_spans_count(loss->position); i-- > 0;) {
+        const struct done_range span = position_span(loss->position, i);
+        if (span.last > version_vector_get(search->lower, span.actor) &&
+            !is_finished(search, span.actor, span.last, span.last)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 // --- Adding to a search --------------------------------------------------------------------------
 
 // The position of a loss may have a range from counter 1 on, which position_merge does not accept.
@@ -173,6 +191,7 @@ static int search_add_range(struct search *search, struct loss loss, struct done
     }
     const struct position position = {.ranges = &range, .ranges_count = 1};
     loss.position = &position;
+    loss.flags |= may_take_only_finished(search, &loss) ? GONE_MAYBE : 0;
     loss.covers_filter = false;
     return search_add(search, &loss);
 }
@@ -308,11 +327,12 @@ static int search_removal(void *context, const struct pending_removal *found)
                          names_cover(search->filter, found),
     };
     if (removal->details.length > 0) {
-        return gone_is_original_accounted(search->accounted, removal->details)
-                   ? 0
-                   : search_details(search, found, loss);
+        bool is_known = gone_is_original_accounted(search->accounted, removal->details) ||
+                        details_are_finished_by(removal->details, search->generation);
+        return is_known ? 0 : search_details(search, found, loss);
     }
-    loss.flags |= ends_at_events(removal) ? 0 : GONE_MAYBE;
+    loss.flags |=
+        ends_at_events(removal) && !may_take_only_finished(search, &loss) ? 0 : GONE_MAYBE;
     return removal->trimmed.length > 0 ? search_trim(search, loss) : search_add(search, &loss);
 }
 
@@ -630,6 +650,7 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
         .upper = &read->upper,
         .accounted = &read->view.accounted,
         .finished = &read->view.finished,
+        .generation = read->view.generation,
         .after = after,
         .began = read->view.began_serial,
         .report = report,

@@ -28,6 +28,7 @@ int gone_view_resume(struct gone_view *view, const struct gone_view *reader)
 {
     view->told_serial = reader->told_serial;
     view->began_serial = reader->began_serial;
+    view->generation = reader->generation;
     position_clear(&view->finished);
     if (position_merge(&view->finished, &reader->finished)) {
         return ERR_MEMORY;

@@ -35,6 +35,7 @@ struct gone_view {
     uint64_t told_serial;       // the removals and losses up to this serial
     struct accounted accounted; // the removals that the reader's cursor names
     struct position finished;   // the events that the reader has had
+    struct event_id generation; // the removals that say that this subscription had finished them
 
     enum read_holes holes;
     enum read_holes holes_before; // the value of `holes` when a step last looked for them

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """Queues and removals: `--done-by`, and what happens when unfinished jobs are removed."""
 
+import base64
 import json
 import os
+import random
 
 from cluster import Cluster
 from http_requests import ask, post
@@ -13,6 +15,7 @@ from weir_test import CLI, SERVER, Server
 from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 
 USAGE = 2
+RECORDS = "/$weir/subscriptions/mail"
 REMOVED = "weir_unfinished_events_removed_total"
 
 
@@ -234,6 +237,48 @@ def late_jobs_of_an_absent_member_stay_until_they_are_finished(folder):
             wait_until(lambda: data(node) == ["late"], "the finished job to go", 30)
         expect_equal(work(cluster[2], "mail"), ["late"])
         wait_left(cluster[1])
+
+
+@test
+def a_coordinator_that_lacks_the_checkpoint_gives_no_notice_of_finished_jobs(folder):
+    with Cluster(folder, 3) as cluster:
+        late = cluster[3]
+        create(cluster[1], "mail")
+        cluster[1].produce("/jobs/a", "done")
+        cluster.wait_equal()
+        late.stop()
+        cluster[2].stop()
+        # The checkpoint follows large events in one strand, and another strand has the removal.
+        ballast = base64.b64encode(random.Random(1).randbytes(250_000))
+        for _ in range(24):
+            post(cluster[1], "/events/ballast", ballast)
+        expect_equal(work(cluster[1], "mail"), ["done"])
+        wait_until(lambda: len(cluster[1].events("-n", RECORDS)) > 1, "the checkpoint")
+        cluster[2].start()
+        wait_until(lambda: cluster[2].cursor() == cluster[1].cursor(), "equal logs", 30)
+        cluster[1].stop()
+        set_policy(cluster[2], "--done-by", "mail")
+        wait_left(cluster[2])
+        cluster.proxy.rule(2, 3, bytes_per_second=400_000)
+        late.start()
+        wait_until(lambda: data(late) == [], "the removal", 60)
+        cluster[2].kill()
+        expect_equal(len(late.events("-n", RECORDS)), 1, "without checkpoints")
+        late.restart()
+        wait_until(late.may_produce, "the node to accept events", 30)
+        late.produce("/jobs/a", "new")
+        expect_equal(show(late, "mail").get("gone"), None)
+        expect_equal(work(late, "mail"), ["new"])
+
+
+@test
+def jobs_that_another_limit_takes_beside_done_by_get_a_notice(folder):
+    node = Server(folder)
+    create(node, "mail")
+    node.produce("/jobs/a", "done", "lost")
+    finish(node, "mail", "done")
+    set_policy(node, "--done-by", "mail", "--age", "1s")
+    wait_until(lambda: show(node, "mail").get("gone"), "the notice")
 
 
 @test

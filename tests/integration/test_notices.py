@@ -229,6 +229,27 @@ def a_repeated_rm_tells_only_readers_that_were_not_told_of_the_first(folder):
             untold.expect(node, GONE)
 
 
+@test
+def a_subscription_is_told_only_of_later_removals_also_after_a_restart(folder):
+    server = Server(folder)
+    server.produce("/a/old", "removed")
+    server.produce("/a/new", "1")
+    server.weir("subscriptions", "create", "early", "-n", "/a/*", "--from", "beginning")
+    server.weir("subscriptions", "create", "reset", "-n", "/a/*", "--from", "beginning")
+    remove(server, "/a/old")
+    server.weir("subscriptions", "reset", "reset", "--from", "beginning")
+    for name in ("late", "idle"):
+        server.weir("subscriptions", "create", name, "-n", "/a/*", "--from", "beginning")
+    server.restart()
+    for name in ("late", "reset"):
+        expect_equal(ask(server, "GET", f"/subscriptions/{name}").json().get("gone"), None)
+        expect_equal(take_jobs(server, name, 1), (["1"], []), f"jobs and notices of {name}")
+    expect(take_jobs(server, "early", 1)[1], "a subscription that has lost an event is not told")
+    remove(server, "/a/new")
+    server.produce("/a/new", "2")
+    expect(take_jobs(server.restart(), "idle", 1)[1], "a later removal gives no notice")
+
+
 def check_policy(folder, *limit, keeps):
     """The policy keeps the last event of each of three namespaces, or no event."""
 

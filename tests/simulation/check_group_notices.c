@@ -22,7 +22,6 @@
 enum verdict {
     VERDICT_NEEDLESS,
     VERDICT_CHECKPOINT_LATE,
-    VERDICT_AMONG_OPEN,
     VERDICT_DUE,
 };
 
@@ -91,24 +90,30 @@ static bool takes_unfinished(const struct hearing *hearing, const struct known_r
     return false;
 }
 
+static bool is_cause(const struct hearing *hearing, const struct known_removal *known,
+                     const struct position *done)
+{
+    return reaches_beyond(&known->removal.position, done) &&
+           (known->is_loss || (hearing->flags & GONE_MAYBE) ||
+            takes_unfinished(hearing, known, done));
+}
+
 static enum verdict judge_removal(const struct hearing *hearing, const struct known_removal *known)
 {
     bool is_meant =
         known->is_loss ? hearing->flags & (GONE_LOST | GONE_MAYBE) : known->names & hearing->names;
-    if (!is_meant || known->removal.is_behind_seals) {
+    if (!is_meant || known->removal.is_behind_seals ||
+        position_is_done(&known->finished_by, hearing->generation->id)) {
         return VERDICT_NEEDLESS;
     }
     struct position done = {0};
     enum verdict verdict = VERDICT_NEEDLESS;
     find_finished(hearing, hearing->since_ns, known->at_ns, &done);
-    if (reaches_beyond(&known->removal.position, &done)) {
-        bool is_due = known->is_loss || (hearing->flags & GONE_MAYBE) ||
-                      takes_unfinished(hearing, known, &done);
-        verdict = is_due ? VERDICT_DUE : VERDICT_AMONG_OPEN;
+    if (is_cause(hearing, known, &done)) {
+        verdict = VERDICT_DUE;
     } else {
         find_finished(hearing, known->at_ns, 0, &done);
-        verdict =
-            reaches_beyond(&known->removal.position, &done) ? VERDICT_CHECKPOINT_LATE : verdict;
+        verdict = is_cause(hearing, known, &done) ? VERDICT_CHECKPOINT_LATE : verdict;
     }
     position_deinit(&done);
     return verdict;
@@ -177,8 +182,6 @@ void group_notices_check(struct ledger *ledger, unsigned coordinator, int64_t si
     }
     if (best == VERDICT_DUE) {
         world_note(world, RARE_GROUP_TOLD);
-    } else if (best == VERDICT_AMONG_OPEN) {
-        exception_note(world, EXCEPTION_GROUP_AMONG_OPEN);
     } else if (has_holes) {
         exception_note(world, EXCEPTION_GROUP_AT_HOLES);
     } else if (best == VERDICT_CHECKPOINT_LATE) {
@@ -193,6 +196,24 @@ void group_notices_check(struct ledger *ledger, unsigned coordinator, int64_t si
 }
 
 // --- Owed notices --------------------------------------------------------------------------------
+
+void group_notices_check_removal(struct ledger *ledger, const struct known_removal *known)
+{
+    struct position done = {0};
+    for (uint32_t i = 0; i < ledger->changes.count; i++) {
+        const struct hearing hearing = {.ledger = ledger, .generation = &ledger->changes.items[i]};
+        if (!position_is_done(&known->finished_by, hearing.generation->id)) {
+            continue;
+        }
+        find_finished(&hearing, 0, INT64_MAX, &done);
+        if (reaches_beyond(&known->removal.position, &done)) {
+            world_violation(ledger->world, "notice",
+                            "the removal %" PRIu64 ".%u wrongly says that %s has finished it",
+                            known->id.counter, known->id.actor, ledger->name);
+        }
+    }
+    position_deinit(&done);
+}
 
 // A generation needs no notice of an event that was removed before it began.
 static bool is_new_loss(const struct hearing *hearing, uint16_t actor,

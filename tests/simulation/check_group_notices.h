@@ -15,3 +15,6 @@ void group_notices_take_checkpoint(struct ledger *ledger, const struct ledger_re
 
 // Call after each turn. Fails the run if the machine has owed a notice for too long.
 void group_notices_observe_turn(struct ledger *ledger, const struct machine *machine);
+
+// Checks that a new removal which spares the subscription its notice takes only finished events.
+void group_notices_check_removal(struct ledger *ledger, const struct known_removal *known);

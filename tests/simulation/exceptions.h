@@ -37,7 +37,6 @@ enum exception {
     EXCEPTION_NOTICE_POSTPONED,
     // Needless notices to the consumers of durable subscriptions.
     EXCEPTION_GROUP_CHECKPOINT_LATE,
-    EXCEPTION_GROUP_AMONG_OPEN,
     EXCEPTION_GROUP_AT_HOLES,
     EXCEPTIONS_COUNT,
 };

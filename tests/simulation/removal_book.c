@@ -14,6 +14,7 @@
 #include "storage/commit/commit.h"
 #include "storage/removal/gone_records.h"
 #include "tests/simulation/branch.h"
+#include "tests/simulation/check_group_notices.h"
 #include "tests/simulation/ledger.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -27,6 +28,7 @@ void removal_book_deinit(struct removal_book *book)
     for (uint32_t i = 0; i < book->removals_count; i++) {
         removal_deinit(&book->removals[i].removal);
         version_vector_deinit(&book->removals[i].sources);
+        position_deinit(&book->removals[i].finished_by);
     }
     free(book->removals);
     version_vector_deinit(&book->given_up);
@@ -318,7 +320,7 @@ static bool had_unknown_holes(const struct removal_book *book, const struct mach
     return false;
 }
 
-static void find_sources(struct known_removal *known)
+static void read_details(struct known_removal *known)
 {
     struct bytes entries = details_entries(known->removal.details);
     struct detail detail;
@@ -326,6 +328,9 @@ static void find_sources(struct known_removal *known)
         if (detail.kind == DETAIL_SOURCE) {
             memory_must(
                 version_vector_raise(&known->sources, detail.range.actor, detail.range.last));
+        } else if (detail.kind == DETAIL_FINISHED_BY) {
+            memory_must(position_add(&known->finished_by, detail.range.actor, detail.range.last,
+                                     detail.range.last));
         }
     }
 }
@@ -350,7 +355,7 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     known.may_be_vague = may_be_vague(&known.removal, writer) ||
                          (known.removal.trimmed.length > 0 && trims_to_removed_event(book, &known));
     known.has_sources = details_have_sources(known.removal.details);
-    find_sources(&known);
+    read_details(&known);
     known.had_unknown_holes =
         known.removal.is_erasure && had_unknown_holes(book, writer, &known.sources);
     known.had_doubts = known.removal.is_erasure && known.has_sources &&
@@ -367,6 +372,9 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     known.at_ns = book->world->schedule.now.ns;
     world_trace(book->world, "removal", known.id.actor, known.id.counter, known.names);
     removal_check_cause(book, writer, &known);
+    for (unsigned i = 0; i < book->world->ledgers_count; i++) {
+        group_notices_check_removal(book->world->ledgers[i], &known);
+    }
     add_removal(book, writer, known);
 }
 

@@ -18,6 +18,7 @@ struct machine;
 struct known_removal {
     struct event_id id;
     struct version_vector sources; // as in its details
+    struct position finished_by;   // likewise: the ids of those generations
     struct removal removal;        // without its names
     uint32_t names; // a bit for each of HISTORY_NAMES; NAME_SYSTEM stands for parked events
     bool is_on_branch;
