@@ -25,6 +25,7 @@ struct erasing {
     struct retention_read reading;
     struct version_vector taken; // includes every event that the removal takes
     uint64_t serial;             // of the store
+    uint64_t earlier_searches;   // for parked copies; their failures do not count
     uint64_t ticket;             // of store_request_erasure
     struct timer timer;          // is set until the request's timeout
 };
@@ -81,7 +82,7 @@ static void check_parked_copies(struct erasing *erasing)
     enum wire_error error = retention_check_removal(retention, &why_not);
     if (error && !timer_is_set(&erasing->timer)) {
         fail_request(erasing, error, why_not.text);
-    } else if (!error && retention->parked.error) {
+    } else if (!error && retention->parked.failed_search > erasing->earlier_searches) {
         fail_request(erasing, WIRE_INTERNAL, "parked copies may remain: see the server's log");
     }
 }
@@ -114,6 +115,7 @@ static void check_events(struct erasing *erasing)
     if (holds_taken_events(erasing)) {
         erasing->stage = ERASE_AWAITING_PARKED_COPIES;
         erasing->serial = store_port_gone_serial(retention->service->port);
+        erasing->earlier_searches = retention->parked.searches_count;
         parked_copies_note_erasure(retention);
     } else if (!timer_is_set(&erasing->timer)) {
         fail_request(erasing, WIRE_TIMEOUT,

@@ -40,6 +40,7 @@ static void end_search(struct retention *retention, int err)
     }
     read_deinit(&parked->reading.read);
     parked->is_running = false;
+    parked->failed_search = err ? parked->searches_count : 0;
     parked->error = err;
 }
 
@@ -111,6 +112,7 @@ static void begin_search(struct retention *retention)
     parked->has_new_erasure = false;
     parked->due = INSTANT_NEVER;
     parked->is_running = true;
+    parked->searches_count++;
     read_init(read, READ_ERASED_COPIES);
     read->slices_only = true;
     read->originals = &parked->originals;

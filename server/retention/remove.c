@@ -50,6 +50,7 @@ struct removing {
     struct spreading_event spread; // the removal, or a later one that may have replaced it
     struct version_vector reached; // the actors that held it before that
     uint64_t serial;               // of the store, once the removal is durable
+    uint64_t earlier_searches;     // for parked copies; their failures do not count
     uint64_t ticket;               // of store_request_erasure
     struct timer timer;            // is set while the count or the answer waits for the members
 };
@@ -144,7 +145,7 @@ static void check_spreading(struct removing *removing)
     struct retention *retention = removing->retention;
     struct service *service = retention->service;
     if (retention->parked.searched_serial < removing->serial) {
-        if (retention->parked.error) {
+        if (retention->parked.failed_search > removing->earlier_searches) {
             fail_late(removing, "parked copies of them may remain", "see the server's log");
         }
         return;
@@ -217,6 +218,7 @@ static void removal_written(struct event_writer *writer, int err)
         removes_turn(retention);
         return;
     }
+    removing->earlier_searches = retention->parked.searches_count;
     parked_copies_note_erasure(retention);
     // Without memory for the timer, the answer does not wait for the members, and names them.
     (void)!timer_set(&service->timers, &removing->timer,

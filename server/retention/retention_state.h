@@ -34,6 +34,8 @@ struct parked_copies {
     bool is_running;
     uint64_t searching_serial; // of the store, when the last search after an erasure began
     uint64_t searched_serial;  // the erasures up to it have no parked copies left
+    uint64_t searches_count;   // that have begun
+    uint64_t failed_search;    // the number of the last search that has ended, if it failed; else 0
     int error;                 // of the last search
 };
 

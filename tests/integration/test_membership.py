@@ -169,6 +169,25 @@ def what_nobody_has_any_more_is_given_up(folder):
             expect_equal(other_alarms(member) if member is node else member.alarms(), [], "alarms")
 
 
+@test
+def a_removal_succeeds_as_soon_as_the_damage_is_given_up(folder):
+    with Cluster(folder, 1, start=False) as cluster:
+        node = cluster[1]
+        node.env = {"WEIR_COMPRESSION": "none"}
+        node.start()
+        rng = random.Random(1)
+        node.produce_lines("/a", (rng.randbytes(1000).hex() for _ in range(1000)))
+        node.produce("/b", "x")
+        node.produce("/c", "x")
+        node.stop()
+        damage_tables(os.path.join(node.data, "log"))
+        node.start()
+        result = node.weir("rm", "--namespace", "/b", "--yes", status=1)
+        expect("parked copies" in result.stderr, "the damaged chunk may hold a copy", result)
+        give_up_what_is_damaged(node)
+        node.weir("rm", "--namespace", "/c", "--yes")
+
+
 def other_alarms(node):
     """Giving up events does not repair the file that held them."""
     return [alarm for alarm in node.alarms() if alarm["code"] != "damaged_file"]
