@@ -51,6 +51,7 @@ struct asked {
     struct buffer cursor_text;
     struct weir_subscription_row subscription;
     struct weir_subscription_consumer consumer;
+    struct weir_follower follower;
     struct weir_access_answer access;
     char token_text[TOKEN_TEXT_LENGTH + 1];
     struct weir_token token;

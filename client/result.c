@@ -8,6 +8,7 @@
 #include "proto/model/access_event.h"
 #include "proto/model/alarm.h"
 #include "proto/model/cluster_row.h"
+#include "proto/model/follower.h"
 #include "proto/model/format.h"
 #include "proto/model/namespace_row.h"
 #include "proto/model/rights_text.h"
@@ -77,6 +78,9 @@ static void fill_status(struct asked *asked)
         .user_namespaces = status->user_namespaces,
         .missing_removals = view(status->missing_removals),
         .resident_bytes = status->resident_bytes,
+        .has_traffic = status->has_traffic,
+        .events_received = status->events_received,
+        .events_sent = status->events_sent,
     };
     asked->result.status = &asked->status;
 }
@@ -340,7 +344,8 @@ int weir_result_subscription(const struct weir_result *result,
     struct asked *asked = asked_of(result);
     struct subscription_row row;
     struct bytes rest = asked->rest;
-    if (result->kind != WEIR_RESULT_SUBSCRIPTIONS || rest.length == 0) {
+    if (result->kind != WEIR_RESULT_SUBSCRIPTIONS || rest.length == 0 ||
+        request_is_about_follower(&asked->request)) {
         return WEIR_NOTHING;
     }
     if (subscription_row_next(&rest, &row) != 0) {
@@ -403,6 +408,36 @@ int weir_result_consumer(const struct weir_result *result,
         .acked = consumer.acked,
     };
     *consumer_out = &asked->consumer;
+    return 0;
+}
+
+int weir_result_follower(const struct weir_result *result, const struct weir_follower **row_out)
+{
+    struct asked *asked = asked_of(result);
+    struct follower_row row;
+    if (!request_is_about_follower(&asked->request) || asked->rest.length == 0) {
+        return WEIR_NOTHING;
+    }
+    if (follower_row_decode(asked->rest, &row) != 0) {
+        return WEIR_ERR_CORRUPT;
+    }
+    asked->rest = (struct bytes){0};
+    asked->follower = (struct weir_follower){
+        .name = view(row.name),
+        .kind = view(row.kind),
+        .state = view(row.state),
+        .reason = view(row.reason),
+        .lag_events = row.lag_events,
+        .lag_ms = row.lag_ms,
+        .heard_ago_ms = row.heard_ago_ms,
+        .parked = row.parked,
+        .consumers = row.consumers,
+        .report_every_ms = row.report_every_ms,
+        .is_stalled = row.is_stalled,
+        .is_lag_partial = row.is_lag_partial,
+        .is_parked_partial = row.is_parked_partial,
+    };
+    *row_out = &asked->follower;
     return 0;
 }
 

@@ -16,6 +16,7 @@
 //   weir/request.h     weir_get, weir_last, weir_status, weir_cluster, and other questions
 //   weir/access.h      weir_access: tokens and their rights
 //   weir/retention.h   weir_remove, weir_retention: removing events
+//   weir/follower.h    weir_followers_show: the state of workers, links, backups and others
 //   weir/notice.h      weir_next: what has happened
 //   weir/blocking.h    weir_open, weir_wait_next: for simple programs
 //   weir/connection.h  weir_want, weir_tick: for event loops
@@ -43,6 +44,7 @@
 #include "weir/blocking.h"
 #include "weir/client.h"
 #include "weir/connection.h"
+#include "weir/follower.h"
 #include "weir/msgpack.h"
 #include "weir/notice.h"
 #include "weir/outcomes.h"

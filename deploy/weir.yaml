@@ -132,6 +132,10 @@ bootstrap: false
 # are slow. [--cluster-timeout TIME; WEIR_CLUSTER_TIMEOUT]
 cluster_timeout: 2s
 
+# How long a worker, link, archive, backup or processor may be silent before it counts as stalled:
+# 1s to 3600s. Use the same on all members. [--follower-timeout TIME; WEIR_FOLLOWER_TIMEOUT]
+follower_timeout: 60s
+
 # How long a starting node waits for members that do not answer before it accepts events, in
 # milliseconds: 0 to 3600000. It asks them which of its own events they have, because its disk may have
 # lost some. [--start-wait TIME, for example 5s; WEIR_START_WAIT_MS]

@@ -719,6 +719,47 @@ paths:
       requestBody: *leases
       responses: *settle_responses
 
+  /followers:
+    get:
+      operationId: listFollowers
+      summary: List the workers, links, archives, backups and processors
+      parameters:
+        - *after_name
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100, default: 100}}
+      responses:
+        "200":
+          description: One page. It may be short or empty although there is a next one.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [followers, next]
+                properties:
+                  followers: {type: array, items: {$ref: "#/components/schemas/Follower"}}
+                  next: {type: [string, "null"], description: The value of after for the next page.}
+        default: *problem
+
+  /followers/{name}/report:
+    parameters: *subscription_name
+    post:
+      operationId: reportFollower
+      summary: Report that the owner of a bookmark is alive
+      parameters:
+        - name: reason
+          in: query
+          description: Why it is stuck. The text is cut to 480 bytes.
+          schema: {type: string, examples: [full]}
+        - name: ended
+          in: query
+          description: Its run has ended as planned.
+          schema: {type: boolean}
+      requestBody: *options
+      responses:
+        "200":
+          description: The follower, without its lag and parked jobs.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Follower"}}}
+        default: *problem
+
   /retention:
     get:
       operationId: listPolicies
@@ -1311,6 +1352,24 @@ components:
         admin: {type: boolean}
         url: {type: boolean}
         expires: {type: [string, "null"], format: date-time}
+    Follower:
+      description: A number is null while it is unknown. Later versions may add kinds and states.
+      type: object
+      required: [name, kind, state, stalled]
+      properties:
+        name: *string
+        kind: {type: string, examples: [worker, link, archive, backup, processor]}
+        state: {type: string, examples: [stuck, silent, behind, unknown, away, ok]}
+        stalled: *boolean
+        lag_events: {type: [integer, "null"]}
+        lag_at_least: *boolean
+        lag_ms: {type: [integer, "null"]}
+        heard_ago_ms: {type: [integer, "null"]}
+        parked: {type: [integer, "null"]}
+        parked_at_least: *boolean
+        consumers: *integer
+        reason: {type: [string, "null"]}
+        report_every_ms: *integer
     Subscription:
       description: The object of weir subscriptions show --output json.
       type: object

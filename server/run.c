@@ -222,6 +222,7 @@ static int open_node(struct server *server, struct reason *reason)
         .compress = server->config->compression == CONFIG_COMPRESSION_LZ4,
         .after_timeout_ms = (uint32_t)server->config->after_timeout_ms,
         .cluster_timeout_ms = (uint32_t)server->config->cluster_timeout_ms,
+        .follower_timeout_ms = (uint32_t)server->config->follower_timeout_ms,
         .seed = server->seed,
         .started = now(),
         .services_max = server->loops_count,

@@ -172,7 +172,10 @@ struct weir_node_status {
     // Usually empty. Otherwise the node lacks removed events, and the removals that took them: this
     // cursor covers those removals.
     struct weir_bytes missing_removals;
-    uint64_t resident_bytes; // of the whole process; 0 from nodes up to 1.0.0
+    uint64_t resident_bytes;  // of the whole process; 0 from nodes up to 1.0.0
+    bool has_traffic;         // false from those nodes, or if the token may not see the next two
+    uint64_t events_received; // since the start of the node, from clients and members
+    uint64_t events_sent;
 };
 
 struct weir_cluster_status {

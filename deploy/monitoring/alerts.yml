@@ -78,6 +78,7 @@ groups:
         expr: >-
           max by (job, subscription)
           (weir_subscription_lag_seconds{subscription!~"(link|export)[.].+"}) > 900
+          unless on (job, subscription) weir_follower_lag_seconds{kind="backup"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -113,6 +114,16 @@ groups:
             log says why. Meanwhile a policy with --done-by removes nothing new, so the disks fill.
             Delete the bookmark only if the archive has ended for good.
 
+      - alert: WeirBackupBehind
+        expr: max by (job, subscription) (weir_follower_lag_seconds{kind="backup"}) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the backup {{ $labels.subscription }} is over 15 minutes behind"
+          description: >-
+            `weir backup --follow` is stopped, too slow, or cannot reach the nodes or its store.
+            `weir followers` says why. Delete the bookmark only if the backup has ended for good.
+
       - alert: WeirEventsParked
         expr: sum by (job, subscription) (increase(weir_subscription_parked_events_total[1h])) > 0
         labels: {severity: warning}
@@ -140,6 +151,20 @@ groups:
           description: >-
             It has 65,536 unfinished events. Fix the consumers, so that they acknowledge the events
             that they have refused or still hold.
+
+      # It gives way to the more specific alerts above.
+      - alert: WeirFollowerStalled
+        expr: >-
+          max by (job, subscription, kind) (weir_follower_stalled) == 1
+          unless on (job, subscription)
+          ALERTS{alertname=~"Weir(.+Behind|SubscriptionLagging|SubscriptionStopped)",alertstate="firing"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the {{ $labels.kind }} {{ $labels.subscription }} has stalled"
+          description: >-
+            `weir followers` says whether it is silent or stuck, and why. Start or repair it. If it
+            has ended for good, remove it with `weir subscriptions delete`.
 
       - alert: WeirSubscriptionsOmitted
         expr: weir_subscriptions_omitted > 0

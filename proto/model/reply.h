@@ -172,6 +172,9 @@ struct reply_status {
     uint64_t user_namespaces;
     struct bytes missing_removals; // a cursor as text, or empty; only with `has_user_counts`
     uint64_t resident_bytes;       // of the process; 0: unknown. Only with `has_user_counts`
+    bool has_traffic;              // only with `has_user_counts`
+    uint64_t events_received;      // since the start, over all protocols
+    uint64_t events_sent;
 };
 
 struct reply_cluster {

@@ -330,12 +330,19 @@ struct request_pending {
 };
 
 enum subscriptions_request_kind {
-    SUBSCRIPTIONS_LIST = 0,   // names behind after_name, in byte order
-    SUBSCRIPTIONS_SHOW = 1,   // name
-    SUBSCRIPTIONS_CREATE = 2, // name, definition, start
-    SUBSCRIPTIONS_RESET = 3,  // name, start
-    SUBSCRIPTIONS_DELETE = 4, // name
+    SUBSCRIPTIONS_LIST = 0,     // names behind after_name, in byte order
+    SUBSCRIPTIONS_SHOW = 1,     // name
+    SUBSCRIPTIONS_CREATE = 2,   // name, definition, start
+    SUBSCRIPTIONS_RESET = 3,    // name, start
+    SUBSCRIPTIONS_DELETE = 4,   // name
+    SUBSCRIPTIONS_FOLLOWER = 5, // name; the reply has a follower row (follower.h)
+    SUBSCRIPTIONS_REPORT = 6,   // name, reason, has_ended; the same reply
 };
+
+static inline bool subscriptions_is_change(enum subscriptions_request_kind which)
+{
+    return which >= SUBSCRIPTIONS_CREATE && which <= SUBSCRIPTIONS_DELETE;
+}
 
 // How a creation, reset or deletion treats the jobs that it gives up (skipped_jobs.h).
 enum change_mode {
@@ -358,6 +365,8 @@ struct request_subscriptions {
     struct bytes asker;      // not on the wire; the session names its token and address for the log
     struct request_start start;
     struct subscription_definition definition; // to be checked
+    struct bytes reason;                       // REPORT: why the follower is stuck, or empty
+    bool has_ended;                            // REPORT
     // Not on the wire. LIST has only the names GROUP@KEY with a key in this range, in their order.
     // Their rows have no cursor and no counts.
     bool is_by_key;
@@ -469,3 +478,10 @@ struct request {
         struct request_pending pending;
     };
 };
+
+static inline bool request_is_about_follower(const struct request *request)
+{
+    return request->kind == REQUEST_SUBSCRIPTIONS &&
+           (request->subscriptions.which == SUBSCRIPTIONS_FOLLOWER ||
+            request->subscriptions.which == SUBSCRIPTIONS_REPORT);
+}

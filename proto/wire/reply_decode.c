@@ -113,6 +113,9 @@ static void unpack_status(struct unpack *unpack, struct reply_status *status)
     status->user_namespaces = 0;
     status->missing_removals = (struct bytes){0};
     status->resident_bytes = 0;
+    status->has_traffic = false;
+    status->events_received = 0;
+    status->events_sent = 0;
 }
 
 static void unpack_status_tail(struct unpack *unpack, struct reply_status *status)
@@ -137,6 +140,12 @@ static void unpack_status_tail(struct unpack *unpack, struct reply_status *statu
         if (more >= 1) {
             status->resident_bytes = unpack_u64(unpack, "resident memory");
             more--;
+        }
+        if (more >= 2) {
+            status->has_traffic = true;
+            status->events_received = unpack_u64(unpack, "events received");
+            status->events_sent = unpack_u64(unpack, "events sent");
+            more -= 2;
         }
     }
     unpack_skip(unpack, more, "the log's state");

@@ -82,6 +82,9 @@ static unsigned status_tail_count(const struct reply_status *status)
     if (!status->has_user_counts) {
         return 3;
     }
+    if (status->has_traffic) {
+        return 10;
+    }
     if (status->resident_bytes > 0) {
         return 8;
     }
@@ -110,6 +113,10 @@ static void pack_status_tail(struct pack *pack, const struct reply_status *statu
     }
     if (count >= 8) {
         pack_uint(pack, status->resident_bytes);
+    }
+    if (count >= 10) {
+        pack_uint(pack, status->events_received);
+        pack_uint(pack, status->events_sent);
     }
 }
 

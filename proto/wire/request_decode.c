@@ -556,8 +556,8 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
     uint64_t mode = which / CHANGE_MODE_FACTOR;
     which %= CHANGE_MODE_FACTOR;
-    if (which > SUBSCRIPTIONS_DELETE ||
-        mode > (which < SUBSCRIPTIONS_CREATE ? CHANGE_PLAIN : CHANGE_HARMLESS)) {
+    bool is_change = subscriptions_is_change((enum subscriptions_request_kind)which);
+    if (which > SUBSCRIPTIONS_REPORT || mode > (is_change ? CHANGE_HARMLESS : CHANGE_PLAIN)) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
         return;
     }
@@ -565,10 +565,23 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     subscriptions->name = unpack_text(unpack, "name");
     subscriptions->after_name = unpack_text(unpack, "the name to start behind");
     subscriptions->mode = (enum change_mode)mode;
-    subscriptions->rights = subscriptions->asker = (struct bytes){0};
-    subscriptions->is_by_key = false;
+    subscriptions->rights = subscriptions->asker = subscriptions->reason = (struct bytes){0};
+    subscriptions->is_by_key = subscriptions->has_ended = false;
     subscriptions->first_key = subscriptions->last_key = (struct bytes){0};
     unpack_durable_options(unpack, NULL, &subscriptions->definition, &subscriptions->start);
+}
+
+// Returns how many of the `more` optional elements it has taken.
+static uint32_t unpack_subscriptions_tail(struct unpack *unpack, uint32_t more,
+                                          struct request_subscriptions *subscriptions)
+{
+    subscriptions->rights = unpack_bin(unpack, "the client's rights");
+    if (subscriptions->which != SUBSCRIPTIONS_REPORT || more == 1) {
+        return 1;
+    }
+    subscriptions->reason = unpack_text(unpack, "reason");
+    subscriptions->has_ended = more >= 3 && unpack_bool(unpack, "ended");
+    return more < 3 ? more : 3;
 }
 
 static void unpack_access(struct unpack *unpack, struct request_access *access)
@@ -721,8 +734,7 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
         request->numbered.steps = unpack_bin(unpack, "steps");
         taken = 1;
     } else if (request->kind == REQUEST_SUBSCRIPTIONS && more >= 1) {
-        request->subscriptions.rights = unpack_bin(unpack, "the client's rights");
-        taken = 1;
+        taken = unpack_subscriptions_tail(unpack, more, &request->subscriptions);
     } else if (request->kind == REQUEST_REMOVE && more >= 1) {
         request->remove.clock_ms = unpack_uint(unpack, UINT64_MAX, "the clock");
         taken = 1;

@@ -444,8 +444,9 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
 {
     const struct request_subscriptions *subscriptions = &request->subscriptions;
     struct options options = {0};
-    bool has_rights = subscriptions->rights.length > 0;
-    pack_envelope(pack, request, out, has_rights);
+    bool is_report = subscriptions->which == SUBSCRIPTIONS_REPORT;
+    bool has_rights = is_report || subscriptions->rights.length > 0;
+    pack_envelope(pack, request, out, is_report ? 3 : has_rights);
     pack_after(pack, &subscriptions->after);
     pack_uint(pack, subscriptions->mode * CHANGE_MODE_FACTOR + subscriptions->which);
     pack_text(pack, subscriptions->name);
@@ -460,6 +461,10 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
     }
     if (has_rights) {
         pack_bin(pack, subscriptions->rights);
+    }
+    if (is_report) {
+        pack_text(pack, subscriptions->reason);
+        pack_bool(pack, subscriptions->has_ended);
     }
 }
 

@@ -178,7 +178,8 @@ static void send_hello(struct peer *peer)
                 .abilities = PEER_ABILITIES | PEER_CHECKS_TOKENS | PEER_TELLS_LOST |
                              PEER_READS_ALL_FORMATS | PEER_READS_ACCOUNTED |
                              PEER_JUDGES_TRANSACTIONS | PEER_KNOWS_SAFEGUARDS |
-                             PEER_TELLS_POLICIES | (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
+                             PEER_TELLS_POLICIES | PEER_KNOWS_FOLLOWERS |
+                             (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
                 .server_version = bytes_of_text("weir " WEIR_VERSION),
                 .cluster_name = bytes_of_text(identity->cluster_name),
                 .cluster = identity->cluster,
@@ -384,7 +385,8 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     buffer_deinit(&peer->other_hello);
     peer->state = PEER_LINKED;
     peer->clock_due = instant_add(peer->cluster->service->now, duration_ms(PEER_FIRST_CLOCK_MS));
-    peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor);
+    peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor,
+                         peer->hello->message.hello.abilities);
     peer->is_up = true;
     cluster_update_cursor_gate(peer->cluster);
     peer_tell_policies(peer); // before the first note, for which the other side's keeper waits

@@ -45,7 +45,6 @@ static const char *const COMPRESSIONS[] = {"none", "lz4", NULL};
 static const char *const LINKS[] = {"auto", "required", NULL};
 static const char *const OPENNESS[] = {"local", "open", "off", NULL};
 static const char *const READS[] = {"local", "linearizable", NULL};
-
 static const char *const TRUTHS[] = {"false", "true", "no", "yes", "off", "on", "0", "1", NULL};
 
 #define AT(member) .offset = offsetof(struct config, member)
@@ -209,6 +208,14 @@ static const struct setting SETTINGS[CONFIG_KEYS] = {
                                 .min = CLUSTER_TIMEOUT_MS_DEFAULT,
                                 .max = CLUSTER_TIMEOUT_MS_MAX,
                                 AT(cluster_timeout_ms)},
+    [CONFIG_FOLLOWER_TIMEOUT] = {.name = "follower_timeout",
+                                 .environment = "WEIR_FOLLOWER_TIMEOUT",
+                                 .flag = "--follower-timeout",
+                                 .kind = KIND_TIME,
+                                 .initial = "60s",
+                                 .min = 1000,
+                                 .max = 3600000,
+                                 AT(follower_timeout_ms)},
     [CONFIG_START_WAIT_MS] = {.name = "start_wait_ms",
                               .environment = "WEIR_START_WAIT_MS",
                               .flag = "--start-wait",

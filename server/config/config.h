@@ -51,6 +51,7 @@ enum config_key {
     CONFIG_CLUSTER_TLS,
     CONFIG_BOOTSTRAP,
     CONFIG_CLUSTER_TIMEOUT,
+    CONFIG_FOLLOWER_TIMEOUT,
     CONFIG_START_WAIT_MS,
     CONFIG_STOP_DELAY_MS,
     CONFIG_MAX_MEMORY_MB,
@@ -126,6 +127,7 @@ struct config {
     uint64_t cluster_tls;                                // 1: links must be encrypted
     uint64_t bootstrap;                                  // 0 or 1
     uint64_t cluster_timeout_ms;
+    uint64_t follower_timeout_ms;
     uint64_t start_wait_ms;
     uint64_t stop_delay_ms;
     uint64_t max_memory_mb;

@@ -19,6 +19,7 @@ enum {
     FLAG_ADVERTISE,
     FLAG_CLUSTER_NAME,
     FLAG_CLUSTER_TIMEOUT,
+    FLAG_FOLLOWER_TIMEOUT,
     FLAG_BOOTSTRAP,
     FLAG_START_WAIT,
     FLAG_STOP_DELAY,
@@ -73,6 +74,8 @@ static const struct argp_option OPTIONS[] = {
     {"cluste", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
     {"cluster", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
     {"cluster-", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
+    {"follower-timeout", FLAG_FOLLOWER_TIMEOUT, "TIME", 0,
+     "How long a worker, link, archive, backup or processor may be silent (60s)", 3},
     {"cluster-timeout", FLAG_CLUSTER_TIMEOUT, "TIME", 0,
      "How long a member may be silent, 2s to 20s; the other waits for members grow with it (2s)",
      3},
@@ -171,6 +174,8 @@ static enum config_key key_of(int flag, const char *text)
         return CONFIG_CLUSTER_NAME;
     case FLAG_CLUSTER_TIMEOUT:
         return CONFIG_CLUSTER_TIMEOUT;
+    case FLAG_FOLLOWER_TIMEOUT:
+        return CONFIG_FOLLOWER_TIMEOUT;
     case FLAG_BOOTSTRAP:
         return CONFIG_BOOTSTRAP;
     case FLAG_START_WAIT:

@@ -77,8 +77,9 @@ static void format_value(const struct config *config, enum config_key key,
         } else {
             snprintf(out, size, "%llu", (unsigned long long)number);
         }
-    } else if (key == CONFIG_CLUSTER_TIMEOUT) {
-        unsigned ms = (unsigned)config->cluster_timeout_ms;
+    } else if (key == CONFIG_CLUSTER_TIMEOUT || key == CONFIG_FOLLOWER_TIMEOUT) {
+        unsigned ms = (unsigned)(key == CONFIG_CLUSTER_TIMEOUT ? config->cluster_timeout_ms
+                                                               : config->follower_timeout_ms);
         snprintf(out, size, "%u%s", ms % 1000 ? ms : ms / 1000, ms % 1000 ? "ms" : "s");
     } else if (key == CONFIG_COMPRESSION) {
         snprintf(out, size, "%s", config->compression == CONFIG_COMPRESSION_LZ4 ? "lz4" : "none");

@@ -9,6 +9,7 @@
 enum {
     ROWS_PAGE_MAX = 1000,
     ROWS_PAGE_BYTES = 512 * 1024, // a page ends with the row that reaches this size
+    SHORT_COUNT_STEPS_MAX = 1024, // see LAG_STEP_BYTES
 };
 
 // Raises each entry that has reached the hidden events after a seal to their end. ERR_MEMORY.
@@ -158,14 +159,51 @@ void attachments_answer_show(struct attachments *attachments, struct call *call)
     }
 }
 
+struct short_count {
+    struct lag_bounds bounds;
+    struct call *call;
+};
+
+// A subscription's row cannot say "at least", so a count that was cut short is unknown.
+static void short_count_ended(void *context, int err, uint64_t events)
+{
+    struct short_count *count = context;
+    ask_hear_lag(count->call, err, err ? 0 : events);
+    free(count);
+}
+
+// Backups and processors look at their bookmarks with each move, also while the whole log is still
+// ahead of them.
+static void count_shown_lag(struct groups *groups, struct call *call)
+{
+    struct durable *durable = durable_find(groups, call->request.subscriptions.name);
+    if (!follower_only_shows_progress(durable->follower.kind)) {
+        groups_count_lag(groups, durable_name(durable), ask_hear_lag, call);
+        return;
+    }
+    struct short_count *count = malloc(sizeof *count);
+    if (!count) {
+        ask_hear_lag(call, ERR_MEMORY, 0);
+        return;
+    }
+    *count = (struct short_count){.bounds.steps_max = SHORT_COUNT_STEPS_MAX, .call = call};
+    durable_count_lag(durable, &count->bounds, short_count_ended, count);
+}
+
 void attachments_show(struct attachments *attachments, struct call *call, link_id guest)
 {
     const struct request_subscriptions *request = &call->request.subscriptions;
-    look_up(attachments, call);
     call->token = guest;
     call->attachments = attachments;
+    if (request_is_about_follower(&call->request)) {
+        if (follower_call_begin(call)) {
+            attachments_answer_show(attachments, call);
+        }
+        return;
+    }
+    look_up(attachments, call);
     if (request->which == SUBSCRIPTIONS_SHOW && !call_error(call)) {
-        groups_count_lag(attachments->groups, request->name, ask_hear_lag, call);
+        count_shown_lag(attachments->groups, call);
     } else {
         attachments_answer_show(attachments, call);
     }
@@ -180,6 +218,8 @@ void attachments_serve(struct attachments *attachments, struct call *call)
     switch (call->request.subscriptions.which) {
     case SUBSCRIPTIONS_LIST:
     case SUBSCRIPTIONS_SHOW:
+    case SUBSCRIPTIONS_FOLLOWER:
+    case SUBSCRIPTIONS_REPORT:
         attachments_show(attachments, call, 0);
         return;
     case SUBSCRIPTIONS_CREATE:

@@ -1,7 +1,6 @@
 // Whether a client may have what it asks of durable subscriptions: that it makes sense, and that it
 // has the right to read all that the subscription wants.
 
-#include "proto/base/bookmark_name.h"
 #include "proto/model/rights.h"
 #include "server/durable/attachments_state.h"
 #include "server/session/access.h"
@@ -166,30 +165,11 @@ enum wire_error check_move(const struct attachments *attachments, struct bytes n
     return WIRE_DENIED;
 }
 
-bool name_has_prefix(struct bytes name, const char *prefix)
-{
-    return name.length >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
-}
-
-bool name_is_link_bookmark(struct bytes name)
-{
-    bool is_redis_group = memchr(name.data, '@', name.length) != NULL;
-    return name_has_prefix(name, LINK_BOOKMARK_PREFIX) && !is_redis_group;
-}
-
-// A link of version 1.0.0 does not mark its bookmark, so the name decides. An archive does.
 static bool is_bookmark(const struct attachments *attachments, struct bytes name)
 {
-    if (!name_has_prefix(name, ARCHIVE_BOOKMARK_PREFIX)) {
-        return name_is_link_bookmark(name);
-    }
     const struct durable *durable = durable_find(attachments->groups, name);
-    if (!durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
-        return false;
-    }
-    struct subscription_definition definition;
-    subscription_fold_definition(durable->fold, &definition);
-    return name_has_prefix(definition.key_attribute, ARCHIVE_OWNER_PREFIX);
+    return name_is_link_bookmark(name) ||
+           (durable && follower_has_bookmark(durable->follower.kind));
 }
 
 enum wire_error check_consumer(const struct attachments *attachments, struct bytes name,
@@ -201,8 +181,8 @@ enum wire_error check_consumer(const struct attachments *attachments, struct byt
         return check_move(attachments, name, rights, reason);
     }
     reason_set(reason, 0,
-               "this is the bookmark of a link or archive, and a policy would remove consumed "
-               "events undelivered. To see the backlog, get the position from `weir subscriptions "
-               "show', and run `weir consume -n PATTERN --from POSITION'");
+               "this is the bookmark of a link or another follower, and a policy would remove "
+               "consumed events undelivered. To see the backlog, get the position from `weir "
+               "subscriptions show', and run `weir consume -n PATTERN --from POSITION'");
     return WIRE_INVALID_ARGUMENT; // WIRE_DENIED would ask for a token
 }

@@ -177,9 +177,6 @@ enum wire_error check_move(const struct attachments *attachments, struct bytes n
 enum wire_error check_consumer(const struct attachments *attachments, struct bytes name,
                                struct bytes rights, struct reason *reason);
 
-bool name_has_prefix(struct bytes name, const char *prefix);
-bool name_is_link_bookmark(struct bytes name);
-
 // DENIED unless all that the definition wants may be read.
 enum wire_error check_rights(const struct attachments *attachments, struct bytes name,
                              struct bytes rights, const struct subscription_definition *definition,
@@ -211,10 +208,10 @@ enum wire_error change_error(int err); // of groups_attach and groups_change
 
 // Serves a call of this node's client on this node.
 void attachments_serve(struct attachments *attachments, struct call *call);
-// Answers a LIST or SHOW as this node sees it, once the lag is counted: to the node that asks over
-// that link, or to a client of this one (0).
+// Answers any call but a change as this node sees it, once the lag is counted: to the node that
+// asks over that link, or to a client of this one (0).
 void attachments_show(struct attachments *attachments, struct call *call, link_id guest);
-// Answers a LIST or SHOW whose rows are complete.
+// Answers such a call, whose rows are complete.
 void attachments_answer_show(struct attachments *attachments, struct call *call);
 
 // --- forwards.c --------------------------------------------------------------------------------
@@ -267,3 +264,9 @@ void peer_forwards_queue_end(struct peer_forwards *peer, const struct peer_forwa
 
 // Takes over a call that creates, resets or deletes a subscription, and answers it.
 void change_call_begin(struct attachments *attachments, struct call *call);
+
+// --- follower_calls.c --------------------------------------------------------------------------
+
+// Serves a FOLLOWER or REPORT whose `token` and `attachments` are set. Returns true if the call can
+// be answered now. Otherwise it takes over the call, and puts it into `shown` later.
+bool follower_call_begin(struct call *call);

@@ -17,6 +17,16 @@ static bool is_bookmark_move(const struct request_subscriptions *request)
             name_has_prefix(request->name, ARCHIVE_BOOKMARK_PREFIX));
 }
 
+// Processors move their bookmarks over HTTP, which always asks for a count.
+static bool is_progress_shown(const struct attachments *attachments,
+                              const struct request_subscriptions *request)
+{
+    const struct durable *durable = durable_find(attachments->groups, request->name);
+    return request->which == SUBSCRIPTIONS_RESET && request->start.kind == START_AT_CURSOR &&
+           request->mode <= CHANGE_COUNTED && durable &&
+           follower_only_shows_progress(durable->follower.kind);
+}
+
 // A link deletes its bookmark and creates it again to change the patterns or the owner. The
 // deletion stays in the log, because an older client's deletion looks the same.
 static bool is_bookmark_replacement(const struct request_subscriptions *request)
@@ -71,6 +81,7 @@ static void log_change(const struct call *call, const char *skipped)
     const struct request_subscriptions *request = &call->request.subscriptions;
     const struct node_env *env = &call->attachments->service->env;
     if (request->mode == CHANGE_DRY_RUN || is_bookmark_move(request) ||
+        is_progress_shown(call->attachments, request) ||
         (request->which == SUBSCRIPTIONS_CREATE && skipped[0] == '\0')) {
         return;
     }
@@ -108,9 +119,12 @@ static enum change_mode choose_mode(const struct attachments *attachments,
                                     const struct request_subscriptions *request)
 {
     struct filter_entry patterns[PATTERNS_MAX];
+    bool has_policy = groups_find_policies(attachments->groups, request->name, NULL, patterns) > 0;
+    if (is_progress_shown(attachments, request)) {
+        return has_policy ? request->mode : CHANGE_PLAIN;
+    }
     bool needs_count = request->mode == CHANGE_PLAIN && !is_bookmark_move(request) &&
-                       !is_bookmark_replacement(request) &&
-                       groups_find_policies(attachments->groups, request->name, NULL, patterns) > 0;
+                       !is_bookmark_replacement(request) && has_policy;
     return needs_count ? CHANGE_COUNTED : request->mode;
 }
 

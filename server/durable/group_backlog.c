@@ -40,6 +40,18 @@ static bool is_coordinated_here(const struct durable *durable)
                                coordinators_choose(coordinators, durable_name(durable)) == 0);
 }
 
+static void judge_follower(const struct durable *durable, struct backlog *backlog)
+{
+    if (durable->follower.kind == FOLLOWER_NONE) {
+        return;
+    }
+    struct follower_row row = {.lag_ms = backlog->lag_events > 0 ? backlog->lag_ms : 0};
+    follower_describe(durable, false, &row);
+    backlog->follower_kind = follower_kind_name(durable->follower.kind);
+    backlog->is_stalled = row.is_stalled;
+    backlog->silence_ms = row.heard_ago_ms == FOLLOWER_UNKNOWN ? BACKLOG_UNKNOWN : row.heard_ago_ms;
+}
+
 static int read_backlog(struct durable *durable, struct backlog *backlog_out)
 {
     const struct node_env *env = &durable->groups->service->env;
@@ -72,6 +84,7 @@ static int read_backlog(struct durable *durable, struct backlog *backlog_out)
         // Without consumers nothing is read ahead, so only the survey knows the oldest event.
         backlog.lag_ms = row.consumers == 0 && age_ms > row.lag_ms ? age_ms : row.lag_ms;
     }
+    judge_follower(durable, &backlog);
     *backlog_out = backlog;
     return 0;
 }
@@ -182,23 +195,29 @@ static void lag_counted(void *context, int err, uint64_t events)
     kept->lag_events = events;
     kept->oldest_ms = survey->bounds.oldest_ms;
     kept->is_exact = err == 0;
-    struct backlog backlog;
+    struct backlog backlog = {0};
     kept->counted_lag_ms = read_backlog(durable, &backlog) == 0 ? backlog.lag_ms : 0;
+    kept->was_stalled = backlog.is_stalled;
     spend_steps(survey);
     survey->parked_versions[false] = parked_version(durable, false);
     survey->parked_versions[true] = parked_version(durable, true);
     if (kept->parked_version == survey->parked_versions[kept->parked_waiting > 0]) {
         end_current(groups);
     } else {
-        durable_count_parked(durable, &survey->bounds, parked_counted, groups);
+        durable_count_parked(durable, &(struct position){0}, &survey->bounds, parked_counted,
+                             groups);
     }
 }
 
 static int compare_lags(const void *a, const void *b)
 {
-    uint64_t first = (*(struct durable_metrics *const *)a)->counted_lag_ms;
-    uint64_t second = (*(struct durable_metrics *const *)b)->counted_lag_ms;
-    return (first < second) - (first > second);
+    const struct durable_metrics *first = *(struct durable_metrics *const *)a;
+    const struct durable_metrics *second = *(struct durable_metrics *const *)b;
+    if (first->was_stalled != second->was_stalled) {
+        return first->was_stalled ? -1 : 1;
+    }
+    return (first->counted_lag_ms < second->counted_lag_ms) -
+           (first->counted_lag_ms > second->counted_lag_ms);
 }
 
 // Ranks by the lag at the time of the count: a subscription that waits for its next turn may have
@@ -215,7 +234,7 @@ static void choose_far_behind(struct groups *groups)
         struct durable *durable = groups->durables[i];
         durable->metrics.is_far_behind = false;
         if (is_coordinated_here(durable) && place++ >= BACKLOGS_BY_NAME_MAX &&
-            durable->metrics.counted_lag_ms > 0) {
+            (durable->metrics.counted_lag_ms > 0 || durable->metrics.was_stalled)) {
             behind[count++] = &durable->metrics;
         }
     }

@@ -166,7 +166,7 @@ static void change_write(struct change *change)
                    "this node cannot write now: run weir cluster status to see why");
         return;
     }
-    int err = encode_event(change);
+    int err = change->kind == SUBSCRIPTION_CHECKPOINT ? 0 : encode_event(change);
     if (err) {
         change_end(change, err, err_text(err));
         return;
@@ -450,7 +450,7 @@ void groups_change_read(struct read *read)
 
 // --- Asking for a change -----------------------------------------------------------------------
 
-// `definition`: not of DELETED; copied by way of its encoding. NULL: no memory.
+// `definition`: of CREATED and RESET; copied by way of its encoding. NULL: no memory.
 static struct change *change_new(struct groups *groups, enum subscription_event_kind kind,
                                  struct bytes name,
                                  const struct subscription_definition *definition)
@@ -467,7 +467,7 @@ static struct change *change_new(struct groups *groups, enum subscription_event_
     change->kind = kind;
     change->name_length = (uint32_t)name.length;
     memcpy(change->name, name.data, name.length);
-    if (kind != SUBSCRIPTION_DELETED) {
+    if (kind == SUBSCRIPTION_CREATED || kind == SUBSCRIPTION_RESET) {
         int err = subscription_definition_encode(definition, &change->definition_text);
         struct bytes rest = buffer_bytes(&change->definition_text);
         err = err ? err : subscription_definition_decode(&rest, &change->definition);
@@ -561,6 +561,51 @@ void groups_change(struct groups *groups, enum subscription_event_kind kind, str
                                        .start = start,
                                        .mode = may_lose_jobs ? CHANGE_HARMLESS : CHANGE_PLAIN};
     groups_order_change(groups, &order, done, context);
+}
+
+static int encode_checkpoint(const struct durable *durable, struct bytes tail, struct buffer *out)
+{
+    struct position position = {0};
+    struct buffer encoded = {0};
+    struct buffer data = {0};
+    int err = subscription_fold_position(durable->fold, &position);
+    (void)position_cut(&position, durable->groups->branch); // see cut_at_branch
+    err = err ? err : position_encode(&position, &encoded);
+    const struct subscription_event event = {
+        .kind = SUBSCRIPTION_CHECKPOINT,
+        .generation = subscription_fold_generation(durable->fold),
+        .position = buffer_bytes(&encoded),
+        .tail = tail,
+    };
+    err = err ? err : subscription_event_encode(&event, &data);
+    if (err == 0) {
+        err = writer_event(out, SUBSCRIPTIONS_NAMESPACE, durable_name(durable), buffer_bytes(&data),
+                           bytes_of(NULL, 0));
+    }
+    buffer_deinit(&data);
+    buffer_deinit(&encoded);
+    position_deinit(&position);
+    return err;
+}
+
+void durable_write_tail(struct durable *durable, struct bytes tail, groups_done *done,
+                        void *context)
+{
+    assert(!durable->hosting);
+    struct change *change =
+        change_new(durable->groups, SUBSCRIPTION_CHECKPOINT, durable_name(durable), NULL);
+    if (!change) {
+        done(context, ERR_MEMORY, TEXT_NO_MEMORY);
+        return;
+    }
+    change->done = done;
+    change->context = context;
+    int err = encode_checkpoint(durable, tail, &change->event);
+    if (err) {
+        change_end(change, err, err_text(err));
+    } else {
+        change_write(change);
+    }
 }
 
 void changes_close(struct groups *groups)

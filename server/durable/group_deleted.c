@@ -77,6 +77,7 @@ void durable_free(struct durable *durable)
     subscription_fold_free(durable->fold);
     subscription_fold_free(durable->next_fold);
     kept_notice_deinit(&durable->gone);
+    buffer_deinit(&durable->follower.reason);
     free(durable);
 }
 
@@ -96,7 +97,8 @@ static bool may_forget(const struct durable *durable)
     const struct groups *groups = durable->groups;
     return durable->deletion_serial != 0 &&
            groups->deleted.serial - durable->deletion_serial >= DELETED_NAMES_KEPT &&
-           !is_needed_by_refold(durable) && durable != groups->survey.current;
+           !is_needed_by_refold(durable) && durable != groups->survey.current &&
+           !durable->follower.is_writing;
 }
 
 static void forget_durable(struct durable *durable)

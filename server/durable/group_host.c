@@ -190,6 +190,9 @@ static void unlist(struct recipient *recipient)
     tree_remove(&hosting->recipients_by_id, &recipient->by_id);
     hosting->recipients_count--;
     hosting->untold_count -= !recipient->is_told;
+    if (!recipient->is_holder) {
+        follower_hear_worker(hosting->durable);
+    }
     recipient->hosting = NULL;
 }
 

@@ -181,8 +181,8 @@ static struct lag_count *count_new(struct groups *groups, struct lag_bounds *bou
     return count;
 }
 
-void durable_count_parked(struct durable *durable, struct lag_bounds *bounds,
-                          groups_counted *counted, void *context)
+void durable_count_parked(struct durable *durable, const struct position *skipped,
+                          struct lag_bounds *bounds, groups_counted *counted, void *context)
 {
     struct service *service = durable->groups->service;
     struct lag_count *count = count_new(durable->groups, bounds, counted, context);
@@ -195,6 +195,8 @@ void durable_count_parked(struct durable *durable, struct lag_bounds *bounds,
     const struct filter_entry entry = {.text = bytes_of(name, PREFIX_LENGTH + durable->name_length),
                                        .is_exact = true};
     if (filter_new(&entry, 1, &count->read.filter, &count->read.reason) ||
+        position_merge(&count->done, skipped) ||
+        version_vector_copy(&count->read.lower, &skipped->vector) ||
         version_vector_copy(&count->read.upper, store_port_served(service->port))) {
         answer(count, ERR_MEMORY);
         count_free(count);

@@ -42,6 +42,7 @@ void groups_end_refold(struct groups *groups)
         durable_reset_gone(durable);
         durable_pin_key(durable);
         durable_sort_by_prefix(durable);
+        follower_note_generation(durable);
         if (durable->hosting) {
             host_changed(durable->hosting, NULL);
         }

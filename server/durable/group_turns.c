@@ -39,6 +39,7 @@ void groups_turn(struct groups *groups, bool has_all_news, struct event_id branc
     groups->branch = branch;
     mark_readers(groups);
     groups_take_removals(groups);
+    followers_turn(groups);
     list_init(&due);
     for (int i = 0; i < HOSTS_PER_TURN_MAX && (link = list_first(&groups->ready)) != NULL; i++) {
         list_remove(link);

@@ -142,6 +142,7 @@ static int take(struct groups *groups, struct durable *durable,
         durable_reset_gone(durable);
         durable_pin_key(durable);
         durable_sort_by_prefix(durable);
+        follower_note_generation(durable);
     }
     if (!durable->hosting) {
         return 0;
@@ -357,6 +358,7 @@ void groups_shut_down(struct groups *groups)
         return;
     }
     groups->is_over = true;
+    timer_clear(&groups->service->timers, &groups->followers.round);
     changes_close(groups);
     lag_counts_close(groups);
     LIST_FOR_EACH(&groups->hostings, hosting_link)

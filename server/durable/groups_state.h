@@ -15,6 +15,7 @@
 #include "proto/model/slice.h"
 #include "proto/model/subscription_fold.h"
 #include "proto/model/subscription_row.h"
+#include "server/durable/followers.h"
 #include "server/durable/groups.h"
 #include "server/durable/progress.h"
 #include "server/session/block_run.h"
@@ -69,6 +70,7 @@ struct durable_metrics {
     uint64_t oldest_ms; // as in struct lag_bounds
     bool is_exact;
     bool is_far_behind;      // it is reported although it is not among the first by name
+    bool was_stalled;        // at the time of the last count
     uint64_t counted_lag_ms; // at the time of the last count
     uint64_t acked;          // this and the following: of the groups that this node has closed
     uint64_t redelivered;
@@ -130,6 +132,7 @@ struct durable {
     struct kept_notice gone;             // the last notice of removed events
     uint64_t told_serial;                // removals up to this serial need no further notice
     struct durable_metrics metrics;
+    struct follower follower;
     struct event_id passed_mark; // an active checkpoint of another node that is not waited for
     uint64_t waited_ranking;     // the groups' ranking in which a hand-over did not come in time
     uint64_t deletion_serial;    // 0 unless it is one of the deleted_names
@@ -326,6 +329,7 @@ struct groups {
     uint64_t ranking;  // counts their changes, from 1
     bool is_resigning; // see groups_resign
     struct survey survey;
+    struct followers followers;
     uint64_t parkings_heard;     // parked events that the log has brought in this run
     uint64_t removed_unfinished; // see groups_note_removed
     policy_finder *find_policies;
@@ -339,6 +343,11 @@ struct groups {
 };
 
 // --- group_change.c ----------------------------------------------------------------------------
+
+// Writes a checkpoint with the stored position and a copy of this tail. The subscription must
+// exist, and have no hosting.
+void durable_write_tail(struct durable *durable, struct bytes tail, groups_done *done,
+                        void *context);
 
 // Answers all changes with ERR_CLOSED. Call it before lag_counts_close.
 void changes_close(struct groups *groups);
@@ -584,9 +593,9 @@ void host_skip_removals(struct hosting *hosting);
 // with ERR_LIMIT, and does not look for removed events.
 void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, groups_counted *counted,
                        void *context);
-// Counts the events in its namespace of parked events, in the same way.
-void durable_count_parked(struct durable *durable, struct lag_bounds *bounds,
-                          groups_counted *counted, void *context);
+// Counts the events in its namespace of parked events that are not in `skipped`, in the same way.
+void durable_count_parked(struct durable *durable, const struct position *skipped,
+                          struct lag_bounds *bounds, groups_counted *counted, void *context);
 struct unfinished_query {
     struct bytes name;                   // if no subscription has it, no event is finished
     const struct filter_entry *patterns; // replace the subscription's filter, if there are any

@@ -117,14 +117,12 @@ static int attach(struct peer_forwards *peer, uint64_t channel, const struct req
 
 static int look_up(struct peer_forwards *peer, uint64_t channel, const struct request *request)
 {
-    bool is_change = request->subscriptions.which != SUBSCRIPTIONS_LIST &&
-                     request->subscriptions.which != SUBSCRIPTIONS_SHOW;
     struct call *call = call_from(request);
     if (!call) {
         return out_of_memory(peer);
     }
     call->letter.channel = channel;
-    if (is_change) {
+    if (subscriptions_is_change(request->subscriptions.which)) {
         call_set_error(call, WIRE_UNSUPPORTED, "changes to a subscription are not forwarded");
         guest_answer(peer, &call->letter);
     } else {

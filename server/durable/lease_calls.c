@@ -3,7 +3,8 @@
 // a channel of the link, and gets exactly one answer on it. STOP only asks for that answer at once,
 // so an answer that crosses it still finds its call, which gives the events back. Repeating a
 // request loses no event, so a call whose coordinator ends or changes is simply placed again. If
-// another node does not answer a SHOW, this node does.
+// another node does not answer a SHOW, this node does. FOLLOWER and REPORT travel as SHOW does, but
+// only the coordinator may take a REPORT.
 
 #include <assert.h>
 #include <stdlib.h>
@@ -61,6 +62,12 @@ static bool is_show(const struct lease_call *call)
     return request_of(call)->kind == REQUEST_SUBSCRIPTIONS;
 }
 
+static bool is_report(const struct request *request)
+{
+    return request->kind == REQUEST_SUBSCRIPTIONS &&
+           request->subscriptions.which == SUBSCRIPTIONS_REPORT;
+}
+
 static bool only_looks(const struct lease_call *call)
 {
     const struct request *request = request_of(call);
@@ -99,6 +106,12 @@ static void send_answer(struct attachments *attachments, struct peer_forwards *a
         guest_answer(asker, &call->letter);
     } else if (call->request.kind != REQUEST_SUBSCRIPTIONS) {
         call_answer(attachments->node, call);
+    } else if (is_report(&call->request) &&
+               attachments_coordinator(attachments, call->request.subscriptions.name)) {
+        if (call_error(call) == WIRE_SHUTTING_DOWN && !attachments->is_closed) {
+            call_set_error(call, WIRE_BUSY, "the coordinator is changing: report again later");
+        }
+        attachments_answer_show(attachments, call);
     } else if (call_error(call) && !attachments->is_closed) {
         call_clear_reply(call); // the coordinator does not know it yet, or cannot say
         attachments_show(attachments, call, 0);
@@ -161,6 +174,12 @@ static void mark_ready(struct lease_call *call, enum call_place place)
 
 static void call_forward(struct lease_call *call, struct peer_forwards *peer)
 {
+    if (request_is_about_follower(request_of(call)) && !(peer->abilities & PEER_KNOWS_FOLLOWERS)) {
+        call_fail(call, WIRE_UNSUPPORTED,
+                  "the node that coordinates this subscription is too old for reports: upgrade all "
+                  "nodes");
+        return;
+    }
     buffer_clear(&call->cursor);
     int err = has_need(call) ? version_vector_encode(&call->job.need, &call->cursor) : 0;
     if (err == 0) {
@@ -182,6 +201,9 @@ static void call_forward(struct lease_call *call, struct peer_forwards *peer)
 static const struct durable *subscription_of(const struct lease_call *call)
 {
     const struct durable *durable = durable_find(call->attachments->groups, name_of(call));
+    if (durable && is_report(request_of(call))) {
+        return durable->follower.kind != FOLLOWER_NONE ? durable : NULL;
+    }
     bool exists = durable && !event_id_is_none(subscription_fold_generation(durable->fold));
     return exists ? durable : NULL;
 }
@@ -248,8 +270,8 @@ static bool should_retry(const struct lease_call *call)
 {
     enum wire_error error = call_error(call->job.call);
     int64_t retries_ms = node_timeout_ms(call->attachments->service->node, ATTACHMENT_RETRIES_MS);
-    if (is_show(call) || call->asker || call->cancel.code || call->attachments->is_closed ||
-        call->retries == retries_ms / CALL_RETRY_MS) {
+    if ((is_show(call) && !is_report(request_of(call))) || call->asker || call->cancel.code ||
+        call->attachments->is_closed || call->retries == retries_ms / CALL_RETRY_MS) {
         return false;
     }
     if (error != WIRE_NOT_FOUND) {
@@ -423,7 +445,8 @@ void attachments_take_call(struct attachments *attachments, struct call *call)
 {
     const struct request *request = &call->request;
     if (request->kind != REQUEST_SUBSCRIPTIONS ||
-        (request->subscriptions.which == SUBSCRIPTIONS_SHOW &&
+        ((request->subscriptions.which == SUBSCRIPTIONS_SHOW ||
+          request_is_about_follower(request)) &&
          attachments_coordinator(attachments, request->subscriptions.name))) {
         call_begin(attachments, call, NULL, bytes_of(NULL, 0));
     } else {
@@ -637,7 +660,8 @@ static int copy_shown(const struct peer_forwards *peer, struct call *call,
         kept_notice_set(&call->letter.gone, &reply->subscriptions.gone)) {
         return ERR_MEMORY;
     }
-    if (coordinators_is_behind(&attachments->coordinators, peer->id, attachments->service->now) &&
+    if (!request_is_about_follower(&call->request) &&
+        coordinators_is_behind(&attachments->coordinators, peer->id, attachments->service->now) &&
         rest.length > 0 && subscription_row_next(&rest, &row) == 0) {
         subscription_row_set_lag(&call->rows, row.lag_events, false);
     }

@@ -44,6 +44,12 @@ void lease_jobs_wake(struct hosting *hosting, struct instant until)
 void lease_job_finish(struct lease_job *job, struct groups *groups, enum wire_error error,
                       const char *text)
 {
+    const struct request *request = &job->call->request;
+    bool only_looks =
+        request->kind == REQUEST_PENDING && request->pending.which <= PENDING_LIST_HOLDER;
+    if (job->hosting && !only_looks) {
+        follower_hear_worker(job->hosting->durable);
+    }
     lease_job_wake(job);
     if (job->holder) {
         job->holder->job = NULL;

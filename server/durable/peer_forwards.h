@@ -30,7 +30,8 @@ struct peer_forwards {
     struct list_node link; // in the list of the attachments
     struct attachments *attachments;
     link_id id;
-    uint16_t actor; // of the other side, once it is linked
+    uint16_t actor;     // of the other side, once it is linked
+    uint32_t abilities; // likewise
     enum forwards_state state;
     struct list_node *ready_link; // the peer's, for service->peers_ready; NULL: no connection
 
@@ -57,7 +58,7 @@ struct peer_forwards {
 void peer_forwards_init(struct peer_forwards *peer, struct attachments *attachments, link_id id,
                         struct list_node *ready_link);
 // The other side has proved itself.
-void peer_forwards_linked(struct peer_forwards *peer, uint16_t actor);
+void peer_forwards_linked(struct peer_forwards *peer, uint16_t actor, uint32_t abilities);
 // The link has ended; its consumers move in the next attachments_turn. May be called repeatedly.
 void peer_forwards_ended(struct peer_forwards *peer);
 // After the end: the connection is gone, so `ready_link` is no longer used.

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include "proto/model/follower.h"
 #include "proto/model/glob.h"
 #include "proto/model/policy.h"
 #include "server/durable/progress.h"
@@ -174,6 +175,9 @@ static void take_subscription(struct unfinished *unfinished, struct bytes name)
     }
     position_deinit(&unfinished->done);
     unfinished->done = progress.done;
+    if (follower_only_shows_progress(follower_kind_of(name, &progress.definition))) {
+        return;
+    }
     unfinished->loss = (struct loss){.pattern = unfinished->removal.names.text,
                                      .name_length = (uint8_t)name.length};
     memcpy(unfinished->loss.name, name.data, name.length);

@@ -1,5 +1,6 @@
 // Makes the call for a client's request, and names the reasons for which it cannot be sent.
 
+#include "proto/model/follower.h"
 #include "proto/model/request_type.h"
 #include "proto/model/rights.h"
 #include "server/session/access.h"
@@ -47,9 +48,13 @@ struct call *ask_call_new(const struct session *session, const struct request *r
         own.take.holder = bytes_of(holder, sizeof holder);
     }
     struct reason asker;
-    if (own.kind == REQUEST_SUBSCRIPTIONS && own.subscriptions.which >= SUBSCRIPTIONS_CREATE) {
+    if (own.kind == REQUEST_SUBSCRIPTIONS && subscriptions_is_change(own.subscriptions.which)) {
         session_describe_client(session, &asker);
         own.subscriptions.asker = bytes_of_text(asker.text);
+    }
+    uint8_t reason[FOLLOWER_REASON_BYTES_MAX]; // a long one must not travel to the coordinator
+    if (request_is_about_follower(&own)) {
+        own.subscriptions.reason = follower_clean_reason(own.subscriptions.reason, reason);
     }
     struct call *call = call_from(&own);
     buffer_deinit(&encoded);

@@ -71,6 +71,9 @@ struct backlog {
     uint64_t parked;
     uint64_t parked_waiting;   // in its namespace of parked events; BACKLOG_UNKNOWN until counted
     uint64_t is_at_open_limit; // 1 or 0
+    uint64_t is_stalled;       // 1 or 0
+    uint64_t silence_ms;       // may be BACKLOG_UNKNOWN
+    const char *follower_kind; // static; NULL if it is not a follower
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];
 };

@@ -34,6 +34,7 @@ int node_new(const struct node_config *config, struct node **node_out)
         config->reader_bytes_max > 0 ? config->reader_bytes_max : READER_BYTES_DEFAULT;
     node->after_timeout_ms = config->after_timeout_ms;
     node->cluster_timeout_ms = config->cluster_timeout_ms;
+    node->follower_timeout_ms = config->follower_timeout_ms;
     node->seed = config->seed;
     node->started = config->started;
     node->services_max = config->services_max;

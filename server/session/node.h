@@ -51,6 +51,7 @@ struct node {
     struct step_budget step_budget;
     uint32_t after_timeout_ms;
     uint32_t cluster_timeout_ms;
+    uint32_t follower_timeout_ms;
     uint64_t seed;
     struct instant started;
     uint64_t (*resident_bytes)(void); // as in node_config

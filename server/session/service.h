@@ -39,6 +39,7 @@ struct node_config {
     bool compress;                   // bodies, with LZ4
     uint32_t after_timeout_ms;       // default of `after` and of waiting for a parent
     uint32_t cluster_timeout_ms;     // 0: the default
+    uint32_t follower_timeout_ms;    // 0: the default
     uint64_t seed;                   // for keyed hashes
     struct instant started;
     uint32_t services_max;            // loops

@@ -22,6 +22,18 @@ static struct bytes format_missing_removals(struct service *service)
     return err ? bytes_of_text(err_text(err)) : buffer_bytes(&service->missing_removals);
 }
 
+static void add_traffic(const struct node *node, struct reply_status *status)
+{
+    status->has_traffic = true;
+    for (uint32_t i = 0; i < node->services_max; i++) {
+        const struct loop_metrics *loop = &node->counters[i].metrics;
+        for (unsigned protocol = 0; protocol < PROTOCOLS_COUNT; protocol++) {
+            status->events_received += counter_read(&loop->traffic[protocol].events_received);
+            status->events_sent += counter_read(&loop->traffic[protocol].events_sent);
+        }
+    }
+}
+
 void status_fill(struct service *service, bool is_whole, struct reply_status *status_out)
 {
     const struct node *node = service->node;
@@ -63,4 +75,5 @@ void status_fill(struct service *service, bool is_whole, struct reply_status *st
     status_out->disk_free_bytes = store.disk_free_bytes;
     status_out->index_behind = store.index_behind;
     status_out->alarms = buffer_bytes(&service->alarms);
+    add_traffic(node, status_out);
 }

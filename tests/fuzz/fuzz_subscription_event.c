@@ -6,6 +6,7 @@
 #include <assert.h>
 
 #include "proto/model/checkpoint_tail.h"
+#include "proto/model/follower.h"
 #include "tests/fuzz/fuzz_target.h"
 
 static void check_position(struct bytes bytes)
@@ -44,6 +45,24 @@ static void check_tail(struct bytes tail)
     }
 }
 
+static void check_follower(struct bytes bytes)
+{
+    struct follower_note note;
+    struct follower_row row;
+    struct buffer out = {0};
+    if (follower_note_decode(bytes, &note)) {
+        int err = follower_note_encode(&note, &out);
+        assert(err == 0 && out.length <= bytes.length);
+        assert(memcmp(out.data, bytes.data, out.length) == 0);
+    }
+    buffer_clear(&out);
+    if (follower_row_decode(bytes, &row) == 0) {
+        int err = follower_row_encode(&row, &out);
+        assert(err == 0 && out.length <= bytes.length);
+    }
+    buffer_deinit(&out);
+}
+
 static void check_event(const struct subscription_event *event, struct bytes data)
 {
     struct buffer out = {0};
@@ -68,5 +87,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
     }
     check_position(bytes_of(data, length));
     check_tail(bytes_of(data, length));
+    check_follower(bytes_of(data, length));
     return 0;
 }

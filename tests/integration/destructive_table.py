@@ -268,6 +268,7 @@ HARMLESS = {
     "hands jobs to workers, but finishes none": """
         POST /subscriptions/{name}/next, POST /subscriptions/{name}/extend,
         POST /subscriptions/{name}/return, XCLAIM, XAUTOCLAIM""",
+    "changes only the state that is shown": "POST /followers/{name}/report",
     "moves only subscriptions of its own": "weir bench, weir run serve",
     "keeps all tokens, and the other command undoes it": "weir access on, weir access off",
     "concerns only the connection": """

@@ -40,6 +40,7 @@ integration_tests = {
   'examples': 240,
   'export': 180,
   'filters': 120,
+  'followers': 180,
   'foreign_cluster': 120,
   'freshness': 120,
   'full_disk': 180,

@@ -289,6 +289,9 @@ def work(call):
     call("POST", "/subscriptions/s/retry")
     call("POST", "/subscriptions/s/discard?id=1.1")
     call("POST", "/subscriptions/s/reset?from=end")
+    call("PUT", "/subscriptions/link.a", status=201)
+    call("POST", "/followers/link.a/report", '{"reason":"cut off","ended":false}')
+    call("GET", "/followers")
     call("POST", "/subscriptions/s/next")
 
 

@@ -40,6 +40,7 @@ unit_tests += {
       'event',
       'event_id',
       'filter',
+      'follower',
       'glob',
       'lease',
       'member_event',

@@ -348,6 +348,7 @@ static void put_cluster(struct json_writer *to, const struct reply_cluster *clus
 static const struct backlog_family {
     struct family family;
     size_t offset; // of the value in struct backlog
+    bool is_of_follower;
 } BACKLOG_FAMILIES[] = {
     {{"weir_subscription_lag_events", "gauge", "Matching events that are not done."},
      offsetof(struct backlog, lag_events)},
@@ -371,6 +372,17 @@ static const struct backlog_family {
     {{"weir_subscription_at_open_limit", "gauge",
       "1 if too many unfinished events keep new ones from being delivered, otherwise 0."},
      offsetof(struct backlog, is_at_open_limit)},
+    {{"weir_follower_stalled", "gauge",
+      "1 if the follower is stuck, silent or far behind, otherwise 0."},
+     offsetof(struct backlog, is_stalled),
+     true},
+    {{"weir_follower_silence_seconds", "gauge", "Time since the follower was last heard."},
+     offsetof(struct backlog, silence_ms),
+     true},
+    {{"weir_follower_lag_seconds", "gauge",
+      "Age of the oldest event that the follower has not finished."},
+     offsetof(struct backlog, lag_ms),
+     true},
 };
 
 static const struct backlogs *backlogs_of(const struct scrape *scrape)
@@ -391,13 +403,16 @@ static void put_backlogs(struct json_writer *to, const struct backlog_family *co
         }
         uint64_t value;
         memcpy(&value, (const char *)backlog + column->offset, sizeof value);
-        if (value == BACKLOG_UNKNOWN) {
+        if (value == BACKLOG_UNKNOWN || (column->is_of_follower && !backlog->follower_kind)) {
             continue;
         }
         json_write_format(to, "%s{subscription=", column->family.name);
         put_label_value(to, bytes_of(backlog->name, backlog->name_length));
+        if (column->is_of_follower) {
+            json_write_format(to, ",kind=\"%s\"", backlog->follower_kind);
+        }
         json_write(to, "}");
-        put_value(to, value, column->offset == offsetof(struct backlog, lag_ms));
+        put_value(to, value, strstr(column->family.name, "_seconds") != NULL);
     }
 }
 

@@ -67,6 +67,13 @@ int http_return(struct http *http, struct http_request *request);
 void http_settle_take(struct http *http, struct session_item *item);
 void http_settle_end(struct http *http);
 
+// followers.c: GET /followers, POST /followers/NAME/report
+int http_followers(struct http *http, struct http_request *request);
+void http_followers_take(struct http *http, struct session_item *item);
+void http_followers_end(struct http *http);
+int http_follower_report(struct http *http, struct http_request *request);
+void http_follower_report_take(struct http *http, struct session_item *item);
+
 // policies.c: PUT and DELETE /retention
 int http_policy_set(struct http *http, struct http_request *request);
 int http_policy_delete(struct http *http, struct http_request *request);

@@ -76,9 +76,9 @@ static int read_change(struct http *http, struct http_request *asked,
                     : subscription_definition_encode(&change->definition, &managing->definition);
 }
 
-static int read_page(struct http *http, struct http_target *target, struct bytes *after_name_out)
+int http_after_name_read(struct http *http, struct http_target *target,
+                         struct bytes *after_name_out)
 {
-    struct managing *managing = http->kept;
     const struct http_parameter *after = http_parameter_find(target, "after");
     struct reason reason;
     if (after != NULL && after->value.length > 0) {
@@ -87,8 +87,15 @@ static int read_page(struct http *http, struct http_target *target, struct bytes
         }
         *after_name_out = after->value;
     }
+    return 0;
+}
+
+static int read_page(struct http *http, struct http_target *target, struct bytes *after_name_out)
+{
+    struct managing *managing = http->kept;
     managing->left = UINT64_MAX;
-    return http_number_read(http, target, "limit", 1, INT64_MAX, &managing->left);
+    int err = http_after_name_read(http, target, after_name_out);
+    return err != 0 ? err : http_number_read(http, target, "limit", 1, INT64_MAX, &managing->left);
 }
 
 static int ask_about(struct http *http, struct http_request *asked,

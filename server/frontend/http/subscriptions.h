@@ -19,3 +19,7 @@ static inline struct bytes http_name_bytes(const struct http_subscription_name *
 // Decodes the name in the path. HTTP_ANSWERED if it is not valid; ERR_MEMORY.
 int http_subscription_name_read(struct http *http, const struct http_request *request,
                                 struct http_subscription_name *name_out) MUST_CHECK;
+
+// Reads the parameter `after` of a list, if it is there. HTTP_ANSWERED if it is not a valid name.
+int http_after_name_read(struct http *http, struct http_target *target,
+                         struct bytes *after_name_out) MUST_CHECK;

@@ -1,6 +1,7 @@
 // Durable subscriptions listed, shown, created, reset and deleted by the public API.
 
 #include "proto/base/limits.h"
+#include "proto/model/follower.h"
 #include "proto/model/subscription_row.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/client/scripted_cluster.h"
@@ -249,12 +250,46 @@ START_TEST(names_and_definitions_are_checked_and_rows_that_are_none_are_corrupt)
 }
 END_TEST
 
+START_TEST(a_report_is_repeated_and_answered_with_one_follower)
+{
+    const struct follower_row row = {
+        .name = bytes_of_text("link.a"), .parked = FOLLOWER_UNKNOWN, .is_stalled = true};
+    struct scripted_cluster cluster;
+    uint64_t id;
+    cluster_init(&cluster, NULL);
+    cluster_greet(&cluster, "a:1");
+    ck_assert_int_eq(weir_followers_show(cluster.weir, NULL, NULL, NULL), WEIR_ERR_INVALID);
+    ck_assert_int_eq(weir_followers_report(cluster.weir, "link.a", "cut\noff", true, NULL, NULL),
+                     0);
+    ck_assert_int_eq(taken(&cluster, &id).which, SUBSCRIPTIONS_REPORT);
+    cluster_lose(&cluster);
+    cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED);
+    cluster_greet(&cluster, "b:2");
+    const struct request_subscriptions report = taken(&cluster, &id);
+    ck_assert(report.has_ended && bytes_equal(report.reason, bytes_of_text("cut off")));
+    struct buffer rows = {0};
+    ck_assert_int_eq(follower_row_encode(&row, &rows), 0);
+    answer(&cluster, id, "", &rows, false);
+    buffer_deinit(&rows);
+    const struct weir_result *result = expect_result(&cluster);
+    const struct weir_subscription_row *subscription;
+    const struct weir_follower *follower;
+    ck_assert_int_eq(weir_result_subscription(result, &subscription), WEIR_NOTHING);
+    ck_assert_int_eq(weir_result_follower(result, &follower), 0);
+    ck_assert(bytes_equal(bytes_of(follower->name.data, follower->name.length), row.name));
+    ck_assert(follower->is_stalled && follower->parked == WEIR_FOLLOWER_UNKNOWN);
+    ck_assert_int_eq(weir_result_follower(result, &follower), WEIR_NOTHING);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client/weir_subscriptions");
     suite_add(suite, pages_are_listed_and_rows_hold_all_that_is_known);
     suite_add(suite, each_is_shown_created_reset_and_deleted);
     suite_add(suite, consumers_are_shown);
+    suite_add(suite, a_report_is_repeated_and_answered_with_one_follower);
     suite_add(suite, what_only_reads_is_asked_again_and_what_changes_is_not);
     suite_add(suite, names_and_definitions_are_checked_and_rows_that_are_none_are_corrupt);
     return check_main(suite);

@@ -149,6 +149,8 @@ static void assert_same_subscriptions(const struct request_subscriptions *a,
     assert_same_bytes(a->name, b->name);
     assert_same_bytes(a->after_name, b->after_name);
     assert_same_bytes(a->rights, b->rights);
+    assert_same_bytes(a->reason, b->reason);
+    ck_assert_int_eq(a->has_ended, b->has_ended);
     assert_same_start(&a->start, &b->start);
     ck_assert(subscription_definition_equal(&a->definition, &b->definition));
 }
@@ -480,6 +482,9 @@ static void assert_same_status(const struct reply_status *a, const struct reply_
     ck_assert_uint_eq(a->user_namespaces, b->user_namespaces);
     ck_assert(bytes_equal(a->missing_removals, b->missing_removals));
     ck_assert_uint_eq(a->resident_bytes, b->resident_bytes);
+    ck_assert_int_eq(a->has_traffic, b->has_traffic);
+    ck_assert_uint_eq(a->events_received, b->events_received);
+    ck_assert_uint_eq(a->events_sent, b->events_sent);
     ck_assert_uint_eq(a->format, b->format);
     assert_same_bytes(a->alarms, b->alarms);
 }

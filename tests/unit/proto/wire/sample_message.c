@@ -133,14 +133,17 @@ static void sample_subscriptions(struct sample *sample, struct request_subscript
 {
     subscriptions->after = after(sample);
     subscriptions->which =
-        (enum subscriptions_request_kind)random_below(&sample->random, SUBSCRIPTIONS_DELETE + 1);
+        (enum subscriptions_request_kind)random_below(&sample->random, SUBSCRIPTIONS_REPORT + 1);
     subscriptions->mode =
-        subscriptions->which < SUBSCRIPTIONS_CREATE
+        !subscriptions_is_change(subscriptions->which)
             ? CHANGE_PLAIN
             : (enum change_mode)random_below(&sample->random, CHANGE_HARMLESS + 1);
     subscriptions->name = bytes_up_to(sample, 256);
     subscriptions->after_name = bytes_up_to(sample, 256);
     subscriptions->rights = toss(sample) ? bytes_up_to(sample, 300) : (struct bytes){0};
+    bool is_report = subscriptions->which == SUBSCRIPTIONS_REPORT;
+    subscriptions->reason = is_report ? bytes_up_to(sample, 300) : (struct bytes){0};
+    subscriptions->has_ended = is_report && toss(sample);
     subscriptions->start = start(sample);
     sample_definition(&sample->random, &subscriptions->definition);
 }

@@ -53,6 +53,9 @@ static struct reply_status reply_status(struct sample *sample)
         status.user_namespaces = number(sample, 64);
         status.missing_removals = bytes_of_text(toss(sample) ? "@7.1,90412.2" : "");
         status.resident_bytes = toss(sample) ? number(sample, 64) : 0;
+        status.has_traffic = toss(sample);
+        status.events_received = status.has_traffic ? number(sample, 64) : 0;
+        status.events_sent = status.has_traffic ? number(sample, 64) : 0;
     }
     return status;
 }

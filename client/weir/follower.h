@@ -1,0 +1,60 @@
+// Followers: the workers, links, archives, backups and processors that follow the log.
+//
+// Each has a durable subscription. To list them, call weir_followers_show for each name from
+// weir_subscriptions_list, and skip WEIR_ERR_NOT_FOUND. Both requests here are repeated after a
+// lost connection, and return as those of weir/request.h do. Their result has the kind
+// WEIR_RESULT_SUBSCRIPTIONS, and is WEIR_ERR_UNSUPPORTED from nodes up to 1.0.0.
+#pragma once
+
+#include "client.h"
+#include "outcomes.h"
+#include "request.h"
+#include "values.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+#define WEIR_FOLLOWER_UNKNOWN UINT64_MAX
+
+// Later versions may add kinds and states.
+struct weir_follower {
+    struct weir_bytes name;
+    struct weir_bytes kind;   // worker, link, archive, backup or processor
+    struct weir_bytes state;  // stuck, silent, behind, unknown, away or ok
+    struct weir_bytes reason; // empty unless it is stuck
+    uint64_t lag_events;      // these four may be WEIR_FOLLOWER_UNKNOWN
+    uint64_t lag_ms;
+    uint64_t heard_ago_ms;
+    uint64_t parked; // jobs that wait to be retried, replayed or discarded
+    uint32_t consumers;
+    uint32_t report_every_ms; // how often the owner of a bookmark should report
+    bool is_stalled;          // stuck, silent or behind
+    bool is_lag_partial;      // the count is a lower bound
+    bool is_parked_partial;   // likewise
+};
+
+// Asks about one follower. The result is WEIR_ERR_DENIED unless the token may consume all its
+// events.
+WEIR_API int weir_followers_show(struct weir *weir, const char *name,
+                                 const struct weir_request_options *options,
+                                 uint64_t *ticket_out) WEIR_MUST_CHECK;
+
+// Tells the cluster that the owner of a bookmark is alive, or has ended as planned. `reason` says
+// why it is stuck, and is cut to 480 bytes; NULL: it is not stuck. The result's row has no lag. It
+// is WEIR_ERR_NOT_FOUND without the bookmark, WEIR_ERR_INVALID for a worker's subscription,
+// WEIR_ERR_DENIED as above and for a token for URLs, and WEIR_ERR_BUSY if it should be sent again.
+WEIR_API int weir_followers_report(struct weir *weir, const char *name, const char *reason,
+                                   bool has_ended, const struct weir_request_options *options,
+                                   uint64_t *ticket_out) WEIR_MUST_CHECK;
+
+// Takes the one row of these results, as weir_result_event takes an event.
+WEIR_API int weir_result_follower(const struct weir_result *result,
+                                  const struct weir_follower **row_out) WEIR_MUST_CHECK;
+
+#ifdef __cplusplus
+}
+#endif

@@ -1,0 +1,225 @@
+// Answers FOLLOWER and REPORT. A FOLLOWER counts the lag in the log, and then the parked events.
+// Consoles ask about every follower every few seconds, so both counts are bounded, and an expensive
+// one is used again for a while. The subscription may be deleted during a count, so each step looks
+// it up by its name.
+
+#include <stdlib.h>
+
+#include "server/durable/attachments_state.h"
+
+enum {
+    COUNT_STEPS_MAX = 1024, // see LAG_STEP_BYTES
+    CHEAP_STEPS_MAX = 16,
+    PAUSE_FACTOR = 50, // an expensive count is valid for this multiple of its duration
+};
+
+struct inquiry {
+    struct call *call;
+    struct event_id generation;
+    struct instant begun; // the running count
+    struct lag_bounds bounds;
+    struct follower_count lag;
+};
+
+// Returns NULL if it has made the reply an error.
+static struct durable *find_follower(struct call *call)
+{
+    const struct request_subscriptions *request = &call->request.subscriptions;
+    struct groups *groups = call->attachments->groups;
+    struct reason reason;
+    if (groups->is_over) {
+        call_set_error(call, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+        return NULL;
+    }
+    enum wire_error wrong =
+        check_request(call->attachments, request->name, request->rights, NULL, &reason);
+    if (wrong) {
+        call_set_error(call, wrong, reason.text);
+        return NULL;
+    }
+    struct durable *durable = durable_find(groups, request->name);
+    if (!durable || durable->follower.kind == FOLLOWER_NONE) {
+        reason_set(&reason, 0, "there is no follower %.*s", (int)request->name.length,
+                   (const char *)request->name.data);
+        call_set_error(call, WIRE_NOT_FOUND, reason.text);
+        return NULL;
+    }
+    return durable;
+}
+
+static void put_row(struct call *call, const struct durable *durable, struct follower_row *row)
+{
+    bool is_stand_in =
+        call->token == 0 && attachments_coordinator(call->attachments, durable_name(durable));
+    follower_describe(durable, is_stand_in, row);
+    if (follower_row_encode(row, &call->rows)) {
+        call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
+    }
+}
+
+static void queue_answer(struct call *call)
+{
+    list_append(&call->attachments->shown, &call->letter.link);
+    service_wake(call->attachments->service);
+}
+
+// --- FOLLOWER ----------------------------------------------------------------------------------
+
+static void inquiry_end(struct inquiry *inquiry)
+{
+    queue_answer(inquiry->call);
+    free(inquiry);
+}
+
+static uint64_t known_events(const struct follower_count *count)
+{
+    return count->is_exact || count->events > 0 ? count->events : FOLLOWER_UNKNOWN;
+}
+
+// The count has not seen the events that the group had read already.
+static uint64_t lag_ms_of(const struct durable *durable, const struct follower_count *lag)
+{
+    if (lag->events == 0) {
+        return known_events(lag);
+    }
+    uint64_t now_ms = service_wall_ms(durable->groups->service);
+    uint64_t read_ms = durable->hosting ? group_oldest_ms(durable->hosting->group) : 0;
+    uint64_t oldest_ms = read_ms > 0 && read_ms < lag->oldest_ms ? read_ms : lag->oldest_ms;
+    return oldest_ms < now_ms ? now_ms - oldest_ms : 0;
+}
+
+static void inquiry_answer(struct inquiry *inquiry, const struct durable *durable,
+                           const struct follower_count *parked)
+{
+    struct follower_row row = {
+        .lag_events = known_events(&inquiry->lag),
+        .lag_ms = lag_ms_of(durable, &inquiry->lag),
+        .is_lag_partial = !inquiry->lag.is_exact && inquiry->lag.events > 0,
+        .parked = known_events(parked),
+        .is_parked_partial = !parked->is_exact && parked->events > 0,
+    };
+    put_row(inquiry->call, durable, &row);
+    inquiry_end(inquiry);
+}
+
+// Returns false if the last count is still valid.
+static bool begin_count(struct inquiry *inquiry, const struct follower_count *last)
+{
+    inquiry->begun = inquiry->call->attachments->service->now;
+    inquiry->bounds = (struct lag_bounds){.steps_max = COUNT_STEPS_MAX, .oldest_ms = UINT64_MAX};
+    return instant_reached(last->valid_until, inquiry->begun);
+}
+
+static struct follower_count end_count(const struct inquiry *inquiry, int err, uint64_t events)
+{
+    const struct attachments *attachments = inquiry->call->attachments;
+    struct follower_count count = {
+        .events = events,
+        .oldest_ms = inquiry->bounds.oldest_ms,
+        .is_exact = err == 0 && !atomic_load(&attachments->node->view.may_lack_events),
+    };
+    if (inquiry->bounds.steps > CHEAP_STEPS_MAX) {
+        struct instant now = attachments->service->now;
+        struct duration pause = {(now.ns - inquiry->begun.ns) * PAUSE_FACTOR};
+        struct duration longest = duration_ms(followers_interval_ms(attachments->groups));
+        count.valid_until = instant_add(now, pause.ns < longest.ns ? pause : longest);
+    }
+    return count;
+}
+
+static void parked_counted(void *context, int err, uint64_t events)
+{
+    struct inquiry *inquiry = context;
+    struct durable *durable = find_follower(inquiry->call);
+    if (!durable) {
+        inquiry_end(inquiry);
+        return;
+    }
+    durable->follower.parked = end_count(inquiry, err, events);
+    inquiry_answer(inquiry, durable, &durable->follower.parked);
+}
+
+static void count_parked(struct inquiry *inquiry, struct durable *durable)
+{
+    struct subscription_definition definition;
+    struct position replayed = {0};
+    if (!begin_count(inquiry, &durable->follower.parked)) {
+        inquiry_answer(inquiry, durable, &durable->follower.parked);
+    } else if (groups_look_at_parked(durable->groups, durable_name(durable), &definition,
+                                     &replayed)) {
+        parked_counted(inquiry, ERR_MEMORY, 0);
+    } else {
+        durable_count_parked(durable, &replayed, &inquiry->bounds, parked_counted, inquiry);
+    }
+    position_deinit(&replayed);
+}
+
+static void lag_counted(void *context, int err, uint64_t events)
+{
+    struct inquiry *inquiry = context;
+    struct durable *durable = find_follower(inquiry->call);
+    if (!durable) {
+        inquiry_end(inquiry);
+        return;
+    }
+    inquiry->lag = end_count(inquiry, err, events);
+    if (event_id_compare(inquiry->generation, subscription_fold_generation(durable->fold)) == 0) {
+        durable->follower.lag = inquiry->lag;
+    }
+    count_parked(inquiry, durable);
+}
+
+static void inquiry_begin(struct call *call, struct durable *durable)
+{
+    struct inquiry *inquiry = calloc(1, sizeof *inquiry);
+    if (!inquiry) {
+        call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
+        queue_answer(call);
+        return;
+    }
+    inquiry->call = call;
+    inquiry->generation = subscription_fold_generation(durable->fold);
+    inquiry->lag = durable->follower.lag;
+    if (begin_count(inquiry, &inquiry->lag)) {
+        durable_count_lag(durable, &inquiry->bounds, lag_counted, inquiry);
+    } else {
+        count_parked(inquiry, durable);
+    }
+}
+
+// --- REPORT ------------------------------------------------------------------------------------
+
+static void take_report(struct call *call, struct durable *durable)
+{
+    const struct request_subscriptions *request = &call->request.subscriptions;
+    struct follower_row row = {
+        .lag_events = FOLLOWER_UNKNOWN, .lag_ms = FOLLOWER_UNKNOWN, .parked = FOLLOWER_UNKNOWN};
+    if (rights_are_for_url(request->rights)) {
+        call_set_error(call, WIRE_DENIED,
+                       "others may see a token for URLs, so it may not report: use a token that "
+                       "was made without --url");
+    } else if (!follower_has_bookmark(durable->follower.kind)) {
+        call_set_error(call, WIRE_INVALID_ARGUMENT,
+                       "this subscription is not a bookmark: a worker is heard when it consumes, "
+                       "and needs no reports");
+    } else if (follower_hear_report(durable, request->reason, request->has_ended)) {
+        call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
+    } else {
+        put_row(call, durable, &row);
+        follower_save(durable);
+    }
+}
+
+bool follower_call_begin(struct call *call)
+{
+    assert(call->attachments && request_is_about_follower(&call->request));
+    struct durable *durable = find_follower(call);
+    if (durable && call->request.subscriptions.which == SUBSCRIPTIONS_FOLLOWER) {
+        inquiry_begin(call, durable);
+        return false;
+    }
+    if (durable) {
+        take_report(call, durable);
+    }
+    return true;
+}

@@ -1,0 +1,235 @@
+// Only the coordinator hears a follower, and it keeps the time in memory. So silence means
+// something only at a node that has been the coordinator for a whole timeout. Until a new
+// coordinator hears the owner of a bookmark, it relies on the last note in the log.
+
+#include "server/durable/followers.h"
+
+#include <assert.h>
+
+#include "proto/base/bookmark_name.h"
+#include "server/durable/coordinators.h"
+#include "server/durable/groups_state.h"
+
+enum { REPORTS_PER_TIMEOUT = 4 };
+
+#define TEXT_HALTED                                                                                \
+    "the link has found its position ahead of this cluster, and has halted: its log says how to "  \
+    "start it again"
+#define TEXT_OPEN_LIMIT                                                                            \
+    "too many unfinished events keep new ones from being delivered: fix the consumers, so that "   \
+    "they acknowledge the events that they have refused or still hold"
+
+uint32_t followers_timeout_ms(const struct groups *groups)
+{
+    uint32_t timeout_ms = groups->service->node->follower_timeout_ms;
+    return timeout_ms > 0 ? timeout_ms : FOLLOWER_TIMEOUT_MS_DEFAULT;
+}
+
+uint32_t followers_interval_ms(const struct groups *groups)
+{
+    return followers_timeout_ms(groups) / REPORTS_PER_TIMEOUT;
+}
+
+static uint64_t ms_since(const struct durable *durable, struct instant then)
+{
+    int64_t ns = durable->groups->service->now.ns - then.ns;
+    return ns > 0 ? (uint64_t)ns / 1000000 : 0;
+}
+
+static bool is_recent(const struct durable *durable, struct instant then)
+{
+    return ms_since(durable, then) < followers_timeout_ms(durable->groups);
+}
+
+// --- Coordinating ------------------------------------------------------------------------------
+
+// While another node coordinates, the follower talks to that node, and this one's news go stale.
+static bool has_heard(const struct durable *durable)
+{
+    const struct follower *follower = &durable->follower;
+    return follower->phase != FOLLOWER_UNHEARD &&
+           (!follower->is_foreign || is_recent(durable, follower->heard_at));
+}
+
+static bool has_listened_long_enough(const struct durable *durable)
+{
+    return !durable->follower.is_foreign && !is_recent(durable, durable->follower.taken_at);
+}
+
+static void follow_ranking(struct durable *durable)
+{
+    const struct groups *groups = durable->groups;
+    struct follower *follower = &durable->follower;
+    if (!has_heard(durable)) {
+        follower->phase = FOLLOWER_UNHEARD;
+    }
+    if (follower->is_foreign) {
+        follower->taken_at = groups->service->now;
+    }
+    follower->is_foreign = groups->followers.ranking == 0 ||
+                           coordinators_choose(groups->coordinators, durable_name(durable)) != 0;
+}
+
+void followers_follow_ranking(struct groups *groups)
+{
+    if (groups->followers.ranking == groups->ranking) {
+        return;
+    }
+    groups->followers.ranking = groups->ranking;
+    for (uint32_t i = 0; i < groups->durables_count; i++) {
+        follow_ranking(groups->durables[i]);
+    }
+}
+
+void follower_note_generation(struct durable *durable)
+{
+    struct followers *followers = &durable->groups->followers;
+    struct follower *follower = &durable->follower;
+    enum follower_kind kind = FOLLOWER_NONE;
+    bool is_halted = false;
+    if (!event_id_is_none(subscription_fold_generation(durable->fold))) {
+        struct subscription_definition definition;
+        subscription_fold_definition(durable->fold, &definition);
+        kind = follower_kind_of(durable_name(durable), &definition);
+        is_halted = kind == FOLLOWER_LINK &&
+                    bytes_equal(definition.key_attribute, bytes_of_text(LINK_OWNER_HALTED));
+    }
+    if (kind != follower->kind) {
+        followers->bookmarks_count -= follower_has_bookmark(follower->kind);
+        followers->bookmarks_count += follower_has_bookmark(kind);
+        buffer_deinit(&follower->reason);
+        *follower =
+            (struct follower){.kind = kind, .is_foreign = true, .is_writing = follower->is_writing};
+        follow_ranking(durable);
+    }
+    follower->is_halted = is_halted;
+    follower->lag = (struct follower_count){0};
+}
+
+// --- Bookmarks ---------------------------------------------------------------------------------
+
+// Returns the id of the newest note, or the none id.
+static struct event_id find_note(const struct durable *durable, struct follower_note *note_out)
+{
+    struct event_id id = {0};
+    struct event_id found = {0};
+    struct bytes tail;
+    *note_out = (struct follower_note){0};
+    while (subscription_fold_next_tail(durable->fold, &id, &tail)) {
+        found = follower_note_decode(tail, note_out) ? id : found;
+    }
+    return found;
+}
+
+int follower_hear_report(struct durable *durable, struct bytes reason, bool has_ended)
+{
+    struct follower *follower = &durable->follower;
+    uint8_t room[FOLLOWER_REASON_BYTES_MAX];
+    struct buffer copy = {0};
+    struct follower_note ignored;
+    assert(follower_has_bookmark(follower->kind));
+    if (buffer_append(&copy, follower_clean_reason(reason, room))) {
+        return ERR_MEMORY;
+    }
+    buffer_deinit(&follower->reason);
+    follower->reason = copy;
+    follower->phase = has_ended ? FOLLOWER_ENDED : FOLLOWER_RUNNING;
+    follower->heard_at = durable->groups->service->now;
+    follower->known_note = find_note(durable, &ignored);
+    return 0;
+}
+
+struct follower_note follower_stored_note(const struct durable *durable)
+{
+    struct follower_note note;
+    find_note(durable, &note);
+    return note;
+}
+
+struct follower_note follower_current_note(const struct durable *durable)
+{
+    const struct follower *follower = &durable->follower;
+    const struct service *service = durable->groups->service;
+    struct follower_note note;
+    struct event_id id = find_note(durable, &note);
+    uint64_t heard_ms = service_wall_ms(service) - ms_since(durable, follower->heard_at);
+    // During a partition, the owner may have reported to another node.
+    bool is_outdated = event_id_compare(id, follower->known_note) > 0 &&
+                       id.actor != node_actor(service->node) && note.heard_ms > heard_ms;
+    bool is_quiet = true;
+    if (has_heard(durable) && !is_outdated) {
+        note = (struct follower_note){follower->phase, heard_ms, buffer_bytes(&follower->reason)};
+        is_quiet = !is_recent(durable, follower->heard_at);
+    } else if (note.phase == FOLLOWER_RUNNING) {
+        note.heard_ms = 0; // any number of reports may have followed that note
+    }
+    if (note.phase == FOLLOWER_RUNNING && is_quiet && has_listened_long_enough(durable)) {
+        note.phase = FOLLOWER_SILENT;
+    }
+    return note;
+}
+
+static enum follower_phase describe_bookmark(const struct durable *durable,
+                                             struct follower_row *row)
+{
+    const struct follower_note note = follower_current_note(durable);
+    bool is_halted = note.reason.length == 0 && durable->follower.is_halted;
+    row->reason = is_halted ? bytes_of_text(TEXT_HALTED) : note.reason;
+    if (note.heard_ms == 0) {
+        return note.phase == FOLLOWER_RUNNING ? FOLLOWER_UNHEARD : note.phase;
+    }
+    uint64_t now_ms = service_wall_ms(durable->groups->service);
+    row->heard_ago_ms = now_ms > note.heard_ms ? now_ms - note.heard_ms : 0;
+    return note.phase;
+}
+
+// --- Workers -----------------------------------------------------------------------------------
+
+void follower_hear_worker(struct durable *durable)
+{
+    if (durable->follower.kind == FOLLOWER_WORKER) {
+        durable->follower.phase = FOLLOWER_RUNNING;
+        durable->follower.heard_at = durable->groups->service->now;
+    }
+}
+
+static enum follower_phase describe_worker(const struct durable *durable, struct follower_row *row)
+{
+    const struct hosting *hosting = durable->hosting;
+    bool has_lease = false; // a worker may be quiet for as long as its lease lasts
+    if (has_heard(durable)) {
+        row->heard_ago_ms = ms_since(durable, durable->follower.heard_at);
+    }
+    if (hosting) {
+        const struct group_counts counts = group_counts(hosting->group);
+        if (counts.waiting + counts.in_flight + counts.again >= GROUP_OPEN_MAX) {
+            row->reason = bytes_of_text(TEXT_OPEN_LIMIT);
+        }
+        if (hosting->recipients_count > hosting->holders_count || hosting->sleeping_jobs.first) {
+            row->heard_ago_ms = 0;
+        }
+        has_lease = counts.in_flight > 0 && hosting->holders_count > hosting->passive_count;
+    }
+    uint32_t timeout_ms = followers_timeout_ms(durable->groups);
+    if (has_lease || row->heard_ago_ms < timeout_ms) {
+        return FOLLOWER_RUNNING;
+    }
+    bool has_old_job = row->lag_ms != FOLLOWER_UNKNOWN && row->lag_ms > timeout_ms;
+    return has_old_job && has_listened_long_enough(durable) ? FOLLOWER_SILENT : FOLLOWER_ENDED;
+}
+
+void follower_describe(const struct durable *durable, bool is_stand_in, struct follower_row *row)
+{
+    const enum follower_kind kind = durable->follower.kind;
+    row->name = durable_name(durable);
+    row->kind = bytes_of_text(follower_kind_name(kind));
+    row->reason = (struct bytes){0};
+    row->heard_ago_ms = FOLLOWER_UNKNOWN;
+    row->consumers = durable->hosting ? durable->hosting->recipients_count : 0;
+    row->report_every_ms = followers_interval_ms(durable->groups);
+    // An old coordinator takes no reports, so a stand-in's notes may have been wrong for long.
+    enum follower_phase phase = is_stand_in               ? FOLLOWER_UNHEARD
+                                : kind == FOLLOWER_WORKER ? describe_worker(durable, row)
+                                                          : describe_bookmark(durable, row);
+    follower_row_judge(row, phase);
+}

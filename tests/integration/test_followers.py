@@ -1,0 +1,300 @@
+#!/usr/bin/env python3
+"""The nodes' view of followers: kinds, states, reports, stored notes, rights and metrics."""
+
+import json
+import os
+from typing import Any
+
+from cluster import Cluster, secret_env
+from http_requests import ask, post
+from metrics import scrape, wait_for
+from released import Programs
+from weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
+
+Row = dict[str, Any]
+Headers = dict[str, str] | None
+
+QUICK = "--follower-timeout=1s"
+BACKUP = "backup.b.0123abcd"
+PROCESSOR = "process.p.0123abcd"
+OWNERS = {BACKUP: "backup-0123abcd", PROCESSOR: "processor-0123abcd", "export.a": "archive-1"}
+LINKS = [f"link.l{i:02}" for i in range(40)]  # enough that every member coordinates some
+
+
+def create(node: Server, name: str, owner: str | None = None, **options: Any) -> None:
+    options = {"namespace": "/jobs", "from": "beginning", **options}
+    if key := owner or OWNERS.get(name):
+        options["group_key"] = f"attribute:{key}"
+    ask(node, "PUT", f"/subscriptions/{name}", json.dumps(options), status=201)
+
+
+def report(node: Server, name: str, headers: Headers = None, status: int = 200, **body: Any) -> Row:
+    row: Row = post(node, f"/followers/{name}/report", json.dumps(body), headers, status).json()
+    return row
+
+
+def rows(node: Server, headers: Headers = None) -> dict[str, Row]:
+    page = ask(node, "GET", "/followers", None, headers).json()
+    return {row["name"]: row for row in page["followers"]}
+
+
+def column(node: Server, key: str) -> Row:
+    return {name: row[key] for name, row in rows(node).items()}
+
+
+def has(row: Row, **wanted: Any) -> bool:
+    return wanted.items() <= row.items()
+
+
+def expect_row(row: Row, **wanted: Any) -> None:
+    expect(has(row, **wanted), f"expected {wanted}", row)
+
+
+def wait_row(node: Server, name: str, **wanted: Any) -> None:
+    wait_until(lambda: has(rows(node)[name], **wanted), f"{name} with {wanted}", 20)
+
+
+def wait_quiet(node: Server, name: str, ms: int) -> None:
+    wait_until(lambda: rows(node)[name]["heard_ago_ms"] > ms, f"{ms} ms without {name}")
+
+
+def take(node: Server, name: str) -> str:
+    """Leases one job, and returns the body that settles it."""
+    [event] = post(node, f"/subscriptions/{name}/next?wait=10s", status=200).json()["events"]
+    return json.dumps({"leases": [event["lease"]]})
+
+
+@test
+def kinds_are_told_by_name_and_owner_and_listed_in_pages(folder: str) -> None:
+    server = Server(folder)
+    expect_equal(ask(server, "GET", "/followers").json(), {"followers": [], "next": None})
+    kinds = {BACKUP: "backup", PROCESSOR: "processor", "export.a": "archive", "link.a": "link"}
+    kinds |= {"backup.mine": "worker", "export.mine": "worker"}
+    for name in kinds:
+        create(server, name)
+    create(server, "process.mine", "processor-id")
+    create(server, "link.halted", "link-halted")
+    kinds |= {"process.mine": "worker", "link.halted": "link"}
+    expect_equal(column(server, "kind"), kinds)
+    expect_row(rows(server)["link.halted"], state="stuck", stalled=True)
+    first = ask(server, "GET", "/followers?limit=4").json()
+    second = ask(server, "GET", f"/followers?limit=4&after={first['next']}").json()
+    expect_equal([row["name"] for row in first["followers"] + second["followers"]], sorted(kinds))
+    expect_equal(second["next"], None)
+    for query in ("limit=0", "limit=101", "after=a/b", "colour=red"):
+        ask(server, "GET", f"/followers?{query}", status=400)
+
+
+@test
+def reports_set_the_state_and_a_deletion_forgets_it(folder: str) -> None:
+    server = Server(folder)
+    server.produce("/jobs", "1", "2")
+    report(server, BACKUP, status=404)
+    create(server, BACKUP)
+    expect_row(rows(server)[BACKUP], state="unknown", heard_ago_ms=None, lag_events=2, parked=0)
+    answer = report(server, BACKUP, reason=None, ended=False)
+    expect_row(answer, state="ok", reason=None, lag_events=None, report_every_ms=15000)
+    answer = report(server, BACKUP, reason='"\n\x1b' + "ä" * 9000)
+    expect_row(answer, state="stuck", stalled=True, reason='"  ' + "ä" * 238)
+    wait_for(server, {f'weir_follower_stalled{{subscription="{BACKUP}",kind="backup"}}': 1})
+    expect_row(report(server, BACKUP, ended=True), state="away", stalled=False, reason=None)
+    expect_row(rows(server)[BACKUP], lag_events=2)
+    report(server, BACKUP, status=400, colour="red")
+    ask(server, "DELETE", f"/subscriptions/{BACKUP}", status=204)
+    create(server, BACKUP)
+    expect_row(rows(server)[BACKUP], state="unknown")
+    create(server, "mail")
+    report(server, "mail", status=400)
+
+
+@test
+def silence_reason_and_end_outlast_a_reset_and_a_restart(folder: str) -> None:
+    server = Server(folder, QUICK)
+    for name in (BACKUP, PROCESSOR, "link.ended", "link.old"):
+        create(server, name)
+    report(server, "link.ended")
+    report(server, "link.ended", ended=True)
+    report(server, PROCESSOR, reason="KeyError")
+    report(server, BACKUP)
+    post(server, f"/subscriptions/{BACKUP}/reset?from=end", status=200)
+    wait_quiet(server, BACKUP, 2000)
+    states = {BACKUP: "silent", PROCESSOR: "stuck", "link.ended": "away", "link.old": "unknown"}
+    expect_equal(column(server, "state"), states)
+    server.options = []
+    server.restart()
+    expect_equal(column(server, "state"), states)
+    expect_row(rows(server)[PROCESSOR], reason="KeyError")
+    silence = f'weir_follower_silence_seconds{{subscription="{BACKUP}",kind="backup"}}'
+    expect(2 <= scrape(server)[silence] < 600, "the time of the last report is lost")
+    expect_row(report(server, BACKUP), state="ok")
+
+
+@test
+def a_follower_that_dies_with_its_node_is_silent_only_after_the_timeout(folder: str) -> None:
+    server = Server(folder)
+    create(server, BACKUP)
+    report(server, BACKUP)
+    server.restart()
+    expect_row(rows(server)[BACKUP], state="unknown", stalled=False)
+    server.options = [QUICK]
+    server.restart()
+    wait_row(server, BACKUP, state="silent", heard_ago_ms=None)
+
+
+@test
+def steady_followers_write_nothing(folder: str) -> None:
+    server = Server(folder)
+    create(server, BACKUP)
+
+    def count_notes() -> int:
+        server.produce("/other", "is stored after all earlier notes")
+        return len(server.events("-n", f"/$weir/subscriptions/{BACKUP}")) - 1
+
+    for _ in range(20):
+        report(server, BACKUP)
+    expect_equal(count_notes(), 1)
+    for attempt in range(20):
+        report(server, BACKUP, reason=f"attempt {attempt}")
+    expect_equal(count_notes(), 2)
+    server.options = [QUICK]
+    server.restart()
+    report(server, BACKUP)
+    wait_quiet(server, BACKUP, 2000)
+    count_notes()
+    cursor = server.status()["cursor"]
+    wait_quiet(server, BACKUP, rows(server)[BACKUP]["heard_ago_ms"] + 1200)
+    expect_equal(server.status()["cursor"], cursor, "the cursor beside a dead follower")
+
+
+@test
+def a_worker_is_silent_only_while_a_job_waits_for_it(folder: str) -> None:
+    server = Server(folder, QUICK)
+    create(server, "mail", ack_wait="10m")
+    expect_row(rows(server)["mail"], state="away", heard_ago_ms=None, lag_events=0, lag_ms=0)
+    server.produce("/jobs", "1")
+    wait_row(server, "mail", state="silent", stalled=True, lag_events=1)
+    wait_for(server, {'weir_follower_stalled{subscription="mail",kind="worker"}': 1})
+    lease = take(server, "mail")
+    wait_quiet(server, "mail", 1200)
+    expect_row(rows(server)["mail"], state="ok", lag_events=1)
+    post(server, "/subscriptions/mail/ack", lease, status=200)
+    wait_row(server, "mail", state="away", lag_events=0)
+    worker = server.weir_start("consume", "--subscription", "mail")
+    wait_row(server, "mail", state="ok", heard_ago_ms=0, consumers=1)
+    worker.kill()
+    wait_row(server, "mail", state="away", consumers=0)
+    server.produce("/jobs", "2")
+    wait_row(server, "mail", state="silent")
+
+
+@test
+def parked_jobs_count_without_a_worker_until_they_are_put_back(folder: str) -> None:
+    server = Server(folder)
+    create(server, "mail", attempts=1)
+    for _ in server.produce("/jobs", "1", "2", "3"):
+        post(server, "/subscriptions/mail/nack", take(server, "mail"), status=200)
+    wait_row(server, "mail", parked=3, lag_events=0)
+    server.restart()
+    expect_row(rows(server)["mail"], parked=3, parked_at_least=False)
+    post(server, "/subscriptions/mail/replay?limit=1", status=200)
+    expect_equal(column(server, "parked"), {"mail": 2})
+    post(server, "/subscriptions/mail/retry", status=200)
+    wait_row(server, "mail", parked=0, lag_events=3)
+
+
+@test
+def a_long_lag_is_a_lower_bound(folder: str) -> None:
+    server = Server(folder)
+    create(server, BACKUP)
+    for _ in range(60):
+        post(server, "/events/jobs", os.urandom(900_000), {"Content-Type": "image/png"})
+    row = rows(server)[BACKUP]
+    expect(row["lag_at_least"] and 0 < row["lag_events"] < 60 and row["lag_ms"] > 0, "lag", row)
+    expect_row(ask(server, "GET", f"/subscriptions/{BACKUP}").json(), lag_events=None)
+    post(server, f"/subscriptions/{BACKUP}/reset?from=end", status=200)
+    expect_row(rows(server)[BACKUP], lag_events=0, lag_at_least=False)
+
+
+@test
+def the_bookmark_of_a_processor_loses_no_jobs_and_fills_no_log(folder: str) -> None:
+    server = Server(folder)
+    for name in (PROCESSOR, BACKUP, "mail"):
+        create(server, name)
+    server.produce("/jobs", "1", "2", "3")
+    ask(server, "PUT", "/retention?pattern=/jobs&events=1")
+    wait_for(server, {"weir_unfinished_events_removed_total": 2})
+    cursor = post(server, "/subscriptions/mail/reset?from=end", status=200).json()["cursor"]
+    moved = post(server, f"/subscriptions/{PROCESSOR}/reset?from={cursor}", status=200).json()
+    expect("skipped" not in moved and moved["lag_events"] == 0, "the move", moved)
+    server.stop()
+    log = server.process.stderr.text()
+    expect("mail" in log and PROCESSOR not in log and BACKUP not in log, "the log", log)
+
+
+@test
+def all_members_agree_also_after_the_loss_of_a_coordinator(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        cluster[1].produce("/jobs", "1")
+        for name in LINKS:
+            create(cluster[1], name)
+            report(cluster[1], name, reason=name)
+        cluster.wait_equal()
+        reasons = {name: name for name in LINKS}
+        for node in cluster.running():
+            expect_equal(column(node, "reason"), reasons)
+            expect_equal(set(column(node, "lag_events").values()), {1})
+        cluster[1].kill()
+        wait_until(lambda: column(cluster[2], "reason") == reasons, "the stored reasons")
+        for name in LINKS:
+            report(cluster[2], name)
+        wait_until(lambda: set(column(cluster[3], "state").values()) == {"ok"}, "the new states")
+
+
+@test
+def a_token_sees_and_reports_only_followers_whose_events_it_may_consume(folder: str) -> None:
+    with Cluster(folder, 2, env=secret_env(folder)) as cluster:
+
+        def add_token(*words: str) -> Headers:
+            token = cluster[1].weir("access", "add", *words).stdout.strip()
+            return {"Authorization": f"Bearer {token}"}
+
+        create(cluster[1], PROCESSOR)
+        create(cluster[1], BACKUP, namespace="/**/*")
+        owner = add_token("owner", "--consume", "/jobs")
+        reader = add_token("reader", "--read", "/jobs")
+        page = add_token("page", "--consume", "/jobs", "--url")
+        cluster.wait_equal()
+        cluster[1].weir("access", "on")
+        for node in cluster.running():
+            wait_until(lambda: ask(node, "GET", "/followers", status=None).status == 401, "access")
+            expect_equal(list(rows(node, owner)), [PROCESSOR])
+            expect_equal(rows(node, reader), {})
+            report(node, PROCESSOR, owner)
+            for name, token in ((BACKUP, owner), (PROCESSOR, reader), (PROCESSOR, page)):
+                report(node, name, token, 403, reason="false")
+            expect_row(rows(node, owner)[PROCESSOR], state="ok")
+
+
+@slow_test
+def a_coordinator_of_version_1_takes_no_reports_and_ignores_notes(folder: str) -> None:
+    with Cluster(folder, 2, start=False) as cluster:
+        new, old = cluster[1], cluster[2]
+        old.program = Programs("c074c96").server
+        cluster.start()
+        new.produce("/jobs", "1")
+        for name in LINKS:
+            create(new, name)
+        cluster.wait_equal()
+        said = {name: post(new, f"/followers/{name}/report", status=None).status for name in LINKS}
+        expect_equal(set(said.values()), {200, 501})
+        for name, row in rows(new).items():
+            expect_row(row, state="ok" if said[name] == 200 else "unknown", lag_events=1)
+        cluster.wait_equal()
+        new.stop()
+        for name in LINKS:
+            expect_row(ask(old, "GET", f"/subscriptions/{name}").json(), lag_events=1)
+        expect("ignoring event" not in old.process.stderr.text(), "the old member complains")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,96 @@
+// The states of followers, and the bytes of their notes and rows.
+
+#include "proto/model/follower.h"
+
+#include "proto/model/checkpoint_tail.h"
+#include "tests/unit/check_main.h"
+
+START_TEST(the_first_state_that_matches_wins)
+{
+    static const struct {
+        const char *reason;
+        const char *state;
+        uint64_t lag_ms;
+        enum follower_phase phase;
+        bool is_stalled;
+    } CASES[] = {
+        {"full", "stuck", FOLLOWER_BEHIND_MS + 1, FOLLOWER_SILENT, true},
+        {"full", "stuck", 0, FOLLOWER_ENDED, true},
+        {"", "silent", FOLLOWER_BEHIND_MS + 1, FOLLOWER_SILENT, true},
+        {"", "behind", FOLLOWER_BEHIND_MS + 1, FOLLOWER_UNHEARD, true},
+        {"", "behind", FOLLOWER_BEHIND_MS + 1, FOLLOWER_RUNNING, true},
+        {"", "unknown", 0, FOLLOWER_UNHEARD, false},
+        {"", "away", 0, FOLLOWER_ENDED, false},
+        {"", "ok", FOLLOWER_BEHIND_MS, FOLLOWER_RUNNING, false},
+        {"", "ok", FOLLOWER_UNKNOWN, FOLLOWER_RUNNING, false},
+    };
+    for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
+        struct follower_row row = {.reason = bytes_of_text(CASES[i].reason),
+                                   .lag_ms = CASES[i].lag_ms};
+        follower_row_judge(&row, CASES[i].phase);
+        ck_assert_msg(bytes_equal(row.state, bytes_of_text(CASES[i].state)), "case %zu", i);
+        ck_assert_int_eq(row.is_stalled, CASES[i].is_stalled);
+    }
+}
+END_TEST
+
+START_TEST(a_reason_becomes_one_line_of_utf8)
+{
+    static const char DIRTY[] = "x\0y\n\xff\xc2\x9b\xc3\xa4\xc3";
+    uint8_t room[FOLLOWER_REASON_BYTES_MAX];
+    struct bytes clean = follower_clean_reason(bytes_of(DIRTY, sizeof DIRTY - 1), room);
+    ck_assert(bytes_equal(clean, bytes_of_text("x y ? \xc3\xa4?")));
+}
+END_TEST
+
+START_TEST(a_note_has_the_published_bytes_and_is_no_tail_of_attempts)
+{
+    static const uint8_t BYTES[] = {0x80, 3, 0, 0, 0, 0, 0, 0, 1, 2, 0, 2, 'n', 'o'};
+    const struct bytes whole = bytes_of(BYTES, sizeof BYTES);
+    struct follower_note note;
+    struct buffer out = {0};
+    struct tail_head head;
+    struct bytes runs;
+    for (size_t length = 0; length < sizeof BYTES; length++) {
+        ck_assert(!follower_note_decode(bytes_of(BYTES, length), &note));
+    }
+    ck_assert(follower_note_decode(whole, &note));
+    ck_assert(note.phase == FOLLOWER_SILENT && note.heard_ms == 258);
+    ck_assert_int_eq(follower_note_encode(&note, &out), 0);
+    ck_assert(bytes_equal(buffer_bytes(&out), whole));
+    ck_assert(!tail_open(whole, &head, &runs));
+    buffer_deinit(&out);
+}
+END_TEST
+
+START_TEST(a_row_may_grow_but_not_be_cut)
+{
+    const struct follower_row row = {
+        .name = bytes_of_text("mail"),
+        .reason = bytes_of_text("full"),
+        .parked = 4,
+        .is_parked_partial = true,
+    };
+    struct follower_row read;
+    struct buffer out = {0};
+    ck_assert_int_eq(follower_row_encode(&row, &out), 0);
+    for (size_t length = 0; length < out.length; length++) {
+        ck_assert_int_eq(follower_row_decode(bytes_of(out.data, length), &read), ERR_INVALID);
+    }
+    ck_assert_int_eq(buffer_append(&out, bytes_of_text("later")), 0);
+    ck_assert_int_eq(follower_row_decode(buffer_bytes(&out), &read), 0);
+    ck_assert(bytes_equal(read.name, row.name) && bytes_equal(read.reason, row.reason));
+    ck_assert(read.parked == 4 && read.is_parked_partial && !read.is_lag_partial);
+    buffer_deinit(&out);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("follower");
+    suite_add(suite, the_first_state_that_matches_wins);
+    suite_add(suite, a_reason_becomes_one_line_of_utf8);
+    suite_add(suite, a_note_has_the_published_bytes_and_is_no_tail_of_attempts);
+    suite_add(suite, a_row_may_grow_but_not_be_cut);
+    return check_main(suite);
+}
