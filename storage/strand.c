@@ -376,8 +376,8 @@ static bool step_to(struct disk_iterator *chunks, struct event_id first)
 static bool seek_to(struct disk_iterator *chunks, struct event_id first)
 {
     uint8_t bytes[EVENT_ID_KEY_LENGTH];
-    const struct bytes key = bytes_of(bytes, sizeof bytes);
     event_id_encode_key(first, bytes);
+    const struct bytes key = bytes_of(bytes, sizeof bytes);
     disk_iterator_seek(chunks, key);
     return disk_iterator_is_valid(chunks) && bytes_equal(disk_iterator_key(chunks), key);
 }
