@@ -198,7 +198,7 @@ def parked_jobs_count_without_a_worker_until_they_are_put_back(folder: str) -> N
     expect_row(rows(server)["mail"], parked=3, parked_at_least=False)
     post(server, "/subscriptions/mail/replay?limit=1", status=200)
     expect_equal(column(server, "parked"), {"mail": 2})
-    post(server, "/subscriptions/mail/retry", status=200)
+    server.weir("subscriptions", "retry", "mail")
     wait_row(server, "mail", parked=0, lag_events=3)
 
 
@@ -221,7 +221,7 @@ def the_bookmark_of_a_processor_loses_no_jobs_and_fills_no_log(folder: str) -> N
     for name in (PROCESSOR, BACKUP, "mail"):
         create(server, name)
     server.produce("/jobs", "1", "2", "3")
-    ask(server, "PUT", "/retention?pattern=/jobs&events=1")
+    server.weir("retention", "set", "/jobs", "--events", "1", "--yes")
     wait_for(server, {"weir_unfinished_events_removed_total": 2})
     cursor = post(server, "/subscriptions/mail/reset?from=end", status=200).json()["cursor"]
     moved = post(server, f"/subscriptions/{PROCESSOR}/reset?from={cursor}", status=200).json()
@@ -238,6 +238,7 @@ def all_members_agree_also_after_the_loss_of_a_coordinator(folder: str) -> None:
         for name in LINKS:
             create(cluster[1], name)
             report(cluster[1], name, reason=name)
+        cluster[1].produce("/other", "is stored after all earlier notes")
         cluster.wait_equal()
         reasons = {name: name for name in LINKS}
         for node in cluster.running():
@@ -262,7 +263,7 @@ def a_token_sees_and_reports_only_followers_whose_events_it_may_consume(folder: 
         create(cluster[1], BACKUP, namespace="/**/*")
         owner = add_token("owner", "--consume", "/jobs")
         reader = add_token("reader", "--read", "/jobs")
-        page = add_token("page", "--consume", "/jobs", "--url")
+        page = add_token("page", "--consume", "/jobs", "--url", "--expires", "1d")
         cluster.wait_equal()
         cluster[1].weir("access", "on")
         for node in cluster.running():
