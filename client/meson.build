@@ -21,6 +21,7 @@ client_core_sources = files(
   'weir_access.c',
   'weir_attach.c',
   'weir_followers.c',
+  'weir_formers.c',
   'weir_next.c',
   'weir_produce.c',
   'weir_requests.c',

@@ -9,38 +9,20 @@
 #include "proto/base/prefetch.h"
 #include "proto/model/request_type.h"
 
-// Returns their count.
-static size_t format_formers(struct connection_news *made, struct bytes uuids)
-{
-    size_t count = 0;
-    struct uuid former;
-    for (; count < FORMER_CLUSTERS_MAX && count < uuids.length / sizeof former.bytes; count++) {
-        memcpy(former.bytes, uuids.data + count * sizeof former.bytes, sizeof former.bytes);
-        uuid_format(&former, made->formers[count]);
-        made->former_texts[count] = made->formers[count];
-    }
-    return count;
-}
-
 static void tell_made(struct weir *weir, const struct reply_hello *hello, const struct uuid *node)
 {
     struct connection_news *made = &weir->made;
     made->is_due = true;
     uuid_format(&weir->cluster, made->cluster);
     uuid_format(node, made->node);
-    size_t formers_count = format_formers(made, hello->formers);
     made->news = (struct weir_connection){
         .address = roster_address(&weir->roster),
         .cluster = made->cluster,
         .node = made->node,
         .actor = hello->actor,
         .is_switch = !uuid_is_zero(&weir->node) && !uuid_equal(&weir->node, node),
-        .former_cluster = formers_count > 0 ? made->formers[0] : "",
-        .former_clusters = made->former_texts,
-        .former_clusters_count = formers_count,
-        .may_lack_former = hello->may_lack_formers,
-        .restore_counter = hello->restore_counter,
     };
+    weir_tell_formers(made, hello);
 }
 
 // Cursors are of use in their own cluster alone. A node that founds or joins one has none yet:

@@ -28,6 +28,8 @@ struct connection_news {
     char node[UUID_TEXT_LENGTH + 1];
     char formers[FORMER_CLUSTERS_MAX][UUID_TEXT_LENGTH + 1];
     const char *former_texts[FORMER_CLUSTERS_MAX];
+    struct buffer seals; // holds the texts
+    const char *seals_texts[FORMER_CLUSTERS_MAX];
     struct reason reason;
 };
 
@@ -198,3 +200,6 @@ void weir_resume(struct weir *weir);
 
 // A draining connection has been handed out.
 void weir_drained(struct weir *weir, struct connection *connection);
+
+// Fills in the members of made->news that describe former clusters.
+void weir_tell_formers(struct connection_news *made, const struct reply_hello *hello);

@@ -60,6 +60,10 @@ paths:
           in: query
           description: Fail with 410 at removed events, or continue with a notice.
           schema: {type: string, enum: [fail, continue], default: fail}
+        - name: on-restore
+          in: query
+          description: Fail with 400 if a cursor is ahead of the backup that was restored, or continue.
+          schema: {type: string, enum: [fail, continue], default: fail}
         - name: backwards
           in: query
           description: Read the numbered events of one namespace, newest first.
@@ -1530,6 +1534,7 @@ components:
         status: *integer
         detail: {type: string, description: A sentence for people.}
         cursor: *cursor
+        restored_cursor: {type: string, description: "With other_cluster after a restore, where to go on."}
         id: {type: [string, "null"], description: "With no_reply, the stored request."}
         version: {type: integer, description: "With version_conflict, the namespace's version."}
         part: {type: integer, description: "The index of a transaction's failed part, from 0."}

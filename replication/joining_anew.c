@@ -42,6 +42,11 @@ bool joining_is_anew(const struct replica *replica)
     return replica->joining.is_anew;
 }
 
+bool replica_is_restoring(const struct replica *replica)
+{
+    return joining_is_anew(replica);
+}
+
 // The members of the backup had the clocks of another cluster, so they do not count.
 bool joining_is_alone_since_restore(const struct replica *replica)
 {

@@ -392,6 +392,9 @@ bool replica_has_caught_up(const struct replica *replica);
 // Whether this node has just started and still waits for the other members to answer.
 bool replica_is_comparing(const struct replica *replica);
 
+// Whether this node founds a cluster over a backup, and has yet to retire members of that backup.
+bool replica_is_restoring(const struct replica *replica);
+
 // Returns a checksum of the heads of all strands, which is never 0. A head's hash covers its chain,
 // so nodes with equal logs have equal checksums, whatever each has swept.
 uint64_t replica_checksum(const struct replica *replica);

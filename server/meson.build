@@ -95,6 +95,7 @@ node_sources = files(
   'cluster/dispatch.c',
   'cluster/folded_events.c',
   'cluster/format_gate.c',
+  'cluster/former_seals.c',
   'cluster/lost_changes.c',
   'cluster/lost_commands.c',
   'cluster/member_events.c',

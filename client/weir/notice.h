@@ -90,6 +90,10 @@ struct weir_connection {
     // With `former_cluster`: the strands that came from its backup end below this counter, and no
     // other strand does. 0 if the node does not know it.
     uint64_t restore_counter;
+    // For each of `former_clusters`, the cursor that covers its restored events. NULL from a node
+    // of version 1.0.0, for a client without access, and with `may_lack_seals`.
+    const char *const *former_seals;
+    bool may_lack_seals; // the node cannot tell yet, but will tell a later connection
 };
 
 // Only the members for its kind are set. Everything in it is valid until the next call of

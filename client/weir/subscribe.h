@@ -121,6 +121,16 @@ WEIR_API int weir_cursor(struct weir *weir, uint64_t subscription,
 WEIR_API int weir_resume_cursor(struct weir *weir, uint64_t subscription,
                                 const char **cursor_out) WEIR_MUST_CHECK;
 
+// Checks a cursor that was saved in the cluster with this uuid, and gives the cursor to subscribe
+// with, valid until the next call. Open the client without `cluster` in its options.
+// 0: the client is in that cluster, or in one restored from it with all events up to the cursor.
+// WEIR_ERR_FOREIGN with a cursor: the reader may have seen events that the restore has lost; that
+// cursor goes on regardless. WEIR_ERR_FOREIGN with NULL: the clusters are unrelated, or the node
+// tells no seals. WEIR_ERR_BUSY: the node cannot tell yet, so connect again. WEIR_ERR_INVALID,
+// WEIR_ERR_MEMORY.
+WEIR_API int weir_cursor_carry(struct weir *weir, const char *cluster, const char *cursor,
+                               const char **cursor_out) WEIR_MUST_CHECK;
+
 #ifdef __cplusplus
 }
 #endif

@@ -144,3 +144,27 @@ bool accounted_includes(struct bytes encoded, struct bytes other)
     accounted_deinit(&part);
     return includes;
 }
+
+int accounted_cut(struct buffer *encoded, const struct version_vector *seals)
+{
+    struct accounted_remarks remarks;
+    if (!read_remarks(buffer_bytes(encoded), &remarks)) {
+        return encoded->length == 0 ? 0 : ERR_INVALID;
+    }
+    if (remarks.seals.newest > version_vector_highest(seals)) {
+        remarks.seals = (struct known_seals){0};
+    }
+    if (!version_vector_covers(seals, remarks.tail.at)) {
+        remarks.tail = (struct open_tail){0};
+    }
+    uint32_t filter_hash = load_be32(encoded->data);
+    struct accounted accounted = {0};
+    int err = accounted_decode(buffer_bytes(encoded), filter_hash, &accounted);
+    if (err == 0) {
+        version_vector_cut(&accounted.removals, seals);
+        buffer_clear(encoded);
+        err = accounted_encode(&accounted, filter_hash, encoded);
+    }
+    accounted_deinit(&accounted);
+    return err ? err : accounted_append_remarks(&remarks, encoded);
+}

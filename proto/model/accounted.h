@@ -40,6 +40,10 @@ bool accounted_includes(struct bytes encoded, struct bytes other);
 // filter, whose reader was not told of this filter's losses. ERR_INVALID, ERR_MEMORY.
 int accounted_decode(struct bytes encoded, uint32_t filter_hash, struct accounted *out) MUST_CHECK;
 
+// Makes the bytes, which may be empty, forget all events beyond the seals of a restore: the new
+// cluster may give those ids to other removals. ERR_INVALID, ERR_MEMORY.
+int accounted_cut(struct buffer *encoded, const struct version_vector *seals) MUST_CHECK;
+
 // --- Remarks -------------------------------------------------------------------------------------
 
 // The seals that a node knows. Zero-initialised, it knows none.

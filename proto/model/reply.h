@@ -88,6 +88,8 @@ struct reply_hello {
     struct bytes formers;     // uuids of the clusters that it was restored from, newest first
     bool may_lack_formers;    // a new member that is catching up cannot tell; `formers` is empty
     uint64_t restore_counter; // the strands of the latest backup end below it; 0: unknown
+    bool tells_seals;         // only with `formers`; false from version 1.0.0, and without access
+    struct bytes seals;       // an encoded cursor for each of `formers`; empty: not known yet
 };
 
 // Bits of reply_produced.remarks. The END of a subscription may have REMARK_MIXED.

@@ -40,3 +40,31 @@ int resume_cursor_parse(struct bytes text, struct version_vector *cursor, struct
     return err == ERR_INVALID ? reason_set(reason, err, "the part after '~' is cut off or changed")
                               : err;
 }
+
+int resume_cursor_cut(struct bytes text, struct bytes seals, struct buffer *out,
+                      bool *was_covered_out)
+{
+    struct version_vector bound = {0};
+    struct version_vector cursor = {0};
+    struct buffer accounted = {0};
+    int err = version_vector_parse(seals, &bound, NULL);
+    if (err == 0) {
+        err = resume_cursor_parse(text, &cursor, &accounted, NULL);
+    }
+    if (err == 0) {
+        *was_covered_out = version_vector_includes(&bound, &cursor);
+        version_vector_cut(&cursor, &bound);
+        err = accounted_cut(&accounted, &bound);
+    }
+    if (err == 0 &&
+        (resume_cursor_format(&cursor, buffer_bytes(&accounted), out) || buffer_reserve(out, 1))) {
+        err = ERR_MEMORY;
+    }
+    if (err == 0) {
+        out->data[out->length] = '\0';
+    }
+    buffer_deinit(&accounted);
+    version_vector_deinit(&cursor);
+    version_vector_deinit(&bound);
+    return err;
+}

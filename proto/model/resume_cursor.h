@@ -14,3 +14,17 @@ int resume_cursor_format(const struct version_vector *cursor, struct bytes accou
 // that is NULL. ERR_INVALID with a reason, ERR_MEMORY.
 int resume_cursor_parse(struct bytes text, struct version_vector *cursor, struct buffer *accounted,
                         struct reason *reason) MUST_CHECK;
+
+// Cuts the cursor of a former cluster to the seals of the restore, which are a plain cursor.
+// Appends the result, and a NUL that does not count. *was_covered_out: the position is unchanged,
+// so all events that its reader has passed were restored. ERR_INVALID, ERR_MEMORY.
+int resume_cursor_cut(struct bytes text, struct bytes seals, struct buffer *out,
+                      bool *was_covered_out) MUST_CHECK;
+
+// Why the cursor of a former cluster is refused.
+#define RESUME_CURSOR_UNCOVERED                                                                    \
+    "the cursor is of another cluster, and ahead of the backup from which this one was restored: " \
+    "its reader may have seen events that are lost"
+#define RESUME_CURSOR_NO_SEALS                                                                     \
+    "the cursor is of another cluster, from which this one was restored, but the node does not "   \
+    "tell how far: check the token, or upgrade a node of version 1.0.0"

@@ -159,6 +159,20 @@ int version_vector_merge(struct version_vector *to, const struct version_vector 
     return 0;
 }
 
+void version_vector_cut(struct version_vector *vector, const struct version_vector *bound)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        struct version_entry entry = vector->entries[i];
+        uint64_t limit = version_vector_get(bound, entry.actor);
+        if (limit > 0) {
+            entry.counter = entry.counter < limit ? entry.counter : limit;
+            vector->entries[kept++] = entry;
+        }
+    }
+    vector->count = kept;
+}
+
 int version_vector_merge_up_to(struct version_vector *to, const struct version_vector *from,
                                uint64_t counter)
 {

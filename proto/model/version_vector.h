@@ -45,6 +45,9 @@ int version_vector_copy(struct version_vector *to, const struct version_vector *
 // Pointwise maximum into `to`.
 int version_vector_merge(struct version_vector *to, const struct version_vector *from) MUST_CHECK;
 
+// Pointwise minimum into `vector`, which loses the actors that `bound` lacks.
+void version_vector_cut(struct version_vector *vector, const struct version_vector *bound);
+
 // Raises `to` by the events of `from` whose counter is at most `counter`. ERR_MEMORY.
 int version_vector_merge_up_to(struct version_vector *to, const struct version_vector *from,
                                uint64_t counter) MUST_CHECK;

@@ -41,6 +41,8 @@ static void unpack_hello(struct unpack *unpack, struct reply_hello *hello)
     hello->formers = bytes_of(NULL, 0);
     hello->may_lack_formers = false;
     hello->restore_counter = 0;
+    hello->tells_seals = false;
+    hello->seals = bytes_of(NULL, 0);
 }
 
 static void unpack_formers(struct unpack *unpack, struct reply_hello *hello)
@@ -508,6 +510,9 @@ static uint32_t unpack_third_tail(struct unpack *unpack, struct reply *reply)
         reply->accounted = unpack_bin(unpack, "accounted");
     } else if (reply->kind == REPLY_SUBSCRIBED) {
         reply->subscribed.replayed = unpack_map_encoded(unpack, "the end of the replay");
+    } else if (reply->kind == REPLY_HELLO && reply->hello.formers.length > 0) {
+        reply->hello.tells_seals = true;
+        reply->hello.seals = unpack_bin(unpack, "seals");
     } else {
         return 0;
     }

@@ -32,7 +32,8 @@ static void pack_hello(struct pack *pack, const struct reply *reply, struct buff
 {
     const struct reply_hello *hello = &reply->hello;
     assert(hello->formers.length % UUID_LENGTH == 0);
-    pack_front(pack, reply, hello->may_lack_formers ? 9 : hello->formers.length > 0 ? 10 : 8, out);
+    uint32_t formers_elements = hello->formers.length == 0 ? 0 : hello->tells_seals ? 3 : 2;
+    pack_front(pack, reply, 8 + (hello->may_lack_formers ? 1 : formers_elements), out);
     pack_uint(pack, hello->version);
     pack_text(pack, hello->server_version);
     pack_uint(pack, hello->features);
@@ -46,6 +47,9 @@ static void pack_hello(struct pack *pack, const struct reply *reply, struct buff
     } else if (hello->formers.length > 0) {
         pack_bin(pack, hello->formers);
         pack_uint(pack, hello->restore_counter);
+        if (hello->tells_seals) {
+            pack_bin(pack, hello->seals);
+        }
     }
 }
 

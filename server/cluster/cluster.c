@@ -170,6 +170,7 @@ static void publish_view(struct cluster *cluster)
     struct cluster_view *view = &cluster->node->view;
     bool is_wanted = false;
     publish_retired(cluster);
+    cluster_publish_former_seals(cluster);
     uint32_t members = members_now(cluster);
     cluster_publish_may_lack_events(cluster);
     bool compress = (replica_abilities(cluster->replica) & PEER_READS_LZ4) != 0;
@@ -570,6 +571,7 @@ void cluster_free(struct service *service)
     cluster_actions_clear(cluster);
     cluster_news_deinit(cluster);
     cluster_refold_deinit(cluster);
+    former_seals_deinit(&cluster->former_seals);
     buffer_deinit(&cluster->lost_changes.events);
     cluster_access_deinit(&cluster->access);
     cluster_reissue_deinit(cluster);

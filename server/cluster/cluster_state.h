@@ -11,6 +11,7 @@
 #include "proto/model/policy.h"
 #include "server/cluster/access.h"
 #include "server/cluster/cluster.h"
+#include "server/cluster/former_seals.h"
 #include "server/cluster/lost_changes.h"
 #include "server/cluster/member_waits.h"
 #include "server/cluster/peer_state.h"
@@ -156,6 +157,7 @@ struct cluster {
     struct router *router;
     struct retention *retention;
     struct member_waits member_waits;
+    struct former_seals former_seals;
     struct instant majority_until; // see cluster_publish_majority
     struct cluster_config config;  // `secret` points to the copy below, peers to nowhere
     struct buffer secret;
@@ -471,6 +473,9 @@ enum { MEMBER_EVENT_IGNORED = 1 }; // a newer version wrote it; a warning is log
 // Decodes an event of MEMBERS_NAMESPACE, and notes the former cluster that it names. ERR_MEMORY.
 int cluster_read_member_event(struct cluster *cluster, struct event_id id, struct bytes data,
                               struct member_event *event_out) MUST_CHECK;
+
+// Gives the node the seals of its former clusters, as soon as they are complete. Each turn.
+void cluster_publish_former_seals(struct cluster *cluster);
 
 // --- member_names.c ----------------------------------------------------------------------------
 

@@ -108,7 +108,7 @@ static size_t views_length(const struct reply *reply)
     switch ((enum reply_kind)reply->kind) {
     case REPLY_HELLO:
         return reply->hello.server_version.length + reply->hello.cluster_name.length +
-               reply->hello.formers.length;
+               reply->hello.formers.length + reply->hello.seals.length;
     case REPLY_NAMESPACES:
         return reply->namespaces.rows.length + reply->namespaces.versions.length +
                reply->namespaces.flags.length;
@@ -296,6 +296,7 @@ static int take_hello(struct native *native, const struct request *request)
         hello->version_max < PROTOCOL_VERSION_MAX ? hello->version_max : PROTOCOL_VERSION_MAX;
     item.head.hello.features = hello->features & SERVER_FEATURES;
     native->had_access = session_denial(native->session) == NULL;
+    item.head.hello.tells_seals &= native->had_access;
     native->wants_progress = (hello->features & FEATURE_PROGRESS) != 0;
     native->has_hello = true;
     native->failure = send_item(native, &item);

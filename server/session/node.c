@@ -57,6 +57,7 @@ void node_free(struct node *node)
     struct node_identity *identity = atomic_load(&node->identity);
     while (identity) {
         struct node_identity *previous = identity->previous;
+        buffer_deinit(&identity->seals);
         free(identity);
         identity = previous;
     }
@@ -74,6 +75,7 @@ int node_become(struct node *node, const struct identity *identity)
         return ERR_MEMORY;
     }
     fresh->identity = *identity;
+    fresh->seals = (struct buffer){0};
     fresh->previous = atomic_load(&node->identity);
     fresh->formers = fresh->previous ? fresh->previous->formers : (struct former_clusters){0};
     atomic_store_explicit(&node->identity, fresh, memory_order_release);
@@ -82,21 +84,31 @@ int node_become(struct node *node, const struct identity *identity)
     return 0;
 }
 
-int node_add_former(struct node *node, const struct uuid *cluster, uint64_t counter)
+static int publish_formers(struct node *node, const struct former_clusters *formers,
+                           struct bytes seals)
 {
-    struct node_identity *current = atomic_load(&node->identity);
-    struct node_identity changed = *current;
-    if (!former_clusters_add(&changed.formers, cluster, counter)) {
-        return 0;
-    }
-    struct node_identity *fresh = malloc(sizeof *fresh);
-    if (!fresh) {
+    struct node_identity *fresh = calloc(1, sizeof *fresh);
+    if (!fresh || buffer_append(&fresh->seals, seals)) {
+        free(fresh);
         return ERR_MEMORY;
     }
-    *fresh = changed;
-    fresh->previous = current;
+    fresh->previous = atomic_load(&node->identity);
+    fresh->identity = fresh->previous->identity;
+    fresh->formers = *formers;
     atomic_store_explicit(&node->identity, fresh, memory_order_release);
     return 0;
+}
+
+int node_add_former(struct node *node, const struct uuid *cluster, uint64_t counter)
+{
+    struct former_clusters formers = node_lineage(node)->formers;
+    bool has_changed = former_clusters_add(&formers, cluster, counter);
+    return has_changed ? publish_formers(node, &formers, (struct bytes){0}) : 0;
+}
+
+int node_set_seals(struct node *node, struct bytes seals)
+{
+    return publish_formers(node, &node_lineage(node)->formers, seals);
 }
 
 void node_add_service(struct node *node, struct service *service)

@@ -35,6 +35,7 @@ struct node_counters {
 struct node_identity {
     struct identity identity;
     struct former_clusters formers;
+    struct buffer seals;            // of `formers`, see former_seals_encode; empty: not known yet
     struct node_identity *previous; // freed with the node: a loop may still read it
 };
 
@@ -105,13 +106,17 @@ static inline bool node_is_loaded(const struct node *node, bool is_waiting, size
 int node_become(struct node *node, const struct identity *identity) MUST_CHECK;
 
 // Any thread. Stays valid until node_free.
-static inline const struct former_clusters *node_formers(const struct node *node)
+static inline const struct node_identity *node_lineage(const struct node *node)
 {
-    return &atomic_load_explicit(&node->identity, memory_order_acquire)->formers;
+    return atomic_load_explicit(&node->identity, memory_order_acquire);
 }
 
 // See former_clusters_add; a zero uuid is ignored. The first loop's thread. ERR_MEMORY.
 int node_add_former(struct node *node, const struct uuid *cluster, uint64_t counter) MUST_CHECK;
+
+// Publishes a copy of the former clusters' seals. They count until the node's identity or its
+// former clusters change. The first loop's thread. ERR_MEMORY.
+int node_set_seals(struct node *node, struct bytes seals) MUST_CHECK;
 
 // A service is there, or goes; while no loop runs.
 void node_add_service(struct node *node, struct service *service);

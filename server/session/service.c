@@ -125,7 +125,8 @@ void service_describe(struct service *service, struct reply *hello_out)
     // Read before the list, which is complete by the time that the node has caught up.
     bool may_lack_formers =
         atomic_load(&service->node->view.is_catching_up) && !uuid_is_zero(&identity->cluster);
-    const struct former_clusters *formers = node_formers(service->node);
+    const struct node_identity *lineage = node_lineage(service->node);
+    const struct former_clusters *formers = &lineage->formers;
     size_t formers_length = may_lack_formers ? 0 : formers->count * sizeof formers->clusters[0];
     *hello_out = (struct reply){.kind = REPLY_HELLO};
     hello_out->hello = (struct reply_hello){
@@ -138,6 +139,8 @@ void service_describe(struct service *service, struct reply *hello_out)
         .formers = bytes_of(formers->clusters, formers_length),
         .may_lack_formers = may_lack_formers,
         .restore_counter = formers->counters[0] == UINT64_MAX ? 0 : formers->counters[0],
+        .tells_seals = formers_length > 0,
+        .seals = buffer_bytes(&lineage->seals),
     };
 }
 

@@ -91,7 +91,7 @@ def a_follower_does_not_read_from_a_foreign_node(folder, package):
 
 
 @scenario
-def a_processor_ends_after_a_restore(folder, package):
+def a_running_processor_ends_after_a_restore(folder, package):
     copy = {"position": "/position", "patterns": ["/in"], "into": "/out"}
     own = start_node(folder, "own")
     own.produce("/in", "1")
@@ -107,7 +107,8 @@ def a_processor_ends_after_a_restore(folder, package):
     restored.port = own.port
     restored.start()
     expect_equal(running.take("error"), "Unavailable", "the error of a running processor")
-    Client(package, restored).fails("BadRequest", "process", **copy)
+    Client(package, restored).ask("process", **copy, idle=0)
+    expect_equal(texts(restored, "/out"), ["1"], "the results after its restart")
 
 
 @slow_test

@@ -49,6 +49,7 @@ unit_tests += {
       'numbered',
       'position',
       'removal',
+      'resume_cursor',
       'rights',
       'slice',
       'subscription_event',

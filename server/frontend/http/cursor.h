@@ -43,7 +43,15 @@ bool http_cursor_may_account(const struct http *http);
 // Writes the keys of a notice about removed events, without braces.
 void http_notice_write(uint32_t mark, const struct gone_notice *notice, struct json_writer *to);
 
+// Which cursors of a former cluster a restored cluster accepts. It cuts them to the seals.
+enum http_former_cursors {
+    HTTP_FORMER_NONE,
+    HTTP_FORMER_COVERED,
+    HTTP_FORMER_ALL,
+};
+
 // Appends what a request needs of the parameter's value, encoded. HTTP_ANSWERED: it is no cursor of
 // this cluster, and the client was told so. ERR_MEMORY. `accounted` is as for cursor_parse.
 int http_cursor_read(struct http *http, const char *parameter, struct bytes text,
-                     struct buffer *encoded, struct buffer *accounted) MUST_CHECK;
+                     enum http_former_cursors accepted, struct buffer *encoded,
+                     struct buffer *accounted) MUST_CHECK;

@@ -229,7 +229,9 @@ int http_after_read(struct http *http, struct http_target *target, struct buffer
         return refuse_value(http, timeout, "a duration (500ms, 10s, 1m)");
     }
     out->timeout_ms = (uint32_t)ms;
-    int err = cursor != NULL ? http_cursor_read(http, "wait-for", cursor->value, encoded, NULL) : 0;
+    int err = cursor != NULL ? http_cursor_read(http, "wait-for", cursor->value,
+                                                HTTP_FORMER_COVERED, encoded, NULL)
+                             : 0;
     if (err == 0) {
         out->cursor = buffer_bytes(encoded);
     }

@@ -27,6 +27,7 @@ struct reading {
     struct buffer after;
     uint8_t parent[EVENT_ID_KEY_LENGTH];
     bool is_backwards;
+    bool continues_after_restore;
     bool is_over; // the client has all that it asked for
 };
 
@@ -169,6 +170,15 @@ static int read_on_gone(struct reading *reading)
 
 // --- Where it starts and ends ------------------------------------------------------------------
 
+static int read_on_restore(struct reading *reading)
+{
+    const struct http_parameter *action = http_parameter_find(reading->target, "on-restore");
+    reading->continues_after_restore = action != NULL && bytes_are(action->value, "continue");
+    return action == NULL || reading->continues_after_restore || bytes_are(action->value, "fail")
+               ? 0
+               : refuse_read(reading, "on-restore: it is continue or fail");
+}
+
 // Takes the cursor off the front of a server-sent event's id, which may have more behind a dot; so
 // have cursors of the command line, but they are never ids. Whether there is more.
 static bool take_cursor(struct bytes *id, struct bytes *cursor_out)
@@ -180,11 +190,15 @@ static bool take_cursor(struct bytes *id, struct bytes *cursor_out)
     return false;
 }
 
-static int start_at_cursor(struct reading *reading, const char *name, struct bytes text)
+static int start_at_cursor(struct reading *reading, const char *name, struct bytes text,
+                           enum http_former_cursors by_default)
 {
     struct request_subscribe *subscribe = reading->subscribe;
     buffer_clear(&reading->start);
-    int err = http_cursor_read(reading->http, name, text, &reading->start, &reading->accounted);
+    enum http_former_cursors accepted =
+        reading->continues_after_restore ? HTTP_FORMER_ALL : by_default;
+    int err =
+        http_cursor_read(reading->http, name, text, accepted, &reading->start, &reading->accounted);
     subscribe->start = START_AT_CURSOR;
     subscribe->start_cursor = buffer_bytes(&reading->start);
     subscribe->accounted = buffer_bytes(&reading->accounted);
@@ -197,7 +211,7 @@ static int read_from(struct reading *reading, struct bytes from)
     struct bytes cursor;
     if (from.length > 0 && (*from.data == 'c' || *from.data == '@')) {
         (void)take_cursor(&from, &cursor);
-        return start_at_cursor(reading, "from", cursor);
+        return start_at_cursor(reading, "from", cursor, HTTP_FORMER_COVERED);
     }
     if (bytes_are(from, "beginning") || bytes_are(from, "end")) {
         subscribe->start = bytes_are(from, "end") ? START_END : START_BEGINNING;
@@ -289,7 +303,8 @@ static int read_latest(struct reading *reading)
 static int end_at_cursor(struct reading *reading, struct bytes text)
 {
     struct request_subscribe *subscribe = reading->subscribe;
-    int err = http_cursor_read(reading->http, "Last-Event-ID", text, &reading->end, NULL);
+    int err = http_cursor_read(reading->http, "Last-Event-ID", text, HTTP_FORMER_ALL, &reading->end,
+                               NULL);
     subscribe->end = END_CURSOR;
     subscribe->end_cursor = buffer_bytes(&reading->end);
     reading->options.end = text;
@@ -326,7 +341,8 @@ static int read_last_event_id(struct reading *reading, struct bytes id)
         return 0;
     }
     bool has_more = take_cursor(&id, &part);
-    int err = start_at_cursor(reading, "Last-Event-ID", part);
+    // The id comes from a running client, which cannot tell a successor from a trial restore.
+    int err = start_at_cursor(reading, "Last-Event-ID", part, HTTP_FORMER_NONE);
     while (err == 0 && has_more) {
         has_more = http_take_until(&id, '.', &part);
         bool is_cursor = part.length > 0 && *part.data == 'c';
@@ -426,6 +442,7 @@ static int read_request(struct reading *reading, struct http_request *asked)
     err = err != 0 ? err : http_after_read(http, target, &reading->after, &subscribe->after);
     (void)http_url_token_take(target); // the gate has looked at it
     subscribe->end = options->is_followed ? END_NEVER : END_NOW;
+    err = err != 0 ? err : read_on_restore(reading);
     err = err != 0 ? err : read_start(reading);
     err = err != 0 ? err : read_end_id(reading);
     err = err != 0 ? err : read_latest(reading);

@@ -68,6 +68,8 @@ void cluster_say_hello(struct scripted_cluster *cluster)
                                          .node = bytes_of(node, sizeof node),
                                          .data_bytes_max = 12345,
                                          .formers = cluster->formers,
+                                         .tells_seals = cluster->tells_seals,
+                                         .seals = cluster->seals,
                                          .may_lack_formers = cluster->may_lack_formers},
                            });
 }

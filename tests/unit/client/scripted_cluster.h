@@ -14,6 +14,8 @@ struct scripted_cluster {
     char node;              // so is that of the node that answers
     struct bytes formers;   // in its hello
     bool may_lack_formers;
+    bool tells_seals;
+    struct bytes seals;
 };
 
 // A client of "a:1" and "b:2", in this order; `options` may be NULL. Not connected.

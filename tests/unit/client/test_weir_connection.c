@@ -47,6 +47,42 @@ START_TEST(it_names_the_clusters_that_a_restored_one_descends_from)
 }
 END_TEST
 
+START_TEST(a_cursor_of_a_former_cluster_is_cut_to_its_seals)
+{
+    static const char FORMER[] = "31313131-3131-3131-3131-313131313131";
+    static const char SEALS[] = "\x81\x01\x14\x81\x01\x0a"; // @20.1 and @10.1
+    static const struct {
+        const char *seals;   // NULL: an old node
+        const char *cluster; // NULL: its own
+        const char *cursor;
+        int outcome;
+        const char *carried;
+    } cases[] = {
+        {SEALS, NULL, "@99.1", 0, "@99.1"},
+        {SEALS, FORMER, "@10.1", 0, "@10.1"},
+        {SEALS, FORMER, "@11.1,3.2", WEIR_ERR_FOREIGN, "@10.1"},
+        {SEALS, FORMER, "10.1", WEIR_ERR_INVALID, NULL},
+        {SEALS, "39393939-3131-3131-3131-313131313131", "@1.1", WEIR_ERR_FOREIGN, NULL},
+        {"", FORMER, "@1.1", WEIR_ERR_BUSY, NULL},
+        {NULL, FORMER, "@1.1", WEIR_ERR_FOREIGN, NULL},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct scripted_cluster cluster;
+        cluster_init(&cluster, NULL);
+        cluster.formers = bytes_of_text("22222222222222221111111111111111");
+        cluster.tells_seals = cases[i].seals != NULL;
+        cluster.seals = bytes_of_text(cases[i].seals ? cases[i].seals : "");
+        const char *own = cluster_greet(&cluster, "a:1")->cluster;
+        const char *carried;
+        int outcome = weir_cursor_carry(cluster.weir, cases[i].cluster ? cases[i].cluster : own,
+                                        cases[i].cursor, &carried);
+        ck_assert_int_eq(outcome, cases[i].outcome);
+        ck_assert_pstr_eq(carried, cases[i].carried);
+        cluster_deinit(&cluster);
+    }
+}
+END_TEST
+
 START_TEST(a_lost_node_is_followed_by_the_next_at_once)
 {
     struct scripted_cluster cluster;
@@ -362,6 +398,7 @@ int main(void)
     Suite *suite = suite_create("client/weir_connection");
     suite_add(suite, it_connects_greets_and_says_so);
     suite_add(suite, it_names_the_clusters_that_a_restored_one_descends_from);
+    suite_add(suite, a_cursor_of_a_former_cluster_is_cut_to_its_seals);
     suite_add(suite, a_lost_node_is_followed_by_the_next_at_once);
     suite_add(suite, after_a_round_in_vain_it_pauses_longer_and_longer);
     suite_add(suite, connecting_and_hello_take_no_longer_than_allowed);

@@ -455,6 +455,10 @@ static void assert_same_hello(const struct reply_hello *a, const struct reply_he
     assert_same_bytes(a->formers, b->formers);
     ck_assert(a->may_lack_formers == b->may_lack_formers);
     ck_assert(a->formers.length == 0 || a->restore_counter == b->restore_counter);
+    ck_assert(a->formers.length == 0 || a->tells_seals == b->tells_seals);
+    if (a->formers.length > 0 && a->tells_seals) {
+        assert_same_bytes(a->seals, b->seals);
+    }
 }
 
 static void assert_same_status(const struct reply_status *a, const struct reply_status *b)

@@ -11,6 +11,8 @@ static struct reply_hello reply_hello(struct sample *sample)
     return (struct reply_hello){
         .may_lack_formers = may_lack_formers,
         .restore_counter = number(sample, 64),
+        .tells_seals = number(sample, 1) == 1,
+        .seals = bytes_up_to(sample, 300),
         .formers = keep(sample, may_lack_formers ? 0 : 16 * number(sample, 2)),
         .version = number32(sample),
         .server_version = bytes_up_to(sample, 300),
