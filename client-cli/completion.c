@@ -125,11 +125,12 @@ static const char *values_of(const struct command *command, const struct argp_op
     return strcmp(option->name, "from") == 0 ? "beginning end"
            : strcmp(option->name, "expect") == 0
                ? (command == &command_bench ? "any" : "any none exists")
-           : strcmp(option->name, "order") == 0     ? "arrival stable"
-           : strcmp(option->name, "ack") == 0       ? "auto manual"
-           : strcmp(option->name, "on-gone") == 0   ? "continue fail"
-           : strcmp(option->name, "group-key") == 0 ? "none namespace attribute:"
-                                                    : NULL;
+           : strcmp(option->name, "order") == 0      ? "arrival stable"
+           : strcmp(option->name, "ack") == 0        ? "auto manual"
+           : strcmp(option->name, "on-gone") == 0    ? "continue fail"
+           : strcmp(option->name, "on-restore") == 0 ? "continue fail"
+           : strcmp(option->name, "group-key") == 0  ? "none namespace attribute:"
+                                                     : NULL;
 }
 
 // Whose names the argument of an option can be; NULL: nobody's.
@@ -211,6 +212,7 @@ static void write_bash_values(FILE *out, const struct cli *cli)
           "        *' --order') words='arrival stable' ;;\n"
           "        *' --ack') words='auto manual' ;;\n"
           "        *' --on-gone') words='continue fail' ;;\n"
+          "        *' --on-restore') words='continue fail' ;;\n"
           "        *' --group-key') words='none namespace attribute:' ;;\n"
           "        get' --output'|consume' --output'|last' --output') words='human json raw data' "
           ";;\n"

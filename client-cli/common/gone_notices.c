@@ -18,6 +18,8 @@ static const struct argp_option option_table[] = {
      "error) or fail (with exit status 12) (default: continue, but fail for a listing with consume "
      "--latest)",
      0},
+    {"on-", OPTION_ON_GONE, "ACTION", OPTION_HIDDEN, NULL, 0}, // short for it in 1.0.0
+    {"on", OPTION_ON_GONE, "ACTION", OPTION_HIDDEN, NULL, 0},
     {0},
 };
 

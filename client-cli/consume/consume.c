@@ -38,6 +38,7 @@ enum {
     OPTION_SHORT_USAGE,
     OPTION_ARCHIVE,
     OPTION_ARCHIVE_ONLY,
+    OPTION_ON_RESTORE,
 };
 
 enum { ATTRIBUTES_MATCHED_MAX = 16 };    // what libweir takes
@@ -112,6 +113,10 @@ static const struct argp_option option_table[] = {
     {"cursor-file", OPTION_CURSOR_FILE, "FILE", 0,
      "Remember the position in FILE, and continue from there next time. After a crash the last "
      "100 ms may be printed again",
+     1},
+    {"on-restore", OPTION_ON_RESTORE, "ACTION", 0,
+     "If the cluster was restored from a backup that ends before the cursor file's position: "
+     "continue (after a line on standard error) or fail (default: fail)",
      1},
     {"not-before", OPTION_NOT_BEFORE, "TIME", 0,
      "Skip events older than this, wherever it starts; same forms as --since", 1},
@@ -292,6 +297,12 @@ static error_t parse_delivery(int key, char *argument, struct options *options,
         return 0;
     case OPTION_CURSOR_FILE:
         options->consumer.cursor_file = argument;
+        return 0;
+    case OPTION_ON_RESTORE:
+        options->consumer.continues_after_restore = strcmp(argument, "continue") == 0;
+        if (!options->consumer.continues_after_restore && strcmp(argument, "fail") != 0) {
+            argp_error(state, "--on-restore: '%s' is not one of continue, fail", argument);
+        }
         return 0;
     case OPTION_BACKWARDS:
         options->is_backwards = true;

@@ -24,6 +24,7 @@
 #include "client-cli/consume/cursor_file.h"
 #include "client-cli/consume/mark_line.h"
 #include "client-cli/consume/read_start.h"
+#include "client-cli/consume/restored_cursor.h"
 
 enum {
     TAG_SIGNAL,
@@ -700,20 +701,38 @@ static int open_wakes(struct consumer *consumer)
     return 0;
 }
 
-static int open_weir(struct consumer *consumer)
+// `cluster` NULL: any.
+static int open_in(struct consumer *consumer, const char *cluster,
+                   char cluster_out[WEIR_UUID_TEXT_SIZE])
 {
     struct cli woken = *consumer->cli;
     woken.wake_fd = consumer->wakes.fd;
     struct weir_options options = {
         .reconnect = consumer->options->reconnects ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
         .silence_ms = silence_ms(consumer->options),
-        .cluster = consumer->file.cluster[0] ? consumer->file.cluster : consumer->options->cluster,
+        .cluster = cluster,
     };
-    int status = cli_open_with(&woken, &options, &consumer->weir);
-    if (status == STATUS_FAILURE) {
+    int status = cli_open_cluster(&woken, &options, &consumer->weir, cluster_out);
+    if (status == STATUS_FAILURE && cluster) {
         say_cluster(&consumer->file);
     }
     return unless_reader_left(consumer, status);
+}
+
+// Only the first connection can lead into a restored cluster: libweir then stays in its cluster.
+static int open_weir(struct consumer *consumer)
+{
+    struct cursor_file *file = &consumer->file;
+    char found[WEIR_UUID_TEXT_SIZE] = "";
+    int status = open_in(consumer, consumer->options->cluster, found);
+    if (!consumer->weir || !file->cluster[0] || strcmp(file->cluster, found) == 0) {
+        return status;
+    }
+    weir_free(consumer->weir);
+    consumer->weir = NULL;
+    status = restored_cursor_carry(consumer->cli, file, &consumer->cursor,
+                                   consumer->options->continues_after_restore);
+    return status != 0 ? status : open_in(consumer, file->cluster, found);
 }
 
 int consumer_run(const struct cli *cli, const struct consumer_options *options)

@@ -243,3 +243,36 @@ int cursor_file_write(struct cursor_file *file, struct bytes cursor, struct inst
     err = write_position(file, position, now, reason);
     return err != 0 ? err : write_accounted(file, cursor, reason);
 }
+
+static int sync_names(const struct cursor_file *file, struct reason *reason)
+{
+    return sync_parent(file->path)
+               ? 0
+               : reason_set(reason, ERR_IO, "cannot sync the directory of %s: %s", file->path,
+                            strerror(errno));
+}
+
+// The cursor may move back, so FILE.resume comes first, as for a new file.
+int cursor_file_move(struct cursor_file *file, const char *cluster, struct bytes cursor,
+                     struct reason *reason)
+{
+    if (!file->path) {
+        return 0;
+    }
+    if (accounted_part(cursor).length == 0) {
+        unlink(file->path_resume);
+    }
+    buffer_clear(&file->accounted);
+    file->is_new = true;
+    int err = cursor_file_write(file, cursor, file->changed, reason);
+    if (err != 0) {
+        return err;
+    }
+    err = sync_names(file, reason);
+    if (err != 0) {
+        return err;
+    }
+    file->cluster[0] = '\0';
+    err = cursor_file_belongs(file, cluster, reason);
+    return err != 0 ? err : sync_names(file, reason);
+}

@@ -39,3 +39,8 @@ int cursor_file_belongs(struct cursor_file *file, const char *cluster,
 // holds the old one or the new one. ERR_IO with a reason, ERR_MEMORY.
 int cursor_file_write(struct cursor_file *file, struct bytes cursor, struct instant now,
                       struct reason *reason) MUST_CHECK;
+
+// Gives the file to a restored cluster, durably, with a cursor that is cut to its seals. After a
+// crash on the way, the file still names the former cluster. ERR_IO or ERR_MEMORY, with a reason.
+int cursor_file_move(struct cursor_file *file, const char *cluster, struct bytes cursor,
+                     struct reason *reason) MUST_CHECK;

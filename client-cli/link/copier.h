@@ -71,6 +71,8 @@ struct copier_cluster {
     char id[WEIR_UUID_TEXT_SIZE];
     char former[COPIER_FORMER_MAX][WEIR_UUID_TEXT_SIZE];
     size_t former_count;
+    const char *seals[COPIER_FORMER_MAX]; // of `former`, while it is connected; NULL: not told
+    bool may_lack_seals;
     bool may_lack_former;              // the node is catching up, and cannot tell yet
     uint64_t restore_counter;          // as in struct weir_connection
     const struct version_vector *held; // of a target, when its position was read; or NULL

@@ -8,6 +8,7 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/views.h"
 #include "client-cli/link/copier_state.h"
+#include "proto/model/resume_cursor.h"
 
 enum { STANDBY_MS = 30000, STANDBY_READS = 3, RESET_CONFLICTS_MAX = 10 };
 
@@ -85,7 +86,9 @@ static bool check_stored(struct copier *copier, struct instant now)
     const struct link_position *stored = &copier->stored;
     const struct link_position *own = &copier->next;
     bool is_foreign = !copier_cluster_is_or_was(&copier->source, stored->source);
-    if (is_foreign && copier->source.may_lack_former) {
+    bool awaits_seals =
+        copier->source.may_lack_seals && strcmp(copier->source.id, stored->source) != 0;
+    if ((is_foreign && copier->source.may_lack_former) || awaits_seals) {
         copier_fail(copier, STATUS_FAILURE,
                     "the source's node is catching up, and cannot tell yet whether its cluster was "
                     "restored",
@@ -133,6 +136,39 @@ static int inherit_stored(struct copier *copier)
                : 0;
 }
 
+// A restored source may give out an actor again that its backup did not know. The position must not
+// cover the events of that new actor.
+static int cut_stored(struct copier *copier)
+{
+    struct link_position *stored = &copier->stored;
+    const char *seals = NULL;
+    for (size_t i = 0; i < copier->source.former_count; i++) {
+        if (strcmp(copier->source.former[i], stored->source) == 0) {
+            seals = copier->source.seals[i];
+        }
+    }
+    if (!seals) {
+        return 0;
+    }
+    struct buffer cut = {0};
+    bool was_covered;
+    int err =
+        resume_cursor_cut(bytes_of_text(stored->cursor), bytes_of_text(seals), &cut, &was_covered);
+    if (err == 0) {
+        err = copier_set_text(&stored->cursor, (const char *)cut.data);
+    }
+    buffer_deinit(&cut);
+    if (err != 0) {
+        return err;
+    }
+    if (!was_covered) {
+        copier_say_once(copier, COPIER_WARNING,
+                        "the position is ahead of that backup: the target may have copies of "
+                        "events that the source has lost");
+    }
+    return link_coverage_cut(&stored->earlier, seals);
+}
+
 static int go_on_from_stored(struct copier *copier, uint64_t age_ms, struct instant now)
 {
     if (!check_stored(copier, now)) {
@@ -144,6 +180,10 @@ static int go_on_from_stored(struct copier *copier, uint64_t age_ms, struct inst
     if (is_restored) {
         copier_say_once(copier, COPIER_REMARK, "the source was restored from a backup; going on");
         warn_if_bare(copier);
+        int err = cut_stored(copier);
+        if (err != 0) {
+            return err;
+        }
     }
     copier->write_at = is_restored || copier->config.is_reset ? now : instant_add(now, left);
     // The copier knows its own stall, whose text may change before the subscription catches up.

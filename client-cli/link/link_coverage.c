@@ -86,12 +86,7 @@ int link_coverage_cut(struct link_coverage *coverage, const char *cursor)
     struct version_vector bound = {0};
     int err = resume_cursor_parse(bytes_of_text(cursor), &bound, NULL, NULL);
     for (size_t i = 0; err == 0 && i < coverage->count; i++) {
-        struct version_vector *vector = &coverage->entries[i].cursor;
-        for (uint32_t j = vector->count; err == 0 && j > 0; j--) {
-            const struct version_entry entry = vector->entries[j - 1];
-            uint64_t counter = version_vector_get(&bound, entry.actor);
-            err = counter < entry.counter ? version_vector_set(vector, entry.actor, counter) : 0;
-        }
+        version_vector_cut(&coverage->entries[i].cursor, &bound);
     }
     version_vector_deinit(&bound);
     return err;

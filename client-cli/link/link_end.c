@@ -110,12 +110,19 @@ static int take_cluster(struct link_end *end)
     }
     struct copier_cluster *cluster = &end->cluster;
     *cluster = (struct copier_cluster){.may_lack_former = connection->may_lack_former,
+                                       .may_lack_seals = connection->may_lack_seals,
                                        .restore_counter = connection->restore_counter,
                                        .held = &end->held};
     snprintf(cluster->id, sizeof cluster->id, "%s", connection->cluster);
     for (size_t i = 0; i < connection->former_clusters_count && i < COPIER_FORMER_MAX; i++) {
         snprintf(cluster->former[cluster->former_count++], WEIR_UUID_TEXT_SIZE, "%s",
                  connection->former_clusters[i]);
+        if (connection->former_seals) {
+            cluster->seals[i] = end->seals[i] = strdup(connection->former_seals[i]);
+            if (!end->seals[i]) {
+                return link_end_fail(end, ERR_MEMORY, err_text(ERR_MEMORY));
+            }
+        }
     }
     return 0;
 }
@@ -173,6 +180,10 @@ bool link_end_is_lost(struct link_end *end)
 
 void link_end_close(struct link_end *end)
 {
+    for (size_t i = 0; i < COPIER_FORMER_MAX; i++) {
+        free(end->seals[i]);
+        end->cluster.seals[i] = end->seals[i] = NULL;
+    }
     version_vector_deinit(&end->held);
     weir_free(end->weir);
     end->weir = NULL;

@@ -15,8 +15,9 @@ struct link_end {
     struct weir *weir;     // NULL: closed
     uint64_t subscription; // 0: it has none
     struct copier_cluster cluster;
-    struct version_vector held;    // by the node, at the last link_end_read_newest
-    char failure[LINK_STUCK_SIZE]; // why the last call has failed
+    char *seals[COPIER_FORMER_MAX]; // owns those of `cluster`
+    struct version_vector held;     // by the node, at the last link_end_read_newest
+    char failure[LINK_STUCK_SIZE];  // why the last call has failed
 };
 
 // All functions that return int return 0, WEIR_WOKEN, or a negative error with `failure` set.

@@ -118,10 +118,11 @@ int state_dir_pin_cluster(const struct state_dir *dir, const char *cluster, stru
         return replace_file(path, bytes_of_text(line), 0600, reason);
     }
     if (outcome == 0 && strcmp(line, cluster) != 0) {
-        return reason_set(reason, ERR_FOREIGN,
-                          "the node is in cluster %s, but %s names another: use a separate "
-                          "--state-dir for each cluster",
-                          cluster, path);
+        return reason_set(
+            reason, ERR_FOREIGN,
+            "the node is in cluster %s, but %s names another: use a separate "
+            "--state-dir for each cluster. After a restore, also publish the programs again",
+            cluster, path);
     }
     return outcome;
 }
