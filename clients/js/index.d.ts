@@ -141,6 +141,8 @@ export interface ConsumeOptions extends ReadOptions {
   order?: "arrival" | "stable";
   /** Lets the read go on after removed events. Without it, they throw Gone. */
   onGone?: (notice: GoneNotice) => void;
+  /** If the cursor is ahead of a restored backup: throw BadRequest (default), or warn and go on. */
+  onRestore?: "fail" | "continue";
   /** With `follow`, called once, after the events that were already there. */
   onCaughtUp?: () => void;
 }
@@ -188,7 +190,7 @@ export interface Loaded<State> {
 /** Returns the results of an event. It may be called again, and must have no side effects. */
 export type Handler = (event: WeirEvent) => readonly Part[] | Promise<readonly Part[]>;
 
-export interface ProcessOptions extends Pick<ConsumeOptions, "onGone"> {
+export interface ProcessOptions extends Pick<ConsumeOptions, "onGone" | "onRestore"> {
   /** Where the first run begins: a cursor, "beginning" (default), "end" or an event's id. */
   start?: string;
   /** Ends when no event has come for this time. Without it, the nodes are tried for ever. */
@@ -430,6 +432,8 @@ export interface Job extends WeirEvent {
 export interface Reader extends AsyncIterable<WeirEvent> {
   /** The `start` that continues after everything that the reader has handed out. */
   readonly cursor: string | undefined;
+  /** Whether `onRestore` has moved its start back to the end of a backup. */
+  readonly wasAhead: boolean;
   /** Yields the events in arrays, as they arrive. */
   batches(): AsyncGenerator<WeirEvent[], void>;
   toArray(): Promise<WeirEvent[]>;
@@ -634,7 +638,10 @@ export class WeirError extends Error {
   /** The namespace of that part, after a conflict. */
   readonly namespace: string | undefined;
 }
-export class BadRequest extends WeirError {}
+export class BadRequest extends WeirError {
+  /** Where a read can go on that began ahead of the backup that was restored. */
+  readonly restoredCursor: string | undefined;
+}
 export class Denied extends WeirError {}
 export class NotFound extends WeirError {}
 /** Events were removed before they were read. */

@@ -151,6 +151,7 @@ integration_tests = {
   'restore': 120,
   'restored': 120,
   'restored_cluster': 180,
+  'restored_cursors': 240,
   'retention': 300,
   'rolling_restart': 120,
   'run': 120,

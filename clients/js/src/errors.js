@@ -20,6 +20,13 @@ export class WeirError extends Error {
 
 export class BadRequest extends WeirError {
   name = "BadRequest";
+
+  /** @param {string} message @param {any} [details] */
+  constructor(message, details = {}) {
+    super(message, details);
+    /** @type {string | undefined} */
+    this.restoredCursor = details.restored_cursor;
+  }
 }
 
 export class Denied extends WeirError {

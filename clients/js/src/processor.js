@@ -94,7 +94,7 @@ export class Processor {
    */
   constructor(nodes, position, patterns, handler, options) {
     checkText(position, "the namespace of the position");
-    checkOptions(options, "start idle onGone signal");
+    checkOptions(options, "start idle onGone onRestore signal");
     const { start = "beginning", idle = Infinity } = options;
     if (typeof handler !== "function" || !(idle >= 0)) {
       throw new TypeError("process() needs a function, and an idle time of at least 0");
@@ -107,6 +107,7 @@ export class Processor {
     this.start = start;
     this.idle = idle;
     this.onGone = options.onGone;
+    this.onRestore = options.onRestore;
     this.signal = options.signal;
     this.#cursor = start;
     this.#batch = new Batch(start);
@@ -262,10 +263,11 @@ export class Processor {
 
   /** Handles the events that the node has. */
   async #catchUp() {
-    const reader = this.#read({ signal: this.signal });
+    const reader = this.#read({ onRestore: this.onRestore, signal: this.signal });
     for await (const item of reader) {
       await this.#add(item);
     }
+    this.#batch.hasNotice ||= reader.wasAhead;
     this.#pass(reader.cursor);
   }
 

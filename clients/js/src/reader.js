@@ -2,7 +2,7 @@
 // at the latest cursor. A read by number starts at its next number instead, which tells the node
 // exactly what was read. An answer is complete only if it ends with the mark "end".
 
-import { Unavailable, errorOfProblem } from "./errors.js";
+import { BadRequest, Unavailable, errorOfProblem, withNote } from "./errors.js";
 import { WeirEvent } from "./event.js";
 import { Exchange } from "./exchange.js";
 import { Retries } from "./nodes.js";
@@ -12,7 +12,7 @@ import {
 
 const HEARTBEAT_MAX = 5000;
 const OPTIONS = "start since last fromNumber latest limit follow attributes parent order " +
-  "until before onGone onCaughtUp waitFor linearizable signal";
+  "until before onGone onRestore onCaughtUp waitFor linearizable signal";
 
 /**
  * Yields the whole lines of an answer, as many at once as have arrived.
@@ -49,6 +49,7 @@ export async function readNewest(nodes, namespace, { linearizable, signal }, las
 export class Reader {
   /** @type {string | undefined} */
   cursor = undefined;
+  wasAhead = false;
   #nodes;
   #target;
   #options;
@@ -70,6 +71,9 @@ export class Reader {
    */
   constructor(nodes, target, options) {
     checkOptions(options, OPTIONS);
+    if (!["fail", "continue"].includes(options.onRestore ?? "fail")) {
+      throw new TypeError('onRestore is "fail" or "continue"');
+    }
     this.#nodes = nodes;
     this.#target = target;
     this.#options = options;
@@ -154,12 +158,27 @@ export class Reader {
         return yield* this.#readAnswer(exchange);
       } catch (error) {
         exchange.close();
+        if (error instanceof BadRequest && error.restoredCursor && !this.wasAhead) {
+          this.#goOnAfterRestore(error);
+          continue;
+        }
         this.#retries ??= newRetries();
         await this.#retries.after(error, exchange.url);
       } finally {
         exchange.close();
       }
     }
+  }
+
+  /** @param {BadRequest} error */
+  #goOnAfterRestore(error) {
+    if (this.#options.onRestore !== "continue") {
+      throw withNote(error, 'onRestore: "continue" goes on from there');
+    }
+    this.#nodes.warnOnce(`the cursor ${this.cursor} is ahead of the backup that was restored`,
+      "its reader may have seen events that are lost, and goes on");
+    this.cursor = error.restoredCursor;
+    this.wasAhead = true;
   }
 
   /**

@@ -13,7 +13,7 @@ from ._interrupts import SignalWatch, is_handling_interrupt
 from ._managing import Namespace, Subscription, Token
 from ._managing import namespace_pages, subscription_pages, token_pages
 from ._processing import Processor
-from ._reading import AsyncEvents, OnGone
+from ._reading import AsyncEvents, OnGone, OnRestore
 from ._runtime import BlockingRuntime, run
 from ._transacting import Part
 from ._working import RETRY_SECONDS, RETRY_SECONDS_MAX, AsyncJob, Backoff, LeasedEvent, Worker
@@ -214,6 +214,7 @@ class Weir:
         start: str = "beginning",
         idle: Duration | None = None,
         on_gone: OnGone | None = None,
+        on_restore: OnRestore = "fail",
     ) -> None:
         """Stores the parts that `handle` returns for each matching event, exactly once.
 
@@ -222,7 +223,7 @@ class Weir:
         it must have no side effects. It runs for ever, or until no event has come for `idle`.
         """
         cluster = self._inner._cluster
-        run(Processor(cluster, position, patterns, handle, start, idle, on_gone).run())
+        run(Processor(cluster, position, patterns, handle, start, idle, on_gone, on_restore).run())
 
     def work(
         self,

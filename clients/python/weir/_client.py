@@ -35,7 +35,7 @@ from ._interrupts import is_handling_interrupt
 from ._managing import Managing
 from ._processing import Handler, Processor
 from ._producing import store
-from ._reading import AsyncEvents, OnGone
+from ._reading import AsyncEvents, OnGone, OnRestore
 from ._runtime import AsyncioRuntime, Runtime
 from ._transacting import Committed, Part, transact
 from ._updating import History, append_decided
@@ -199,13 +199,15 @@ class AsyncWeir(Managing):
         wait_for: str | None = None,
         linearizable: bool = False,
         on_gone: OnGone | None = None,
+        on_restore: OnRestore = "fail",
     ) -> AsyncEvents:
         """Iterates over the events that match a pattern, or over all events.
 
         In a pattern, `*`, `?`, `[` and `\\` are special: to read a name, pass `pattern_of(name)`.
         `start` is a cursor, an event's id, "beginning" or "end". With `follow`, it waits for new
         events, and never gives up on the nodes. With `latest`, it yields the last event of each
-        namespace. Removed events raise Gone, unless `on_gone` takes the notice.
+        namespace. Removed events raise Gone, unless `on_gone` takes the notice. A cursor that is
+        ahead of a restored backup raises BadRequest, unless `on_restore` is "continue".
         """
         if last and not follow:  # a resumed read must not go on to newer events
             limit = last if limit is None else min(limit, last)
@@ -225,7 +227,7 @@ class AsyncWeir(Managing):
             "wait-for": wait_for,
             "linearizable": linearizable,
         }
-        return AsyncEvents(self._cluster, query, limit, on_gone)
+        return AsyncEvents(self._cluster, query, limit, on_gone, on_restore=on_restore)
 
     async def get(self, id: str, *, wait_for: str | None = None) -> Event:
         """Returns the event with this id, or raises NotFound."""
@@ -296,6 +298,7 @@ class AsyncWeir(Managing):
         start: str = "beginning",
         idle: Duration | None = None,
         on_gone: OnGone | None = None,
+        on_restore: OnRestore = "fail",
     ) -> None:
         """Stores the parts that `handle` returns for each matching event, exactly once.
 
@@ -303,7 +306,8 @@ class AsyncWeir(Managing):
         progress. `start` counts for the first run. `handle` may be called again for an event, so
         it must have no side effects. It runs for ever, or until no event has come for `idle`.
         """
-        await Processor(self._cluster, position, patterns, handle, start, idle, on_gone).run()
+        cluster = self._cluster
+        await Processor(cluster, position, patterns, handle, start, idle, on_gone, on_restore).run()
 
     async def request(
         self,

@@ -24,7 +24,12 @@ class WeirError(Exception):
 
 
 class BadRequest(WeirError):
-    """The request is invalid or too large. Nothing was stored."""
+    """The request is invalid or too large. Nothing was stored.
+
+    If a read began ahead of the backup that was restored, it can go on from `restored_cursor`.
+    """
+
+    restored_cursor: str | None = None
 
 
 class Denied(WeirError):
@@ -175,6 +180,10 @@ def _error_of_problem(problem: dict[str, Any], detail: str, status: int, kind: s
         return conflict
     if kind == "gone":
         return gone_of(problem)
+    if kind == "other_cluster":
+        refusal = BadRequest(detail, status, kind)
+        refusal.restored_cursor = problem.get("restored_cursor")
+        return refusal
     if kind == "lease_lost":
         lost = LeaseLost(problem["failed"][0]["detail"], status, kind)
         lost.leases = [failure["lease"] for failure in problem["failed"]]

@@ -28,7 +28,7 @@ from ._errors import (
 )
 from ._events import Duration, Event, NewEvent, Removal, seconds_of
 from ._patterns import matches
-from ._reading import AsyncEvents, OnGone, read_newest
+from ._reading import AsyncEvents, OnGone, OnRestore, read_newest
 from ._transacting import Append, Part, Trim, commit, drop_old, encode_part
 
 Handler = Callable[[Event], Iterable[Part] | Awaitable[Iterable[Part]]]
@@ -84,6 +84,7 @@ class Processor:
         start: str,
         idle: Duration | None,
         on_gone: OnGone | None,
+        on_restore: OnRestore = "fail",
     ) -> None:
         self._patterns = sorted({patterns} if isinstance(patterns, str) else set(patterns))
         if not self._patterns:
@@ -96,6 +97,7 @@ class Processor:
         self._start = start
         self._idle = math.inf if idle is None else seconds_of(idle)
         self._on_gone = on_gone
+        self._on_restore: OnRestore = on_restore
         self._run = uuid.uuid4().hex  # tells our own positions from those of another copy
         self._version = 0
         self._cursor = start  # of the position with that version
@@ -188,7 +190,7 @@ class Processor:
     def _read(self, limit: int | None = None, deadline: float = math.inf) -> AsyncEvents:
         query = {"namespace": self._patterns, "from": self._batch.cursor, "follow": bool(limit)}
         on_gone = self._note if self._on_gone else None
-        return AsyncEvents(self._cluster, query, limit, on_gone, deadline)
+        return AsyncEvents(self._cluster, query, limit, on_gone, deadline, self._on_restore)
 
     def _note(self, removal: Removal) -> None:
         assert self._on_gone
@@ -209,6 +211,7 @@ class Processor:
         async with self._read() as events:
             async for event in events:
                 await self._add(event)
+        self._batch.has_notice |= events.was_ahead
         self._pass(events.cursor)
 
     async def _wait(self, deadline: float) -> None:

@@ -4,14 +4,15 @@ import math
 import time
 from collections import deque
 from collections.abc import Callable
-from typing import Any, NamedTuple, Self
+from typing import Any, Literal, NamedTuple, Self
 
 from ._cluster import Attempts, Cluster, parse_json
-from ._errors import Gone, Unavailable, WeirError, gone_of
+from ._errors import BadRequest, Gone, Unavailable, WeirError, gone_of
 from ._events import Event, Removal, duration_text, pattern_of, removal_of
 from ._http import Exchange, Request
 
 OnGone = Callable[[Removal], object]
+OnRestore = Literal["fail", "continue"]
 
 
 class Newest(NamedTuple):
@@ -43,6 +44,7 @@ class AsyncEvents:
 
     `cursor` is the position after the events that it has yielded, or None if no position is
     known yet. `caught_up` says that it has yielded all events that existed at its start.
+    `was_ahead` says that `on_restore` has moved its start back to the end of a backup.
     """
 
     def __init__(
@@ -52,7 +54,12 @@ class AsyncEvents:
         limit: int | None = None,
         on_gone: OnGone | None = None,
         deadline: float = math.inf,
+        on_restore: OnRestore = "fail",
     ) -> None:
+        if on_restore not in ("fail", "continue"):
+            raise ValueError(f"on_restore is 'fail' or 'continue', not {on_restore!r}")
+        self._on_restore = on_restore
+        self.was_ahead = False
         start = query.get("from")
         self.cursor = start if isinstance(start, str) and start.startswith("c") else None
         self.caught_up = False
@@ -165,6 +172,21 @@ class AsyncEvents:
             query |= {"from": self.cursor, "since": None, "last": None}
         return Request("GET", "/events", query)
 
+    async def _connect(self) -> None:
+        try:
+            self._exchange = await self._attempts.open(self._request())
+        except BadRequest as error:
+            if not error.restored_cursor or self.was_ahead:
+                raise
+            if self._on_restore == "fail":
+                error.add_note("on_restore='continue' goes on from there")
+                raise
+            self._cluster.warn_once(
+                f"the cursor {self.cursor} is ahead of the backup that was restored",
+                "its reader may have seen events that are lost, and goes on",
+            )
+            self.cursor, self.was_ahead = error.restored_cursor, True
+
     async def _fill(self) -> bool:
         """Waits for more lines. Returns False at the end of the read."""
         if self._is_done or (self._left == 0 and not self._exchange):
@@ -177,7 +199,7 @@ class AsyncEvents:
         if left <= 0 and self._left != 0:
             raise Unavailable("the time for the read has passed")
         if not self._exchange:
-            self._exchange = await self._attempts.open(self._request())
+            await self._connect()
             return True
         exchange = self._exchange
         exchange.seconds = max(min(self._silence, left), 0.001)

@@ -130,7 +130,7 @@ const commands = {
   },
 
   // Copies events. Some texts have other results, and a JSON array is a list of parts.
-  process({ position, patterns, into, gone, idle, start }) {
+  process({ position, patterns, into, gone, idle, ...options }) {
     const special = {
       large: ["x".repeat(2 ** 21)], many: Array(40000).fill(""), most: Array(60000).fill(""),
     };
@@ -143,7 +143,8 @@ const commands = {
         : [new Append(into, special[item.text] ?? [item.text])];
     };
     const onGone = gone ? () => print({ item: { gone: true } }) : undefined;
-    return weir.process(position, patterns, handler, { start, idle: milliseconds(idle), onGone });
+    return weir.process(position, patterns, handler,
+      { ...options, idle: milliseconds(idle), onGone });
   },
 
   // Appends the number of events in `into` to it, for each event.
