@@ -355,7 +355,7 @@ START_TEST(what_comes_from_a_later_version_is_unsupported)
         "95 0d 07 c0 a161 81 08 c3",       // marks
         "95 0d 07 c0 a161 81 02 92 06 01", // the last N
         "95 0d 07 c0 a161 81 0d 91 04",    // a kind of key
-        "97 10 07 c0 05 a0 a0 80",         // what to do with subscriptions
+        "97 10 07 c0 07 a0 a0 80",         // what to do with subscriptions
         "97 10 07 c0 00 a0 a0 81 05 01",   // a consumer's option
         "97 10 07 c0 00 a0 a0 81 0a c3",   // the same
     };
