@@ -1,6 +1,7 @@
 // Requests about subscriptions, which no consumer makes. change_calls.c serves the changes, and
 // lease_calls.c takes a SHOW to the coordinator.
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "proto/model/subscription_row.h"
@@ -177,6 +178,7 @@ static void short_count_ended(void *context, int err, uint64_t events)
 static void count_shown_lag(struct groups *groups, struct call *call)
 {
     struct durable *durable = durable_find(groups, call->request.subscriptions.name);
+    assert(durable);
     if (!follower_only_shows_progress(durable->follower.kind)) {
         groups_count_lag(groups, durable_name(durable), ask_hear_lag, call);
         return;

@@ -108,7 +108,14 @@ void follower_note_generation(struct durable *durable)
 
 // --- Bookmarks ---------------------------------------------------------------------------------
 
-// Returns the id of the newest note, or the none id.
+// A node that was cut off finds silence although the owner has reported its end to another node.
+static bool has_missed_end(const struct follower_note *note, const struct follower_note *before)
+{
+    return note->phase == FOLLOWER_SILENT && before->phase == FOLLOWER_ENDED &&
+           note->heard_ms != 0 && note->heard_ms < before->heard_ms;
+}
+
+// Returns the id of the note that counts, or the none id.
 static struct event_id find_note(const struct durable *durable, struct follower_note *note_out)
 {
     struct event_id id = {0};
@@ -116,7 +123,11 @@ static struct event_id find_note(const struct durable *durable, struct follower_
     struct bytes tail;
     *note_out = (struct follower_note){0};
     while (subscription_fold_next_tail(durable->fold, &id, &tail)) {
-        found = follower_note_decode(tail, note_out) ? id : found;
+        struct follower_note note;
+        if (follower_note_decode(tail, &note) && !has_missed_end(&note, note_out)) {
+            *note_out = note;
+            found = id;
+        }
     }
     return found;
 }
@@ -126,7 +137,6 @@ int follower_hear_report(struct durable *durable, struct bytes reason, bool has_
     struct follower *follower = &durable->follower;
     uint8_t room[FOLLOWER_REASON_BYTES_MAX];
     struct buffer copy = {0};
-    struct follower_note ignored;
     assert(follower_has_bookmark(follower->kind));
     if (buffer_append(&copy, follower_clean_reason(reason, room))) {
         return ERR_MEMORY;
@@ -135,7 +145,6 @@ int follower_hear_report(struct durable *durable, struct bytes reason, bool has_
     follower->reason = copy;
     follower->phase = has_ended ? FOLLOWER_ENDED : FOLLOWER_RUNNING;
     follower->heard_at = durable->groups->service->now;
-    follower->known_note = find_note(durable, &ignored);
     return 0;
 }
 
@@ -153,13 +162,12 @@ struct follower_note follower_current_note(const struct durable *durable)
     struct follower_note note;
     struct event_id id = find_note(durable, &note);
     uint64_t heard_ms = service_wall_ms(service) - ms_since(durable, follower->heard_at);
+    bool is_quiet = !has_heard(durable) || !is_recent(durable, follower->heard_at);
     // During a partition, the owner may have reported to another node.
-    bool is_outdated = event_id_compare(id, follower->known_note) > 0 &&
-                       id.actor != node_actor(service->node) && note.heard_ms > heard_ms;
-    bool is_quiet = true;
+    bool is_outdated =
+        is_quiet && id.actor != node_actor(service->node) && note.heard_ms > heard_ms;
     if (has_heard(durable) && !is_outdated) {
         note = (struct follower_note){follower->phase, heard_ms, buffer_bytes(&follower->reason)};
-        is_quiet = !is_recent(durable, follower->heard_at);
     } else if (note.phase == FOLLOWER_RUNNING) {
         note.heard_ms = 0; // any number of reports may have followed that note
     }

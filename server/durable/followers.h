@@ -2,7 +2,6 @@
 // followers.c hears and judges them, follower_notes.c stores changes, and follower_calls.c answers.
 #pragma once
 
-#include "proto/model/event_id.h"
 #include "proto/model/follower.h"
 #include "server/session/timer.h"
 
@@ -29,7 +28,6 @@ struct follower {
     enum follower_phase phase; // as heard by this node, so never FOLLOWER_SILENT
     struct instant heard_at;
     struct buffer reason;
-    struct event_id known_note;   // the newest one at `heard_at`
     struct instant reason_due_at; // a change of only the reason is not stored earlier
 
     struct follower_count lag;

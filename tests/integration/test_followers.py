@@ -252,6 +252,24 @@ def all_members_agree_also_after_the_loss_of_a_coordinator(folder: str) -> None:
 
 
 @test
+def a_coordinator_that_was_cut_off_learns_of_ends(folder: str) -> None:
+    with Cluster(folder, 2, QUICK) as cluster:
+        for name in LINKS:
+            create(cluster[1], name)
+            report(cluster[1], name)
+        cluster.wait_equal()
+        cluster.proxy.part([1], [2])
+        cluster[2].produce_lines("/other", ["gives its notes higher ids"] * 1000)
+        for name in LINKS:
+            report(cluster[1], name, ended=True)
+        wait_until(lambda: set(column(cluster[2], "state").values()) == {"silent"}, "silence")
+        cluster.proxy.heal()
+        cluster.wait_equal()
+        for node in cluster.running():
+            wait_until(lambda: set(column(node, "state").values()) == {"away"}, "the ends")
+
+
+@test
 def a_token_sees_and_reports_only_followers_whose_events_it_may_consume(folder: str) -> None:
     with Cluster(folder, 2, env=secret_env(folder)) as cluster:
 
