@@ -455,6 +455,10 @@ static bool is_single_listing(const struct options *options)
 
 static void check_together(const struct options *options, struct argp_state *state)
 {
+    if (options->consumer.continues_after_restore && !options->consumer.cursor_file &&
+        !options->archive.location) {
+        argp_error(state, "--on-restore needs --cursor-file: only that file names the cluster");
+    }
     const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
     if (subscribe->has_marks && subscribe->order == WEIR_ORDER_STABLE) {
         argp_error(state,
