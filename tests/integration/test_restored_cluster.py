@@ -308,6 +308,8 @@ def events_that_only_the_backup_has_reach_every_member(folder):
     expect_equal(len(stable), count + 5, "events in stable order")
     cursor = ("consume", "-n", "/a", "--output", "raw", "--cursor-file", os.path.join(folder, "c"))
     restored.weir(*cursor, seconds=60)
+    second_cursor = (*cursor[:-1], os.path.join(folder, "d"))
+    restored.weir(*second_cursor, seconds=60)
     again = os.path.join(folder, "again")
     restored.weir("backup", again, seconds=60)
     restored.restart()
@@ -330,6 +332,7 @@ def events_that_only_the_backup_has_reach_every_member(folder):
     anew.restart()
     wait_until(anew.may_produce, "it may produce")
     check_all_once(anew, count)
+    expect_equal(anew.weir(*second_cursor).lines, [], "the events after a cursor of the backup")
 
 
 @test
