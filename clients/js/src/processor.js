@@ -15,6 +15,7 @@ import { checkOptions, checkText, textList, withParameters } from "./options.js"
 import { compilePattern } from "./pattern.js";
 import { NewEvent } from "./produce.js";
 import { Reader, readNewest } from "./reader.js";
+import { Reporter } from "./reporting.js";
 import { Append, commit, dropOld, encodePart } from "./transact.js";
 
 /** @typedef {import("./nodes.js").Nodes} Nodes */
@@ -111,6 +112,7 @@ export class Processor {
     this.signal = options.signal;
     this.#cursor = start;
     this.#batch = new Batch(start);
+    this.reporter = new Reporter(nodes, position, this.patterns, () => this.#cursor);
   }
 
   async run() {
@@ -120,6 +122,10 @@ export class Processor {
         const note = `the processor has tried to read its position in ${this.position}`;
         throw error instanceof Denied ? withNote(error, note) : error;
       });
+      // A run with an end may come from a timer, and its pauses must not raise an alert.
+      if (this.idle === Infinity) {
+        this.reporter.start();
+      }
       while (!(await this.#takeTurn())) {
         do {
           await pause(STANDBY_MS, this.signal);
@@ -127,8 +133,11 @@ export class Processor {
       }
     } catch (error) {
       if (!this.signal?.aborted || error !== this.signal.reason) {
+        await this.reporter.fail(error);
         throw error;
       }
+    } finally {
+      this.reporter.close();
     }
   }
 
@@ -342,6 +351,7 @@ export class Processor {
           await pause(RETRY_MS, this.signal);
         } else if (!this.#isBehind()) {
           this.#failure = error;
+          this.reporter.blame(error, item.id);
           throw withNote(error, `the processor stops before the event ${item.id}`);
         }
       }

@@ -29,6 +29,7 @@ from ._errors import (
 from ._events import Duration, Event, NewEvent, Removal, seconds_of
 from ._patterns import matches
 from ._reading import AsyncEvents, OnGone, OnRestore, read_newest
+from ._reporting import Reporter
 from ._transacting import Append, Part, Trim, commit, drop_old, encode_part
 
 Handler = Callable[[Event], Iterable[Part] | Awaitable[Iterable[Part]]]
@@ -108,6 +109,7 @@ class Processor:
         self._has_stored = False
         self._has_loaded = False  # the last call of the handler has loaded an aggregate
         self._failure: Exception | None = None  # of the handler
+        self._reporter = Reporter(cluster, position, self._patterns, lambda: self._cursor)
 
     async def run(self) -> None:
         try:
@@ -115,6 +117,11 @@ class Processor:
         except Denied as error:
             error.add_note(f"the processor has tried to read its position in {self._position}")
             raise
+        # A run with an end may come from a timer, and its pauses must not raise an alert.
+        async with self._reporter.running() if self._idle == math.inf else contextlib.nullcontext():
+            await self._take_turns()
+
+    async def _take_turns(self) -> None:
         while True:
             try:
                 return await self._process()
@@ -258,6 +265,7 @@ class Processor:
                     continue
                 error.add_note(f"the processor stops before the event {event.id}")
                 self._failure = error
+                self._reporter.blame(error, event.id)
                 raise
             if not self._is_behind():
                 return parts
