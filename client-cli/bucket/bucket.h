@@ -34,6 +34,7 @@ struct bucket_options {
     bool follows;        // once open, retry through an outage without end, and say so on stderr
     bool is_retried;     // once open, the caller tries again after ERR_CONNECT, so give no advice
     bool bypasses_cache; // read the files of a directory from the disk, not from the page cache
+    struct reporter *reporter; // is told of the outages that the bucket waits out; may be NULL
 };
 
 // Parsers for use as a child; their input is a struct bucket_options. The first has

@@ -11,6 +11,7 @@
 #include "client-cli/bucket/s3_verdict.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/common/reporter.h"
 
 // Never deleted: that would need another permission, and would mislead a rival's probe.
 #define PROBE_KEY ".weir-probe"
@@ -159,6 +160,7 @@ static int run_request(struct bucket *bucket, const struct s3_request *request, 
         if (outcome >= 0) {
             if (reminder.ns != 0) {
                 cli_say("%s: the store answers again", bucket->location);
+                reporter_set_failure(bucket->options.reporter, "");
             }
             return outcome;
         }
@@ -174,6 +176,7 @@ static int run_request(struct bucket *bucket, const struct s3_request *request, 
         if (attempt >= ATTEMPTS_QUIET && instant_reached(reminder, clock_now())) {
             clear_progress(bucket);
             cli_say("%s; trying again", why.text);
+            reporter_set_failure(bucket->options.reporter, why.text);
             reminder = instant_add(clock_now(), duration_ms(REMINDER_MS));
         }
         back_off(bucket, attempt);

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client-cli/common/last_error.h"
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
 
@@ -115,19 +116,22 @@ struct action_names actions_names(const struct action *actions)
     return names;
 }
 
-static PRINTF_LIKE(1, 0) void say(const char *format, va_list arguments)
+static PRINTF_LIKE(2, 0) void say(bool is_error, const char *format, va_list arguments)
 {
     char text[TEXT_SIZE];
     message_format_list(text, sizeof text, format, arguments);
     utf8_clean(text);
     fprintf(stderr, "weir: %s\n", text);
+    if (is_error) {
+        last_error_add(text);
+    }
 }
 
 void cli_say(const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    say(format, arguments);
+    say(true, format, arguments);
     va_end(arguments);
 }
 
@@ -138,7 +142,7 @@ void cli_remark(const struct cli *cli, const char *format, ...)
     }
     va_list arguments;
     va_start(arguments, format);
-    say(format, arguments);
+    say(false, format, arguments);
     va_end(arguments);
 }
 
@@ -149,7 +153,7 @@ void cli_say_verbose(const struct cli *cli, const char *format, ...)
     }
     va_list arguments;
     va_start(arguments, format);
-    say(format, arguments);
+    say(false, format, arguments);
     va_end(arguments);
 }
 

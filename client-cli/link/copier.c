@@ -101,6 +101,7 @@ void copier_fail(struct copier *copier, int status, const char *text, struct ins
         return;
     }
     copier->has_failed = true;
+    message_format(copier->failure, sizeof copier->failure, "%s", text);
     copier_say_once(copier, COPIER_WARNING, "%s (will retry)", text);
     struct duration max = copier_interval(copier, PAUSE_MAX_MS);
     if (!copier->next.stuck[0] && instant_reached(instant_add(copier->subscribed_at, max), now)) {

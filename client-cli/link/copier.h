@@ -138,6 +138,7 @@ struct copier {
     struct copier_stall stall;
     struct instant subscribed_at;   // INSTANT_NEVER: there is no subscription
     bool has_failed;                // since the link last worked
+    char failure[LINK_STUCK_SIZE];  // the last of those failures
     uint64_t said[COPIER_SAID_MAX]; // hashes of the newest messages since then, as a ring
     size_t said_count;
     uint32_t setbacks;  // failed reads and batches since the link last worked

@@ -11,6 +11,7 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/views.h"
+#include "client-cli/link/direction_report.h"
 #include "client-cli/link/direction_voice.h"
 #include "client-cli/link/link_review.h"
 #include "client-cli/link/link_rights.h"
@@ -29,6 +30,7 @@ struct direction {
     struct link_end source;
     struct link_end target;
     struct link_rights rights;
+    struct direction_report report;
     char bookmark[sizeof LINK_BOOKMARK_PREFIX + LINK_NAME_BYTES_MAX];
 };
 
@@ -267,6 +269,7 @@ static int send_probe(struct link_end *source)
 static void take_result(struct direction *direction, const struct weir_result *result)
 {
     bool is_refused = result->err == WEIR_ERR_BUSY || result->err == WEIR_ERR_FULL;
+    direction_report_take(&direction->report, result);
     if (result->kind == WEIR_RESULT_BARRIER) {
         copier_on_probe(&direction->copier, is_refused ? result->text : NULL, clock_now());
     }
@@ -313,7 +316,9 @@ static int collect_notices(struct direction *direction)
         copier_on_target_lost(copier, clock_now());
         return 0;
     }
-    struct instant check_at = instant_add(clock_now(), duration_ms(TARGET_CHECK_MS));
+    direction_report_send(&direction->report, direction->source.weir);
+    struct instant check_at = instant_earlier(
+        instant_add(clock_now(), duration_ms(TARGET_CHECK_MS)), direction->report.due);
     struct instant first_until = instant_earlier(copier->until, check_at);
     bool has_caught_up = false;
     uint64_t utc_ms = 0;
@@ -444,13 +449,17 @@ int direction_run(const struct direction_config *config)
     copier.context = &direction.config;
     int outcome = copier_init(&direction.copier, &copier, clock_now());
     direction.copier.review.is_confirmed = config->is_reviewed;
+    direction_report_open(&direction.report, config, direction.bookmark);
     while (outcome == 0 && direction.copier.step != COPIER_STOP) {
+        enum copier_step step = direction.copier.step;
         outcome = do_step(&direction);
+        direction_report_step(&direction.report, &direction.copier, step);
     }
     if (outcome < 0) {
         direction_voice_say(copier.context, COPIER_WARNING, err_text(outcome));
     }
     int status = outcome < 0 ? STATUS_NO_RESOURCES : direction.copier.status;
+    direction_report_close(&direction.report, status);
     link_end_close(&direction.source);
     link_end_close(&direction.target);
     copier_deinit(&direction.copier);

@@ -14,6 +14,7 @@ struct direction_config {
     bool is_sure;                            // a reset does not ask
     bool is_reviewed;                        // an earlier run with `only_reviews` has asked already
     int wake_fd;                             // ends the direction when it is readable
+    struct unit_status *unit;                // of both directions; NULL for a reset
 };
 
 // Returns the exit status when the copier stops, or 0 when it is woken.

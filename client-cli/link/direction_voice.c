@@ -8,8 +8,10 @@
 void direction_voice_say(void *context, enum copier_tone tone, const char *text)
 {
     const struct direction_config *config = *(const struct direction_config **)context;
-    if (tone == COPIER_WARNING || !config->cli->connection.is_quiet) {
+    if (tone == COPIER_WARNING) {
         cli_say("link %s, %s: %s", config->copier.rules.name, config->word, text);
+    } else {
+        cli_remark(config->cli, "link %s, %s: %s", config->copier.rules.name, config->word, text);
     }
 }
 

@@ -9,6 +9,7 @@
 
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/common/unit_status.h"
 #include "client-cli/link/direction.h"
 #include "client-cli/link/link_end.h"
 #include "client-cli/link/link_list.h"
@@ -383,8 +384,10 @@ static int run_link(const struct cli *cli, const struct options *options)
     int error = stop_fd < 0 ? errno : 0;
     struct worker workers[DIRECTIONS_COUNT];
     size_t count = make_workers(cli, options, stop_fd, workers);
+    struct unit_status unit = UNIT_STATUS_INIT;
     size_t started = 0;
     while (error == 0 && started < count) {
+        workers[started].config.unit = &unit;
         error = pthread_create(&workers[started].thread, NULL, run_worker, &workers[started]);
         started += error == 0;
     }

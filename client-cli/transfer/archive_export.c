@@ -107,12 +107,23 @@ static int put_file(struct exporter *exporter, const char *cursor, uint32_t next
                                buffer_bytes(&exporter->marks));
 }
 
+void exporter_note_bookmark(struct exporter *exporter, int err)
+{
+    if (err == 0) {
+        reporter_attach(exporter->reporter, exporter->cluster, "");
+    } else if (err == ERR_INVALID) {
+        reporter_detach(exporter->reporter);
+    }
+}
+
 // The archive matters more than the bookmark, so a failure is only said, and the move is repeated.
 int exporter_move_bookmark(struct exporter *exporter)
 {
     struct reason reason = {0};
     bool has_failed = exporter->bookmark.has_failed;
     int err = bookmark_move(&exporter->bookmark, exporter->weir, exporter->cursor, &reason);
+    exporter_note_bookmark(exporter, err);
+    reporter_report_now(exporter->reporter);
     if (err == 0 || *exporter->cli->signal) {
         return err;
     }
@@ -407,6 +418,7 @@ static bool has_node_reached(struct exporter *exporter)
 
 static int on_subscribed(struct exporter *exporter, const char *reads)
 {
+    reporter_set_failure(exporter->reporter, "");
     if (exporter->is_lost) {
         progress_clear(&exporter->archive.progress);
         cli_remark(exporter->cli, "connected again");
@@ -429,6 +441,7 @@ static int on_subscribed(struct exporter *exporter, const char *reads)
 
 void exporter_on_disconnected(struct exporter *exporter, const struct weir_connection *connection)
 {
+    reporter_set_failure(exporter->reporter, connection->text);
     progress_clear(&exporter->archive.progress);
     if (!exporter->is_lost) {
         cli_remark(exporter->cli, "%s; connecting again", connection->text);

@@ -4,6 +4,7 @@
 #include "client-cli/archive/archive.h"
 #include "client-cli/archive/gzip.h"
 #include "client-cli/common/losses.h"
+#include "client-cli/common/reporter.h"
 #include "client-cli/transfer/archive_export.h"
 #include "client-cli/transfer/bookmark.h"
 #include "proto/text/event_text.h"
@@ -22,6 +23,7 @@ struct exporter {
     const struct archive_export_options *options;
     struct archive archive;
     struct bookmark bookmark;
+    struct reporter *reporter;         // NULL: a single run without a bookmark
     char cluster[EXPORT_CLUSTER_SIZE]; // "": not known yet
     char id[ARCHIVE_ID_SIZE];
     struct buffer patterns; // the marks of the patterns
@@ -65,6 +67,9 @@ int exporter_begin_file(struct exporter *exporter, struct archive_name name, str
 
 // Moves the bookmark to `cursor`. Fails only if it belongs to another archive.
 int exporter_move_bookmark(struct exporter *exporter) MUST_CHECK;
+
+// Takes the result of a check or a move. Reports go only to a bookmark that is this archive's.
+void exporter_note_bookmark(struct exporter *exporter, int err);
 
 // Returns OVERTAKEN if the store has the file that is being filled.
 int exporter_check_overtaken(struct exporter *exporter) MUST_CHECK;

@@ -226,6 +226,7 @@ static int await_position(struct exporter *exporter)
             report_lag(exporter, &finding);
             has_reported = true;
         }
+        reporter_set_failure(exporter->reporter, outcome == 0 ? finding.cause.text : reason.text);
         if (!exporter->options->follows) {
             return outcome == 0 ? NODE_LAGS
                                 : archive_fail_with(&exporter->archive, outcome, &reason);
@@ -357,6 +358,8 @@ static int export_events(struct exporter *exporter)
 static int check_stop(struct exporter *exporter)
 {
     struct archive *archive = &exporter->archive;
+    struct reason ignored;
+    exporter_note_bookmark(exporter, bookmark_check(&exporter->bookmark, exporter->weir, &ignored));
     if (!exporter->options->resets) {
         return status_of(exporter,
                          archive_stop_check(archive, &exporter->bookmark, exporter->weir));
@@ -377,6 +380,24 @@ static int open_archive(struct exporter *exporter, const struct bucket_options *
     return err != 0 ? err : find_place(exporter);
 }
 
+static struct reporter *open_reporter(const struct exporter *exporter, struct unit_status *unit)
+{
+    const struct archive_export_options *options = exporter->options;
+    const struct reporter_config config = {.connection = &exporter->cli->connection,
+                                           .bookmark = options->bookmark,
+                                           .unit = options->follows ? unit : NULL,
+                                           .pace_ms = options->every_ms};
+    return config.bookmark || config.unit ? reporter_open(&config) : NULL;
+}
+
+static enum reporter_ending ending_of(const struct exporter *exporter, int status)
+{
+    if (*exporter->cli->signal) {
+        return exporter->options->follows ? REPORTER_STOPPED : REPORTER_FINISHED;
+    }
+    return status == 0 ? REPORTER_FINISHED : REPORTER_FAILED;
+}
+
 int archive_export_run(const struct cli *cli, const struct archive_export_options *options,
                        struct freshness *freshness)
 {
@@ -389,6 +410,8 @@ int archive_export_run(const struct cli *cli, const struct archive_export_option
         .bookmark = {.name = options->bookmark, .patterns = options->patterns},
     };
     exporter.bookmark.archive_id = exporter.id;
+    struct unit_status unit = UNIT_STATUS_INIT;
+    bucket.reporter = exporter.reporter = open_reporter(&exporter, &unit);
     int err = open_archive(&exporter, &bucket);
     int status =
         err != 0 ? archive_status(&exporter.archive, err) : choose_node(&exporter, freshness);
@@ -403,6 +426,7 @@ int archive_export_run(const struct cli *cli, const struct archive_export_option
     }
     weir_free(exporter.weir);
     archive_close(&exporter.archive);
+    reporter_close(exporter.reporter, ending_of(&exporter, status));
     gzip_writer_deinit(&exporter.gzip);
     buffer_deinit(&exporter.patterns);
     buffer_deinit(&exporter.reads);

@@ -581,6 +581,9 @@ static int add_point(struct follower *follower, struct backup_chain *chain, stru
     struct backup_source source;
     int status = backup_source_ask(&source, follower->cli, weir);
     status = status ? status : check_cluster(follower, chain, &source);
+    if (status == 0) {
+        backup_bookmark_note_node(follower->bookmark, weir, &source.cluster);
+    }
     status = status ? status : check_position(follower, chain, weir, &source);
     if (status == 0 && follower->ending == ENDING_RIVAL) {
         status = record_keep(follower);

@@ -1,6 +1,7 @@
 // The state that the runs of a follower (backup_follower.c) share with its loops (backup_loop.c).
 #pragma once
 
+#include "client-cli/transfer/backup_bookmark.h"
 #include "client-cli/transfer/backup_chain.h"
 #include "client-cli/transfer/backup_follower.h"
 #include "client-cli/transfer/backup_node.h"
@@ -39,6 +40,7 @@ struct follower {
 
     struct backup_node node;
     struct position_finding position; // of `current` at that node
+    struct backup_bookmark *bookmark; // NULL: a single run
 
     struct instant next_run;
     enum ending ending;

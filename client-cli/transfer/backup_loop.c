@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/last_error.h"
 #include "client-cli/transfer/backup_follower_state.h"
 
 enum {
@@ -58,6 +59,7 @@ static void wait_until(const struct cli *cli, struct instant until)
 static void note_success(struct follower *follower, bool had_failed)
 {
     const struct backup_head *head = &follower->current.head;
+    backup_bookmark_note_point(follower->bookmark, &follower->current);
     if (follower->ending == ENDING_RIVAL) {
         if (!follower->has_met_rival) {
             cli_remark(follower->cli, "another weir backup adds to %s: standing by while it does",
@@ -82,6 +84,7 @@ static int add_without_end(struct follower *follower)
     while (!*cli->signal) {
         follower->next_run =
             instant_add(clock_now(), duration_ms((int64_t)follower->plan->every_ms));
+        (void)last_error_take(); // of an earlier run
         int status = follower_run(follower);
         if (*cli->signal || follower->ending == ENDING_AGAIN) {
             continue;
@@ -96,6 +99,7 @@ static int add_without_end(struct follower *follower)
             !follower->has_met_rival) {
             return status;
         }
+        backup_bookmark_note_failure(follower->bookmark);
         if (retry_ms == 0) {
             cli_say("the backup has stopped following; trying again until it works");
         }
@@ -146,10 +150,12 @@ int backup_follow(const struct cli *cli, const struct backup_plan *plan)
     struct follower follower = {
         .cli = &own, .plan = plan, .pruner.keep = plan->keep, .next_run = INSTANT_NEVER};
     backup_node_init(&follower.node, &own, plan->follows);
+    follower.bookmark = backup_bookmark_open(cli, plan);
     int status = plan->follows ? add_without_end(&follower) : add_once(&follower);
     if (plan->follows && *cli->signal && follower.current.head.point != 0) {
         add_last_point(&follower, &own);
     }
+    backup_bookmark_close(follower.bookmark);
     follower_deinit(&follower);
     return status;
 }

@@ -13,8 +13,7 @@ bool backup_position_exceeds(const struct backup_list *list, const struct backup
     return false;
 }
 
-// Writes the cursor with a NUL. ERR_MEMORY.
-static int format_position(const struct backup_list *list, struct buffer *out)
+int backup_position_format(const struct backup_list *list, struct buffer *out)
 {
     struct version_vector position = {0};
     int err = 0;
@@ -37,7 +36,7 @@ int backup_position_check(const struct backup_list *list, const struct backup_so
     }
     struct buffer cursor = {0};
     struct reason reason = {0};
-    int outcome = format_position(list, &cursor);
+    int outcome = backup_position_format(list, &cursor);
     if (outcome == 0) {
         outcome = position_check(weir, (const char *)cursor.data, finding_out, &reason);
     }

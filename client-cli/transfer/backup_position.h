@@ -10,6 +10,9 @@
 // Whether the backup has events that the node lacks.
 bool backup_position_exceeds(const struct backup_list *list, const struct backup_source *source);
 
+// Writes the cursor of the backup with a NUL. ERR_MEMORY.
+int backup_position_format(const struct backup_list *list, struct buffer *out) MUST_CHECK;
+
 // Returns 0, or says why the node could not be asked and returns the exit status.
 int backup_position_check(const struct backup_list *list, const struct backup_source *source,
                           const struct cli *cli, struct weir *weir,

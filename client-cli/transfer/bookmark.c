@@ -34,7 +34,11 @@ struct owner {
 static struct owner owner_of(const struct bookmark *bookmark)
 {
     struct owner owner;
-    snprintf(owner.text, sizeof owner.text, ARCHIVE_OWNER_PREFIX "%s", bookmark->archive_id);
+    if (bookmark->key) {
+        snprintf(owner.text, sizeof owner.text, "%s", bookmark->key);
+    } else {
+        snprintf(owner.text, sizeof owner.text, ARCHIVE_OWNER_PREFIX "%s", bookmark->archive_id);
+    }
     return owner;
 }
 

@@ -10,6 +10,7 @@ struct bookmark {
     const char *name; // NULL: none, and moving it does nothing
     const struct patterns *patterns;
     const char *archive_id;
+    const char *key; // of a backup, which has no archive id; otherwise NULL
     bool has_failed; // the last move
 };
 

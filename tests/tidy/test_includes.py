@@ -202,7 +202,11 @@ LIBRARIES = {
         4,
     ),
     "argp.h": (("server/config/", "server/main.c", "client-cli/"), None),
-    "sys/socket.h": (("proto/tls/tls.c", "server/net/", "client/", "examples/"), None),
+    "sys/socket.h": (
+        ("proto/tls/tls.c", "server/net/", "client/", "examples/")
+        + ("client-cli/common/unit_status.c",),  # a datagram to systemd
+        None,
+    ),
     "netinet/": (("server/net/", "client/"), None),
     "netdb.h": (("server/net/", "client/", "examples/"), None),
     "sys/epoll.h": (
