@@ -121,7 +121,7 @@ class Reporter:
     async def _create(self) -> bool:
         # This fails on an old node, which would take the bookmark for a neglected work queue.
         await self._cluster.call(Request("GET", "/followers", {"limit": 1}))
-        query = {**self._definition, "from": self._cursor()}
+        query = self._definition | {"from": self._cursor()}
         await self._cluster.call(Request("PUT", f"/subscriptions/{self._name}", query))
         return True
 
@@ -130,7 +130,7 @@ class Reporter:
         if cursor == self._checked:
             return False
         # Unlike a GET, this fails if the subscription is not the processor's.
-        row = await self._cluster.call(Request("PUT", path, {**self._definition, "from": cursor}))
+        row = await self._cluster.call(Request("PUT", path, self._definition | {"from": cursor}))
         has_lag: bool = row["lag_events"] != 0
         if has_lag:
             await self._cluster.call(Request("POST", f"{path}/reset", {"from": cursor}))
