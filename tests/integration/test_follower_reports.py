@@ -10,12 +10,14 @@ import time
 import backups
 import link_tools
 import released
+from cluster import Cluster
 from http_requests import ask
 from package_client import PACKAGES, Client, remove, scenario
 from s3_server import SECRET_KEY, S3Server
 from weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
 
 SECONDS = 40
+KINDS = ("backup", "archive", "processor")
 IMPATIENT = ("--follower-timeout", "4s")
 ARCHIVE = ("-n", "/in/*", "--bookmark", "export.in")
 FOLLOW = ("--follow", "--every", "1s")
@@ -289,6 +291,44 @@ def idle_followers_go_silent_only_when_they_are_stopped(folder):
     for process in stopped:
         process.signal(signal.SIGTERM)
     wait_until(lambda: len(names("silent")) == count and names("ok") == kept, "silence", SECONDS)
+
+
+@test
+def after_a_restore_the_list_shows_who_goes_on_and_who_is_refused(folder):
+    node, location = link_tools.start(folder, "node"), f"{folder}/backup"
+    follower = backups.follow(node, location)
+    client = Client("python", node).send("process", **COPY)
+    for kind in "backup", "processor":
+        wait_row(node, kind, "ok")
+    node.produce("/in/a", "1")
+    link_tools.wait_for(node, "/out", ["1"])
+    client.process.kill()
+    link_tools.end(follower)
+    link_tools.restore(node, location)
+    Client("javascript", node).send("process", **COPY)
+    wait_row(node, "processor", "ok", lag_events=0)
+    node.weir("backup", location, "--follow", status=1)
+    reason = wait_row(node, "backup", "stuck")["reason"]
+    expect(location in reason, "another reason", reason)
+
+
+@slow_test
+def reports_and_moves_go_on_at_another_node(folder):
+    with Cluster(folder, 3) as cluster:
+        first, *others = nodes = list(cluster.nodes.values())
+        hosts = ("-H", ",".join(f"127.0.0.1:{node.port}" for node in nodes))
+        first.weir_start("backup", f"{folder}/backup", *FOLLOW, *hosts)
+        first.weir_start("export", f"{folder}/archive/", *ARCHIVE, *FOLLOW, *hosts)
+        Client("python", *nodes).send("process", **COPY)
+        for kind in KINDS:
+            wait_row(first, kind, "ok")
+        cluster.wait_equal()
+        first.kill()
+        others[0].produce("/in/a", "1")
+        for node in others:
+            link_tools.wait_for(node, "/out", ["1"])
+            for kind in KINDS:
+                wait_row(node, kind, "ok", lag_events=0)
 
 
 @slow_test
