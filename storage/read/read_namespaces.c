@@ -1,6 +1,6 @@
 // A page of namespaces. The index counts removed events until it is rebuilt, so each row that a
 // removal may have touched is marked, and is left out if the log has no event of it any more. The
-// same holds for the hidden events after a seal.
+// same holds for the hidden events after a seal. Marked rows are counted again if that is cheap.
 
 #include <stdlib.h>
 
@@ -14,11 +14,15 @@
 
 enum { CHUNKS_PER_ROW_MAX = 256 }; // a row that needs more is kept
 
+// In the units of remaining_recount.
+enum { PAGE_COST_MAX = 4096, ROW_COST_MIN = 32 };
+
 enum { ROW_EMPTY = -1, ROW_TOUCHED = 1 };
 
 struct checked_row {
     struct namespace_row row;
     bool is_touched;
+    int verdict;                   // its flags, or ROW_EMPTY
     struct version_vector removed; // the namespace has no event up to here
 };
 
@@ -201,6 +205,25 @@ static int judge_row(struct remaining *remaining, const struct read *read,
     return is_empty(remaining, read, checked) ? ROW_EMPTY : NAMESPACE_AT_MOST;
 }
 
+// The marked rows get equal shares of the work, so that a large namespace cannot use up the share
+// of a short queue.
+static void recount_rows(struct remaining *remaining, const struct read *read,
+                         struct checked_page *page)
+{
+    size_t marked_count = 0;
+    for (size_t i = 0; i < page->count; i++) {
+        marked_count += page->rows[i].verdict == NAMESPACE_AT_MOST;
+    }
+    const uint64_t share = marked_count > 0 ? PAGE_COST_MAX / marked_count : 0;
+    for (size_t i = 0; share >= ROW_COST_MIN && i < page->count; i++) {
+        struct checked_row *checked = &page->rows[i];
+        if (checked->verdict == NAMESPACE_AT_MOST &&
+            remaining_recount(remaining, &checked->row, &checked->removed, &read->upper, share)) {
+            checked->verdict = checked->row.events > 0 ? 0 : ROW_EMPTY;
+        }
+    }
+}
+
 // Replaces the read's rows with those that have events left, and sets their flags.
 static int apply_removals(struct store *store, struct read *read, const struct sealed_tails *tails)
 {
@@ -218,9 +241,16 @@ static int apply_removals(struct store *store, struct read *read, const struct s
     for (size_t i = 0; i < page.count; i++) {
         struct checked_row *checked = &page.rows[i];
         checked->is_touched |= may_have_hidden(tails, &checked->row);
-        int verdict = err == 0 && checked->is_touched ? judge_row(&remaining, read, checked) : 0;
-        const uint8_t flags = (uint8_t)verdict;
-        if (err == 0 && verdict != ROW_EMPTY &&
+        checked->verdict =
+            err == 0 && checked->is_touched ? judge_row(&remaining, read, checked) : 0;
+    }
+    if (err == 0 && !read->lists_keys) {
+        recount_rows(&remaining, read, &page);
+    }
+    for (size_t i = 0; i < page.count; i++) {
+        struct checked_row *checked = &page.rows[i];
+        const uint8_t flags = (uint8_t)checked->verdict;
+        if (err == 0 && checked->verdict != ROW_EMPTY &&
             (namespace_row_append(&kept, &checked->row) ||
              buffer_append(&read->flags, bytes_of(&flags, sizeof flags)))) {
             err = ERR_MEMORY;

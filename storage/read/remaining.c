@@ -5,8 +5,11 @@
 
 #include <assert.h>
 
+#include "proto/model/event.h"
 #include "storage/read/source.h"
 #include "storage/removal/hidden.h"
+
+enum { BYTES_PER_COST = 4096 };
 
 void remaining_deinit(struct remaining *remaining)
 {
@@ -125,5 +128,73 @@ bool remaining_lacks_name(struct remaining *remaining, struct bytes name,
     source_close(source);
     filter_cache_free(cache);
     filter_unref(filter);
+    return result == SOURCE_END;
+}
+
+static void count_event(struct namespace_row *row, struct event_id id, uint64_t timestamp_ms,
+                        const struct event *event)
+{
+    if (row->events == 0 || event_id_compare(id, row->first) < 0) {
+        row->first = id;
+        row->first_timestamp_ms = timestamp_ms;
+    }
+    if (event_id_compare(id, row->last) > 0) {
+        row->last = id;
+        row->last_timestamp_ms = timestamp_ms;
+    }
+    row->events++;
+    row->bytes += event->encoded.length;
+}
+
+static int count_chunk(struct remaining *remaining, const struct source_chunk *chunk,
+                       struct namespace_row *row, uint64_t *cost)
+{
+    const struct chunk_header *header = &chunk->header;
+    struct bytes body = chunk->chunk;
+    int err = chunk->positions ? chunk_body(header, chunk->chunk, &remaining->scratch, &body) : 0;
+    if (err != 0) {
+        return err;
+    }
+    *cost += body.length / BYTES_PER_COST;
+    struct event_id id = {.counter = header->first, .actor = header->actor};
+    for (uint64_t left = chunk->positions; left != 0; left >>= 1, id.counter++) {
+        struct event event;
+        if (event_next(&body, &event) != 0) {
+            return ERR_CORRUPT;
+        }
+        if ((left & 1) && bytes_equal(event.name, row->name)) {
+            count_event(row, id, header->timestamp_ms, &event);
+        }
+    }
+    return 0;
+}
+
+bool remaining_recount(struct remaining *remaining, struct namespace_row *row,
+                       const struct version_vector *lower, const struct version_vector *upper,
+                       uint64_t cost_max)
+{
+    const struct filter_entry entry = {.text = row->name, .is_exact = true};
+    struct namespace_row counted = {.name = row->name};
+    struct filter *filter;
+    struct chunk_source *source = NULL;
+    struct reason ignored;
+    if (filter_new(&entry, 1, &filter, &ignored)) {
+        return false;
+    }
+    int result = source_open(remaining->store, filter, lower, upper, remaining->hides_by, &source);
+    // SOURCE_PAUSE ends the count too, because it follows thousands of chunks.
+    for (uint64_t cost = 0; result == 0 && cost < cost_max; cost++) {
+        struct source_chunk chunk;
+        result = source_current(source, &chunk, &ignored);
+        if (result == 0) {
+            result = count_chunk(remaining, &chunk, &counted, &cost);
+            source_next(source);
+        }
+    }
+    source_close(source);
+    filter_unref(filter);
+    if (result == SOURCE_END) {
+        *row = counted;
+    }
     return result == SOURCE_END;
 }

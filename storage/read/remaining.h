@@ -3,6 +3,7 @@
 // Call these functions only inside a step of a read.
 #pragma once
 
+#include "proto/model/namespace_row.h"
 #include "storage/store_state.h"
 
 // Zero-initialise it, and set the first two members.
@@ -38,3 +39,11 @@ static inline bool remaining_has_any(struct remaining *remaining, struct event_i
 bool remaining_lacks_name(struct remaining *remaining, struct bytes name,
                           const struct version_vector *lower, const struct version_vector *upper,
                           uint64_t chunks_max);
+
+// Replaces the counts, ids and times of the row by those of the events that readers see above
+// `lower` and inside `upper`. Returns false and leaves the row as it was if the log is damaged, or
+// if the work exceeds `cost_max`: a chunk costs 1, and 1 more for each 4 KiB. No row reader may be
+// open.
+bool remaining_recount(struct remaining *remaining, struct namespace_row *row,
+                       const struct version_vector *lower, const struct version_vector *upper,
+                       uint64_t cost_max);

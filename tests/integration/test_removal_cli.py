@@ -161,15 +161,36 @@ def reading_backwards_tells_of_gone_numbers(folder):
 
 
 @test
+def a_short_queue_is_counted_exactly_beside_a_large_namespace(folder):
+    def rows():
+        return {row["namespace"]: row for row in as_json(server, "namespaces")}
+
+    server = Server(folder)
+    large = server.produce_lines("/a", ["x" * 100_000] * 200)
+    server.weir("rm", large[0], "--now", "--yes")
+    server.weir("produce", "-n", "/jobs", "--lines", "-", "--in-flight", "1", stdin="x\n" * 736)
+    server.weir("subscriptions", "create", "mail", "-n", "/jobs")
+    server.weir("retention", "set", "/jobs", "--done-by", "mail", "--yes")
+    server.weir("consume", "--subscription", "mail", "--stop-when-empty")
+    ids = server.produce("/jobs", "y", "z")
+    server.produce("/same", "y", "z")
+    wait_until(lambda: len(server.events("-n", "/jobs")) == 2, "the removal of finished jobs", 30)
+    jobs = rows()["/jobs"]
+    expect_equal((jobs["events"], jobs.get("at_most")), (2, None), "the count")
+    expect_equal(jobs["bytes"], rows()["/same"]["bytes"], "the size")
+    expect_equal([jobs["first"]["id"], jobs["last"]["id"]], ids, "the ids")
+    expect_equal((rows()["/a"]["events"], rows()["/a"]["at_most"]), (200, True), "the bound")
+    expect("(at most)" in server.weir("namespaces", "/a").stdout, "the bound is not marked")
+
+
+@test
 def status_and_namespaces_show_a_removal(folder):
     server = Server(folder)
     ids = server.produce("/a", "1", "2", "3")
     server.produce_lines("/b", map(str, range(100)))
     server.weir("rm", ids[1], "--now", "--yes")
     rows = {row["namespace"]: row for row in as_json(server, "namespaces")}
-    expect(rows["/a"].get("at_most") or rows["/a"]["events"] == 2, "a wrong count", rows)
-    lines = [line for line in server.weir("namespaces", "/a").lines if "(at most)" in line]
-    expect_equal(len(lines), int("at_most" in rows["/a"]), "marked lines")
+    expect_equal((rows["/a"]["events"], rows["/a"].get("at_most")), (2, None), "the count")
     wait_until(lambda: server.status()["log_bytes"] > 0, "the size of the log")
     wait_until(lambda: "To be swept:   0 removals" in server.weir("status").stdout, "the sweep")
     server.stop()

@@ -1,5 +1,5 @@
 // A second index replaces the first when half of it is stale, without any read noticing; until
-// then, pages of namespaces leave out empty names and mark counts that may be too high.
+// then, pages of namespaces leave out empty names and correct or mark counts that are too high.
 
 #include "proto/model/namespace_row.h"
 #include "storage/index/internal.h"
@@ -70,16 +70,18 @@ static unsigned check_page(const char *pattern)
     return too_high;
 }
 
-START_TEST(pages_omit_empty_names_and_mark_stale_counts)
+START_TEST(pages_omit_empty_names_and_correct_stale_counts)
 {
     open_with_events();
     fixture_remove_held(&fixture, "/kind1/*");
     fixture_remove_held(&fixture, "/kind2/name3");
     ck_assert_uint_eq(check_page("/kind*/*"), 0);
     fixture_produce(&fixture, 20);
-    ck_assert_uint_gt(check_page("/kind*/*"), 0);
+    ck_assert_uint_eq(check_page("/kind*/*"), 0);
+    ck_assert_uint_gt(index_events(fixture.store->index), fixture.events_count);
     sweep();
-    ck_assert_uint_gt(check_page("/kind*/*"), 0);
+    ck_assert_uint_eq(check_page("/kind*/*"), 0);
+    ck_assert_uint_gt(index_events(fixture.store->index), fixture.events_count);
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }
@@ -125,7 +127,8 @@ START_TEST(the_second_index_has_only_the_events_that_are_left)
         ck_assert_ptr_nonnull(fixture.store->indexer->rebuild.index);
         fixture_abandon(&fixture);
         fixture_open(&fixture);
-        ck_assert_uint_gt(check_page("/kind*/*"), 0);
+        ck_assert_uint_eq(check_page("/kind*/*"), 0);
+        ck_assert_uint_gt(index_events(fixture.store->index), fixture.events_count);
     }
     rebuild(1000);
     ck_assert_ptr_null(fixture.store->indexer->rebuild.index);
@@ -369,7 +372,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("index_rebuild");
-    suite_add(suite, pages_omit_empty_names_and_mark_stale_counts);
+    suite_add(suite, pages_omit_empty_names_and_correct_stale_counts);
     suite_add(suite, an_index_that_is_mostly_fresh_stays);
     suite_add_loop(suite, the_second_index_has_only_the_events_that_are_left, 0, 2);
     suite_add(suite, a_cursor_of_the_first_index_does_not_cost_the_second);
