@@ -85,6 +85,7 @@ extern const struct command command_completion;
 extern const struct command command_consume;
 extern const struct command command_exec;
 extern const struct command command_export;
+extern const struct command command_followers;
 extern const struct command command_get;
 extern const struct command command_help;
 extern const struct command command_import;
@@ -100,6 +101,7 @@ extern const struct command command_rm;
 extern const struct command command_run;
 extern const struct command command_status;
 extern const struct command command_subscriptions;
+extern const struct command command_top;
 extern const struct command command_trace;
 extern const struct command command_transact;
 

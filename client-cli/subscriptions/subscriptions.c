@@ -6,6 +6,7 @@
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/after_options.h"
 #include "client-cli/common/ambiguous_id.h"
+#include "client-cli/common/cell.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/confirm.h"
 #include "client-cli/common/option_values.h"
@@ -232,26 +233,25 @@ static int status_of_flush(const struct cli *cli, int outcome)
 }
 
 static int print_row(struct output *output, const struct options *options,
-                     const struct weir_subscription_row *row, const struct weir_result *result)
+                     const struct weir_subscription_row *row, const struct weir_result *result,
+                     const char *parked)
 {
     bool is_list = options->action == ACTION_LIST;
     if (options->format == FORMAT_JSON) {
         return subscriptions_print_json(output, row, is_list ? NULL : result);
     }
-    return is_list ? subscriptions_print_line(output, row)
+    return is_list ? subscriptions_print_line(output, row, parked)
                    : subscriptions_print_whole(output, row, result);
 }
 
-// Prints the rows of a result and keeps the last name. 0 or ERR_*, after saying so.
+// Prints the rows of a result. `parked` is for a line of the list. 0 or ERR_*, after saying so.
 static int print_rows(const struct options *options, struct output *output,
-                      const struct weir_result *result, struct buffer *last_name)
+                      const struct weir_result *result, const char *parked)
 {
     const struct weir_subscription_row *row;
     int outcome;
     while ((outcome = weir_result_subscription(result, &row)) == 0) {
-        buffer_clear(last_name);
-        int err = buffer_append(last_name, bytes_of(row->name.data, row->name.length));
-        err = err != 0 ? err : print_row(output, options, row, result);
+        int err = print_row(output, options, row, result, parked);
         if (err != 0) {
             cli_say("%s", err_text(err));
             return err;
@@ -288,15 +288,25 @@ static int keep_names(const struct weir_result *result, struct buffer *names)
     return outcome < 0 ? outcome : 0;
 }
 
+struct row_tickets {
+    uint64_t subscription;
+    uint64_t follower; // 0 for JSON, whose `parked` is the coordinator's counter
+};
+
 // Asks for the first of them, up to SHOWN_AT_ONCE, and takes them off. Returns how many, or the
 // library's error.
-static int ask_for_some(struct weir *weir, struct bytes *names, uint64_t tickets[SHOWN_AT_ONCE])
+static int ask_for_some(struct weir *weir, enum format format, struct bytes *names,
+                        struct row_tickets tickets[SHOWN_AT_ONCE])
 {
     const struct weir_request_options how = {.size = sizeof how};
     int count = 0;
     while (names->length > 0 && count < SHOWN_AT_ONCE) {
         const char *name = (const char *)names->data;
-        int err = weir_subscriptions_show(weir, name, &how, &tickets[count]);
+        tickets[count] = (struct row_tickets){0};
+        int err = weir_subscriptions_show(weir, name, &how, &tickets[count].subscription);
+        if (err == 0 && format == FORMAT_HUMAN) {
+            err = weir_followers_show(weir, name, &how, &tickets[count].follower);
+        }
         if (err != 0) {
             return err;
         }
@@ -307,13 +317,25 @@ static int ask_for_some(struct weir *weir, struct bytes *names, uint64_t tickets
     return count;
 }
 
+// The jobs that are parked now. A node of version 1.0.0 cannot tell.
+static struct cell wait_for_parked(struct weir *weir, uint64_t ticket)
+{
+    const struct weir_result *result;
+    const struct weir_follower *row;
+    if (ticket == 0 || weir_wait_result(weir, ticket, -1, &result) != 0 || result->err != 0 ||
+        weir_result_follower(result, &row) != 0) {
+        return cell_of_count(CELL_UNKNOWN, false);
+    }
+    return cell_of_count(row->parked, row->is_parked_partial);
+}
+
 // -1: go on.
 static int list_one(const struct cli *cli, const struct options *options, struct weir *weir,
-                    uint64_t ticket, struct output *output)
+                    struct row_tickets tickets, struct output *output)
 {
     const struct weir_result *result = NULL;
-    struct buffer name = {0};
-    int outcome = weir_wait_result(weir, ticket, -1, &result);
+    const struct cell parked = wait_for_parked(weir, tickets.follower);
+    int outcome = weir_wait_result(weir, tickets.subscription, -1, &result);
     if (outcome == WEIR_WOKEN) {
         return cli_status_of_signal(cli);
     }
@@ -327,8 +349,7 @@ static int list_one(const struct cli *cli, const struct options *options, struct
         cli_say("%s", result->text);
         return cli_status(result->err);
     }
-    int err = print_rows(options, output, result, &name);
-    buffer_deinit(&name);
+    int err = print_rows(options, output, result, parked.text);
     return err != 0 ? cli_status(err) : status_of_flush(cli, output_flush(output));
 }
 
@@ -336,10 +357,10 @@ static int list_one(const struct cli *cli, const struct options *options, struct
 static int list_names(const struct cli *cli, const struct options *options, struct weir *weir,
                       struct bytes names, struct output *output)
 {
-    uint64_t tickets[SHOWN_AT_ONCE];
+    struct row_tickets tickets[SHOWN_AT_ONCE];
     int status = -1;
     while (names.length > 0 && status < 0) {
-        int count = ask_for_some(weir, &names, tickets);
+        int count = ask_for_some(weir, options->format, &names, tickets);
         status = count < 0 ? cli_failed(weir, count) : -1;
         for (int i = 0; i < count && status < 0; i++) {
             status = list_one(cli, options, weir, tickets[i], output);
@@ -458,7 +479,6 @@ static int show_one(const struct cli *cli, const struct options *options, struct
 {
     const struct weir_request_options how = request_options(options);
     const struct weir_result *result = NULL;
-    struct buffer last_name = {0};
     uint64_t ticket = 0;
     int err = weir_subscriptions_show(weir, options->name, &how, &ticket);
     int outcome = err != 0 ? err : weir_wait_result(weir, ticket, -1, &result);
@@ -476,8 +496,7 @@ static int show_one(const struct cli *cli, const struct options *options, struct
     if (result->remark) {
         cli_say("%s", result->remark);
     }
-    err = print_rows(options, output, result, &last_name);
-    buffer_deinit(&last_name);
+    err = print_rows(options, output, result, NULL);
     if (err != 0) {
         return cli_status(err);
     }

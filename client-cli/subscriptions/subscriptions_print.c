@@ -51,7 +51,8 @@ int subscriptions_print_head(struct output *output)
                        "IN FLIGHT", "PARKED", "NAME");
 }
 
-int subscriptions_print_line(struct output *output, const struct weir_subscription_row *row)
+int subscriptions_print_line(struct output *output, const struct weir_subscription_row *row,
+                             const char *parked)
 {
     int err = row->is_lag_unknown ? output_text(output, "%12s ", "unknown")
                                   : output_text(output, "%12" PRIu64 " ", row->lag_events);
@@ -59,11 +60,10 @@ int subscriptions_print_line(struct output *output, const struct weir_subscripti
         char lag[32];
         snprintf(lag, sizeof lag, "%" PRIu64 ".%03u s", row->lag_ms / 1000,
                  (unsigned)(row->lag_ms % 1000));
-        err = output_text(output, "%14s %9" PRIu32 " %9" PRIu64 " %9" PRIu64 "  ",
-                          row->is_lag_unknown ? "-" : lag, row->consumers, row->in_flight,
-                          row->parked);
+        err = output_text(output, "%14s %9" PRIu32 " %9" PRIu64 " %9s  ",
+                          row->is_lag_unknown ? "-" : lag, row->consumers, row->in_flight, parked);
     } else if (err == 0) {
-        err = output_text(output, "%14s %9s %9s %9s  ", "-", "-", "-", "-");
+        err = output_text(output, "%14s %9s %9s %9s  ", "-", "-", "-", parked);
     }
     err = err != 0 ? err : status_append_plain(&output->buffer, row->name);
     return err != 0 ? err : output_text(output, "\n");

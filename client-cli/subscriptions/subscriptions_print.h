@@ -6,8 +6,8 @@
 
 // The head of the table, and a line of it. ERR_MEMORY, ERR_INVALID: what the node sent is no text.
 int subscriptions_print_head(struct output *output) MUST_CHECK;
-int subscriptions_print_line(struct output *output,
-                             const struct weir_subscription_row *row) MUST_CHECK;
+int subscriptions_print_line(struct output *output, const struct weir_subscription_row *row,
+                             const char *parked) MUST_CHECK;
 
 // All that is known of one, for people, with the consumers that the result has. The same errors,
 // and ERR_CORRUPT.

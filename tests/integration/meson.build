@@ -42,6 +42,7 @@ integration_tests = {
   'filters': 120,
   'follower_reports': 300,
   'followers': 180,
+  'follower_views': 120,
   'foreign_cluster': 120,
   'freshness': 120,
   'full_disk': 180,

@@ -1,0 +1,141 @@
+// `weir followers`: one list of everything that follows the log.
+
+#include "client-cli/admin/follower_list.h"
+#include "client-cli/common/administrator.h"
+#include "client-cli/common/views.h"
+#include "proto/text/follower_json.h"
+
+enum { OPTION_CHECK = 0x200 };
+
+struct options {
+    struct connection_options *connection;
+    enum format format;
+    bool is_check;
+};
+
+static const struct argp_option option_table[] = {
+    {"check", OPTION_CHECK, NULL, 0,
+     "exit with 1 if a follower is stalled, and with 5 if there is no follower", 0},
+    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 0},
+    {0},
+};
+
+static error_t parse_option(int key, char *argument, struct argp_state *state)
+{
+    struct options *options = state->input;
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = options->connection;
+        return 0;
+    case OPTION_CHECK:
+        options->is_check = true;
+        return 0;
+    case ARGP_KEY_ARG:
+        argp_error(state, "unexpected argument '%s': this command lists all followers", argument);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static const struct argp followers_argp = {
+    .options = option_table,
+    .parser = parse_option,
+    .doc =
+        "List the workers, links, archives, backups and processors that follow the log.\v"
+        "Stalled followers come first. They are stuck (the next line says why), silent, or "
+        "far behind. LAG counts the events that wait, and LAG TIME is the age of the oldest. "
+        "HEARD is the time since the follower's last sign of life. A count with + is a lower "
+        "bound, and - is unknown. A token sees only the followers whose events it may consume.\n\n"
+        "`weir subscriptions delete NAME' forgets a follower that has ended for good.\n\n"
+        "Examples:\n"
+        "  weir followers\n"
+        "  weir followers --check\n"
+        "  weir followers --output json | jq 'select(.parked > 0)'",
+    .children = connection_children,
+};
+
+static int print_json(const struct follower_list *list, struct output *output)
+{
+    struct json_writer to = {.out = &output->buffer};
+    for (size_t i = 0; i < list->count; i++) {
+        const struct weir_follower *from = list->rows[i];
+        const struct follower_row row = {
+            .name = bytes_from(from->name),
+            .kind = bytes_from(from->kind),
+            .state = bytes_from(from->state),
+            .reason = bytes_from(from->reason),
+            .lag_events = from->lag_events,
+            .lag_ms = from->lag_ms,
+            .heard_ago_ms = from->heard_ago_ms,
+            .parked = from->parked,
+            .consumers = from->consumers,
+            .report_every_ms = from->report_every_ms,
+            .is_stalled = from->is_stalled,
+            .is_lag_partial = from->is_lag_partial,
+            .is_parked_partial = from->is_parked_partial,
+        };
+        follower_json_write(&to, &row);
+        json_write(&to, "\n");
+    }
+    return to.err;
+}
+
+static int print_list(const struct cli *cli, const struct follower_list *list, enum format format)
+{
+    struct output output;
+    output_init(&output, cli->signal);
+    int status = output_end(&output, format == FORMAT_JSON ? print_json(list, &output)
+                                                           : follower_list_print(list, &output));
+    output_deinit(&output);
+    return status;
+}
+
+// An empty list fails, or a check with the wrong token would pass for ever.
+static int check_list(const struct follower_list *list)
+{
+    if (list->count == 0) {
+        cli_say("there is no follower, or the token may not see any");
+        return STATUS_NOT_FOUND;
+    }
+    if (list->stalled_count > 0) {
+        cli_say("stalled followers: %zu of %zu", list->stalled_count, list->count);
+        return STATUS_FAILURE;
+    }
+    return STATUS_OK;
+}
+
+static int run_followers(struct cli *cli, int argc, char **argv)
+{
+    struct options options = {.connection = &cli->connection};
+    command_parse(&command_followers, argc, argv, &options, &options.format);
+    struct weir *weir;
+    int status = administrator_open_at(cli, NULL, false, &weir);
+    if (status != 0) {
+        return status;
+    }
+    struct follower_list list = {0};
+    struct reason reason;
+    int outcome = follower_list_load(&list, weir, &reason);
+    weir_free(weir);
+    if (outcome == WEIR_WOKEN) {
+        status = cli_status_of_signal(cli);
+    } else if (outcome != 0) {
+        cli_say("%s", reason.text);
+        status = cli_status(outcome);
+    } else {
+        status = print_list(cli, &list, options.format);
+    }
+    if (status == 0 && options.is_check) {
+        status = check_list(&list);
+    }
+    follower_list_deinit(&list);
+    return status;
+}
+
+const struct command command_followers = {
+    .name = "followers",
+    .summary = "list workers, links, archives, backups and processors",
+    .argp = &followers_argp,
+    .run = run_followers,
+};
