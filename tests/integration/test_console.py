@@ -159,9 +159,9 @@ def visit_overview(browser, node):
     wait_until(are_all_charts_live, "values in all charts", 20)
 
 
-def visit_on_a_phone(browser):
+def visit_on_a_phone(browser, *titles):
     browser.resize(360, 720)
-    for title in ("Events", "Namespaces", "Subscriptions", "Cluster", "Overview"):
+    for title in titles:
         browser.click("nav a", title)
         browser.wait_for("nav [aria-current]", title)
         browser.wait_for(".row, td, .chart")
@@ -316,6 +316,133 @@ def read_odd_names(browser, server, url):
     expect_equal(browser.texts(".titled strong"), ["g1"], "the group's name")
 
 
+def review_and_confirm(browser, *effects):
+    browser.click("[name=review]")
+    for effect in effects:
+        browser.wait_for(".plan", effect)
+    browser.click("[name=confirm]")
+
+
+def watch_followers(browser, server):
+    browser.wait_for("h1", "Healthy")
+    server.produce("/jobs", "x")
+    options = ("-n", "/jobs", "--attempts", "1", "--stop-when-empty")
+    server.weir("exec", "--subscription", "mail", *options, "--", "false")
+    browser.wait_for("h1", "1 parked job")
+    for name in (*(f"a{number}" for number in range(100)), "link.shop"):  # more than a page
+        ask(server, "PUT", f"/subscriptions/{name}?namespace=/other", status=201)
+    post(server, "/followers/link.shop/report", json.dumps({"reason": MARKUP}), status=200)
+    browser.wait_for("h1", "1 follower stalled")
+    expect_equal(browser.texts(".followers a")[:2], ["link.shop", "mail"], "the first rows")
+    browser.wait_for(".followers", MARKUP)
+    browser.click("button", "Show all 102")
+    browser.wait_for(".followers a", "a99")
+    browser.click(".followers a", "link.shop")
+    browser.wait_for(".title .badge", "stuck")
+    browser.wait_for(".followers", MARKUP)
+
+
+def watch_links(browser, server, folder):
+    os.mkdir(folder)
+    site = Server(folder)
+    site.produce("/sales/1", "x")
+    remote = ("--remote", f"127.0.0.1:{server.port}")
+    link = site.weir_start("link", "run", "site", *remote, "--send", "/sales/**")
+    position = json.loads(wait_until(lambda: server.events("-n", "/.links/*"), "a link")[0]["data"])
+    link.kill()
+    odd = {**position, "stuck": MARKUP, "into": {"toString": 1}}
+    server.produce("/.links/odd", json.dumps(odd))
+    server.produce("/.links/bad", "null")
+    browser.click("nav a", "Links")
+    browser.wait_for("td", "/sales/**")
+    expect_equal(browser.texts("td a"), ["bad", "odd", "site", "link.shop"], "links")
+    expect_equal(browser.texts("td .badge"), ["invalid", "stuck", "ok", "stuck"], "states")
+    expect_equal(browser.texts("main :is(img, b)"), [], "elements from a reason")
+
+
+def manage_tokens(browser, server):
+    def stored():
+        tokens = map(json.loads, ask(server, "GET", "/tokens", headers=admin).body.splitlines())
+        return next((token for token in tokens if token["name"] == "shop"), None)
+
+    token = administer(server, "access", "add", "root", "--admin", "-q")
+    admin = {"Authorization": f"Bearer {token}"}
+    browser.click("nav a", "Tokens")
+    browser.click(".empty button", "Enter a token")
+    enter(browser, "token", token)
+    browser.click("#add-token")
+    browser.fill("[name=holder]", "shop")
+    browser.fill("[name=expires]", "90d")
+    browser.fill("[name=produce]", "/orders/**\n/a\\*")
+    browser.click("[name=monitor]")
+    review_and_confirm(browser, "monitor · produce /orders/**")
+    browser.wait_for("#outcome code", "weir_")
+    [secret] = browser.texts("#outcome code")
+    post(server, "/events/orders/1", b"x", {"Authorization": f"Bearer {secret}"})
+    browser.click("button", "Close")
+    wait_until(lambda: secret not in browser.evaluate("document.body.textContent"), "no secret")
+    before = stored()
+    browser.click("[aria-label='Edit shop']")
+    browser.fill("[name=read]", "/prices/**")
+    review_and_confirm(browser, "New rights")
+    browser.wait_for("td", "read /prices/**")
+    expect_equal(stored(), {**before, "read": ["/prices/**"]}, "the edited token")
+    browser.click("[aria-label='Edit shop']")
+    browser.fill("[name=expires]", "never")
+    browser.fill("[name=trim]", "/a/*/b")
+    review_and_confirm(browser, "Expires: never")
+    browser.wait_for(".form-error", "Saved the expiry, but")
+    expect_equal(stored()["expires"], None, "the expiry")
+    browser.click("[name=cancel]")
+    browser.click("[aria-label='Delete shop']")
+    browser.click("[name=confirm]")
+    wait_until(lambda: browser.texts("td strong") == ["root"], "the deletion")
+
+
+def manage_policies(browser, server):
+    server.produce("/logs/a", "1", "2", "3")
+    limits = ("--age", "36h1ms", "--bytes", "1234567", "--done-by", "mail", "--keep", "90m")
+    administer(server, "retention", "set", "/jobs", *limits, "--keep-after-done", "2d", "--yes")
+    before = ask(server, "GET", "/retention").json()
+    browser.click("nav a", "Namespaces")
+    browser.wait_for(".tree")  # it moves the policies down
+    browser.click("[aria-label='Edit /jobs']")
+    browser.fill("[name=events]", "5000")
+    review_and_confirm(browser, "It replaces")
+    browser.wait_for("td", "5,000 events")
+    expect_equal(ask(server, "GET", "/retention").json(), {**before, "events": 5000}, "the policy")
+    browser.click("#add-policy")
+    browser.fill("[name=glob]", "**")
+    enter(browser, "last", "1")
+    browser.wait_for(".plan", "It applies to /.links/")
+    browser.wait_for(".plan", "Where /jobs matches too")
+    expect_equal(len(server.events("-n", "/logs/a")), 3, "events before the confirmation")
+    browser.fill("[name=glob]", "/logs/**")
+    review_and_confirm(browser, "It removes 2 events")
+    wait_until(lambda: len(server.events("-n", "/logs/a")) == 1, "the removal", 30)
+    browser.click("[aria-label='Delete /logs/**']")
+    browser.click("[name=confirm]")
+    wait_until(lambda: browser.texts("td.mono") == ["/jobs"], "the deletion")
+
+
+@slow_test
+def an_operator_watches_followers_and_manages_tokens_and_policies(folder):
+    server = Server(folder)
+    with Browser(folder) as browser:
+        browser.open(f"http://127.0.0.1:{server.port}/")
+        watch_followers(browser, server)
+        watch_links(browser, server, os.path.join(folder, "site"))
+        manage_tokens(browser, server)
+        manage_policies(browser, server)
+        visit_on_a_phone(browser, "Links", "Tokens", "Namespaces", "Overview")
+        monitor = administer(server, "access", "add", "m", "--monitor", "-q")
+        administer(server, "access", "on")
+        browser.click("button", "Forget token")
+        enter(browser, "token", monitor)
+        browser.wait_for(".health", "This node's metrics say so")
+        expect_equal(browser.errors, [], "exceptions and violations of the security policy")
+
+
 @slow_test
 def a_user_looks_back_and_changes_a_subscription(folder):
     server = Server(folder)
@@ -354,7 +481,7 @@ def a_user_clicks_through_every_view(folder):
         visit_subscriptions(browser, node)
         visit_cluster(browser, cluster)
         visit_overview(browser, node)
-        visit_on_a_phone(browser)
+        visit_on_a_phone(browser, "Events", "Namespaces", "Subscriptions", "Cluster", "Overview")
         enter_a_token(browser, node, url)
         expect_equal(browser.errors, [], "exceptions and violations of the security policy")
 

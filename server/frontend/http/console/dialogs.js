@@ -28,7 +28,11 @@ function openDialog(id) {
     }
     isBusy = true;
     patch(message, []);
-    await task().catch((error) => patch(message, [sentence(toProblem(error).message)]));
+    await task().catch((error) => {
+      const problem = toProblem(error);
+      patch(message, [sentence(problem.message), problem.needsToken && id !== "token-dialog" &&
+        h("button.plain", { type: "button", onclick: askForToken }, "Enter a token")]);
+    });
     isBusy = false;
   };
   patch(message, []);
@@ -121,6 +125,43 @@ export function change(path, options, doubt = "The change may have been made") {
     throw error instanceof Problem
       ? error : new Problem(0, `The node did not answer. ${doubt}: look before you try again`);
   });
+}
+
+/**
+ * Changes a token or a policy. If the answer has a secret, or some members lack the change, a
+ * dialog says so.
+ * @param {string} path
+ * @param {RequestInit} options
+ */
+export async function changeEverywhere(path, options) {
+  const { everywhere, text, token } = await (await change(path, options)).json();
+  if (everywhere && !token) {
+    return;
+  }
+  const dialog = /** @type {HTMLDialogElement} */ (byId("outcome-dialog"));
+  patch(byId("outcome"), [
+    h("h2", {}, token ? "Copy the token now" : "Some members lack the change"),
+    token && h("p.muted", {}, "It is shown only this once."),
+    token && h("code.command", {}, token),
+    !everywhere && h("p.banner.warn", {}, sentence(text)),
+  ]);
+  dialog.onclose = () => dialog.open || patch(byId("outcome"), []);
+  if (!dialog.open) {
+    dialog.showModal();
+  }
+}
+
+/**
+ * Sets the fields of a dialog, and returns its form.
+ * @param {string} id
+ * @param {Record<string, string | boolean>} values a boolean for a checkbox
+ */
+export function fillForm(id, values) {
+  const form = /** @type {HTMLFormElement} */ (byId(id).querySelector("form"));
+  for (const [name, value] of Object.entries(values)) {
+    form[name][typeof value === "boolean" ? "checked" : "value"] = value;
+  }
+  return form;
 }
 
 /** @param {string} text */

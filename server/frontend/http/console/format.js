@@ -55,10 +55,17 @@ export function duration(ms) {
   return `${value < 1 ? Number(value.toPrecision(2)) : rate(value)} ${unit}`;
 }
 
+/** @param {Amount} ms */
+export function elapsed(ms) {
+  if (!isKnown(ms)) {
+    return UNKNOWN;
+  }
+  return ms < 5000 ? "just now" : `${duration(ms).replace(/\.\d/, "")} ago`;
+}
+
 /** @param {string} timestamp */
 export function ago(timestamp) {
-  const ms = Date.now() - Date.parse(timestamp);
-  return ms < 5000 ? "just now" : `${duration(ms).replace(/\.\d/, "")} ago`;
+  return elapsed(Date.now() - Date.parse(timestamp));
 }
 
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });

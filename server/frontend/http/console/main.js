@@ -14,6 +14,8 @@ const VIEWS = [
   { name: "namespaces", title: "Namespaces", load: () => import("./namespaces.js") },
   { name: "subscriptions", title: "Subscriptions", load: () => import("./subscriptions.js") },
   { name: "cluster", title: "Cluster", load: () => import("./cluster.js") },
+  { name: "links", title: "Links", load: () => import("./links.js") },
+  { name: "tokens", title: "Tokens", load: () => import("./tokens.js") },
 ];
 
 const PRELOAD_AFTER_MS = 2000;

@@ -1,13 +1,17 @@
 // Watches the node for as long as the page is open, so that charts and the list of cluster changes
 // also cover the time spent in other views.
 
-import { getJson, request } from "./api.js";
+import { getJson, request, storedToken, withQuery } from "./api.js";
 import { counted, sentence } from "./format.js";
 import { parseMetrics, perSecond, quantileMs } from "./metrics.js";
 import { Resource } from "./resource.js";
 
 const HISTORY_MS = 5 * 60 * 1000;
 const PAUSE_MS = 2000;
+const FOLLOWERS_PAUSE_MS = 5000;
+const FOLLOWERS_TIMEOUT_MS = 60000;
+const NAMED_MAX = 3;
+const HIDDEN_FOLLOWERS = "A token sees only the followers whose events it may consume.";
 const CHANGES_MAX = 20;
 const FULL_MESH_MAX = 8; // in a larger cluster, a node links only to some members
 
@@ -22,6 +26,7 @@ const FULL_MESH_MAX = 8; // in a larger cluster, a node links only to some membe
 function sampleOf(before, after) {
   return {
     time: after.time,
+    stalledFollowers: after.totals.get("weir_follower_stalled") ?? 0,
     eventsIn: perSecond(before, after, "weir_events_received_total"),
     eventsOut: perSecond(before, after, "weir_events_sent_total"),
     bytesIn: perSecond(before, after, "weir_network_received_bytes_total"),
@@ -49,6 +54,23 @@ export const samples = new Resource(async (signal) => {
 
 /** @type {Resource<NodeStatus>} */
 export const status = new Resource((signal) => getJson("status", signal), PAUSE_MS);
+
+/**
+ * The stalled followers come first, then those with parked jobs.
+ * @type {Resource<Follower[]>}
+ */
+export const followers = new Resource(async (signal) => {
+  /** @type {Follower[]} */
+  const all = [];
+  let after = "";
+  do {
+    const page = await getJson(withQuery("followers", { after }), signal);
+    all.push(...page.followers);
+    after = page.next;
+  } while (after);
+  const urgency = (/** @type {Follower} */ { stalled, parked }) => stalled ? 2 : parked ? 1 : 0;
+  return all.sort((a, b) => urgency(b) - urgency(a));
+}, FOLLOWERS_PAUSE_MS, FOLLOWERS_TIMEOUT_MS);
 
 /**
  * The newest change comes first.
@@ -136,6 +158,46 @@ function namesOf(members) {
   return `node${members.length > 1 ? "s" : ""} ${members.map(({ actor }) => actor).join(", ")}`;
 }
 
+/** @param {Follower[]} some */
+function listOf(some) {
+  const names = some.slice(0, NAMED_MAX).map(({ name }) => name).join(", ");
+  return some.length > NAMED_MAX ? `${names} and ${some.length - NAMED_MAX} more` : names;
+}
+
+/**
+ * Returns undefined if no follower needs attention.
+ * @returns {{tone: Tone, title: string, detail: string} | undefined}
+ */
+function healthOfFollowers() {
+  if (followers.problem) {
+    const tone = followers.problem.needsToken ? "quiet" : "warn";
+    return { tone, title: "Followers unknown", detail: sentence(followers.problem.message) };
+  }
+  const stalled = followers.value?.filter((follower) => follower.stalled) ?? [];
+  const parking = followers.value?.filter((follower) => follower.parked) ?? [];
+  const jobs = counted(parking.reduce((sum, { parked }) => sum + (parked ?? 0), 0), "parked job");
+  const advice = parking.length > 0 ? `Retry or discard the ${jobs} of ${listOf(parking)}.` : "";
+  if (stalled.length > 0) {
+    const title = `${counted(stalled.length, "follower")} stalled`;
+    return { tone: "warn", title, detail: `Look at ${listOf(stalled)}. ${advice}` };
+  }
+  const reported = samples.value?.at(-1)?.stalledFollowers;
+  if (reported && storedToken()) {
+    const title = `${counted(reported, "follower")} stalled`;
+    return { tone: "warn", title, detail: `This node's metrics say so. ${HIDDEN_FOLLOWERS}` };
+  }
+  return advice ? { tone: "warn", title: jobs, detail: advice } : undefined;
+}
+
+/** @param {Follower[]} all none of which is stalled */
+function describeFollowers(all) {
+  const remarks = ["away", "unknown"].map((state) => {
+    const some = all.filter((follower) => follower.state === state);
+    return some.length > 0 ? ` ${sentence(`${state}: ${listOf(some)}`)}` : "";
+  });
+  return remarks.join("") || (all.length > 0 ? " No follower below is stalled." : "");
+}
+
 /**
  * Sums up the state of the cluster, worst news first. Returns undefined before the first answer.
  * @returns {{tone: Tone, title: string, detail: string} | undefined}
@@ -154,7 +216,7 @@ export function health() {
   }
   if (!status.value.alarms) {
     const detail = "This token may not read the node's health. Use a token with --monitor.";
-    return { tone: "quiet", title: "Connected", detail };
+    return healthOfFollowers() ?? { tone: "quiet", title: "Connected", detail };
   }
   if (cluster.value && !cluster.value.may_produce) {
     return { tone: "bad", title: "Refusing events", detail: sentence(cluster.value.why_not) };
@@ -187,6 +249,10 @@ function healthOfCluster() {
   if (cluster.problem && !cluster.problem.needsToken) {
     return { tone: "warn", title: "No cluster status", detail: sentence(cluster.problem.message) };
   }
+  const trouble = healthOfFollowers();
+  if (trouble || !followers.value) {
+    return trouble ?? { tone: "quiet", title: "Connected", detail: "Looking at the followers…" };
+  }
   const unknown = members.filter(({ alarms }) => !alarms);
   if (unknown.length > 0) {
     const detail = `The health of ${namesOf(unknown)} is unknown here. A node learns the alarms ` +
@@ -194,5 +260,9 @@ function healthOfCluster() {
     return { tone: "quiet", title: "No known alarms", detail };
   }
   const reach = members.length > 1 ? `All ${members.length} members are reachable. ` : "";
-  return { tone: "good", title: "Healthy", detail: `${reach}There are no alarms.` };
+  if (storedToken() && followers.value.length === 0) {
+    return { tone: "quiet", title: "No alarms", detail: reach + HIDDEN_FOLLOWERS };
+  }
+  const detail = `${reach}There are no alarms.${describeFollowers(followers.value)}`;
+  return { tone: "good", title: "Healthy", detail };
 }

@@ -3,27 +3,14 @@
 import { getLines } from "./api.js";
 import { addressOf, h, redraw } from "./dom.js";
 import { openFolder } from "./folder.js";
-import { UNKNOWN, ago, bytes, count, counted, duration, sentence } from "./format.js";
+import { UNKNOWN, ago, bytes, count, sentence } from "./format.js";
 import { compileGlob, escapeGlob } from "./glob.js";
+import { describeLimits, policiesCard } from "./policies.js";
 import { Resource } from "./resource.js";
-import { card, command, empty, loaded, patternField, table } from "./widgets.js";
+import { empty, loaded, patternField, table } from "./widgets.js";
 
 /** @typedef {import("./folder.js").Entry} Entry */
 /** @typedef {Policy & {glob: RegExp}} CompiledPolicy */
-
-/** @param {Policy} policy */
-function describeLimits(policy) {
-  return [
-    policy.age_ms && duration(policy.age_ms),
-    policy.events && counted(policy.events, "event"),
-    policy.bytes && bytes(policy.bytes),
-    policy.last && `last ${count(policy.last)} each`,
-    policy.done_by && `until done by ${policy.done_by.join(" and ")}`,
-    policy.keep_after_done_ms && `then ${duration(policy.keep_after_done_ms)} more`,
-    policy.keep_ms && `and ${duration(policy.keep_ms)} old`,
-    policy.obstacle && `but ${policy.obstacle}`,
-  ].filter(Boolean).join(", ");
-}
 
 /**
  * @param {number} depth
@@ -31,16 +18,6 @@ function describeLimits(policy) {
  */
 function indented(depth, ...content) {
   return h("div.branch", {}, ...Array.from({ length: depth }, () => h("span.indent")), ...content);
-}
-
-/** @param {CompiledPolicy[]} policies */
-function drawPolicies(policies) {
-  if (policies.length === 0) {
-    return empty("No policy limits the events", "To remove old events automatically, run",
-      command("weir retention set '/metrics/**' --age 7d"));
-  }
-  return table([["Pattern", "mono.fill"], ["Keeps at most", "number"]],
-    policies.map((policy) => [policy.pattern, describeLimits(policy)]));
 }
 
 /** @implements {View} */
@@ -174,7 +151,7 @@ class NamespacesView {
         patternField((pattern) => location.assign(addressOf("namespaces", { pattern }))),
         h("button", { onclick: () => this.refresh() }, "Refresh")),
       top && h("section.card", {}, loaded(top, "the namespaces", (list) => this.drawTree(list))),
-      card("Retention policies", null, loaded(this.policies, "the policies", drawPolicies)),
+      policiesCard(this.policies, () => this.refresh()),
     ];
   }
 }

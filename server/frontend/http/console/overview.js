@@ -1,10 +1,15 @@
-// The overview: health, alarms, totals, and charts of rates and latencies.
+// The overview: health, alarms, totals, followers, and charts of rates and latencies.
 
 import { chart } from "./chart.js";
-import { h } from "./dom.js";
+import { h, redraw } from "./dom.js";
+import { followerTable } from "./followers.js";
 import { bytes, count, counted, duration, rate, sentence } from "./format.js";
-import { allAlarms, health, samples, status } from "./monitor.js";
+import { allAlarms, followers, health, samples, status } from "./monitor.js";
 import { card, failure, loaded, loading, stat } from "./widgets.js";
+
+const FOLLOWERS_SHOWN = 8;
+
+let showsAllFollowers = false;
 
 /** @param {ReturnType<typeof allAlarms>} alarms */
 function drawAlarms(alarms) {
@@ -40,6 +45,19 @@ function drawCharts(history) {
       [{ label: "Median", key: "syncMedian" }, { label: "p99", key: "syncP99" }], duration));
 }
 
+function drawFollowers() {
+  const total = followers.value?.length ?? 0;
+  const onclick = () => {
+    showsAllFollowers = !showsAllFollowers;
+    redraw();
+  };
+  const toggle = total > FOLLOWERS_SHOWN && h("button.plain", { onclick },
+    showsAllFollowers ? "Show fewer" : `Show all ${count(total)}`);
+  return card("Followers", toggle, loaded(followers, "the followers", (all) => total === 0
+    ? h("p.note", {}, "Workers, links, archives, backups and processors appear here.")
+    : followerTable(showsAllFollowers ? all : all.slice(0, FOLLOWERS_SHOWN))));
+}
+
 function draw() {
   const node = status.value;
   const state = health();
@@ -54,6 +72,7 @@ function draw() {
       h("span.muted", {}, `weir ${node.version} · up ${uptime}`)),
     alarms.length > 0 && drawAlarms(alarms),
     node.alarms && drawTotals(node),
+    drawFollowers(),
     loaded(samples, "the metrics", drawCharts),
   ];
 }

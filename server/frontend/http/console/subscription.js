@@ -3,8 +3,10 @@
 import { getJson, getLines, request, toProblem, withQuery } from "./api.js";
 import { askForToken } from "./dialogs.js";
 import { addressOf, h, redraw } from "./dom.js";
+import { followerBadge, followerTable } from "./followers.js";
 import { clock, count, counted, duration, preview, redisGroupOf, sentence } from "./format.js";
 import { escapeGlob } from "./glob.js";
+import { followers } from "./monitor.js";
 import { Resource } from "./resource.js";
 import { askToDelete, askToReset, pathOf } from "./subscription_changes.js";
 import { badge, card, command, empty, loaded, stat, table } from "./widgets.js";
@@ -53,8 +55,20 @@ export function wantsOf(subscription) {
     : wants + (matches && ` with ${matches}`);
 }
 
+/**
+ * Returns the follower that keeps this subscription as its bookmark, and so needs no consumers.
+ * @param {string} name
+ */
+function ownerOf(name) {
+  return followers.value?.find((follower) => follower.name === name && follower.kind !== "worker");
+}
+
 /** @param {Subscription} subscription */
-export function stateOf({ lag_events: lag, consumers }) {
+export function stateOf({ name, lag_events: lag, consumers }) {
+  const owner = ownerOf(name);
+  if (owner) {
+    return followerBadge(owner);
+  }
   if (lag === null) {
     return badge("quiet", "lag unknown");
   }
@@ -167,6 +181,13 @@ function drawConsumers(subscription) {
     ["Attached", "number.wide"], ["In flight", "number"], ["Done", "number"]], rows));
 }
 
+/** @param {Subscription} subscription */
+function drawReaders(subscription) {
+  const owner = ownerOf(subscription.name);
+  return owner ? card("Follower", null, followerTable([owner]))
+    : card("Consumers", null, drawConsumers(subscription));
+}
+
 /** @implements {View} */
 export class SubscriptionView {
   /** @type {"idle" | "asking" | "running"} */
@@ -263,7 +284,7 @@ export class SubscriptionView {
         stat("Consumers", count(subscription.consumers ?? 0), "attached now"),
         stat("Parked", count(this.parked.value?.waiting),
           attempts ? `after ${counted(attempts, "attempt")}` : "attempts are unlimited")),
-      card("Consumers", null, drawConsumers(subscription)),
+      drawReaders(subscription),
       card("Parked events", this.drawButtons(), this.drawNote(),
         loaded(this.parked, "the parked events", drawParked)));
   }

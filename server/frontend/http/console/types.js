@@ -129,3 +129,25 @@
  * @property {number | null} parked
  * @property {Consumer[]} [attached]
  */
+
+/**
+ * Unknown numbers are null.
+ * @typedef {object} Follower
+ * @property {string} name
+ * @property {string} kind
+ * @property {string} state
+ * @property {boolean} stalled
+ * @property {number | null} lag_events
+ * @property {boolean} lag_at_least
+ * @property {number | null} lag_ms
+ * @property {number | null} heard_ago_ms
+ * @property {number | null} parked
+ * @property {boolean} parked_at_least
+ * @property {string | null} reason
+ */
+
+/**
+ * @typedef {Partial<Record<"produce" | "read" | "consume" | "trim", string[]> &
+ *   Record<"admin" | "monitor" | "delegate" | "url", boolean>>} Rights
+ */
+/** @typedef {Rights & {name: string, expires: string | null}} Token */

@@ -53,6 +53,17 @@ export function table(columns, rows) {
 }
 
 /**
+ * @param {string} name of the row
+ * @param {() => void} edit
+ * @param {() => void} remove
+ */
+export function rowActions(name, edit, remove) {
+  return h("div.actions", {},
+    h("button.plain", { onclick: edit, "aria-label": `Edit ${name}` }, "Edit"),
+    h("button.plain.danger", { onclick: remove, "aria-label": `Delete ${name}` }, "Delete"));
+}
+
+/**
  * Explains why there is nothing to show, and what to do about it.
  * @param {string} title
  * @param {...Child} advice

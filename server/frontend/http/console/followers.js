@@ -1,0 +1,53 @@
+// The table of followers: workers, links, archives, backups and processors.
+
+import { addressOf, h } from "./dom.js";
+import { count, duration, elapsed, redisGroupOf, sentence } from "./format.js";
+import { badge, table } from "./widgets.js";
+
+/** @type {Record<string, string>} */
+const ADVICE = {
+  silent: "Start it again. If it has ended for good, delete its subscription.",
+  behind: "Its oldest event has waited too long.",
+};
+
+/**
+ * @param {number | null} value
+ * @param {boolean} isAtLeast
+ */
+function bounded(value, isAtLeast) {
+  return (isAtLeast && value !== null ? "≥ " : "") + count(value);
+}
+
+/** @param {Follower} follower */
+export function followerBadge({ state, stalled }) {
+  return badge(stalled ? "bad" : state === "ok" ? "good" : "quiet", state);
+}
+
+/** @param {Follower} follower */
+function cellsOf(follower) {
+  const { name, kind, state, parked } = follower;
+  const redis = redisGroupOf(name);
+  const reason = follower.reason ?? ADVICE[state];
+  const heard = elapsed(follower.heard_ago_ms);
+  return [
+    h("div.described", {},
+      h("a.strong", { href: addressOf("subscriptions", { name }) },
+        redis ? `${redis.group}@${redis.key}` : name),
+      h("span.muted.narrow", {}, follower.heard_ago_ms === null ? kind : `${kind} · ${heard}`),
+      reason && h("span.muted", {}, sentence(reason))),
+    kind,
+    followerBadge(follower),
+    bounded(follower.lag_events, follower.lag_at_least),
+    duration(follower.lag_events ? follower.lag_ms : null),
+    heard,
+    h(parked ? "strong.bad.tinted" : "span", {}, bounded(parked, follower.parked_at_least)),
+  ];
+}
+
+/** @param {Follower[]} followers */
+export function followerTable(followers) {
+  return h("div.followers", {}, table(
+    [["Name", "fill"], ["Kind", "wide"], ["State", ""], ["Lag", "number"],
+      ["Oldest", "number.wide"], ["Last heard", "number.wide"], ["Parked", "number"]],
+    followers.map(cellsOf)));
+}

@@ -1,0 +1,179 @@
+// The tokens, and the dialogs that add, change and delete them.
+
+import { Problem, getLines } from "./api.js";
+import { askForToken, changeEverywhere, fillForm, linesOf, showPlanDialog } from "./dialogs.js";
+import { h } from "./dom.js";
+import { dateTime } from "./format.js";
+import { Resource } from "./resource.js";
+import { badge, command, empty, loaded, rowActions, table } from "./widgets.js";
+
+const LISTS = /** @type {const} */ (["produce", "read", "consume", "trim"]);
+const FLAGS = /** @type {const} */ (["admin", "monitor", "delegate", "url"]);
+const PAUSE_MS = 5000;
+const OWN_TOKEN = "If this tab uses the token, it may lose its access too.";
+
+/** @param {string} name */
+function pathOf(name) {
+  if (/^\.{0,2}$/.test(name)) { // the browser would drop it from the path
+    throw new Problem(400, "Give the token a name, such as shop");
+  }
+  return `tokens/${encodeURIComponent(name)}`;
+}
+
+/** @param {Rights} rights */
+function describeRights(rights) {
+  return [
+    ...FLAGS.filter((flag) => rights[flag]),
+    ...LISTS.filter((key) => rights[key]?.length).map((key) => `${key} ${rights[key]?.join(", ")}`),
+  ].join(" · ") || "none";
+}
+
+/**
+ * @param {Token} [token]
+ * @returns {() => Rights} reads the rights in the form
+ */
+function prepareForm(token) {
+  const form = fillForm("rights-dialog", {
+    holder: token?.name ?? "",
+    expires: token?.expires ?? "never",
+    ...Object.fromEntries(LISTS.map((key) => [key, token?.[key]?.join("\n") ?? ""])),
+    ...Object.fromEntries(FLAGS.map((key) => [key, token?.[key] ?? false])),
+  });
+  form.holder.disabled = Boolean(token);
+  return () => Object.fromEntries([
+    ...LISTS.map((key) => [key, linesOf(form[key].value)]),
+    ...FLAGS.map((key) => [key, form[key].checked]),
+  ]);
+}
+
+/**
+ * @param {string} method
+ * @param {string} path
+ * @param {object} parameters
+ */
+function send(method, path, parameters) {
+  const headers = { "Content-Type": "application/json" };
+  return changeEverywhere(path, { method, headers, body: JSON.stringify(parameters) });
+}
+
+/** @param {() => void} done */
+function askToAdd(done) {
+  const readRights = prepareForm();
+  showPlanDialog("rights-dialog", "Add a token", async (field) => {
+    const path = pathOf(field("holder").trim());
+    const rights = readRights();
+    const expires = field("expires").trim();
+    return {
+      effects: [
+        `Rights: ${describeRights(rights)}`,
+        `Expires: ${expires}`,
+        rights.admin && h("span.warn.tinted", {}, "It may do everything, even remove all events."),
+      ],
+      apply: () => send("POST", path, { ...rights, expires }).finally(done),
+    };
+  });
+}
+
+/**
+ * Sends only the parts that were edited.
+ * @param {Token} token
+ * @param {() => void} done
+ */
+function askToEdit(token, done) {
+  const readRights = prepareForm(token);
+  const before = JSON.stringify(readRights());
+  showPlanDialog("rights-dialog", "Edit a token", async (field) => {
+    const path = pathOf(token.name);
+    const rights = readRights();
+    const expires = field("expires").trim();
+    const hasNewRights = JSON.stringify(rights) !== before;
+    const hasNewExpiry = expires !== (token.expires ?? "never");
+    if (!hasNewRights && !hasNewExpiry) {
+      throw new Problem(400, "You have not changed anything");
+    }
+    const changes = [
+      hasNewExpiry && { part: "expiry", parameters: { expires } },
+      hasNewRights && { part: "rights", parameters: rights },
+    ].flatMap((found) => found || []);
+    // A token for URLs must expire, so it has to lose that right before it can lose its expiry.
+    const [first, second] = token.url ? changes.reverse() : changes;
+    const apply = async () => {
+      await send("PUT", `${path}/${first.part}`, first.parameters);
+      if (second) {
+        await send("PUT", `${path}/${second.part}`, second.parameters).catch((error) => {
+          throw new Problem(error.status, `Saved the ${first.part}, but then: ${error.message}`);
+        });
+      }
+    };
+    return {
+      effects: [
+        hasNewRights && `Rights until now: ${describeRights(token)}`,
+        hasNewRights && `New rights: ${describeRights(rights)}`,
+        hasNewExpiry && `Expires: ${expires}`,
+        "The change applies to connected clients at once.",
+        token.admin && OWN_TOKEN,
+      ],
+      apply: () => apply().finally(done),
+    };
+  });
+}
+
+/**
+ * @param {Token} token
+ * @param {() => void} done
+ */
+function askToDelete(token, done) {
+  showPlanDialog("delete-dialog", `Delete the token ${token.name}`, async () => {
+    const path = pathOf(token.name);
+    return {
+      effects: [
+        "Its clients lose their access at once. This cannot be undone.",
+        token.delegate && "The tokens that were derived from it end too.",
+        token.admin && OWN_TOKEN,
+      ],
+      apply: () => changeEverywhere(path, { method: "DELETE" }).finally(done),
+    };
+  });
+}
+
+/** @param {Token} token */
+function drawExpiry({ expires }) {
+  if (!expires) {
+    return h("span.muted", {}, "never");
+  }
+  return Date.parse(expires) <= Date.now() ? badge("bad", "expired")
+    : h("time", { title: dateTime(expires) }, dateTime(expires).slice(0, 10));
+}
+
+/**
+ * @param {Token[]} tokens
+ * @param {() => void} done
+ */
+function drawList(tokens, done) {
+  return table([["Name and rights", "fill"], ["Expires", ""], ["", "number"]],
+    tokens.map((token) => [
+      h("div.described", {},
+        h("strong", {}, token.name), h("span.mono.muted", {}, describeRights(token))),
+      drawExpiry(token),
+      rowActions(token.name, () => askToEdit(token, done), () => askToDelete(token, done)),
+    ]));
+}
+
+/** @returns {View} */
+export function openView() {
+  const tokens = new Resource((signal) => getLines("tokens?all=true", signal), PAUSE_MS);
+  const done = () => tokens.refresh();
+  const draw = () => [
+    h("div.toolbar", {},
+      h("h1", {}, "Tokens"),
+      tokens.value && !tokens.problem &&
+        h("button.primary", { id: "add-token", onclick: () => askToAdd(done) }, "Add…")),
+    h("section.card", {}, tokens.problem?.needsToken
+      ? empty("Only an administrator may see the tokens",
+        "This holds even while access is off. On a node's machine, make such a token with",
+        command("weir access add NAME --admin"),
+        h("button", { onclick: askForToken }, "Enter a token"))
+      : loaded(tokens, "the tokens", (list) => drawList(list, done))),
+  ];
+  return { draw, close: () => tokens.close() };
+}
