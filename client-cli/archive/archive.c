@@ -1,10 +1,11 @@
-// An archive has no index. Keys sort in the order of the files, and cursors only rise, so a reader
-// lists to fetch ahead, and bisects to find a cursor. A listing is not a snapshot: it may show a
+// An archive has no index. Keys sort in the order of the files, so a reader lists to fetch ahead,
+// and searches from the newest file to find a cursor. A listing is not a snapshot: it may show a
 // file and lack an earlier one that was put meanwhile. So a file counts as missing only after a
 // request for its name.
 
 #include "client-cli/archive/archive.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -213,64 +214,110 @@ void archive_seek_day(struct archive *archive, uint32_t day)
     seek_after(archive, key);
 }
 
-// Reads a file, or the first file of a folder. ARCHIVE_END: it has gone.
-static int read_entry(struct archive *archive, const char *key)
+void archive_seek_file(struct archive *archive, struct archive_name name)
+{
+    assert(name.number > 0);
+    char key[ARCHIVE_KEY_SIZE];
+    archive_name_format(name, key);
+    key[strcspn(key, ".")] = '\0';
+    seek_after(archive, key);
+}
+
+struct search {
+    struct archive *archive;
+    archive_probe *probe;
+    void *context;
+    int refusal; // by the store, of the newest file that counts as early; 0: that was read
+    struct reason reason;
+};
+
+// A refused file counts as early, which a newer file must then prove. A missing one does not.
+static int probe_file(struct search *search, const char *key, bool *is_early_out)
+{
+    struct archive *archive = search->archive;
+    struct reason reason = {0};
+    int outcome = bucket_get(archive->bucket, key, &archive->object, &reason);
+    *is_early_out = outcome < 0 && outcome != ERR_CONNECT && outcome != ERR_CLOSED;
+    if (*is_early_out) {
+        search->refusal = outcome;
+        search->reason = reason;
+        return 0;
+    }
+    outcome = take_object(archive, key, outcome, &reason);
+    if (outcome != 0) {
+        return outcome == ARCHIVE_END ? 0 : outcome;
+    }
+    int err = search->probe(search->context, archive, is_early_out);
+    if (*is_early_out) {
+        search->refusal = 0;
+    }
+    return err;
+}
+
+// Probes a file, or the first file of a folder.
+static int probe_entry(struct search *search, const char *key, bool *is_early_out)
 {
     struct archive_name name;
     if (archive_name_parse(key, &name)) {
-        return read_key(archive, key);
+        return probe_file(search, key, is_early_out);
     }
     struct bucket_listing files = {0};
-    int outcome = list_files(archive, key, &files);
-    if (outcome == 0) {
-        outcome = files.count > 0 ? read_key(archive, files.entries[0].key) : ARCHIVE_END;
+    *is_early_out = false;
+    int err = list_files(search->archive, key, &files);
+    if (err == 0 && files.count > 0) {
+        err = probe_file(search, files.entries[0].key, is_early_out);
     }
     bucket_listing_deinit(&files);
-    return outcome;
+    return err;
 }
 
-// Counts the first entries that the cursor has passed, and moves the position after the last.
-static int count_passed(struct archive *archive, const struct bucket_listing *listing,
-                        const struct version_vector *cursor, size_t *passed_out)
+// Steps back from the newest entry by doubling distances, and then bisects.
+static int count_early(struct search *search, const struct bucket_listing *listing,
+                       size_t *count_out)
 {
     size_t low = 0;
     size_t high = listing->count;
     while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        int outcome = read_entry(archive, listing->entries[middle].key);
-        if (outcome < 0) {
-            return outcome;
+        size_t step = listing->count - high + 1;
+        size_t half = (high - low + 1) / 2;
+        size_t next = high - (step < half ? step : half);
+        bool is_early;
+        int err = probe_entry(search, listing->entries[next].key, &is_early);
+        if (err != 0) {
+            return err;
         }
-        if (outcome == 0 && version_vector_includes(cursor, &archive->file.last)) {
-            seek_after(archive, archive->key);
-            low = middle + 1;
+        if (is_early) {
+            low = next + 1;
         } else {
-            high = middle;
+            high = next;
         }
     }
-    *passed_out = low;
+    *count_out = low;
     return 0;
 }
 
-int archive_seek_cursor(struct archive *archive, const struct version_vector *cursor)
+int archive_search(struct archive *archive, archive_probe *probe, void *context)
 {
+    struct search search = {.archive = archive, .probe = probe, .context = context};
     struct bucket_listing days = {0};
     struct bucket_listing files = {0};
-    size_t passed = 0;
-    archive_seek_day(archive, 0);
+    size_t early = 0;
     int err = list_days(archive, &days);
     if (err == 0) {
-        err = count_passed(archive, &days, cursor, &passed);
+        err = count_early(&search, &days, &early);
     }
-    if (err == 0 && passed > 0) {
-        err = list_files(archive, days.entries[passed - 1].key, &files);
+    if (err == 0 && early > 0) {
+        err = list_files(archive, days.entries[early - 1].key, &files);
     }
     if (err == 0) {
-        err = count_passed(archive, &files, cursor, &passed);
+        err = count_early(&search, &files, &early);
     }
     bucket_listing_deinit(&days);
     bucket_listing_deinit(&files);
-    return err;
+    if (err != 0 || search.refusal == 0) {
+        return err;
+    }
+    return archive_fail_with(archive, search.refusal, &search.reason);
 }
 
 // Lists the next files and advances the position. Returns ARCHIVE_END if no file follows.

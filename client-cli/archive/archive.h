@@ -56,8 +56,15 @@ int archive_read_existing(struct archive *archive) MUST_CHECK;
 // Makes archive_read_next begin with the first file of this day or a later one.
 void archive_seek_day(struct archive *archive, uint32_t day);
 
-// Makes archive_read_next begin with the first file that may have events after the cursor.
-int archive_seek_cursor(struct archive *archive, const struct version_vector *cursor) MUST_CHECK;
+// Makes archive_read_next begin with this numbered file or a later one.
+void archive_seek_file(struct archive *archive, struct archive_name name);
+
+// Looks at the current file. It must call the files up to some file early, and no later ones.
+typedef int archive_probe(void *context, struct archive *archive, bool *is_early_out);
+
+// Probes a few files. The last one that is called early is the newest early file, and the file
+// after that was probed too. The store may refuse older files, as in cold storage.
+int archive_search(struct archive *archive, archive_probe *probe, void *context) MUST_CHECK;
 
 // Reads the next file that exists. ARCHIVE_END.
 int archive_read_next(struct archive *archive) MUST_CHECK;

@@ -18,6 +18,7 @@
 
 #define GONE_HEAD "{\"mark\":\"gone\""
 #define EARLIER_HEAD "{\"mark\":\"earlier\""
+#define TAKEOVER_HEAD "{\"mark\":\"takeover\""
 #define KEEP_MARKS " (an edit must keep the marks byte for byte)"
 #define REPEATED_HEAD GONE_HEAD ",\"type\":\"repeated\""
 
@@ -82,6 +83,7 @@ void archive_file_deinit(struct archive_file *file)
 {
     version_vector_deinit(&file->first);
     version_vector_deinit(&file->last);
+    version_vector_deinit(&file->takeover.seals);
 }
 
 struct bytes archive_take_line(struct bytes *lines)
@@ -152,6 +154,80 @@ static int parse_cursor(struct bytes text, struct version_vector *out, struct re
     return err == 0 ? 0 : reason_set(reason, ERR_CORRUPT, "a cursor is not valid: %s", why.text);
 }
 
+static void copy_text(char *to, size_t size, struct bytes text)
+{
+    size_t length = text.length < size ? text.length : 0;
+    memcpy(to, text.data, length);
+    to[length] = '\0';
+}
+
+static int take_takeover_member(void *context, struct bytes name, struct bytes value)
+{
+    struct archive_takeover *takeover = context;
+    if (bytes_equal(name, bytes_of_text("cluster"))) {
+        copy_text(takeover->cluster, sizeof takeover->cluster, value);
+    } else if (bytes_equal(name, bytes_of_text("at"))) {
+        copy_text(takeover->key, sizeof takeover->key, value);
+    } else if (bytes_equal(name, bytes_of_text("cursor"))) {
+        version_vector_clear(&takeover->seals);
+        return version_vector_parse(value, &takeover->seals, NULL);
+    }
+    return 0;
+}
+
+static void clear_takeover(struct archive_takeover *takeover)
+{
+    takeover->cluster[0] = takeover->key[0] = '\0';
+    version_vector_clear(&takeover->seals);
+}
+
+int archive_takeover_read(struct bytes line, struct archive_takeover *takeover)
+{
+    struct archive_name name;
+    struct reason ignored;
+    clear_takeover(takeover);
+    int err = json_members_read(line, take_takeover_member, takeover, &ignored);
+    if (err == ERR_MEMORY) {
+        return err;
+    }
+    bool is_whole = err == 0 && strlen(takeover->cluster) == sizeof takeover->cluster - 1 &&
+                    archive_name_parse(takeover->key, &name);
+    return is_whole ? 0 : ERR_CORRUPT;
+}
+
+int archive_append_takeover(struct buffer *out, const char *cluster, const char *seals,
+                            struct archive_name name)
+{
+    char key[ARCHIVE_KEY_SIZE];
+    struct json_writer to = {.out = out};
+    archive_name_format(name, key);
+    json_write_field(&to, TAKEOVER_HEAD ",\"cluster\":", bytes_of_text(cluster));
+    json_write_field(&to, ",\"cursor\":", bytes_of_text(seals));
+    json_write_field(&to, ",\"at\":", bytes_of_text(key));
+    json_write(&to, "}\n");
+    return to.err;
+}
+
+// Takes these marks off the front of the body, and checks all of them.
+static int parse_takeovers(struct archive_file *file, struct reason *reason)
+{
+    struct bytes rest = file->body;
+    while (take_text(&rest, TAKEOVER_HEAD)) {
+        (void)archive_take_line(&rest);
+    }
+    file->takeovers = take_bytes(&file->body, file->body.length - rest.length);
+    clear_takeover(&file->takeover);
+    for (struct bytes lines = file->takeovers; lines.length > 0;) {
+        int err = archive_takeover_read(take_last_line(&lines), &file->takeover);
+        if (err != 0) {
+            return reason_set(reason, err, "%s",
+                              err == ERR_MEMORY ? err_text(err)
+                                                : "a takeover mark is not valid" KEEP_MARKS);
+        }
+    }
+    return 0;
+}
+
 int archive_file_parse(struct archive_file *file, struct bytes text, struct reason *reason)
 {
     struct bytes cluster;
@@ -181,7 +257,11 @@ int archive_file_parse(struct archive_file *file, struct bytes text, struct reas
     memcpy(file->id, id.data, id.length);
     file->id[id.length] = '\0';
     file->body = text;
-    int err = parse_cursor(file->first_text, &file->first, reason);
+    int err = parse_takeovers(file, reason);
+    if (err != 0) {
+        return err;
+    }
+    err = parse_cursor(file->first_text, &file->first, reason);
     return err != 0 ? err : parse_cursor(file->last_text, &file->last, reason);
 }
 
@@ -236,13 +316,6 @@ int archive_append_earlier(struct buffer *out, const struct weir_gone *gone, con
     return append_notice(out, gone, start);
 }
 
-static void copy_text(char *to, size_t size, struct bytes text)
-{
-    size_t length = text.length < size ? text.length : 0;
-    memcpy(to, text.data, length);
-    to[length] = '\0';
-}
-
 static int take_member(void *context, struct bytes name, struct bytes value)
 {
     struct archive_mark *mark = context;
@@ -272,6 +345,27 @@ bool archive_mark_read(struct bytes line, struct archive_mark *mark_out)
     }
     *mark_out = (struct archive_mark){0};
     return json_members_read(line, take_member, mark_out, &reason) == 0;
+}
+
+static void cut_text(char *text, size_t size, const struct version_vector *seals)
+{
+    struct buffer bound = {0};
+    struct buffer cut = {0};
+    bool was_covered;
+    if (version_vector_format(seals, &bound) == 0 &&
+        resume_cursor_cut(bytes_of_text(text), buffer_bytes(&bound), &cut, &was_covered) == 0) {
+        copy_text(text, size, buffer_bytes(&cut));
+    }
+    buffer_deinit(&bound);
+    buffer_deinit(&cut);
+}
+
+bool archive_mark_cut(struct archive_mark *mark, const struct version_vector *seals)
+{
+    bool names_events = strlen(mark->at) > strlen("@");
+    cut_text(mark->at, sizeof mark->at, seals);
+    cut_text(mark->cursor, sizeof mark->cursor, seals);
+    return !names_events || strlen(mark->at) > strlen("@");
 }
 
 bool archive_mark_is_passed(const struct archive_mark *mark, const struct version_vector *cursor)
@@ -316,6 +410,29 @@ int archive_repeat_gone(struct buffer *out, struct bytes lines, struct bytes cur
     }
     version_vector_deinit(&vector);
     return err;
+}
+
+int archive_cut_gone(struct buffer *out, struct bytes lines, const struct version_vector *seals)
+{
+    struct json_writer to = {.out = out};
+    while (lines.length > 0) {
+        struct archive_mark mark;
+        if (!archive_mark_read(archive_take_line(&lines), &mark) ||
+            !archive_mark_cut(&mark, seals)) {
+            continue;
+        }
+        json_write(&to, mark.is_earlier ? EARLIER_HEAD : REPEATED_HEAD);
+        if (mark.is_earlier) {
+            json_write_field(&to, ",\"cursor\":", bytes_of_text(mark.cursor));
+        }
+        if (mark.pattern[0]) {
+            json_write_field(&to, ",\"pattern\":", bytes_of_text(mark.pattern));
+        }
+        json_write_field(&to, ",\"at\":", bytes_of_text(mark.at));
+        json_write_field(&to, ",\"detail\":", bytes_of_text(mark.detail));
+        json_write(&to, "}\n");
+    }
+    return to.err;
 }
 
 bool archive_line_read(struct bytes line, struct archive_line *line_out)

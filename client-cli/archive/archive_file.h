@@ -26,13 +26,29 @@ void archive_name_format(struct archive_name name, char key_out[ARCHIVE_KEY_SIZE
 // Returns false if the key is not that of a numbered file.
 bool archive_name_parse(const char *key, struct archive_name *name_out);
 
+// A `takeover` mark: a restored cluster continues the archive. Zero-initialised is no mark.
+struct archive_takeover {
+    char cluster[EXPORT_CLUSTER_SIZE]; // the former owner
+    char key[ARCHIVE_KEY_SIZE];        // of the new owner's first file
+    struct version_vector seals;       // covers the former owner's events that were restored
+};
+
+// Replaces *takeover, whose seals the caller frees in any case. ERR_CORRUPT, ERR_MEMORY.
+int archive_takeover_read(struct bytes line, struct archive_takeover *takeover) MUST_CHECK;
+
+// Appends the mark. ERR_MEMORY.
+int archive_append_takeover(struct buffer *out, const char *cluster, const char *seals,
+                            struct archive_name name) MUST_CHECK;
+
 // Zero-initialised is valid. The views point into the text that was parsed.
 struct archive_file {
     char cluster[EXPORT_CLUSTER_SIZE];
     char id[ARCHIVE_ID_SIZE]; // of the archive: random hexadecimal digits
     struct bytes patterns;    // the lines of these marks
     struct bytes reads;
-    struct bytes body; // the lines of events, and of `gone` and `earlier` marks
+    struct bytes takeovers;           // newest first
+    struct archive_takeover takeover; // the newest
+    struct bytes body;                // the lines of events, and of `gone` and `earlier` marks
     struct version_vector first;
     struct version_vector last;
     struct bytes first_text; // as weir_resume_cursor gave them
@@ -70,6 +86,11 @@ int archive_append_earlier(struct buffer *out, const struct weir_gone *gone,
 // the file that begins there, and such `earlier` marks as they are. ERR_MEMORY.
 int archive_repeat_gone(struct buffer *out, struct bytes lines, struct bytes cursor) MUST_CHECK;
 
+// Appends the marks of archive_repeat_gone for a restored cluster, whose cursor would never pass
+// the events beyond the seals. ERR_MEMORY.
+int archive_cut_gone(struct buffer *out, struct bytes lines,
+                     const struct version_vector *seals) MUST_CHECK;
+
 // The texts of a `pattern`, `reads`, `gone` or `earlier` mark; "" if it lacks the key or the text
 // is too long.
 struct archive_mark {
@@ -84,6 +105,9 @@ struct archive_mark {
 
 // Returns false if the line is not a mark.
 bool archive_mark_read(struct bytes line, struct archive_mark *mark_out);
+
+// Cuts the mark's cursors to the seals of a restore, if it can. Returns false if no event is left.
+bool archive_mark_cut(struct archive_mark *mark, const struct version_vector *seals);
 
 // Whether the cursor has passed all events of a `gone` mark. False if the mark does not tell.
 bool archive_mark_is_passed(const struct archive_mark *mark, const struct version_vector *cursor);

@@ -88,6 +88,28 @@ void copies_restart(struct copies *copies)
     }
 }
 
+void copies_follow_restore(struct copies *copies, const struct version_vector *seals)
+{
+    struct copies next = {.cluster = copies->cluster,
+                          .stores_removed = copies->stores_removed,
+                          .allows_duplicates = copies->allows_duplicates};
+    for (struct tree_node *node = copies->runs.first; node;) {
+        struct run *run = run_of(node);
+        uint64_t seal = version_vector_get(seals, (uint16_t)node->high);
+        node = node->next;
+        if (run->node.low > seal) {
+            tree_remove(&copies->runs, &run->node);
+            free(run);
+        } else if (run->count > seal - run->node.low) {
+            run->count = seal - run->node.low + 1;
+        }
+    }
+    next.runs = copies->runs;
+    copies->runs = (struct tree){0};
+    copies_deinit(copies);
+    *copies = next;
+}
+
 // Finds or adds the count for this content. NULL: no memory.
 static struct crowd *crowd_get(struct copies *copies, uint64_t content)
 {

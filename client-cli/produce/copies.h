@@ -7,6 +7,7 @@
 #include "proto/base/bytes.h"
 #include "proto/base/limits.h"
 #include "proto/base/tree.h"
+#include "proto/model/version_vector.h"
 
 // Zero-initialised is empty.
 struct copies {
@@ -53,6 +54,10 @@ void copies_deinit(struct copies *copies);
 // Starts over at the first line, on a new connection. Events without a result count as not stored
 // until copies_note_stored reports them.
 void copies_restart(struct copies *copies);
+
+// For an import that goes on with a cluster that was restored from `cluster`. Keeps only the
+// options, and the new ids of the events that the seals cover, which may be parents.
+void copies_follow_restore(struct copies *copies, const struct version_vector *seals);
 
 // For an import: notes an event that the target has. Call it once for each, before the first draft,
 // and afterwards for the events stored since. *is_from_source_out: it is a copy from `cluster`.

@@ -62,6 +62,7 @@ static int compress_head(struct exporter *exporter)
                    buffer_append(&head, buffer_bytes(&exporter->reads)) == 0 &&
                    export_mark_append(&head, EXPORT_MARK_ARCHIVE, exporter->id) == 0 &&
                    export_mark_append(&head, EXPORT_MARK_CURSOR, exporter->cursor) == 0 &&
+                   buffer_append(&head, buffer_bytes(&exporter->takeovers)) == 0 &&
                    buffer_append(&head, bytes_of(exporter->marks.data, exporter->repeated)) == 0 &&
                    gzip_writer_begin(&exporter->gzip) == 0 &&
                    gzip_writer_append(&exporter->gzip, buffer_bytes(&head)) == 0;
@@ -81,8 +82,7 @@ static int compress_lines(struct exporter *exporter)
     return err;
 }
 
-// Ends the file at the cursor, puts it, and begins the next. OVERTAKEN.
-static int put_file(struct exporter *exporter, const char *cursor, uint32_t next_day)
+int exporter_put_file(struct exporter *exporter, const char *cursor, uint32_t next_day)
 {
     if (archive_file_append_end(&exporter->lines, next_day, cursor) != 0 ||
         compress_lines(exporter) != 0 || gzip_writer_finish(&exporter->gzip) != 0) {
@@ -208,7 +208,7 @@ static int put_start(struct exporter *exporter, uint32_t day)
     }
     int outcome = note_earlier(exporter, cursor);
     if (outcome == 0) {
-        outcome = put_file(exporter, cursor, day);
+        outcome = exporter_put_file(exporter, cursor, day);
     }
     free(cursor);
     return outcome != 0 ? outcome : exporter_move_bookmark(exporter);
@@ -247,7 +247,7 @@ static int commit_file(struct exporter *exporter, const struct weir_event *held,
     }
     outcome = exporter->name.number == 0 ? put_start(exporter, next_day) : 0;
     if (outcome == 0) {
-        outcome = put_file(exporter, (const char *)cursor.data, next_day);
+        outcome = exporter_put_file(exporter, (const char *)cursor.data, next_day);
     }
     buffer_deinit(&cursor);
     return outcome != 0 ? outcome : exporter_move_bookmark(exporter);
@@ -427,6 +427,11 @@ static int on_subscribed(struct exporter *exporter, const char *reads)
             return NODE_CHANGED;
         }
     }
+    return exporter_check_rights(exporter, reads);
+}
+
+int exporter_check_rights(struct exporter *exporter, const char *reads)
+{
     if (exporter->patterns.length > 0) {
         return 0;
     }

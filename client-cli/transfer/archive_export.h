@@ -12,10 +12,12 @@ struct archive_export_options {
     const struct patterns *patterns;
     bool skips_links; // events in LINK_FOLDER are left out
     bool follows;
-    bool resets;          // lift a stop (archive_stop.h)
-    bool is_sure;         // without a question
-    uint64_t every_ms;    // the longest time between two files while events come
-    const char *bookmark; // the name of a durable subscription; NULL: none
+    bool resets;            // lift a stop (archive_stop.h)
+    bool takes_over;        // from an ancestor of the nodes' cluster (archive_takeover.h)
+    bool allows_duplicates; // also if the archive is ahead of the backup
+    bool is_sure;           // without a question
+    uint64_t every_ms;      // the longest time between two files while events come
+    const char *bookmark;   // the name of a durable subscription; NULL: none
 };
 
 // Unless it follows, it first compares the node with the other members, into `freshness`. Returns

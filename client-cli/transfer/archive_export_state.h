@@ -26,9 +26,10 @@ struct exporter {
     struct reporter *reporter;         // NULL: a single run without a bookmark
     char cluster[EXPORT_CLUSTER_SIZE]; // "": not known yet
     char id[ARCHIVE_ID_SIZE];
-    struct buffer patterns; // the marks of the patterns
-    struct buffer reads;    // the marks of the token's rights; empty: not known yet
-    uint64_t exported;      // events in the files that we have put
+    struct buffer patterns;  // the marks of the patterns
+    struct buffer reads;     // the marks of the token's rights; empty: not known yet
+    struct buffer takeovers; // their marks, which every file repeats
+    uint64_t exported;       // events in the files that we have put
 
     struct weir *weir;
     uint64_t subscription;
@@ -65,6 +66,9 @@ static inline const char *location_of(const struct exporter *exporter)
 int exporter_begin_file(struct exporter *exporter, struct archive_name name, struct bytes cursor,
                         struct bytes earlier) MUST_CHECK;
 
+// Ends the file at the cursor, puts it, and begins the next. OVERTAKEN.
+int exporter_put_file(struct exporter *exporter, const char *cursor, uint32_t next_day) MUST_CHECK;
+
 // Moves the bookmark to `cursor`. Fails only if it belongs to another archive.
 int exporter_move_bookmark(struct exporter *exporter) MUST_CHECK;
 
@@ -76,6 +80,9 @@ int exporter_check_overtaken(struct exporter *exporter) MUST_CHECK;
 
 // Fails unless the marks name the rights with which the archive was begun.
 int exporter_match_reads(struct exporter *exporter, struct bytes marks) MUST_CHECK;
+
+// The same for the `reads` of a subscription, if the archive has no patterns.
+int exporter_check_rights(struct exporter *exporter, const char *reads) MUST_CHECK;
 
 // Fills and puts files. Returns a positive outcome or an error.
 int exporter_follow_node(struct exporter *exporter) MUST_CHECK;

@@ -44,6 +44,8 @@ int archive_import_open(struct archive_import *import, const struct cli *cli, co
                            "%s has no files yet: import it when `weir export' has written one",
                            bucket_location(archive->bucket));
     }
+    memcpy(import->owner, archive->file.cluster, sizeof import->owner);
+    import->first = (struct archive_name){.number = 1};
     return archive_status(archive, err != 0 ? err : check_gaps(archive, is_forced));
 }
 
@@ -77,7 +79,15 @@ static int read_file(struct archive_import *import)
     }
     import->previous = archive->name;
     bool has_gap = before.number > 0 && archive->name.number > before.number + 1;
-    return has_gap && !import->is_forced ? report_gap(archive, before, archive->name, false) : 0;
+    if (has_gap && !import->is_forced) {
+        return report_gap(archive, before, archive->name, false);
+    }
+    if (before.number == 0) {
+        memcpy(import->cluster, archive->file.cluster, sizeof import->cluster);
+        return 0;
+    }
+    import->is_at_takeover = strcmp(archive->file.takeover.cluster, import->cluster) == 0;
+    return import->is_at_takeover ? ARCHIVE_END : 0;
 }
 
 static int supply_lines(struct line_source *source, struct reason *reason)
@@ -106,11 +116,24 @@ static int supply_lines(struct line_source *source, struct reason *reason)
 int archive_import_begin(struct archive_import *import, struct line_source *source, size_t line_max,
                          struct reason *reason)
 {
-    archive_seek_day(&import->archive, 0);
+    archive_seek_file(&import->archive, import->first);
+    import->is_at_takeover = false;
     import->rest = (struct bytes){0};
     import->previous = (struct archive_name){0};
     int err = line_source_open(source, "/dev/null", line_max, reason); // always ready for poll
     source->supply = supply_lines;
     source->context = import;
     return err;
+}
+
+const struct version_vector *archive_import_cross(struct archive_import *import)
+{
+    const struct archive *archive = &import->archive;
+    if (!import->is_at_takeover) {
+        return NULL;
+    }
+    cli_say("%s/%s: a restored cluster took the archive over here; continuing with its events",
+            bucket_location(archive->bucket), archive->key);
+    import->first = archive->name;
+    return &archive->file.takeover.seals;
 }

@@ -10,6 +10,7 @@
 #include "client-cli/common/position_check.h"
 #include "client-cli/transfer/archive_export_state.h"
 #include "client-cli/transfer/archive_stop.h"
+#include "client-cli/transfer/archive_takeover.h"
 
 enum { LAG_PAUSE_MS = 1000 };
 
@@ -56,9 +57,10 @@ static int continue_last(struct exporter *exporter)
     struct archive *archive = &exporter->archive;
     const struct archive_file *file = &archive->file;
     if (exporter->cluster[0] && strcmp(exporter->cluster, file->cluster) != 0) {
-        return archive_fail(archive, ERR_FOREIGN,
-                            "%s is an archive of cluster %s: choose another location",
-                            location_of(exporter), file->cluster);
+        return archive_fail(archive, ERR_FOREIGN, "%s %s cluster %s: choose another location",
+                            location_of(exporter),
+                            file->takeover.cluster[0] ? "was taken over by" : "is an archive of",
+                            file->cluster);
     }
     memcpy(exporter->cluster, file->cluster, sizeof exporter->cluster);
     memcpy(exporter->id, file->id, sizeof exporter->id);
@@ -68,6 +70,10 @@ static int continue_last(struct exporter *exporter)
             "%s has other namespaces: it was begun with %s. Repeat that. Other patterns "
             "need another location, which gets their older events too",
             location_of(exporter), archive_file_options(file).text);
+    }
+    buffer_clear(&exporter->takeovers);
+    if (buffer_append(&exporter->takeovers, file->takeovers) != 0) {
+        return check_memory(exporter, ERR_MEMORY);
     }
     int err = exporter_match_reads(exporter, file->reads);
     if (err != 0) {
@@ -98,9 +104,10 @@ static int open_client(struct exporter *exporter, const struct cli *cli,
                                    .cluster = exporter->cluster[0] ? exporter->cluster : NULL};
     int status = cli_open_with(cli, &options, &exporter->weir);
     if (status == STATUS_FAILURE && exporter->cluster[0]) {
-        cli_say("%s is an archive of cluster %s; another cluster, also a restored one, needs "
-                "another location",
-                location_of(exporter), exporter->cluster);
+        cli_say(
+            "%s is an archive of cluster %s; another cluster needs another location. If a restored "
+            "cluster replaces that one, run the export once with --take-over and without --follow",
+            location_of(exporter), exporter->cluster);
     }
     return status;
 }
@@ -264,9 +271,9 @@ static int continue_at_node(struct exporter *exporter)
     return outcome != 0 ? outcome : exporter_move_bookmark(exporter);
 }
 
-static int catch_up_with_rival(struct exporter *exporter)
+// For a file that the store is known to have.
+static int return_after_file(struct exporter *exporter, uint64_t number)
 {
-    uint64_t number = exporter->name.number;
     int err = return_to_last_file(exporter);
     if (err != 0) {
         return err;
@@ -276,6 +283,16 @@ static int catch_up_with_rival(struct exporter *exporter)
                             "%s has file %" PRIu64 ", but does not list it: an archive needs a "
                             "store whose lists are consistent",
                             location_of(exporter), number);
+    }
+    return 0;
+}
+
+static int catch_up_with_rival(struct exporter *exporter)
+{
+    uint64_t number = exporter->name.number;
+    int err = return_after_file(exporter, number);
+    if (err != 0) {
+        return err;
     }
     progress_clear(&exporter->archive.progress);
     cli_say_verbose(exporter->cli,
@@ -369,6 +386,44 @@ static int check_stop(struct exporter *exporter)
                         : archive_stop_reset(archive, exporter->options->is_sure);
 }
 
+// The old owner may add files until our put succeeds. Returns the exit status.
+static int take_over(struct exporter *exporter, struct takeover *takeover)
+{
+    for (;;) {
+        uint64_t number = exporter->name.number;
+        int status = takeover_attempt(takeover, exporter);
+        if (status != 0) {
+            return status;
+        }
+        exporter->cluster[0] = '\0'; // to take that of the last file
+        int err = return_after_file(exporter, number);
+        if (err != 0 || strcmp(exporter->cluster, takeover->ancestry.cluster) == 0) {
+            return archive_status(&exporter->archive, err);
+        }
+        if (strcmp(exporter->cluster, takeover->ancestor) != 0) {
+            cli_say("%s was taken over by cluster %s: choose another location",
+                    location_of(exporter), exporter->cluster);
+            return STATUS_FAILURE;
+        }
+        memcpy(exporter->cluster, takeover->ancestry.cluster, sizeof exporter->cluster);
+    }
+}
+
+// Connects to the archive's cluster, or to the one that takes it over. Returns the exit status.
+static int reach_owner(struct exporter *exporter, struct freshness *freshness)
+{
+    struct takeover takeover = {0};
+    int status = exporter->options->takes_over ? takeover_begin(&takeover, exporter) : 0;
+    if (status == 0) {
+        status = choose_node(exporter, freshness);
+    }
+    if (status == 0 && takeover.ancestor[0]) {
+        status = take_over(exporter, &takeover);
+    }
+    ancestry_deinit(&takeover.ancestry);
+    return status;
+}
+
 static int open_archive(struct exporter *exporter, const struct bucket_options *bucket)
 {
     const struct archive_export_options *options = exporter->options;
@@ -414,7 +469,7 @@ int archive_export_run(const struct cli *cli, const struct archive_export_option
     bucket.reporter = exporter.reporter = open_reporter(&exporter, &unit);
     int err = open_archive(&exporter, &bucket);
     int status =
-        err != 0 ? archive_status(&exporter.archive, err) : choose_node(&exporter, freshness);
+        err != 0 ? archive_status(&exporter.archive, err) : reach_owner(&exporter, freshness);
     if (status == 0 && !exporter.cluster[0]) {
         status = ask_for_cluster(&exporter);
     }
@@ -430,6 +485,7 @@ int archive_export_run(const struct cli *cli, const struct archive_export_option
     gzip_writer_deinit(&exporter.gzip);
     buffer_deinit(&exporter.patterns);
     buffer_deinit(&exporter.reads);
+    buffer_deinit(&exporter.takeovers);
     buffer_deinit(&exporter.lines);
     buffer_deinit(&exporter.marks);
     free(exporter.cursor);

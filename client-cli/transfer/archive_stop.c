@@ -25,10 +25,17 @@ int archive_stop_record(struct archive *archive, const char *cursor, const char 
     return outcome < 0 ? archive_fail_with(archive, outcome, &reason) : ERR_FOREIGN;
 }
 
+// Stops before the last takeover concern another cluster.
 static int list_stops(struct archive *archive, struct bucket_listing *out)
 {
     struct reason reason = {0};
-    const struct bucket_query query = {.prefix = STOP_FOLDER};
+    struct bucket_query query = {.prefix = STOP_FOLDER};
+    struct archive_name takeover;
+    char after[ARCHIVE_KEY_SIZE];
+    if (archive_name_parse(archive->file.takeover.key, &takeover)) {
+        snprintf(after, sizeof after, STOP_FOLDER "%010" PRIu64, takeover.number - 1);
+        query.after = after;
+    }
     int err = bucket_list(archive->bucket, &query, out, &reason);
     return err == 0 ? 0 : archive_fail_with(archive, err, &reason);
 }

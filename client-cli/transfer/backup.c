@@ -9,6 +9,7 @@
 #include "client-cli/transfer/backup_fetch.h"
 #include "client-cli/transfer/backup_follower.h"
 #include "client-cli/transfer/backup_position.h"
+#include "client-cli/transfer/backup_takeover.h"
 #include "client-cli/transfer/backup_writer.h"
 #include "client-cli/transfer/freshness.h"
 #include "proto/text/parse.h"
@@ -27,6 +28,8 @@ enum {
     OPTION_LIST,
     OPTION_STALE,
     OPTION_RESET,
+    OPTION_TAKE_OVER,
+    OPTION_DELETE_GENERATION,
 };
 enum { EVERY_MS = 10000, EVERY_MS_MIN = 10, RENEW_MS_MIN = 1000 };
 
@@ -34,6 +37,7 @@ struct options {
     struct format_options common;
     struct backup_plan plan;
     uint64_t stale_ms;
+    uint64_t generation; // to delete; 0: none
     bool has_every;
     bool has_generations; // --renew, --keep or --reset
     bool verifies;
@@ -55,8 +59,14 @@ static const struct argp_option option_table[] = {
      0},
     {"reset", OPTION_RESET, NULL, 0,
      "if the backup has stopped because it is ahead of the node, begin a new generation", 0},
+    {"take-over", OPTION_TAKE_OVER, NULL, 0,
+     "after a restore: stop the old cluster's writers, hold its last generation, and begin a new "
+     "one",
+     0},
+    {"delete-generation", OPTION_DELETE_GENERATION, "N", 0,
+     "delete a generation that is held since a takeover; needs no node", 0},
     {"yes", 'y', NULL, 0,
-     "do not ask about a shorter --keep or about --reset, which needs this without a terminal", 0},
+     "do not ask; without a terminal, --reset, --take-over and --delete-generation need this", 0},
     {"list", OPTION_LIST, NULL, 0,
      "show the generations, with their first and last points; needs no node", 0},
     {"stale", OPTION_STALE, "AGE", 0,
@@ -86,7 +96,17 @@ static uint64_t option_age_ms(const char *text, uint64_t min_ms, const char *opt
 static void check_options(const struct options *options, struct argp_state *state)
 {
     const struct backup_plan *plan = &options->plan;
-    if (options->verifies && options->lists) {
+    bool deletes = options->generation != 0;
+    bool has_other_task =
+        options->verifies || options->lists || plan->follows || options->has_generations;
+    if (plan->takes_over && deletes) {
+        argp_error(state, "use either --take-over or --delete-generation");
+    } else if ((plan->takes_over || deletes) && has_other_task) {
+        argp_error(state,
+                   "%s is a step of its own: leave out --follow, --renew, --keep, --reset, --list "
+                   "and --verify",
+                   deletes ? "--delete-generation" : "--take-over");
+    } else if (options->verifies && options->lists) {
         argp_error(state, "use either --list or --verify");
     } else if ((options->verifies || options->lists) &&
                (plan->follows || options->has_generations)) {
@@ -131,6 +151,13 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
         return 0;
     case OPTION_RESET:
         plan->resets = options->has_generations = true;
+        return 0;
+    case OPTION_TAKE_OVER:
+        plan->takes_over = true;
+        return 0;
+    case OPTION_DELETE_GENERATION:
+        options->generation =
+            option_number(argument, 1, BACKUP_GENERATIONS_MAX, "--delete-generation", state);
         return 0;
     case 'y':
         plan->is_sure = true;
@@ -339,12 +366,19 @@ static int run_backup(struct cli *cli, int argc, char **argv)
     if (options.lists) {
         return backup_show(cli, plan->location, &plan->bucket, plan->format, options.stale_ms);
     }
+    if ((plan->takes_over || options.generation != 0) && !backup_has_objects(plan->location)) {
+        cli_say("%s has no backup with generations: check the name. A plain directory cannot be "
+                "taken over, so name a new one",
+                plan->location);
+        return STATUS_NOT_FOUND;
+    }
     if (!plan->follows && !options.has_generations && !backup_has_objects(plan->location)) {
         return add_files(cli, &options);
     }
     plan->bucket.writes = plan->bucket.is_private = plan->bucket.may_be_full = true;
     plan->bucket.is_retried = plan->follows;
-    return backup_follow(cli, plan);
+    return options.generation != 0 ? backup_takeover_delete(cli, plan, options.generation)
+                                   : backup_follow(cli, plan);
 }
 
 const struct command command_backup = {

@@ -16,6 +16,7 @@
 #include "client-cli/common/confirm.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/transfer/backup_follower_state.h"
+#include "client-cli/transfer/backup_takeover.h"
 
 #define OBJECT_BYTES (8 * MIB) // about, unless one produce is larger
 
@@ -129,6 +130,9 @@ static int read_location(struct follower *follower, struct reason *reason)
         err = reason_set(reason, ERR_FOREIGN,
                          "%s has a backup without points, which cannot follow or be renewed: name "
                          "a new or empty location",
+                         location);
+    } else if (!err && generations.count == 0 && follower->plan->takes_over) {
+        err = reason_set(reason, ERR_NOT_FOUND, "%s has no backup to take over: check the name",
                          location);
     } else if (!err && generations.count == 0 && generations.has_others) {
         err =
@@ -249,7 +253,10 @@ static int prepare_chains(struct follower *follower)
     if (err) {
         return store_failed(follower, err, &reason);
     }
-    if (follower->next.head.first_ms != 0) {
+    const struct backup_chain *next = &follower->next;
+    bool is_takeover = next->head.number > 0 &&
+                       !uuid_equal(&next->saved.cluster, &follower->current.saved.cluster);
+    if (next->head.first_ms != 0 || is_takeover) {
         switch_to_next(follower);
     }
     follower->looked_ms = now_ms;
@@ -308,11 +315,7 @@ static int stop_or_reset(struct follower *follower, const struct backup_chain *c
     if (status != 0) {
         return status;
     }
-    int outcome = backup_stop_find(follower->bucket, &reason);
-    if (outcome < 0 || (outcome == 0 && backup_stop_delete(follower->bucket, &reason) != 0)) {
-        cli_say("the record of the stop stays, so a restored node will need --reset too: %s",
-                reason.text);
-    }
+    backup_stop_clear(follower->bucket);
     abandon_chain(follower, chain);
     follower->ending = ENDING_AGAIN;
     return STATUS_FAILURE;
@@ -474,15 +477,14 @@ static int check_cluster(struct follower *follower, const struct backup_chain *c
         memcpy(owner->cluster_name, chain->saved.cluster_name, sizeof owner->cluster_name);
     }
     if (uuid_is_zero(&owner->cluster) || uuid_equal(&owner->cluster, &source->cluster)) {
+        follower->served = source->cluster;
         return 0;
     }
-    char text[UUID_TEXT_LENGTH + 1];
-    uuid_format(&owner->cluster, text);
-    cli_say("%s has a backup of cluster '%s' (%s), and this node is in another one: name another "
-            "location",
-            bucket_location(follower->bucket), owner->cluster_name, text);
-    follower->ending = ENDING_REFUSED;
-    return STATUS_FAILURE;
+    int status = backup_takeover_meet(follower, newest_chain(follower), source);
+    if (follower->ending == ENDING_AGAIN) {
+        close_chains(follower);
+    }
+    return status;
 }
 
 // Ends a fetch with a point, unless the last one is recent and nothing is new.

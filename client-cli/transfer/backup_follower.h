@@ -12,8 +12,9 @@ struct backup_plan {
     uint64_t every_ms;
     uint64_t renew_ms; // after a generation's first point; 0: once, now
     struct backup_keep keep;
-    bool resets;  // replace a generation that is ahead of the node
-    bool is_sure; // without a question
+    bool resets;     // replace a generation that is ahead of the node
+    bool takes_over; // from an ancestor of the node's cluster
+    bool is_sure;    // without a question
 };
 
 // Returns the exit status, after saying what is wrong.

@@ -15,6 +15,7 @@ enum ending {
     ENDING_RIVAL,   // not a failure: another process adds the points
     ENDING_LOST,    // the node has gone
     ENDING_REFUSED, // waiting is unlikely to help
+    ENDING_TAKEN,   // another cluster has taken the location over
 };
 
 // Whether the node lacks events of the generation that is being replaced.
@@ -32,6 +33,8 @@ struct follower {
     struct backup_chain current; // closed: the location must be read
     struct backup_chain next;    // open while it is filled to replace `current`
     struct backup_list owner;    // names the cluster of the backup, if it has one
+    struct uuid served;          // the owner when it last was the node's cluster; zero: never
+    struct uuid replaced;        // the owner whose takeover was confirmed; zero: none
     uint64_t renew_up_to;        // --renew now: the newest generation at the start
     uint64_t looked_ms;          // UTC, when it last looked for a newer generation
     struct instant review_at;

@@ -95,8 +95,8 @@ static int add_without_end(struct follower *follower)
             wait_until(cli, follower->next_run);
             continue;
         }
-        if (follower->ending == ENDING_REFUSED && !follower->has_begun &&
-            !follower->has_met_rival) {
+        bool is_start = !follower->has_begun && !follower->has_met_rival;
+        if (follower->ending == ENDING_TAKEN || (follower->ending == ENDING_REFUSED && is_start)) {
             return status;
         }
         backup_bookmark_note_failure(follower->bookmark);

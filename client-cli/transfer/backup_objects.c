@@ -27,6 +27,13 @@ struct backup_time backup_time(uint64_t ms)
     return time;
 }
 
+struct backup_cluster backup_cluster(const struct uuid *uuid)
+{
+    struct backup_cluster cluster;
+    uuid_format(uuid, cluster.text);
+    return cluster;
+}
+
 // The value of a text of exactly `digits` digits and then `suffix`; 0 for any other text.
 static uint64_t number_of(const char *text, size_t digits, const char *suffix)
 {
@@ -201,6 +208,44 @@ int backup_head_read(struct bucket *bucket, uint64_t generation, uint64_t number
     }
     buffer_deinit(&start);
     outcome = outcome ? outcome : check_name(head_out, generation, number, reason);
+    return judge(bucket, generation, number, outcome, reason);
+}
+
+static int parse_cluster(struct bytes start, struct uuid *cluster_out, struct reason *reason)
+{
+    struct backup_head head;
+    struct backup_list list = {0};
+    int err = backup_head_parse(&start, &head, reason);
+    if (err) {
+        return err;
+    }
+    if (start.length < head.list_length) {
+        return reason_set(reason, ERR_CORRUPT, "it ends too early");
+    }
+    err = backup_list_parse(bytes_of(start.data, head.list_length - 1), &list, reason);
+    if (err) {
+        return err == ERR_FOREIGN ? ERR_CORRUPT : err;
+    }
+    *cluster_out = list.cluster;
+    backup_list_deinit(&list);
+    return 0;
+}
+
+int backup_cluster_read(struct bucket *bucket, uint64_t generation, uint64_t number,
+                        struct uuid *cluster_out, struct reason *reason)
+{
+    struct backup_head head;
+    int err = backup_head_read(bucket, generation, number, &head, reason);
+    if (err) {
+        return err;
+    }
+    struct buffer start = {0};
+    int outcome = bucket_get_start(bucket, backup_key(generation, number).text,
+                                   BACKUP_HEAD_BYTES_MAX + head.list_length, &start, reason);
+    if (outcome == 0) {
+        outcome = parse_cluster(buffer_bytes(&start), cluster_out, reason);
+    }
+    buffer_deinit(&start);
     return judge(bucket, generation, number, outcome, reason);
 }
 

@@ -59,6 +59,10 @@ int backup_object_probe(struct bucket *bucket, uint64_t generation, uint64_t num
 int backup_head_read(struct bucket *bucket, uint64_t generation, uint64_t number,
                      struct backup_head *head_out, struct reason *reason) MUST_CHECK;
 
+// Reads the cluster from the list of an object, without fetching its chunks.
+int backup_cluster_read(struct bucket *bucket, uint64_t generation, uint64_t number,
+                        struct uuid *cluster_out, struct reason *reason) MUST_CHECK;
+
 // Reads the head and the list of an object, and checks the checksums of its chunks. *list_out must
 // be empty, and stays so on failure.
 int backup_object_read(struct bucket *bucket, uint64_t generation, uint64_t number,
@@ -109,3 +113,8 @@ struct backup_time {
     char text[32];
 };
 struct backup_time backup_time(uint64_t ms);
+
+struct backup_cluster {
+    char text[UUID_TEXT_LENGTH + 1];
+};
+struct backup_cluster backup_cluster(const struct uuid *uuid);

@@ -76,7 +76,12 @@ int backup_stop_find(struct bucket *bucket, struct reason *reason)
     return outcome;
 }
 
-int backup_stop_delete(struct bucket *bucket, struct reason *reason)
+void backup_stop_clear(struct bucket *bucket)
 {
-    return bucket_delete(bucket, BACKUP_STOP_KEY, reason);
+    struct reason reason = {0};
+    int outcome = backup_stop_find(bucket, &reason);
+    if (outcome < 0 || (outcome == 0 && bucket_delete(bucket, BACKUP_STOP_KEY, &reason) != 0)) {
+        cli_say("the record of the stop stays, so a restored node will need --reset too: %s",
+                reason.text);
+    }
 }

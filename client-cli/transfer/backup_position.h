@@ -27,4 +27,5 @@ int backup_position_status(const struct position_finding *finding);
 int backup_stop_mark(struct bucket *bucket, struct reason *reason) MUST_CHECK;
 // Returns 0 if the location has the mark, and otherwise BUCKET_MISSING.
 int backup_stop_find(struct bucket *bucket, struct reason *reason) MUST_CHECK;
-int backup_stop_delete(struct bucket *bucket, struct reason *reason) MUST_CHECK;
+// Deletes the mark if there is one. A failure is only a warning.
+void backup_stop_clear(struct bucket *bucket);

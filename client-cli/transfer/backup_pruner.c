@@ -12,26 +12,10 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/transfer/backup_lineage.h"
 
 enum { PAUSE_MS = 3600 * 1000 };
 enum { DELETES_MIN = 4 }; // a follower without spare time still deletes faster than it adds
-
-// The time of the generation's first point; 0 if it has none, or lacks an object.
-static int find_first_ms(struct bucket *bucket, uint64_t generation, uint64_t *ms_out,
-                         uint64_t *last_out, struct reason *reason)
-{
-    struct backup_extent extent = {0};
-    struct backup_head head;
-    *ms_out = 0;
-    int err = backup_extent_scan(bucket, generation, &extent, reason);
-    *last_out = extent.last;
-    if (err || extent.last == 0 || extent.missing != 0) {
-        return err;
-    }
-    err = backup_head_read(bucket, generation, extent.last, &head, reason);
-    *ms_out = err ? 0 : head.first_ms;
-    return err == ERR_CORRUPT ? 0 : err;
-}
 
 // Raises *ms_io to the time of that object, unless it is unreadable or in the future.
 static int raise_to_object(struct bucket *bucket, uint64_t generation, uint64_t number,
@@ -53,7 +37,8 @@ static int choose_check(struct backup_pruner *pruner, struct bucket *bucket,
     uint64_t first_ms = 0;
     uint64_t last = 0;
     if (pruner->check.generation > pruner->generation) {
-        int err = find_first_ms(bucket, pruner->check.generation, &first_ms, &last, reason);
+        int err =
+            backup_first_point_find(bucket, pruner->check.generation, &first_ms, &last, reason);
         if (err || (first_ms == pruner->check_first_ms && last >= pruner->check.last)) {
             return err;
         }
@@ -62,7 +47,7 @@ static int choose_check(struct backup_pruner *pruner, struct bucket *bucket,
     for (size_t i = generations->count; i > 0 && generations->numbers[i - 1] > pruner->generation;
          i--) {
         uint64_t generation = generations->numbers[i - 1];
-        int err = find_first_ms(bucket, generation, &first_ms, &last, reason);
+        int err = backup_first_point_find(bucket, generation, &first_ms, &last, reason);
         if (err) {
             return err;
         }
@@ -72,7 +57,8 @@ static int choose_check(struct backup_pruner *pruner, struct bucket *bucket,
             return 0;
         }
     }
-    return reason_set(reason, ERR_NOT_FOUND, "the newer generation was deleted a moment ago");
+    return reason_set(reason, ERR_BUSY,
+                      "no newer generation is complete: run `weir backup' to its end first");
 }
 
 // `replaced_ms` is UINT64_MAX if no generation has been replaced.
@@ -96,24 +82,29 @@ static int find_due_ms(struct backup_pruner *pruner, struct bucket *bucket, uint
     return err;
 }
 
-// Chooses the oldest generation if it is due, and otherwise sets the time to look again.
+// Chooses the oldest generation that is not held if it is due, or sets the time to look again.
 static int choose_generation(struct backup_pruner *pruner, struct bucket *bucket,
                              struct reason *reason)
 {
-    struct backup_generations generations = {0};
+    struct backup_lineage lineage = {0};
+    struct backup_generations *generations = &lineage.generations;
     struct backup_extent extent = {0};
     uint64_t oldest = 0;
     uint64_t replaced_ms = UINT64_MAX;
-    int err = backup_generations_list(bucket, &generations, reason);
-    size_t count = generations.count > 1 ? generations.count : 0;
+    int err = backup_generations_list(bucket, generations, reason);
+    size_t count = generations->count > 1 ? generations->count : 0;
+    if (!err && count > 0) {
+        err = backup_lineage_trace(&lineage, bucket, reason);
+    }
     for (size_t i = 0; !err && i < count && replaced_ms > moment_now_ms(); i++) {
         uint64_t first_ms = 0;
         uint64_t last;
-        if (extent.last == 0) { // a folder may hold only foreign files
-            oldest = generations.numbers[i];
+        if (extent.last != 0) { // a folder may hold only foreign files
+            err =
+                backup_first_point_find(bucket, generations->numbers[i], &first_ms, &last, reason);
+        } else if (!lineage.origins[i].is_held) {
+            oldest = generations->numbers[i];
             err = backup_extent_scan(bucket, oldest, &extent, reason);
-        } else {
-            err = find_first_ms(bucket, generations.numbers[i], &first_ms, &last, reason);
         }
         replaced_ms = first_ms != 0 && first_ms < replaced_ms ? first_ms : replaced_ms;
     }
@@ -124,11 +115,11 @@ static int choose_generation(struct backup_pruner *pruner, struct bucket *bucket
     if (!err && moment_now_ms() >= pruner->due_ms) {
         pruner->generation = oldest;
         pruner->left = extent.last;
-        err = choose_check(pruner, bucket, &generations, reason);
+        err = choose_check(pruner, bucket, generations, reason);
     } else if (!err) {
         backup_reading_deinit(&pruner->check);
     }
-    backup_generations_deinit(&generations);
+    backup_lineage_deinit(&lineage);
     return err;
 }
 
@@ -220,6 +211,42 @@ int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struc
     return err < 0 ? err : 0;
 }
 
+static int delete_whole(const struct cli *cli, struct bucket *bucket, uint64_t generation,
+                        struct reason *reason)
+{
+    struct backup_extent extent = {0};
+    struct progress progress;
+    int err = backup_extent_scan(bucket, generation, &extent, reason);
+    progress_init_count(&progress, "objects deleted", clock_now());
+    for (uint64_t number = extent.last; !err && number > 0; number--) {
+        progress_update(&progress, extent.last - number, clock_now());
+        err = *cli->signal ? ERR_CLOSED
+                           : bucket_delete(bucket, backup_key(generation, number).text, reason);
+    }
+    progress_clear(&progress);
+    if (!err) {
+        cli_remark(cli, "deleted generation %" PRIu64, generation);
+    }
+    return err;
+}
+
+int backup_pruner_delete(const struct cli *cli, struct bucket *bucket,
+                         const struct backup_generations *generations, size_t first, size_t last,
+                         struct reason *reason)
+{
+    assert(first <= last && last < generations->count);
+    struct backup_pruner pruner = {.generation = generations->numbers[last]};
+    int err = choose_check(&pruner, bucket, generations, reason);
+    if (!err) {
+        err = continue_check(&pruner, bucket, INSTANT_NEVER, reason);
+    }
+    backup_pruner_deinit(&pruner);
+    for (size_t i = first; !err && i <= last; i++) {
+        err = delete_whole(cli, bucket, generations->numbers[i], reason);
+    }
+    return err;
+}
+
 // `replaced_ms` is UINT64_MAX for the newest generation. Returns whether it is deleted at once.
 static bool announce_generation(uint64_t generation, const struct backup_head *head,
                                 uint64_t replaced_ms, uint64_t keep_ms)
@@ -277,22 +304,24 @@ int backup_pruner_announce(const struct backup_pruner *pruner, struct bucket *bu
     }
     cli_say("this run shortens --keep of %s from %s to %s", bucket_location(bucket),
             backup_keep_text(recorded_ms).text, backup_keep_text(keep_ms).text);
-    struct backup_generations generations = {0};
+    struct backup_lineage lineage = {0};
     uint64_t replaced_ms = UINT64_MAX;
-    err = backup_generations_list(bucket, &generations, reason);
-    for (size_t i = generations.count; !err && i > 0; i--) {
+    err = backup_lineage_read(&lineage, bucket, reason);
+    for (size_t i = lineage.generations.count; !err && i > 0; i--) {
+        uint64_t generation = lineage.generations.numbers[i - 1];
         struct backup_head head;
         struct backup_extent extent;
-        err = read_last_head(bucket, generations.numbers[i - 1], &head, &extent, reason);
+        err = read_last_head(bucket, generation, &head, &extent, reason);
         if (err || extent.last == 0) {
             continue;
         }
-        *deletes_now_out |=
-            announce_generation(generations.numbers[i - 1], &head, replaced_ms, keep_ms);
+        if (!lineage.origins[i - 1].is_held) {
+            *deletes_now_out |= announce_generation(generation, &head, replaced_ms, keep_ms);
+        }
         if (extent.missing == 0 && head.first_ms != 0 && head.first_ms < replaced_ms) {
             replaced_ms = head.first_ms;
         }
     }
-    backup_generations_deinit(&generations);
+    backup_lineage_deinit(&lineage);
     return err;
 }

@@ -1,4 +1,5 @@
-// Deleting the generations of a backup that a newer one has replaced for long enough.
+// Deleting the generations of a backup that a newer one has replaced for long enough, unless
+// they are held (backup_lineage.h).
 #pragma once
 
 #include "client-cli/transfer/backup_keep.h"
@@ -21,6 +22,12 @@ void backup_pruner_deinit(struct backup_pruner *pruner);
 // backup_objects.h, after which it pauses for an hour.
 int backup_pruner_run(struct backup_pruner *pruner, const struct cli *cli, struct bucket *bucket,
                       struct instant deadline, struct reason *reason) MUST_CHECK;
+
+// Checks the newest generation with a point, and then deletes those from index `first` to `last`,
+// whether or not they are due or held. Errors of backup_objects.h.
+int backup_pruner_delete(const struct cli *cli, struct bucket *bucket,
+                         const struct backup_generations *generations, size_t first, size_t last,
+                         struct reason *reason) MUST_CHECK;
 
 // If the option --keep shortens the location's time, warns and says when each generation goes.
 // Errors of backup_objects.h.

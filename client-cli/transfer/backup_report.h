@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client-cli/bucket/bucket.h"
+#include "client-cli/transfer/backup_objects.h"
 #include "proto/text/backup_list.h"
 
 struct backup_summary {
@@ -25,3 +26,9 @@ int backup_verify(const struct cli *cli, const char *location, const struct buck
 // a point with the events of all members is at most that old.
 int backup_show(const struct cli *cli, const char *location, const struct bucket_options *options,
                 enum format format, uint64_t stale_ms);
+
+// Says the reason, unless a signal has come. Returns the exit status.
+int backup_reading_failed(const struct cli *cli, int err, const struct reason *reason);
+
+// Warns if the head's last point lacks damaged events.
+void backup_warn_if_partial(const struct backup_head *head);

@@ -24,7 +24,14 @@
 #include "client-cli/transfer/archive_export.h"
 #include "client-cli/transfer/freshness.h"
 
-enum { OPTION_FOLLOW = 0x200, OPTION_EVERY, OPTION_BOOKMARK, OPTION_RESET };
+enum {
+    OPTION_FOLLOW = 0x200,
+    OPTION_EVERY,
+    OPTION_BOOKMARK,
+    OPTION_RESET,
+    OPTION_TAKE_OVER,
+    OPTION_ALLOW_DUPLICATES,
+};
 enum { EVERY_MS_DEFAULT = 60000, EVERY_MS_MIN = 10 };
 
 struct options {
@@ -59,7 +66,14 @@ static const struct argp_option option_table[] = {
      0},
     {"reset", OPTION_RESET, NULL, 0,
      "Continue an archive that was stopped because it was ahead of a clone of this cluster", 0},
-    {"yes", 'y', NULL, 0, "With --reset: do not ask; needed without a terminal", 0},
+    {"take-over", OPTION_TAKE_OVER, NULL, 0,
+     "After a restore: stop the old cluster's exports to the archive, and continue it after a mark",
+     0},
+    {"allow-duplicates", OPTION_ALLOW_DUPLICATES, NULL, 0,
+     "With --take-over: accept that the archive has events which the restore has lost, and gets "
+     "them twice if they are stored again",
+     0},
+    {"yes", 'y', NULL, 0, "With --reset or --take-over: do not ask; needed without a terminal", 0},
     {0},
 };
 
@@ -70,6 +84,7 @@ static void check_archive(const struct options *options, struct argp_state *stat
                        : archive->every_ms > 0               ? "--every"
                        : archive->bookmark                   ? "--bookmark"
                        : archive->resets                     ? "--reset"
+                       : archive->takes_over                 ? "--take-over"
                        : archive->bucket.is_only_writer      ? "--only-writer"
                        : archive->bucket.credentials_command ? "--credentials-command"
                                                              : NULL;
@@ -81,6 +96,12 @@ static void check_archive(const struct options *options, struct argp_state *stat
     }
     if (archive->resets && archive->follows) {
         argp_error(state, "--reset is for a single run: leave out --follow");
+    }
+    if (archive->takes_over && (archive->follows || archive->resets)) {
+        argp_error(state, "--take-over is a step of its own: leave out --follow and --reset");
+    }
+    if (archive->allows_duplicates && !archive->takes_over) {
+        argp_error(state, "--allow-duplicates needs --take-over");
     }
     if (archive->bookmark && options->patterns.count == 0) {
         argp_error(state, "--bookmark needs -n: give the pattern of the policy, or '**' for all");
@@ -122,6 +143,12 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case OPTION_RESET:
         options->archive.resets = true;
+        return 0;
+    case OPTION_TAKE_OVER:
+        options->archive.takes_over = true;
+        return 0;
+    case OPTION_ALLOW_DUPLICATES:
+        options->archive.allows_duplicates = true;
         return 0;
     case 'y':
         options->archive.is_sure = true;

@@ -326,14 +326,19 @@ static int say_result(const struct import *import)
     return status;
 }
 
-static int import_to_cluster(const struct cli *cli, struct import *import, bool is_forced)
+static int import_source(const struct cli *cli, struct import *import, bool is_forced)
 {
     bool is_lost = false;
     import->copies.cluster = import->cluster;
-    import->records.copies = &import->copies;
-    import->undo.target = &import->target;
-    import->target =
-        (struct import_target){.cli = cli, .copies = &import->copies, .is_forced = is_forced};
+    import->imported = 0;
+    import->records = (struct import_records){.copies = &import->copies};
+    import->undo = (struct import_undo){.target = &import->target};
+    import->target = (struct import_target){
+        .cli = cli,
+        .copies = &import->copies,
+        .last_source = import->archive ? import->archive->owner : import->cluster,
+        .is_forced = is_forced,
+    };
     int status = import_once(import, &is_lost);
     while (is_lost && !*cli->signal && strcmp(import->path, "-") != 0) {
         cli_remark(cli, "connecting again");
@@ -369,6 +374,20 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
     }
     import_undo_deinit(&import->undo);
     import_target_deinit(&import->target);
+    return status;
+}
+
+// Ids and import records count in one cluster, so each part of an archive is an import of its own.
+static int import_to_cluster(const struct cli *cli, struct import *import, bool is_forced)
+{
+    int status = import_source(cli, import, is_forced);
+    const struct version_vector *seals;
+    while ((status == STATUS_OK || status == STATUS_SKIPPED || status == STATUS_NOT_CURRENT) &&
+           import->archive && (seals = archive_import_cross(import->archive))) {
+        copies_follow_restore(&import->copies, seals);
+        int next = import_source(cli, import, is_forced);
+        status = next != STATUS_OK ? next : status;
+    }
     copies_deinit(&import->copies);
     return status;
 }
@@ -376,7 +395,17 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
 static int import_to_directory(const struct cli *cli, struct import *import, char *data_dir)
 {
     int status = open_source(import);
+    if (status == 0 && import->archive && strcmp(import->cluster, import->archive->owner) != 0) {
+        cli_say("%s has events of several clusters, which cannot all keep their ids: import it "
+                "into a running cluster, without --data-dir",
+                import->path);
+        status = STATUS_FAILURE;
+    }
     status = status ? status : import_data(cli, &import->source, import->cluster, data_dir);
+    if (status == 0 && import->archive && import->archive->is_at_takeover) {
+        cli_say("%s was taken over meanwhile: the new cluster's events are left out", import->path);
+        status = STATUS_NOT_CURRENT;
+    }
     line_source_close(&import->source);
     return status;
 }

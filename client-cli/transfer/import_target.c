@@ -140,7 +140,8 @@ static int check_cluster(struct import_target *target, struct weir *weir)
         return status;
     }
     const char *cluster = result->status->cluster;
-    if (strcmp(cluster, target->copies->cluster) == 0) {
+    if (strcmp(cluster, target->copies->cluster) == 0 ||
+        strcmp(cluster, target->last_source) == 0) {
         cli_say("these events were exported from this cluster, and import copies only between "
                 "clusters. To store some of them again, give their lines to weir produce --json");
         return STATUS_FAILURE;

@@ -3,11 +3,12 @@
 
 #include "client-cli/produce/producer.h"
 
-// Set the first three members, and leave the others zero. It outlives connections.
+// Set the first four members, and leave the others zero. It outlives connections.
 struct import_target {
     const struct cli *cli;
     struct copies *copies;
-    bool is_forced; // go on even if some events cannot be seen
+    const char *last_source; // the cluster with whose events the import ends
+    bool is_forced;          // go on even if some events cannot be seen
     char cluster[WEIR_UUID_TEXT_SIZE];
     char *cursor;           // after the events that were read; NULL: none were
     bool has_limited_reads; // the token may read only what `readable` matches

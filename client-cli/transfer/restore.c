@@ -17,7 +17,7 @@
 #include "client-cli/common/environment.h"
 #include "client-cli/common/format_options.h"
 #include "client-cli/common/option_values.h"
-#include "client-cli/transfer/backup_objects.h"
+#include "client-cli/transfer/backup_position.h"
 #include "proto/text/moment.h"
 
 enum { OPTION_DATA_DIR = 0x200, OPTION_JOIN, OPTION_UNTIL, OPTION_SHORT_USAGE };
@@ -299,13 +299,29 @@ static int restore_files(const struct cli *cli, const struct options *options)
     return status;
 }
 
+static void remark_next_steps(const struct cli *cli, const struct backup_list *list)
+{
+    struct buffer cursor = {0};
+    cli_remark(cli, "if the new cluster replaces the old one, run `weir backup' and each `weir "
+                    "export' to an archive once with --take-over. After a trial, do not");
+    if (backup_position_format(list, &cursor) == 0) {
+        cli_remark(cli, "a link copies the old cluster's later events with --from %s",
+                   (const char *)cursor.data);
+    }
+    buffer_deinit(&cursor);
+}
+
 static int restore_point(const struct cli *cli, const struct options *options,
                          const struct source *source)
 {
     const struct backup_head *point = &source->point;
-    cli_remark(cli, "restoring the point of %s from generation %" PRIu64,
-               backup_time(point->time_ms).text, point->generation);
+    cli_remark(cli, "restoring the point of %s from generation %" PRIu64 ", of cluster %s",
+               backup_time(point->time_ms).text, point->generation,
+               backup_cluster(&source->list.cluster).text);
     int status = restore_all(cli, options, source);
+    if (status == 0 && !options->joins) {
+        remark_next_steps(cli, &source->list);
+    }
     if (status == 0 && point->is_partial) {
         cli_say("warning: this point lacks events that were damaged on the node, and the later "
                 "events of their actors");

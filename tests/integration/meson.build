@@ -171,6 +171,7 @@ integration_tests = {
   'subscriptions': 60,
   'supervision': 60,
   'tables': 180,
+  'takeover': 240,
   'tls': 120,
   'tls_client': 120,
   'torture': 300,

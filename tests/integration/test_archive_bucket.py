@@ -310,5 +310,26 @@ def much_data_makes_several_files_and_needs_bounded_memory(folder):
     expect(len(keys(archive)) in (4, 5), "250 MB are not in files of 64 MiB", keys(archive))
 
 
+@test
+def files_in_cold_storage_stop_only_a_replay_that_needs_them(folder: str) -> None:
+    node = Server(folder)
+    with S3Server() as s3:
+        for number in range(9):
+            node.produce("/a", str(number))
+            node.weir("export", s3.url("a"), env=s3.env())
+        files = s3.names("a/day")
+        ends = [parse(s3.objects[key])[-1]["cursor"] for key in files]
+        replay = ("consume", "--archive", s3.url("a"), "--output", "raw", "--from")
+        cold = (403, b"<Error><Code>InvalidObjectState</Code></Error>")
+        for last_cold in range(len(files) - 1):
+            s3.inject(cold, "GET", files[last_cold], times=None)
+            warm = [line for key in files[last_cold + 1 :] for line in parse(s3.objects[key])]
+            printed = node.weir(*replay, ends[last_cold], env=s3.env())
+            expect_equal(printed.lines, [line["data"] for line in warm if "id" in line])
+            start = ends[last_cold - 1] if last_cold else "@"
+            refused = node.weir(*replay, start, env=s3.env(), status=1)
+            expect(files[last_cold] in refused.stderr and not refused.stdout, "no cause", refused)
+
+
 if __name__ == "__main__":
     main()

@@ -158,7 +158,7 @@ def a_list_fails_when_the_last_point_is_stale(folder):
     last = add_point(node, path)
     (row,) = generations(path)
     expected = {"generation": 1, "first_point": first, "last_point": last["timestamp"]}
-    expected["keep_ms"] = 7 * 86400000
+    expected.update(keep_ms=7 * 86400000, cluster=last["cluster"], held=False)
     expect_equal(row, {**expected, "objects": 2, "bytes": last["bytes"], "state": "complete"})
     files = os.path.join(folder, "files")
     node.weir("backup", files)
