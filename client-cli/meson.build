@@ -49,6 +49,7 @@ cli_library = static_library(
     'bucket/directory.c',
     'bucket/http.c',
     'bucket/listing.c',
+    'bucket/role.c',
     'bucket/s3.c',
     'bucket/s3_answer.c',
     'bucket/s3_request.c',

@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client-cli/bucket/s3_answer.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/environment.h"
 #include "proto/text/json_members.h"
@@ -70,7 +71,8 @@ static int take_member(void *context, struct bytes name, struct bytes value)
         is_valid = copy_word(keys->access_key, sizeof keys->access_key, value);
     } else if (bytes_equal(name, bytes_of_text("SecretAccessKey"))) {
         is_valid = copy_word(keys->secret_key, sizeof keys->secret_key, value);
-    } else if (bytes_equal(name, bytes_of_text("SessionToken"))) {
+    } else if (bytes_equal(name, bytes_of_text("SessionToken")) ||
+               (bytes_equal(name, bytes_of_text("Token")) && !keys->token[0])) {
         is_valid = copy_word(keys->token, sizeof keys->token, value);
     } else if (bytes_equal(name, bytes_of_text("Expiration")) && value.length > 0) {
         char time[64];
@@ -91,6 +93,22 @@ int credentials_parse(struct bytes json, struct credentials *out, struct reason 
             "--credentials-command printed no valid keys: it must print a JSON object "
             "with AccessKeyId and SecretAccessKey, and may add SessionToken and "
             "Expiration (RFC 3339)");
+    }
+    *out = keys;
+    return 0;
+}
+
+int credentials_parse_xml(struct bytes xml, struct credentials *out)
+{
+    static const char *const names[] = {"AccessKeyId", "SecretAccessKey", "SessionToken",
+                                        "Expiration"};
+    struct credentials keys = {0};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        char value[sizeof keys.token];
+        if (!s3_element_copy(xml, names[i], value, sizeof value) || !value[0] ||
+            take_member(&keys, bytes_of_text(names[i]), bytes_of_text(value)) != 0) {
+            return ERR_INVALID;
+        }
     }
     *out = keys;
     return 0;
@@ -198,15 +216,14 @@ int credentials_from_command(const char *command, int wake_fd, struct credential
     return credentials_parse(bytes_of(output, err ? 0 : length), out, reason);
 }
 
+bool credentials_secret_appears_in(const char *secret, const char *text)
+{
+    return secret[0] && memmem(text, strlen(text), secret, strnlen(secret, RECOGNISED_LENGTH));
+}
+
 bool credentials_appear_in(const struct credentials *credentials, const char *text)
 {
-    const char *const keys[] = {credentials->access_key, credentials->secret_key,
-                                credentials->token};
-    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
-        if (keys[i][0] &&
-            memmem(text, strlen(text), keys[i], strnlen(keys[i], RECOGNISED_LENGTH))) {
-            return true;
-        }
-    }
-    return false;
+    return credentials_secret_appears_in(credentials->access_key, text) ||
+           credentials_secret_appears_in(credentials->secret_key, text) ||
+           credentials_secret_appears_in(credentials->token, text);
 }

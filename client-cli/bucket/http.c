@@ -151,7 +151,8 @@ static bool set_options(struct http_exchange *exchange, const char *method, cons
            SET(HEADERFUNCTION, on_header) && SET(HEADERDATA, exchange) && SET(NOPROGRESS, 0L) &&
            SET(XFERINFOFUNCTION, on_progress) && SET(XFERINFODATA, exchange) &&
            (!ca_file || SET(CAINFO, ca_file)) &&
-           (strcmp(method, "PUT") != 0 ||
+           (!client->settings.ignores_proxy || SET(PROXY, "")) &&
+           ((strcmp(method, "PUT") != 0 && strcmp(method, "POST") != 0) ||
             (SET(POSTFIELDSIZE_LARGE, (curl_off_t)body.length) &&
              SET(POSTFIELDS, body.length > 0 ? (const char *)body.data : "")));
 }

@@ -12,6 +12,7 @@ struct http_settings {
     uint32_t silence_ms;    // an awaited exchange fails after so long without progress
     size_t body_bytes_max;  // of one answer
     size_t ahead_bytes_max; // of all answers that are not awaited yet
+    bool ignores_proxy;
 };
 
 enum http_result {
@@ -45,7 +46,7 @@ int http_client_open(const struct http_settings *settings, struct http_client **
 // All exchanges must have been ended. Accepts NULL.
 void http_client_close(struct http_client *client);
 
-// Starts an idle exchange. `headers` are lines that each end with a NUL. Only PUT sends `body`,
+// Starts an idle exchange. `headers` are lines that each end with a NUL. PUT and POST send `body`,
 // which must last until the exchange is ended. ERR_MEMORY leaves the exchange idle.
 int http_exchange_start(struct http_exchange *exchange, struct http_client *client,
                         const char *method, const char *url, struct bytes headers,

@@ -7,9 +7,11 @@
 #include <stdlib.h>
 
 #include "client-cli/bucket/backend.h"
+#include "client-cli/bucket/role.h"
 #include "client-cli/bucket/s3_answer.h"
 #include "client-cli/bucket/s3_verdict.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/environment.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/reporter.h"
 
@@ -27,6 +29,7 @@ enum {
     RENEWAL_LEAD_MS = 300000,
     RENEWAL_PAUSE_MS = 1000,
     PAGE_ENTRIES_MAX = 1000,
+    ENTRIES_CHECKED_MAX = 8,
 };
 
 _Static_assert((int)BUCKET_FETCHES_MAX < (int)HTTP_EXCHANGES_MAX, "one more for other requests");
@@ -34,10 +37,15 @@ _Static_assert((int)BUCKET_FETCHES_MAX < (int)HTTP_EXCHANGES_MAX, "one more for 
 struct s3 {
     struct s3_address address;
     struct credentials credentials;
-    uint64_t renewal_ms; // UTC: when to run the credentials command again
+    struct role role;
+    uint64_t renewal_ms; // UTC: when to ask the command or the role for keys again
+    struct http_settings http;
+    struct s3_refusal refusal; // of the last attempt
+    char message_said[S3_MESSAGE_SIZE];
     struct http_client *client;
     uint32_t attempts_max;
     bool has_answered; // so the settings are right, and an outage is worth waiting for
+    bool has_stored;   // so the keys may put
     bool is_probed;
     bool has_conditions;
     struct http_exchange ahead[BUCKET_FETCHES_MAX]; // a ring, for the first keys of the queue
@@ -54,7 +62,7 @@ static void clear_progress(const struct bucket *bucket)
 
 // --- Requests ----------------------------------------------------------------------------------
 
-// Runs the credentials command if that is due. While the old keys last, its failure is a warning.
+// Gets new keys if that is due. While the old keys last, a failure is a warning.
 static int renew_keys(struct bucket *bucket, struct reason *reason)
 {
     struct s3 *s3 = bucket->state;
@@ -62,13 +70,18 @@ static int renew_keys(struct bucket *bucket, struct reason *reason)
         return 0;
     }
     clear_progress(bucket);
-    int err = credentials_from_command(bucket->options.credentials_command, bucket->cli->wake_fd,
-                                       &s3->credentials, reason);
+    const char *command = bucket->options.credentials_command;
+    int wake_fd = bucket->cli->wake_fd;
+    int err = command ? credentials_from_command(command, wake_fd, &s3->credentials, reason)
+                      : role_fetch_keys(&s3->role, s3->http, wake_fd, &s3->credentials, reason);
     uint64_t now_ms = moment_now_ms();
     uint64_t expires_ms = s3->credentials.expires_ms;
     uint64_t left_ms = expires_ms > now_ms ? expires_ms - now_ms : 0;
-    if (err == ERR_CLOSED || (err && left_ms == 0)) {
-        return err == ERR_CLOSED || !s3->has_answered ? err : ERR_CONNECT;
+    if (err == ERR_CLOSED || err == ERR_MEMORY) {
+        return err;
+    }
+    if (err && left_ms == 0) {
+        return s3->has_answered ? ERR_CONNECT : err;
     }
     if (err) {
         cli_say("%s; using the old keys for now", reason->text);
@@ -103,10 +116,13 @@ static int finish_request(struct bucket *bucket, const struct s3_request *reques
         .location = bucket->location,
         .address = &s3->address,
         .credentials = &s3->credentials,
-        .has_command = bucket->options.credentials_command != NULL,
+        .keys_remedy = bucket->options.credentials_command
+                           ? "check the keys of --credentials-command"
+                       : s3->role.kind != ROLE_NONE ? "check the role and AWS_ENDPOINT_URL"
+                                                    : NULL,
     };
     int outcome = http_exchange_wait(exchange, bucket->cli->wake_fd);
-    outcome = outcome ? outcome : s3_verdict_of(&verdict, request, exchange, reason);
+    outcome = outcome ? outcome : s3_verdict_of(&verdict, request, exchange, &s3->refusal, reason);
     s3->has_answered |= outcome >= 0 && outcome != S3_KEYS_REFUSED;
     if (outcome == 0 && out && exchange->status != 416) { // an empty object has no first byte
         buffer_deinit(out);
@@ -120,13 +136,59 @@ static int finish_request(struct bucket *bucket, const struct s3_request *reques
     return outcome;
 }
 
+static int send_request(struct bucket *bucket, const struct s3_request *request, struct buffer *out,
+                        struct reason *reason)
+{
+    struct s3 *s3 = bucket->state;
+    struct http_exchange exchange = {0};
+    s3->refusal = (struct s3_refusal){0};
+    int err = bucket_is_stopped(bucket) ? ERR_CLOSED : renew_keys(bucket, reason);
+    err = err ? err : start_request(s3, request, &exchange);
+    return err ? err : finish_request(bucket, request, &exchange, out, reason);
+}
+
+// A write-once bucket refuses to overwrite before it looks at the condition. Each store has its own
+// code for that, and some say only AccessDenied, so we ask whether the object exists.
 static int attempt_request(struct bucket *bucket, const struct s3_request *request,
                            struct buffer *out, struct reason *reason)
 {
-    struct http_exchange exchange = {0};
-    int err = bucket_is_stopped(bucket) ? ERR_CLOSED : renew_keys(bucket, reason);
-    err = err ? err : start_request(bucket->state, request, &exchange);
-    return err ? err : finish_request(bucket, request, &exchange, out, reason);
+    struct s3 *s3 = bucket->state;
+    int outcome = send_request(bucket, request, out, reason);
+    const struct s3_refusal refusal = s3->refusal;
+    if (!request->md5[0] || (refusal.status != 403 && refusal.status != 409) ||
+        s3_refusal_is_temporary(&refusal)) {
+        return outcome;
+    }
+    const struct s3_request get = {.method = "GET", .key = request->key, .length = 1};
+    struct reason why = {0};
+    int found = send_request(bucket, &get, NULL, &why);
+    if (found == ERR_CONNECT || found == ERR_CLOSED) {
+        return reason_set(reason, found, "%s", why.text);
+    }
+    s3->refusal = refusal;
+    return found == 0 ? S3_OVERWRITE_REFUSED : outcome;
+}
+
+// Prints a message that is too long for a reason, but only once if the caller keeps trying.
+static void say_long_message(struct bucket *bucket)
+{
+    struct s3 *s3 = bucket->state;
+    const char *message = s3->refusal.message;
+    if (strlen(message) > S3_QUOTE_LENGTH_MAX && strcmp(message, s3->message_said) != 0) {
+        clear_progress(bucket);
+        cli_say("%s: the store says: %s", bucket->location, message);
+        memcpy(s3->message_said, message, sizeof s3->message_said);
+    }
+}
+
+// The things to check after the last attempt has failed.
+static const char *suspects_of(const struct s3 *s3)
+{
+    if (s3->role.kind != ROLE_NONE && moment_now_ms() >= s3->renewal_ms) {
+        return "the role and the network";
+    }
+    return s3->has_answered ? "the store and the network"
+                            : "AWS_ENDPOINT_URL, the network and any proxy";
 }
 
 // A signal ends the pause. The clock's low digits keep rivals from retrying in step.
@@ -138,23 +200,26 @@ static void back_off(const struct bucket *bucket, uint32_t attempt)
     (void)poll(&wake, 1, (int)(pause_ms / 2 + clock_now().ns / 1000 % (pause_ms / 2)));
 }
 
-// The outcomes of s3_verdict_of, except S3_KEYS_REFUSED. Sets the reason only if it fails.
+// The outcomes of s3_verdict_of, except S3_KEYS_REFUSED; for a put also S3_OVERWRITE_REFUSED.
+// Sets the reason only if it fails.
 static int run_request(struct bucket *bucket, const struct s3_request *request, struct buffer *out,
                        struct reason *reason)
 {
     struct s3 *s3 = bucket->state;
     struct reason why = {0};
     struct instant reminder = {0};
-    bool may_renew = bucket->options.credentials_command && s3->has_answered;
+    bool may_renew =
+        (bucket->options.credentials_command || s3->role.kind != ROLE_NONE) && s3->has_answered;
     for (uint32_t attempt = 1;; attempt++) {
         int outcome = attempt_request(bucket, request, out, &why);
         if (outcome == S3_KEYS_REFUSED && may_renew) {
             may_renew = false;
             s3->renewal_ms = 0;
-            s3->credentials.expires_ms = 0; // they are no fallback if the command fails
+            s3->credentials.expires_ms = 0; // they are no fallback if the renewal fails
             continue;
         }
         if (outcome == S3_KEYS_REFUSED || (outcome < 0 && outcome != ERR_CONNECT)) {
+            say_long_message(bucket);
             return reason_set(reason, outcome < 0 ? outcome : ERR_DENIED, "%s", why.text);
         }
         if (outcome >= 0) {
@@ -164,14 +229,15 @@ static int run_request(struct bucket *bucket, const struct s3_request *request, 
             }
             return outcome;
         }
+        if (attempt == s3->attempts_max) {
+            say_long_message(bucket);
+        }
         if (attempt >= s3->attempts_max && bucket->options.is_retried && bucket->is_open) {
             return reason_set(reason, outcome, "%s", why.text);
         }
         if (attempt >= s3->attempts_max && !(bucket->options.follows && s3->has_answered)) {
             return reason_set(reason, outcome, "%s; gave up: check %s, and run the command again",
-                              why.text,
-                              s3->has_answered ? "the store and the network"
-                                               : "AWS_ENDPOINT_URL, the network and any proxy");
+                              why.text, suspects_of(s3));
         }
         if (attempt >= ATTEMPTS_QUIET && instant_reached(reminder, clock_now())) {
             clear_progress(bucket);
@@ -200,26 +266,33 @@ static int refuse_without_conditions(const struct bucket *bucket, struct reason 
                       bucket->location);
 }
 
-// A store with conditions refuses the second put of one key, or already the first.
+// A store with conditions refuses the second put of one key, or already the first. A write-once
+// bucket is as good. But a passing fault looks like one, so it must refuse twice; and so do keys
+// that may not put, so the result is final only once a put has succeeded.
 static int probe_conditions(struct bucket *bucket, struct reason *reason)
 {
     struct s3 *s3 = bucket->state;
     struct s3_request request = {.method = "PUT", .key = PROBE_KEY, .is_conditional = true};
     s3_request_set_body(&request, bytes_of_text("weir checks conditional puts with this object\n"));
-    int outcome = run_request(bucket, &request, NULL, reason);
-    outcome = outcome ? outcome : run_request(bucket, &request, NULL, reason);
-    s3->has_conditions = outcome == BUCKET_EXISTS;
+    int outcome;
+    int stored = 0;
+    int refused = 0;
+    do {
+        outcome = run_request(bucket, &request, NULL, reason);
+    } while ((outcome == 0 && ++stored < 2) || (outcome == S3_OVERWRITE_REFUSED && ++refused < 2));
+    s3->has_stored |= stored > 0;
+    s3->has_conditions = outcome == BUCKET_EXISTS || outcome == S3_OVERWRITE_REFUSED;
     if (outcome >= 0 && !s3->has_conditions && !bucket->options.is_only_writer) {
         return refuse_without_conditions(bucket, reason);
     }
-    s3->is_probed = outcome >= 0;
+    s3->is_probed = outcome == S3_OVERWRITE_REFUSED ? s3->has_stored : outcome >= 0;
     return outcome < 0 ? outcome : 0;
 }
 
 static int put_into_s3(struct bucket *bucket, const char *key, struct bytes data,
                        struct reason *reason)
 {
-    const struct s3 *s3 = bucket->state;
+    struct s3 *s3 = bucket->state;
     int err = s3->is_probed ? 0 : probe_conditions(bucket, reason);
     if (err) {
         return err;
@@ -233,6 +306,10 @@ static int put_into_s3(struct bucket *bucket, const char *key, struct bytes data
     struct s3_request request = {.method = "PUT", .key = key, .is_conditional = s3->has_conditions};
     s3_request_set_body(&request, data);
     int outcome = run_request(bucket, &request, NULL, reason);
+    s3->has_stored |= outcome == 0;
+    if (outcome == S3_OVERWRITE_REFUSED) {
+        return BUCKET_EXISTS;
+    }
     return outcome == S3_NO_CONDITIONS ? refuse_without_conditions(bucket, reason) : outcome;
 }
 
@@ -286,13 +363,55 @@ static int list_page(struct bucket *bucket, const struct bucket_query *query,
     return err;
 }
 
+static int check_empty(struct bucket *bucket, const char *folder, bool *is_empty_out,
+                       struct reason *reason)
+{
+    const struct bucket_query query = {.prefix = folder, .after = "", .max = 1};
+    struct bucket_listing inside = {0};
+    char token[S3_TOKEN_SIZE] = "";
+    int err;
+    do {
+        err = list_page(bucket, &query, token, &inside, reason);
+    } while (!err && token[0] && inside.count == 0);
+    *is_empty_out = !err && inside.count == 0;
+    bucket_listing_deinit(&inside);
+    return err;
+}
+
+// SeaweedFS still lists a folder after its last object was deleted. Each check costs a request, and
+// the oldest folders are emptied first, so only the start of a long listing is checked.
+static int drop_empty_folders(struct bucket *bucket, struct bucket_listing *listing, size_t first,
+                              struct reason *reason)
+{
+    int err = 0;
+    size_t kept = first;
+    for (size_t i = first; i < listing->count; i++) {
+        const struct bucket_entry entry = listing->entries[i];
+        bool is_empty = false;
+        if (!err && kept < ENTRIES_CHECKED_MAX && entry.key[strlen(entry.key) - 1] == '/') {
+            err = check_empty(bucket, entry.key, &is_empty, reason);
+        }
+        if (is_empty) {
+            free(entry.key);
+        } else {
+            listing->entries[kept++] = entry;
+        }
+    }
+    listing->count = kept;
+    return err;
+}
+
 static int list_s3(struct bucket *bucket, const struct bucket_query *query,
                    struct bucket_listing *out, struct reason *reason)
 {
     char token[S3_TOKEN_SIZE] = "";
     int err;
     do {
+        size_t first = out->count;
         err = list_page(bucket, query, token, out, reason);
+        if (!err) {
+            err = drop_empty_folders(bucket, out, first, reason);
+        }
     } while (!err && token[0] && (query->max == 0 || out->count < query->max));
     return err;
 }
@@ -330,7 +449,7 @@ static int fetch_from_s3(struct bucket *bucket, struct bytes keys, struct buffer
     const struct s3_request request = {.method = "GET", .key = (const char *)keys.data};
     struct reason unsaid;
     buffer_deinit(out); // before the next object takes as much memory
-    // run_request runs the credentials command, and so renews the keys in time.
+    // Only run_request renews the keys.
     if (bucket_is_stopped(bucket) || moment_now_ms() >= s3->renewal_ms ||
         start_fetches(s3, keys) != 0) {
         cancel_fetches(bucket);
@@ -348,16 +467,9 @@ static int fetch_from_s3(struct bucket *bucket, struct bytes keys, struct buffer
 
 // --- Opening -----------------------------------------------------------------------------------
 
-// An empty variable counts as unset.
-static const char *variable_or(const char *name, const char *fallback)
-{
-    const char *value = getenv(name);
-    return value && value[0] ? value : fallback;
-}
-
 static int read_number(const char *name, uint32_t *number_io, struct reason *reason)
 {
-    const char *text = variable_or(name, NULL);
+    const char *text = environment_get(name, NULL);
     if (!text) {
         return 0;
     }
@@ -371,6 +483,44 @@ static int read_number(const char *name, uint32_t *number_io, struct reason *rea
     return 0;
 }
 
+static int read_address(const char *location, struct s3_address *out, struct reason *reason)
+{
+    const char *endpoint =
+        environment_get("AWS_ENDPOINT_URL_S3", environment_get("AWS_ENDPOINT_URL", NULL));
+    const char *region =
+        environment_get("AWS_REGION", environment_get("AWS_DEFAULT_REGION", "us-east-1"));
+    const char *style = environment_get("WEIR_S3_ADDRESSING_STYLE", "auto");
+    int err = s3_address_parse(location, endpoint, region, out, reason);
+    if (err || strcmp(style, "auto") == 0) {
+        return err;
+    }
+    if (strcmp(style, "virtual") != 0) {
+        return reason_set(reason, ERR_INVALID,
+                          "WEIR_S3_ADDRESSING_STYLE is not valid: set it to virtual or auto");
+    }
+    return s3_address_make_virtual(out, reason);
+}
+
+// Half a pair of keys is a mistake, which must not make us act as a role. The first request fetches
+// a role's keys, so that a failure is repeated like any other.
+static int choose_keys(struct bucket *bucket, struct reason *reason)
+{
+    struct s3 *s3 = bucket->state;
+    if (bucket->options.credentials_command) {
+        return renew_keys(bucket, reason);
+    }
+    if (!environment_get("AWS_ACCESS_KEY_ID", NULL) &&
+        !environment_get("AWS_SECRET_ACCESS_KEY", NULL)) {
+        const struct role_settings settings = role_settings_from_environment(s3->address.region);
+        int err = role_choose(&settings, &s3->role, reason);
+        if (err || s3->role.kind != ROLE_NONE) {
+            return err;
+        }
+    }
+    s3->renewal_ms = UINT64_MAX;
+    return credentials_from_environment(&s3->credentials, reason);
+}
+
 static int open_s3(struct bucket *bucket, struct reason *reason)
 {
     struct s3 *s3 = calloc(1, sizeof *s3);
@@ -379,24 +529,18 @@ static int open_s3(struct bucket *bucket, struct reason *reason)
     }
     bucket->state = s3;
     s3->attempts_max = ATTEMPTS_DEFAULT;
-    s3->renewal_ms = bucket->options.credentials_command ? 0 : UINT64_MAX;
-    struct http_settings settings = {
-        .ca_file = variable_or("AWS_CA_BUNDLE", NULL),
+    s3->http = (struct http_settings){
+        .ca_file = environment_get("AWS_CA_BUNDLE", NULL),
         .silence_ms = SILENCE_DEFAULT_MS,
         .body_bytes_max = BUCKET_OBJECT_BYTES_MAX,
         .ahead_bytes_max = BUCKET_AHEAD_BYTES_MAX,
     };
-    const char *endpoint =
-        variable_or("AWS_ENDPOINT_URL_S3", variable_or("AWS_ENDPOINT_URL", NULL));
-    const char *region = variable_or("AWS_REGION", variable_or("AWS_DEFAULT_REGION", "us-east-1"));
     int err;
-    if ((err = s3_address_parse(bucket->location, endpoint, region, &s3->address, reason)) ||
+    if ((err = read_address(bucket->location, &s3->address, reason)) ||
         (err = read_number("AWS_MAX_ATTEMPTS", &s3->attempts_max, reason)) ||
-        (err = read_number("WEIR_S3_TIMEOUT_MS", &settings.silence_ms, reason)) ||
-        (err = bucket->options.credentials_command
-                   ? renew_keys(bucket, reason)
-                   : credentials_from_environment(&s3->credentials, reason)) ||
-        (err = http_client_open(&settings, &s3->client, reason))) {
+        (err = read_number("WEIR_S3_TIMEOUT_MS", &s3->http.silence_ms, reason)) ||
+        (err = choose_keys(bucket, reason)) ||
+        (err = http_client_open(&s3->http, &s3->client, reason))) {
         return err;
     }
     if (bucket->options.may_be_full) { // a wrong setting must still show now

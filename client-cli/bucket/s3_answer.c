@@ -54,32 +54,70 @@ static char take_entity(struct bytes *rest)
     return (char)(text[0] == '#' && *end == '\0' && code < 0x80 ? code : 0);
 }
 
-// Copies the text of the first such element. False, with an empty text: it is missing, too long or
-// malformed.
-static bool copy_element(struct bytes xml, const char *name, char *out, size_t size)
+// Copies as much of the element's text as fits and is well-formed. True: that is all of it.
+static bool copy_start(struct bytes xml, const char *name, char *out, size_t size)
 {
     struct bytes text;
     size_t length = 0;
     bool is_valid = next_element(&xml, name, &text);
-    while (is_valid && text.length > 0) {
+    while (is_valid && text.length > 0 && length + 1 < size) {
         char character = (char)text.data[0];
         text = bytes_of(text.data + 1, text.length - 1);
         if (character == '&') {
             character = take_entity(&text);
         }
         out[length++] = character;
-        is_valid = character != '\0' && length < size;
+        is_valid = character != '\0';
     }
-    out[is_valid ? length : 0] = '\0';
-    return is_valid;
+    out[length] = '\0';
+    return is_valid && text.length == 0;
+}
+
+bool s3_element_copy(struct bytes xml, const char *name, char *out, size_t size)
+{
+    bool is_whole = copy_start(xml, name, out, size);
+    if (!is_whole) {
+        out[0] = '\0';
+    }
+    return is_whole;
 }
 
 void s3_refusal_parse(struct bytes xml, struct s3_refusal *out)
 {
-    (void)copy_element(xml, "Code", out->code, sizeof out->code);
-    (void)copy_element(xml, "Message", out->message, sizeof out->message);
-    (void)copy_element(xml, "Region", out->region, sizeof out->region);
-    (void)copy_element(xml, "ServerTime", out->time, sizeof out->time);
+    (void)s3_element_copy(xml, "Code", out->code, sizeof out->code);
+    (void)copy_start(xml, "Message", out->message, sizeof out->message);
+    (void)s3_element_copy(xml, "Region", out->region, sizeof out->region);
+    (void)s3_element_copy(xml, "ServerTime", out->time, sizeof out->time);
+}
+
+bool s3_refusal_is_temporary(const struct s3_refusal *refusal)
+{
+    // Parts of codes, which have variants such as RequestThrottled and KMS.ThrottlingException.
+    static const char *const parts[] = {
+        "BadDigest",
+        "BandwidthLimitExceeded",
+        "ConditionalRequestConflict",
+        "IDPCommunicationError",
+        "IncompleteBody",
+        "LimitExceededException",
+        "OperationAborted",
+        "PriorRequestNotComplete",
+        "RequestLimitExceeded",
+        "RequestTimeout",
+        "SlowDown",
+        "TemporaryRedirect",
+        "Throttl",
+        "ThroughputExceeded",
+        "TooManyRequests",
+        "TransactionInProgress",
+    };
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        if (strstr(refusal->code, parts[i])) {
+            return true;
+        }
+    }
+    long status = refusal->status;
+    return status == 408 || status == 429 || (status >= 500 && status != 501);
 }
 
 static struct bytes skip_space(struct bytes text)
@@ -118,9 +156,9 @@ static int add_entries(struct bytes xml, bool are_folders, const char *prefix,
         char key[S3_KEY_SIZE];
         char size[20] = "0";
         // Skipping an entry that cannot be read could hide an object.
-        if (!copy_element(entry, are_folders ? "Prefix" : "Key", key, sizeof key) ||
+        if (!s3_element_copy(entry, are_folders ? "Prefix" : "Key", key, sizeof key) ||
             strncmp(key, prefix, strlen(prefix)) != 0 ||
-            (!are_folders && !copy_element(entry, "Size", size, sizeof size)) ||
+            (!are_folders && !s3_element_copy(entry, "Size", size, sizeof size)) ||
             size[strspn(size, "0123456789")] != '\0') {
             return ERR_CORRUPT;
         }
@@ -140,11 +178,12 @@ int s3_page_parse(struct bytes xml, const char *prefix, const struct bucket_quer
     token_out[0] = '\0';
     if (!skip_past(&xml, "<ListBucketResult", &page) ||
         !skip_past(&xml, "</ListBucketResult>", &page) ||
-        !copy_element(page, "IsTruncated", truncated, sizeof truncated)) {
+        !s3_element_copy(page, "IsTruncated", truncated, sizeof truncated)) {
         return ERR_CORRUPT;
     }
     if (strcmp(truncated, "false") != 0 &&
-        (!copy_element(page, "NextContinuationToken", token_out, S3_TOKEN_SIZE) || !token_out[0])) {
+        (!s3_element_copy(page, "NextContinuationToken", token_out, S3_TOKEN_SIZE) ||
+         !token_out[0])) {
         return ERR_CORRUPT;
     }
     int err = add_entries(page, false, prefix, query, out);

@@ -3,17 +3,25 @@
 
 #include "client-cli/bucket/bucket.h"
 
-enum { S3_TOKEN_SIZE = 4096 };
+enum { S3_TOKEN_SIZE = 4096, S3_MESSAGE_SIZE = 1024 };
 
-// A member is empty if the answer lacks it, or if it is too long.
+// A member is empty if the answer lacks it, or if it is too long. Only the message is cut instead.
 struct s3_refusal {
+    long status; // of HTTP; s3_refusal_parse does not set it
     char code[64];
-    char message[256];
+    char message[S3_MESSAGE_SIZE];
     char region[64];
     char time[32]; // the store's
 };
 
 void s3_refusal_parse(struct bytes xml, struct s3_refusal *out);
+
+// Whether the status or the code is known to mean that the same request may succeed later.
+bool s3_refusal_is_temporary(const struct s3_refusal *refusal);
+
+// Copies the text of the first such element. False, with an empty text: it is missing, too long or
+// malformed.
+bool s3_element_copy(struct bytes xml, const char *name, char *out, size_t size);
 
 // Whether the text is an error document, perhaps after white space and an XML declaration.
 bool s3_is_error(struct bytes xml);

@@ -50,6 +50,14 @@ static int parse_endpoint(const char *endpoint, const char *name, struct s3_addr
     return 0;
 }
 
+const char *s3_domain_of_region(const char *region)
+{
+    if (!consists_of(region, LOWER)) {
+        return NULL;
+    }
+    return strncmp(region, "cn-", 3) == 0 ? "amazonaws.com.cn" : "amazonaws.com";
+}
+
 int s3_address_parse(const char *location, const char *endpoint, const char *region,
                      struct s3_address *out, struct reason *reason)
 {
@@ -68,8 +76,9 @@ int s3_address_parse(const char *location, const char *endpoint, const char *reg
             "the location is not valid: write it as s3://BUCKET/PREFIX, without keys, "
             "port or '?'; no part of the prefix may be empty or begin with a dot");
     }
-    if (strlen(region) >= sizeof out->region ||
-        !consists_of(region, endpoint ? UNRESERVED : LOWER)) {
+    const char *domain = s3_domain_of_region(region);
+    if (strlen(region) >= sizeof out->region || !consists_of(region, UNRESERVED) ||
+        (!endpoint && !domain)) {
         return reason_set(reason, ERR_INVALID,
                           "AWS_REGION is not valid: set it to a name such as eu-central-1");
     }
@@ -81,11 +90,31 @@ int s3_address_parse(const char *location, const char *endpoint, const char *reg
     }
     // Amazon's certificates do not cover the name of a bucket with dots.
     bool is_in_host = consists_of(name, LOWER);
-    snprintf(out->host, sizeof out->host, "%s%ss3.%s.amazonaws.com%s", is_in_host ? name : "",
-             is_in_host ? "." : "", region, strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
+    snprintf(out->host, sizeof out->host, "%s%ss3.%s.%s", is_in_host ? name : "",
+             is_in_host ? "." : "", region, domain);
     if (!is_in_host) {
         snprintf(out->path, sizeof out->path, "/%s", name);
     }
+    return 0;
+}
+
+int s3_address_make_virtual(struct s3_address *address, struct reason *reason)
+{
+    char *slash = strrchr(address->path, '/');
+    if (!slash) {
+        return 0;
+    }
+    char host[sizeof address->host] = "";
+    if (address->host[0] == '[' || consists_of(address->host, "0123456789.:") ||
+        !consists_of(slash + 1, LOWER ".") ||
+        snprintf(host, sizeof host, "%s.%s", slash + 1, address->host) >= (int)sizeof host) {
+        return reason_set(reason, ERR_INVALID,
+                          "the bucket and AWS_ENDPOINT_URL do not form a host name: unset "
+                          "WEIR_S3_ADDRESSING_STYLE, or use the store's name and a bucket with "
+                          "only a-z, 0-9, '-' and '.'");
+    }
+    memcpy(address->host, host, sizeof host);
+    *slash = '\0';
     return 0;
 }
 
@@ -126,6 +155,20 @@ static void add_encoded(struct buffer *out, int *err_io, const char *text, const
     }
 }
 
+int s3_parameters_encode(const struct s3_parameter *parameters, size_t count, struct buffer *out)
+{
+    int err = 0;
+    const char *between = "";
+    for (size_t i = 0; i < count; i++) {
+        if (parameters[i].value) {
+            add_text(out, &err, "%s%s=", between, parameters[i].name);
+            add_encoded(out, &err, parameters[i].value, UNRESERVED);
+            between = "&";
+        }
+    }
+    return err;
+}
+
 // Appends the path, `separator` and the query.
 static void add_target(struct buffer *out, int *err_io, const struct s3_request *request,
                        const struct s3_address *address, const char *separator)
@@ -136,13 +179,8 @@ static void add_target(struct buffer *out, int *err_io, const struct s3_request 
         add_encoded(out, err_io, request->key, UNRESERVED "/");
     }
     add_text(out, err_io, "%s", separator);
-    const char *between = "";
-    for (size_t i = 0; i < request->parameters_count; i++) {
-        if (request->parameters[i].value) {
-            add_text(out, err_io, "%s%s=", between, request->parameters[i].name);
-            add_encoded(out, err_io, request->parameters[i].value, UNRESERVED);
-            between = "&";
-        }
+    if (!*err_io) {
+        *err_io = s3_parameters_encode(request->parameters, request->parameters_count, out);
     }
 }
 

@@ -13,15 +13,25 @@ struct s3_address {
     char region[64];
 };
 
+// The domain of Amazon's services in a region. NULL: Amazon has no region with such a name.
+const char *s3_domain_of_region(const char *region);
+
 // `location` is s3://BUCKET[/PREFIX], without a slash at the end. `endpoint` NULL: Amazon's.
 // ERR_INVALID with a reason, which quotes neither: a mistaken URL may contain keys.
 int s3_address_parse(const char *location, const char *endpoint, const char *region,
                      struct s3_address *out, struct reason *reason) MUST_CHECK;
 
+// Moves the bucket's name from the path to the front of the host, unless it is there. ERR_INVALID.
+int s3_address_make_virtual(struct s3_address *address, struct reason *reason) MUST_CHECK;
+
 struct s3_parameter {
     const char *name;
     const char *value; // NULL: leave the parameter out
 };
+
+// Appends the parameters as the text of a query or a form. ERR_MEMORY.
+int s3_parameters_encode(const struct s3_parameter *parameters, size_t count,
+                         struct buffer *out) MUST_CHECK;
 
 struct s3_request {
     const char *method;

@@ -5,6 +5,12 @@
 #include <string.h>
 #include <unistd.h>
 
+const char *environment_get(const char *name, const char *fallback)
+{
+    const char *value = getenv(name);
+    return value && value[0] ? value : fallback;
+}
+
 static bool has_prefix(const char *variable, const char *const *prefixes)
 {
     for (; *prefixes; prefixes++) {

@@ -30,7 +30,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
     bucket_listing_deinit(&listing);
 
     struct credentials keys;
-    if (credentials_parse(bytes_of(data, length), &keys, NULL) == 0) {
+    if (credentials_parse(bytes_of(data, length), &keys, NULL) == 0 ||
+        credentials_parse_xml(bytes_of(data, length), &keys) == 0) {
         assert(!strpbrk(keys.access_key, "\r\n") && !strpbrk(keys.token, "\r\n"));
     }
     return 0;

@@ -87,3 +87,17 @@ def check_contract(folder, location, env, *options):
     result = run(*options, location, *(word for words, _ in steps for word in words), env=env)
     for (words, expected), line in zip(steps, result.lines, strict=True):
         expect_equal(line, expected, " ".join(words))
+
+
+def check_rivals(folder: str, location: str, env: dict[str, str]) -> None:
+    """Of four writers, exactly one stores each object."""
+    rivals = []
+    for name in "abcd":
+        path = write(folder, name, name.encode())
+        puts = [word for i in range(10) for word in ("put", f"{i // 3}/{i}", path)]
+        rivals.append(start(location, "wait", *puts, env=env))
+    for rival in rivals:
+        rival.popen.stdin.close()
+    expect_equal([rival.wait(120) for rival in rivals], [0] * 4, "exit statuses")
+    for answers in zip(*(rival.stdout.lines()[1:] for rival in rivals)):
+        expect_equal(sorted(answers), ["", "exists", "exists", "exists"], "answers")

@@ -53,6 +53,12 @@ def store_env(endpoint: str, region: str = "us-east-1") -> dict[str, str]:
     }
 
 
+def signed_headers(method: str, url: str, region: str, body: bytes) -> dict[str, str]:
+    request = AWSRequest(method, url, data=body)
+    S3SigV4Auth(Credentials(ACCESS_KEY, SECRET_KEY), "s3", region).add_auth(request)
+    return dict(request.headers)
+
+
 @dataclasses.dataclass
 class Request:
     """A request with a valid signature. The key of a listing is empty."""
@@ -89,6 +95,10 @@ class Refusal(Exception):
         self.body = f"<Error><Code>{code}</Code>{more}</Error>".encode()
 
 
+def error(status: int, code: str, message: str = "") -> tuple[int, bytes]:
+    return status, Refusal(status, code, f"<Message>{escape(message)}</Message>").body
+
+
 class S3Server:
     """Has one bucket. A test may read and change the attributes at any time."""
 
@@ -98,6 +108,8 @@ class S3Server:
         self.objects: dict[str, bytes] = {}
         self.keys = {ACCESS_KEY: (SECRET_KEY, "")}  # the secret key, and the session token
         self.conditions = "honoured"  # If-None-Match; or "ignored", or "refused" with 501
+        self.write_once: tuple[int, bytes] | None = None  # the answer to overwrites and deletes
+        self.domain = ""  # if set, the host must be BUCKET.DOMAIN
         self.page_size = 1000
         self.clock_offset = 0  # seconds
         self.requests: list[Request] = []
@@ -124,6 +136,10 @@ class S3Server:
         """For every command that uses the store. WEIR_S3_TIMEOUT_MS shortens a "hang"."""
         patient = {"WEIR_S3_TIMEOUT_MS": "600000"}  # a test may hold a request, or stall
         return {**store_env(self.endpoint, self.region), **patient, **more}
+
+    def as_proxy(self) -> dict[str, str]:
+        """Sends the requests for every host here, so that no name is looked up."""
+        return {"http_proxy": self.endpoint, "no_proxy": "", "NO_PROXY": ""}
 
     def names(self, prefix: str = "") -> list[str]:
         """The sorted keys, without weir's probe."""
@@ -173,7 +189,7 @@ class S3Server:
 
     def authenticate(self, method: str, target: str, headers: Any) -> Request:
         """Signs the decoded path and query again, as S3 does."""
-        raw_path, _, raw_query = target.partition("?")
+        raw_path, _, raw_query = target.removeprefix(f"http://{headers['host']}").partition("?")
         path = urllib.parse.unquote(raw_path)
         query = dict(urllib.parse.parse_qsl(raw_query, keep_blank_values=True))
         match = AUTHORIZATION.fullmatch(headers.get("authorization", ""))
@@ -202,11 +218,17 @@ class S3Server:
             said = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(now))
             raise Refusal(403, "RequestTimeTooSkewed", f"<ServerTime>{said}</ServerTime>")
         bucket, _, key = path[1:].partition("/")
+        if headers["host"] == self.domain:
+            raise Refusal(403, "SecondLevelDomainForbidden")
+        if self.domain:
+            bucket, key = headers["host"].removesuffix("." + self.domain), path[1:]
         if bucket != self.bucket:
             raise Refusal(404, "NoSuchBucket")
         return Request(method, key, query, access_key)
 
     def serve(self, request: Request, headers: Any, body: bytes) -> tuple[int, bytes]:
+        if self.write_once and request.method != "GET" and request.key in self.objects:
+            return self.write_once
         if request.method == "PUT":
             return self.put(request.key, headers, body)
         if request.method == "DELETE":

@@ -9,10 +9,12 @@ import signal
 import subprocess
 import threading
 
-from bucket_tool import TOKEN, TOOL, check_contract, expect_said, run, shown, start, write
+import backups
+from bucket_tool import TOKEN, TOOL, check_contract, check_rivals
+from bucket_tool import expect_said, run, shown, start, write
 from certificates import Authority
-from s3_server import ACCESS_KEY, SECRET_KEY, S3Server, store_env
-from weir_test import CLI, expect, expect_equal, free_port, main, test, wait_until
+from s3_server import ACCESS_KEY, SECRET_KEY, S3Server, error, store_env
+from weir_test import CLI, Server, expect, expect_equal, free_port, main, test, wait_until
 
 
 def keys_json(access_key=ACCESS_KEY, **more):
@@ -32,19 +34,18 @@ def a_directory_and_s3_behave_alike(folder):
 
 
 @test
+def empty_folders_are_left_out_with_few_requests(folder: str) -> None:
+    with S3Server() as s3:
+        s3.objects = {key: b"" for i in range(10, 50) for key in (f"a{i}/", f"b{i}/k")}
+        expect_equal(run(s3.url(), "fold", "", "", "1", env=s3.env()).lines, ["b10/:0"], "listing")
+        expect(sum(r.query["prefix"].startswith("b") for r in s3.requests) <= 8, "many requests")
+
+
+@test
 def of_rivals_exactly_one_stores_each_object(folder):
     with S3Server() as s3:
         for location in (os.path.join(folder, "store"), s3.url("p")):
-            rivals = []
-            for name in "abcd":
-                path = write(folder, name, name.encode())
-                puts = [word for i in range(10) for word in ("put", f"{i // 3}/{i}", path)]
-                rivals.append(start(location, "wait", *puts, env=s3.env()))
-            for rival in rivals:
-                rival.popen.stdin.close()
-            expect_equal([rival.wait(120) for rival in rivals], [0] * 4, "exit statuses")
-            for answers in zip(*(rival.stdout.lines()[1:] for rival in rivals)):
-                expect_equal(sorted(answers), ["", "exists", "exists", "exists"], "answers")
+            check_rivals(folder, location, s3.env())
 
 
 @test
@@ -65,6 +66,9 @@ def faults_are_retried_and_a_stored_put_is_recognised(folder):
     with S3Server() as s3:
         lost = ("stored_then_close", "stored_then_hang", "stored_then_503")
         cases = [("PUT", a) for a in (*lost, "close", 409, 429, 500, 503, timeout)]
+        codes = ("ThrottlingException", "KMS.ThrottlingException", "PriorRequestNotComplete")
+        cases += [("PUT", error(400, code)) for code in codes]
+        cases += [(method, error(307, "TemporaryRedirect")) for method in ("PUT", "GET")]
         cases += [("GET", action) for action in ("short", "hang", 503)]
         faults = [s3.inject(action, method, f"/k{i}$") for i, (method, action) in enumerate(cases)]
         faults.append(s3.inject("short", "GET", "^$"))
@@ -185,6 +189,78 @@ def a_store_without_conditional_puts_needs_only_writer(folder):
 
 
 @test
+def a_write_once_bucket_needs_no_conditions(folder: str) -> None:
+    one, two = write(folder, "one", b"1"), write(folder, "two", b"2")
+    for refusal in (error(409, "ObjectLockedByBucketPolicy"), error(403, "AccessDenied")):
+        with S3Server() as s3:
+            s3.write_once, s3.conditions = refusal, "ignored"
+            env = s3.env(AWS_MAX_ATTEMPTS="2")
+            for key in "ab":  # the second run finds the probe
+                s3.inject("stored_then_close", "PUT")
+                result = run(s3.url(), "put", key, one, "put", key, two, env=env)
+                expect_equal((result.lines, s3.objects[key]), (["", "exists"], b"1"), "puts")
+            run(s3.url(), *(word for key in "cdef" for word in ("put", key, one)), env=env)
+            expect_equal([r.key for r in s3.requests[-3:]], list("def"), "one request for a put")
+            expect_said(run(s3.url(), "follow", "delete", "a", env=env, status=1), "lock ends")
+
+
+@test
+def a_write_once_bucket_takes_backups_and_archives(folder: str) -> None:
+    with S3Server() as s3:
+        s3.write_once = error(409, "ObjectLockedByBucketPolicy")
+        node, env = Server(folder), s3.env(AWS_MAX_ATTEMPTS="1")
+        for data, *options in (("1",), ("2", "--keep", "8d"), ("3", "--keep", "8d", "--renew=now")):
+            node.produce("/a", data)
+            backups.add_point(node, s3.url("b"), *options, env=env)
+            node.weir("export", s3.url("a"), "-n", "/a", env=env)
+        expect_equal(backups.restored_events(folder, s3.url("b"), env=env), backups.events_of(node))
+        replay = ("consume", "--archive", s3.url("a"), "--archive-only", "--output", "raw")
+        expect_equal(node.weir(*replay, env=env).lines, ["1", "2", "3"], "the archive")
+
+
+@test
+def other_refusals_are_not_taken_for_a_write_once_bucket(folder: str) -> None:
+    put = ("put", "a", write(folder, "new", b"new"))
+    with S3Server() as s3:
+        s3.conditions, s3.objects = "ignored", {".weir-probe": b"x", "a": b"old"}
+        aborted = error(409, "OperationAborted")
+        for refusal, times, skip in ((409, 1, 1), (aborted, 2, 1), (403, 2, 0)):
+            s3.inject(refusal, "PUT", "probe", times, skip)
+            expect_said(run(s3.url(), *put, env=s3.env(), status=1), "no conditional puts")
+        expect_equal(s3.objects.pop("a"), b"old", "the object")
+        s3.inject(403, "PUT", "probe|a", times=None)
+        expect_said(run(s3.url(), *put, env=s3.env(), status=1), "allow s3:PutObject")
+
+
+@test
+def a_long_message_is_shown_and_decides_the_remedy(folder: str) -> None:
+    put = ("put", "a", write(folder, "data", b"x"))
+    user = f"User: arn:aws:sts::123456789012:assumed-role/{'r' * 64}/weir is not authorized to"
+    kms = f"{user} perform: kms:GenerateDataKey on resource: arn:aws:kms:eu-west-1:key/{'0' * 36}"
+    with S3Server() as s3:
+        for message, remedy in (
+            (f"{kms} because no identity-based policy allows it", "allow kms:GenerateDataKey for"),
+            (f"{kms} with an explicit deny", "change the policy that denies kms:GenerateDataKey"),
+            ("The KMS key is gone. " * 100, "check the bucket's KMS key"),
+        ):
+            s3.inject(error(403, "AccessDenied", message), "PUT", "probe")
+            result = run(s3.url("p"), *put, env=s3.env(), status=1)
+            expect_said(result, message[:400], remedy)
+            expect("s3:PutObject" not in result.stderr, "a wrong remedy", result)
+        s3.inject(error(400, "Odd", kms + SECRET_KEY))
+        expect_said(run(s3.url(), *put, env=s3.env(), status=1), "(400 Odd)")
+
+
+@test
+def the_bucket_can_be_in_the_host_name(folder: str) -> None:
+    with S3Server() as s3:
+        s3.domain = s3.endpoint.replace("http://127.0.0.1", "localhost")
+        env = s3.env(AWS_ENDPOINT_URL=f"http://{s3.domain}", **s3.as_proxy())
+        expect_said(run(s3.url(), "get", "a", env=env, status=1), "ADDRESSING_STYLE=virtual")
+        check_contract(folder, s3.url("p"), {**env, "WEIR_S3_ADDRESSING_STYLE": "virtual"})
+
+
+@test
 def wrong_settings_get_cause_and_remedy(folder):
     write(folder, "libcurl.so.4", b"")
     with S3Server() as s3:
@@ -198,6 +274,7 @@ def wrong_settings_get_cause_and_remedy(folder):
             ("AWS_REGION", "eu-west-1", "us-east-1, not eu-west-1", "set AWS_REGION=us-east-1"),
             ("AWS_ENDPOINT_URL", with_keys, "AWS_ENDPOINT_URL is not valid", "without keys"),
             ("AWS_MAX_ATTEMPTS", "0", "AWS_MAX_ATTEMPTS is not valid", "from 1"),
+            ("WEIR_S3_ADDRESSING_STYLE", "host", "not valid", "virtual or auto"),
             ("LD_LIBRARY_PATH", folder, "cannot be loaded", "apt install libcurl4"),
         ):
             expect_said(run(s3.url(), "get", "a", env=s3.env(**{name: value}), status=1), *phrases)
@@ -214,9 +291,6 @@ def wrong_settings_get_cause_and_remedy(folder):
 
 @test
 def refusals_are_not_taken_for_missing_objects_or_empty_lists(folder):
-    def error(status, code, more=""):
-        return status, f"<Error><Code>{code}</Code>{more}</Error>".encode()
-
     get, listing = ("get", "a"), ("list", "", "", "0")
     endless = b"<IsTruncated>true</IsTruncated><NextContinuationToken>a</NextContinuationToken>"
     with S3Server() as s3:
@@ -228,9 +302,12 @@ def refusals_are_not_taken_for_missing_objects_or_empty_lists(folder):
             ((200, b"<ListBucketResult>%s</ListBucketResult>" % endless), listing, "listing"),
             (error(301, "PermanentRedirect"), get, "check AWS_REGION"),
             (error(400, "ExpiredToken"), get, "have expired", "--credentials-command"),
-            (error(403, "Cold", "<Message>Thaw it</Message>"), get, "acme/a", "403 Cold, Thaw it"),
-            (error(400, "Odd", f"<Message>Not {ACCESS_KEY}</Message>"), get, "(400 Odd)"),
+            (error(403, "Cold", "Thaw it"), get, "acme/a", "403 Cold, Thaw it"),
+            (error(400, "Odd", f"Not {ACCESS_KEY}"), get, "(400 Odd)"),
             (error(404, "NoSuchKey"), listing, "leave the bucket's name out"),
+            (error(401, "Unauthorized"), get, "not accept the keys", "check AWS_ACCESS_KEY_ID"),
+            ((307, b"<Code>TemporaryRedirect</Code><Region>r</Region>"), get, "set AWS_REGION=r"),
+            ((307, b"<html>"), get, "not as S3 does"),
             (501, get, "501"),
         ):
             s3.inject(action, times=None)
@@ -253,7 +330,8 @@ def a_command_gives_keys_and_runs_again_for_new_ones(folder):
     with S3Server() as s3:
         env = s3.env(AWS_ACCESS_KEY_ID="unused", AWS_MAX_ATTEMPTS="100")
         s3.keys = {ACCESS_KEY: (SECRET_KEY, TOKEN), "second": (SECRET_KEY, "")}
-        for expiration, refusal in (("2999-01-01T00:00:00Z", 403), ("2020-01-01T00:00:00Z", 503)):
+        for year, refusal in ((2999, 403), (2999, error(401, "Unauthorized")), (2020, 503)):
+            expiration = f"{year}-01-01T00:00:00Z"
             path = write(folder, "keys", keys_json(SessionToken=TOKEN, Expiration=expiration))
             command = ("--credentials-command", f"cat {path}")
             tool = start(*command, s3.url(), "get", "a", "wait", "get", "b", env=env)

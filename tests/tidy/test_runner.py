@@ -120,7 +120,7 @@ def only_ci_fails_for_a_skip():
 def ci_may_lack_micromamba_but_not_fail_to_download() -> bool:
     allowed = main.ALLOWED_SKIPS.read_text().splitlines()
     reasons = "micromamba is not installed, so there is no minio", "micromamba cannot install minio"
-    skips = [tap("slow/integration-minio", f"1..1\nok 1 x # SKIP {why}\n") for why in reasons]
+    skips = [tap("slow/integration-real_stores", f"1..1\nok 1 x # SKIP {why}\n") for why in reasons]
     return [summarize([GOOD, skip], allowed)[1] for skip in skips] == [True, False]
 
 

@@ -1,5 +1,6 @@
 // Addresses, signatures and answers of S3, as texts. Nothing here connects.
 
+#include "client-cli/bucket/role.h"
 #include "client-cli/bucket/s3_answer.h"
 #include "client-cli/bucket/s3_request.h"
 #include "client-cli/bucket/s3_verdict.h"
@@ -118,13 +119,14 @@ END_TEST
 START_TEST(a_redirect_names_the_region_in_a_header)
 {
     const struct s3_address address = {.region = "us-east-1"};
-    const struct s3_verdict verdict = {"s3://acme", &address, &example_keys, false};
+    const struct s3_verdict verdict = {"s3://acme", &address, &example_keys, NULL};
     const struct http_exchange exchange = {
         .result = HTTP_ANSWERED, .status = 301, .region = "eu-west-1"};
+    struct s3_refusal refusal;
     struct reason reason;
-    ck_assert_int_eq(
-        s3_verdict_of(&verdict, &(struct s3_request){.method = "GET"}, &exchange, &reason),
-        ERR_INVALID);
+    ck_assert_int_eq(s3_verdict_of(&verdict, &(struct s3_request){.method = "GET"}, &exchange,
+                                   &refusal, &reason),
+                     ERR_INVALID);
     ck_assert_ptr_nonnull(strstr(reason.text, "set AWS_REGION=eu-west-1"));
 }
 END_TEST
@@ -148,6 +150,87 @@ START_TEST(keys_of_a_command_have_a_time_and_no_line_breaks)
 }
 END_TEST
 
+START_TEST(the_bucket_moves_into_the_host_if_that_gives_a_name)
+{
+    static const char *const cases[][4] = {
+        {"s3://acme/p", "https://store.invalid:9000/v1/", "acme.store.invalid:9000", "/v1"},
+        {"s3://a.b", "http://store.invalid", "a.b.store.invalid", ""},
+        {"s3://acme", NULL, "acme.s3.r.amazonaws.com", ""},
+        {"s3://Acme", "http://store.invalid"},
+        {"s3://acme", "http://127.0.0.1:9000"},
+        {"s3://acme", "http://[::1]"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct s3_address address;
+        ck_assert_int_eq(s3_address_parse(cases[i][0], cases[i][1], "r", &address, NULL), 0);
+        ck_assert_int_eq(s3_address_make_virtual(&address, NULL), cases[i][2] ? 0 : ERR_INVALID);
+        if (cases[i][2]) {
+            ck_assert_str_eq(address.host, cases[i][2]);
+            ck_assert_str_eq(address.path, cases[i][3]);
+        }
+    }
+}
+END_TEST
+
+// `url` NULL: the settings are refused.
+static void assert_role_url(struct role_settings settings, const char *url)
+{
+    struct role role;
+    settings.region = settings.region ? settings.region : "eu-west-1";
+    ck_assert_pstr_eq(role_choose(&settings, &role, NULL) == 0 ? role.url : NULL, url);
+}
+
+START_TEST(the_settings_of_a_role_become_a_url)
+{
+    static const struct {
+        struct role_settings settings;
+        const char *url;
+    } cases[] = {
+        {{.arn = "a"}, ""},
+        {{.identity_file = "f"}, NULL},
+        {{"f", "a", .relative_uri = "/k"}, "https://sts.eu-west-1.amazonaws.com"},
+        {{"f", "a", .region = "cn-north-1"}, "https://sts.cn-north-1.amazonaws.com.cn"},
+        {{"f", "a", .region = "bucket.s3"}, NULL},
+        {{"f", "a", .sts_endpoint = "http://sts.invalid:1/"}, "http://sts.invalid:1/"},
+        {{"f", "a", .sts_endpoint = "sts.invalid"}, NULL},
+        {{.relative_uri = "/k?a=b", .full_uri = "http://localhost"}, "http://169.254.170.2/k?a=b"},
+        {{.relative_uri = ".invalid/k"}, NULL},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        assert_role_url(cases[i].settings, cases[i].url);
+    }
+}
+END_TEST
+
+START_TEST(only_a_local_agent_is_asked_without_tls)
+{
+    static const char *const allowed[] = {
+        "http://169.254.170.23/v1/credentials",
+        "http://[fd00:ec2::23]/v1/credentials",
+        "http://127.1.2.3:80",
+        "http://[::1]:80/k",
+        "http://localhost?k",
+        "https://agent.invalid/k",
+    };
+    static const char *const refused[] = {
+        "http://agent.invalid",
+        "http://127.0.0.1.invalid",
+        "http://localhost:1@agent.invalid",
+        "http://192.0.2.1/",
+        "http://[::1",
+        "http://localhost/\r\n",
+        "file:///k",
+        "https://",
+    };
+    for (size_t i = 0; i < sizeof allowed / sizeof *allowed; i++) {
+        assert_role_url((struct role_settings){.full_uri = allowed[i]}, allowed[i]);
+    }
+    for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
+        assert_role_url((struct role_settings){.full_uri = refused[i]}, NULL);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("s3");
@@ -157,5 +240,8 @@ int main(void)
     suite_add(suite, a_page_is_read_whole_or_not_at_all);
     suite_add(suite, a_redirect_names_the_region_in_a_header);
     suite_add(suite, keys_of_a_command_have_a_time_and_no_line_breaks);
+    suite_add(suite, the_bucket_moves_into_the_host_if_that_gives_a_name);
+    suite_add(suite, the_settings_of_a_role_become_a_url);
+    suite_add(suite, only_a_local_agent_is_asked_without_tls);
     return check_main(suite);
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Buckets in a real MinIO, and the manual's queries in a real DuckDB."""
+"""Buckets in a real MinIO and SeaweedFS, and the manual's queries in a real DuckDB."""
 
 import json
 import os
@@ -8,8 +8,8 @@ import signal
 import subprocess
 
 import backups
-from bucket_tool import check_contract, expect_said, run
-from minio_server import Minio, conda_program
+from bucket_tool import check_contract, check_rivals, expect_said, run
+from real_stores import Minio, Seaweed, conda_program
 from pages import read_page
 from weir_test import Server, expect, expect_equal, main, run_weir, slow_test, wait_until
 
@@ -30,6 +30,7 @@ def data_of(events):
 def minio_keeps_the_contract_and_its_refusals_are_understood(folder):
     minio = Minio(folder)
     check_contract(folder, minio.url("p q&é"), minio.env())
+    check_rivals(folder, minio.url("rivals"), minio.env())
     for name, value, phrase in (
         ("AWS_ACCESS_KEY_ID", "hunter2", "check AWS_ACCESS_KEY_ID"),
         ("AWS_SECRET_ACCESS_KEY", "hunter2", "check AWS_SECRET_ACCESS_KEY"),
@@ -43,9 +44,21 @@ def minio_keeps_the_contract_and_its_refusals_are_understood(folder):
 
 
 @slow_test
-def followers_outlast_a_crash_of_minio_and_everything_comes_back(folder):
-    minio, node = Minio(folder), start_node(folder, "node")
-    env, backup, archive = minio.env(), minio.url("weir"), minio.url("clicks")
+def seaweedfs_keeps_the_contract_and_its_refusals_are_understood(folder: str) -> None:
+    store = Seaweed(folder)
+    check_contract(folder, store.url("p q&é"), store.env())
+    check_rivals(folder, store.url("rivals"), store.env())
+    for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
+        for step in (("get", "a"), ("delete", "a"), ("list", "", "", "0")):
+            result = run(store.url(), *step, env=store.env(**{name: "hunter2"}), status=1)
+            expect_said(result, f"check {name}")
+    result = run("s3://other", "list", "", "", "0", env=store.env(), status=5)
+    expect_said(result, "does not exist")
+
+
+def check_crash(folder: str, store: Minio | Seaweed) -> None:
+    node = start_node(folder, "node")
+    env, backup, archive = store.env(), store.url("weir"), store.url("clicks")
     clicks = [json.dumps({"url": f"/page/{i}"}) for i in range(3000)]
     replay = ("consume", "--archive", archive, *CLICKS, "--output", "raw")
 
@@ -67,11 +80,11 @@ def followers_outlast_a_crash_of_minio_and_everything_comes_back(folder):
     node.produce_lines("/clicks/a", clicks[1000:2000])
     wait_saved(2000)
 
-    minio.process.kill()
+    store.process.kill()
     node.produce_lines("/clicks/b", clicks[2000:2500])
     for follower in followers:
         follower.stderr.wait_line("trying again", LIMIT)
-    minio.start()
+    store.start()
     wait_saved(2500)
     for follower in followers:
         expect(follower.is_running(), "a follower has ended")
@@ -83,12 +96,25 @@ def followers_outlast_a_crash_of_minio_and_everything_comes_back(folder):
 
     expect_equal(restored(), backups.events_of(node), "the last point")
     expect_equal(restored("--until", first), before, "the first point")
+    for renewal in ("now", "7d"):
+        backups.add_point(node, backup, "--renew", renewal, "--keep", "1ms", env=env)
+    expect_equal([row["state"] for row in backups.generations(backup, env)], ["complete"])
     copy = start_node(folder, "copy")
     copy.weir("import", archive, env=env, seconds=LIMIT)
     expect_equal(data_of(copy.events(*CLICKS)), clicks[:2500], "the imported events")
     node.weir("rm", "--yes", "-n", "/clicks/a", seconds=LIMIT)
     node.produce_lines("/clicks/b", clicks[2500:])
     expect_equal(node.weir(*replay, env=env, seconds=LIMIT).lines, clicks, "the replay")
+
+
+@slow_test
+def followers_outlast_a_crash_of_minio_and_everything_comes_back(folder: str) -> None:
+    check_crash(folder, Minio(folder))
+
+
+@slow_test
+def followers_outlast_a_crash_of_seaweedfs_and_everything_comes_back(folder: str) -> None:
+    check_crash(folder, Seaweed(folder))
 
 
 def query(folder, sql):
