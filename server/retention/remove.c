@@ -374,7 +374,7 @@ static bool may_be_pattern(const struct removing *removing)
 {
     const struct removal_count *count = &removing->call->reply.removed.count;
     struct bytes name = buffer_bytes(&removing->name);
-    return memchr(name.data, '*', name.length) && count->events == 0 && !count->is_at_least &&
+    return memchr(name.data, '*', name.length) && count->events == 0 && !removing->is_partial &&
            removing->counted.repeated.count == 0;
 }
 
@@ -409,12 +409,13 @@ static void count_step_done(struct retention_read *reading)
         retention_read_step(removing->retention, reading);
         return;
     }
-    count->is_at_least |= !is_done;
+    count->is_at_least |=
+        !is_done || !version_vector_includes(&read->upper, &removing->removal.position.vector);
     read_park(read); // its iterators would keep the erased bytes in the files
     if (counted_events_describe(&removing->counted, is_done ? &read->upper : &read->lower,
                                 &removing->removal)) {
         refuse_without_memory(removing);
-    } else if (may_be_pattern(removing)) {
+    } else if (is_done && may_be_pattern(removing)) {
         look_up_name(removing);
     } else {
         write_removal(removing);

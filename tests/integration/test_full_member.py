@@ -52,6 +52,15 @@ def the_first_xreadgroup_does_not_miss_an_entry(folder):
 
 
 @test
+def rm_says_that_it_takes_more_events_than_it_has_counted(folder):
+    with leader_and_full_follower(folder) as (leader, full):
+        leader.produce("/a", "new")
+        command = ("rm", "--namespace", "/a", "--dry-run", "--output", "json")
+        expect_equal(leader.weir(*command).json_lines()[0]["at_least"], False)
+        wait_until(lambda: full.weir(*command).json_lines()[0]["at_least"], "an open count")
+
+
+@test
 def a_tail_names_the_disk_and_goes_on_when_there_is_space(folder):
     with leader_and_full_follower(folder) as (leader, full):
         for order in ("arrival", "stable"):
