@@ -1000,6 +1000,10 @@ paths:
           in: query
           description: If present, check only that the node serves reads.
           schema: {type: boolean, enum: [true]}
+        - name: allow-full
+          in: query
+          description: If present, a node with a full disk is ready while it serves reads.
+          schema: {type: boolean, enum: [true]}
       responses:
         "200": {description: The node is ready., content: *text}
         "503": {description: The reason why the node is not ready., content: *text}

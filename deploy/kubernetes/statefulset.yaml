@@ -55,8 +55,9 @@ spec:
             httpGet: { path: /livez, port: weir }
             timeoutSeconds: 5
             failureThreshold: 6
+          # All disks fill together, and the workers that free space must still reach the nodes.
           readinessProbe:
-            httpGet: { path: /readyz, port: weir }
+            httpGet: { path: "/readyz?allow-full", port: weir }
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2

@@ -92,6 +92,12 @@ bool readiness_to_produce(const struct service *service, struct reason *why_out)
     return true;
 }
 
+bool readiness_allowing_full(const struct service *service, struct reason *why_out)
+{
+    bool is_full = store_refusal(service->node->store, NULL) == ERR_FULL;
+    return is_full ? readiness_to_read(service, why_out) : readiness_to_produce(service, why_out);
+}
+
 bool readiness_is_stopping(const struct service *service)
 {
     return service->is_shutting_down || atomic_load(&service->node->is_draining);

@@ -23,6 +23,9 @@ const struct denial *readiness_refuses(const struct session *session,
 // not, `why_out` has the reason, without addresses or paths: anybody may see it.
 bool readiness_to_read(const struct service *service, struct reason *why_out);
 bool readiness_to_produce(const struct service *service, struct reason *why_out);
+// As readiness_to_produce, but a full node only has to serve reads. All disks of a cluster fill
+// together, and its workers must still reach it to free space.
+bool readiness_allowing_full(const struct service *service, struct reason *why_out);
 
 // A node stops in two steps. From the signal on it is stopping: it is not ready, but still serves.
 // Then it shuts down, and refuses new requests.

@@ -12,11 +12,13 @@ import shlex
 import shutil
 import signal
 import subprocess
+from http.client import HTTPConnection
 
 import yaml
 
 from machines import Network
-from weir_test import ROOT, expect, expect_equal, main, slow_test, test, wait_until
+from small_disk import fill_with_file, small_disk
+from weir_test import ROOT, Server, expect, expect_equal, main, slow_test, test, wait_until
 
 PATIENCE = 60
 
@@ -212,6 +214,21 @@ def pods_survive_new_addresses_a_rolling_restart_and_a_lost_volume(folder):
 @slow_test
 def compose_services_survive_the_same(folder):
     survive_bad_days(folder, *compose_services(folder))
+
+
+@test
+def a_full_pod_stays_ready_for_its_workers(folder: str) -> None:
+    _, _, ready_path = pods(folder)
+    with small_disk(folder, 64) as disk:
+        node = Server(disk)
+        node.weir("subscriptions", "create", "work", "-n", "/jobs")
+        node.produce("/jobs", "one")
+        fill_with_file(node, disk)
+        probe = HTTPConnection("127.0.0.1", node.port, timeout=PATIENCE)
+        probe.request("GET", ready_path)
+        expect_equal(probe.getresponse().status, 200, "status of the probe")
+        worker = node.weir("exec", "--subscription", "work", "--limit", "1", "--", "cat")
+        expect_equal(worker.stdout, "one", "the job")
 
 
 @test

@@ -59,7 +59,7 @@ def an_empty_node_does_not_present_its_log_as_complete(folder):
     old.stop()
     new.start_with(old)
     expect_answer(new, "/livez", 200)
-    for target in ("/readyz", "/readyz?read", *READS):
+    for target in ("/readyz", "/readyz?read", "/readyz?allow-full", *READS):
         expect_answer(new, target, 503, "caught up")
     expect(str(old.port) not in ask(new, "/readyz")[1], "/readyz shows the address of a peer")
     expect("caught up" in str(new.status()["alarms"]), "status has no alarm", new.status())
@@ -126,6 +126,7 @@ def a_token_is_not_called_invalid_by_a_node_that_cannot_know(folder):
     old.stop()
     new.start()
     expect_answer(new, "/readyz", 503, "comparing")
+    expect_answer(new, "/readyz?allow-full", 503, "comparing")
     expect_answer(new, "/readyz?read", 200)
     expect_answer(new, "/events", 200, "one", token=first)
     expect_answer(new, "/events", 503, token=second)

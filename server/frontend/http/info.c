@@ -26,6 +26,8 @@ int http_ready(struct http *http, struct http_request *asked)
     char line[sizeof why.text + 1];
     bool is_ready = http_parameter_find(&asked->target, "read") != NULL
                         ? readiness_to_read(service, &why)
+                    : http_parameter_find(&asked->target, "allow-full") != NULL
+                        ? readiness_allowing_full(service, &why)
                         : readiness_to_produce(service, &why);
     snprintf(line, sizeof line, "%s\n", is_ready ? "ok" : why.text);
     http_answer(http, is_ready ? 200 : 503, "text/plain", bytes_of_text(line));
