@@ -195,7 +195,7 @@ cli_library = static_library(
     'transfer/import_undo.c',
     'transfer/restore.c',
   ),
-  dependencies: [curl_headers, dependency('dl'), libcrypto, libweir_static, text, threads, dependency('zlib')],
+  dependencies: [curl_headers, dependency('dl'), libcrypto, libweir_static, os, text, threads, dependency('zlib')],
 )
 cli = declare_dependency(
   link_with: cli_library,

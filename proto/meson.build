@@ -117,6 +117,9 @@ if get_option('client_only')
   subdir_done()
 endif
 
+os_library = static_library('weir-os', files('os/file_owner.c'), dependencies: [base])
+os = declare_dependency(link_with: os_library, dependencies: [base])
+
 # For people and programs that speak no msgpack: the command line and HTTP.
 text_library = static_library(
   'weir-text',

@@ -13,6 +13,7 @@
 #include "server/config/config.h"
 #include "server/net/tls.h"
 #include "server/receive_backup.h"
+#include "server/repair.h"
 #include "server/run.h"
 #include "server/temporary_directory.h"
 
@@ -85,7 +86,8 @@ static void check_output(void)
     }
 }
 
-static int run_temporary(struct config *config, const struct machine *machine)
+static int run_temporary(struct config *config, const struct machine *machine,
+                         char *const *arguments)
 {
     struct temporary_directory directory;
     struct reason reason = {0};
@@ -93,7 +95,7 @@ static int run_temporary(struct config *config, const struct machine *machine)
         fprintf(stderr, "weir-server: %s\n", reason.text);
         return EXIT_FAILURE;
     }
-    int status = run(config, machine);
+    int status = run(config, machine, arguments);
     if (!temporary_directory_remove(&directory)) {
         fprintf(stderr, "weir-server: could not remove all of %s: remove it by hand\n",
                 config->data_dir);
@@ -118,6 +120,7 @@ int main(int argc, char **argv)
         }
         return EXIT_USAGE;
     }
+    repair_read_environment(&config);
     config_fit_memory(&config, cgroup_memory_limit_bytes(""));
     if (config.receives_backup) {
         return receive_backup(&config);
@@ -133,5 +136,6 @@ int main(int argc, char **argv)
         config_print(&config, &machine, stdout);
         return EXIT_SUCCESS;
     }
-    return config.is_temporary ? run_temporary(&config, &machine) : run(&config, &machine);
+    return config.is_temporary ? run_temporary(&config, &machine, argv)
+                               : run(&config, &machine, argv);
 }

@@ -20,7 +20,7 @@ config_library = static_library(
 )
 config = declare_dependency(link_with: config_library, dependencies: [base])
 
-logger_library = static_library('weir-server-log', files('log/logger.c'), dependencies: [base])
+logger_library = static_library('weir-server-log', files('log/logger.c'), dependencies: [base, os])
 logger = declare_dependency(link_with: logger_library, dependencies: [base])
 
 net_library = static_library(
@@ -44,7 +44,7 @@ net_library = static_library(
     'net/uploads.c',
     'net/vanished.c',
   ),
-  dependencies: [tls, ev, threads],
+  dependencies: [os, tls, ev, threads],
 )
 net = declare_dependency(link_with: net_library, dependencies: [base])
 
@@ -420,11 +420,12 @@ run_library = static_library(
     'node_storage.c',
     'process_memory.c',
     'receive_backup.c',
+    'repair.c',
     'run.c',
     'supervisor.c',
     'temporary_directory.c',
   ),
-  dependencies: [model, text, base, systemd],
+  dependencies: [model, text, base, os, systemd],
 )
 
 server = executable(

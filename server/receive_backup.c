@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "proto/os/file_owner.h"
 #include "server/backup_intake.h"
 #include "server/config/config.h"
 #include "server/config/memory_budget.h"
@@ -222,6 +223,7 @@ int receive_backup(const struct config *config)
     (void)sem_init(&receiver.woken, 0, 0);
     (void)setvbuf(stdin, NULL, _IOFBF, MIB);
     intake->wait_context = &receiver.woken;
+    struct file_owner self = file_owner_switch(file_owner_of_directory(receiver.path, "lock"));
     int err = take_directory(&receiver, config, &reason);
     err = err ? err : backup_intake_read_list(intake, &reason);
     err = err ? err : open_store(&receiver, config, &reason);
@@ -237,6 +239,7 @@ int receive_backup(const struct config *config)
         err = reason_set(&reason, ERR_IO, "cannot open %s: %s", receiver.path, strerror(errno));
     }
     node_storage_abandon(&receiver.storage); // RocksDB may write files until it is closed
+    file_owner_switch(self);
     if (!err) {
         err = give_to_owner(directory, receiver.path, &reason);
         close(directory);

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "proto/base/instant.h"
+#include "proto/os/file_owner.h"
 #include "server/admin_token.h"
 #include "server/certificate_watch.h"
 #include "server/cluster/access.h"
@@ -31,6 +32,7 @@
 #include "server/net/tls.h"
 #include "server/node_storage.h"
 #include "server/process_memory.h"
+#include "server/repair.h"
 #include "server/session/node.h"
 #include "server/session/readiness.h"
 #include "server/session/service.h"
@@ -52,6 +54,7 @@ struct server {
     struct memory_budget budget;
     struct logger *logger;
     struct node_storage storage;
+    struct file_owner owner; // of the data directory, if root runs the node
     struct store_threads *threads;
     struct node *node;
     struct service *services[NET_LOOPS_MAX];
@@ -75,12 +78,21 @@ struct server {
 };
 
 // Said on stderr, and where the log goes elsewhere, there as well.
-static void complain(struct server *server, const char *text)
+static void complain(struct server *server, char *const *arguments, const char *failure)
 {
-    fprintf(stderr, "weir-server: %s\n", text);
-    if (server->logger != NULL && strcmp(server->config->log_dest, "stderr") != 0) {
-        logger_write(server->logger, LOG_ERROR, "server", "%s", text);
+    char *advice = NULL;
+    size_t length;
+    FILE *stream = open_memstream(&advice, &length);
+    if (stream != NULL) {
+        repair_print_command(server->config, arguments, failure, stream);
+        (void)fclose(stream);
     }
+    fprintf(stderr, "weir-server: %s%s\n", failure, advice ? advice : "");
+    sd_notifyf(0, "STATUS=%s%s", failure, advice ? advice : "");
+    if (server->logger != NULL && strcmp(server->config->log_dest, "stderr") != 0) {
+        logger_write(server->logger, LOG_ERROR, "server", "%s%s", failure, advice ? advice : "");
+    }
+    free(advice);
 }
 
 static int open_logger(struct server *server, struct reason *reason)
@@ -362,6 +374,24 @@ static int start_threads(struct server *server, struct reason *reason)
     return net_start(server->net, reason);
 }
 
+static int lock_directory(struct server *server, struct reason *reason)
+{
+    const struct config *config = server->config;
+    int err = repair_check_directory(config, reason);
+    if (err != 0) {
+        return err;
+    }
+    if (!config->read_only) {
+        server->owner = file_owner_of_directory(config->data_dir, "identity");
+    }
+    if (server->owner.user != 0) {
+        logger_write(server->logger, LOG_INFO, "server", "writing to %s as its owner, user %u",
+                     config->data_dir, (unsigned)server->owner.user);
+    }
+    WRITE_AS(server->owner);
+    return node_storage_lock(&server->storage, config, reason);
+}
+
 static int start(struct server *server, struct reason *reason)
 {
     if (getrandom(&server->seed, sizeof server->seed, 0) != (ssize_t)sizeof server->seed) {
@@ -377,7 +407,7 @@ static int start(struct server *server, struct reason *reason)
         err = open_logger(server, reason);
     }
     if (err == 0) {
-        err = node_storage_lock(&server->storage, server->config, reason);
+        err = lock_directory(server, reason);
     }
     if (err == 0 && server->config->tls_certificate_file[0] != '\0') {
         err = tls_context_new(server->config->tls_certificate_file, server->config->tls_key_file,
@@ -389,6 +419,7 @@ static int start(struct server *server, struct reason *reason)
     if (err == 0) {
         err = open_net(server, reason);
     }
+    file_owner_switch(server->owner); // before any thread of the store exists
     if (err == 0 && !server->config->read_only) {
         open_own_socket(server);
         err = find_advertised(server, reason);
@@ -501,7 +532,7 @@ static int take_apart(struct server *server, bool has_started)
     return status;
 }
 
-int run(const struct config *config, const struct machine *machine)
+int run(const struct config *config, const struct machine *machine, char *const *arguments)
 {
     struct server server = {
         .config = config,
@@ -515,7 +546,7 @@ int run(const struct config *config, const struct machine *machine)
     struct reason reason = {0};
     (void)umask(umask(077) | 027); // nothing for others; a group may read log files
     if (start(&server, &reason) != 0) {
-        complain(&server, reason.text);
+        complain(&server, arguments, reason.text);
         return take_apart(&server, false);
     }
     say_ready(&server);

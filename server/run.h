@@ -5,5 +5,5 @@ struct config;
 struct machine;
 
 // Returns the exit status of the process: 0 stopped, 1 cannot start. Does not return after a fatal
-// error of the store: then nothing is closed, and the process ends with 1.
-int run(const struct config *config, const struct machine *machine);
+// error of the store: then nothing is closed, and the process ends with 1. `arguments` is argv.
+int run(const struct config *config, const struct machine *machine, char *const *arguments);

@@ -58,6 +58,12 @@ static bool is_denial(int error)
 
 static int refuse(const char *path, int error, struct reason *reason)
 {
+    if (error == EACCES && geteuid() == 0) {
+        return reason_set(reason, ERR_DENIED,
+                          "%s: %s: root writes there as the owner of that directory or link. Check "
+                          "the owners (chown) and symbolic links in it",
+                          path, strerror(error));
+    }
     if (is_denial(error)) {
         return reason_set(reason, ERR_DENIED,
                           "%s: %s: give user %u write access (chown), or choose another "

@@ -16,6 +16,7 @@
 #include "client-cli/bucket/backend.h"
 #include "client-cli/bucket/listing.h"
 #include "client-cli/common/whole_file.h"
+#include "proto/os/file_owner.h"
 
 #define HIDDEN_PREFIX ".weir-put-"
 
@@ -23,11 +24,17 @@ enum { ATTEMPTS_MAX = 8, HIDDEN_NAME_SIZE = 32 };
 
 struct directory {
     int fd;
+    struct file_owner owner;
 };
 
 static int root_of(const struct bucket *bucket)
 {
     return ((const struct directory *)bucket->state)->fd;
+}
+
+static struct file_owner owner_of(const struct bucket *bucket)
+{
+    return ((const struct directory *)bucket->state)->owner;
 }
 
 static mode_t mode_of(const struct bucket *bucket, mode_t mode)
@@ -132,6 +139,8 @@ static int open_directory(struct bucket *bucket, struct reason *reason)
     }
     bucket->state = directory;
     directory->fd = -1;
+    directory->owner = file_owner_of_directory(bucket->location, NULL);
+    WRITE_AS(directory->owner);
     bool writes = bucket->options.writes;
     if (writes && mkdir(bucket->location, mode_of(bucket, 0777)) < 0 && errno != EEXIST) {
         return fail_with_errno(bucket, "create", "", reason);
@@ -200,6 +209,7 @@ static bool put_once(const struct bucket *bucket, const char *key, struct bytes 
 static int put_file(struct bucket *bucket, const char *key, struct bytes data,
                     struct reason *reason)
 {
+    WRITE_AS(owner_of(bucket));
     // ENOENT: another process removed the empty folder, or the hidden file before it was locked.
     bool is_stored = put_once(bucket, key, data);
     for (int i = 1; !is_stored && errno == ENOENT && i < ATTEMPTS_MAX; i++) {
@@ -252,6 +262,7 @@ static int get_file(struct bucket *bucket, const char *key, size_t length, struc
 
 static int remove_file(struct bucket *bucket, const char *key, struct reason *reason)
 {
+    WRITE_AS(owner_of(bucket));
     if (unlinkat(root_of(bucket), key, 0) < 0 && errno != ENOENT) {
         return fail_with_errno(bucket, "delete", key, reason);
     }

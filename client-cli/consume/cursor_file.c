@@ -113,6 +113,8 @@ int cursor_file_open(struct cursor_file *file, const char *path, struct buffer *
     if (!has_paths) {
         return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
     }
+    file->owner = file_owner_of_file(path);
+    WRITE_AS(file->owner);
     int outcome = CURSOR_FILE_NEW;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && errno != ENOENT) {
@@ -158,6 +160,7 @@ void cursor_file_close(struct cursor_file *file)
 
 static bool replace(const struct cursor_file *file, const char *path, struct bytes text)
 {
+    WRITE_AS(file->owner);
     int fd = open(file->path_temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666);
     if (fd < 0) {
         return false;

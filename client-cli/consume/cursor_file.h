@@ -5,6 +5,7 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/instant.h"
+#include "proto/os/file_owner.h"
 
 enum { CURSOR_FILE_CLUSTER_SIZE = 37 };
 
@@ -13,6 +14,7 @@ struct cursor_file {
     char *path_temporary;
     char *path_cluster;
     char *path_resume;
+    struct file_owner owner;
     char cluster[CURSOR_FILE_CLUSTER_SIZE]; // its uuid; "" while it is not known
     struct buffer written;                  // what is in the file
     struct buffer accounted;                // the end of FILE.resume, from its separator on

@@ -75,11 +75,14 @@ int backup_dir_open_to_read(struct backup_dir *dir, const char *path, struct rea
 int backup_dir_open(struct backup_dir *dir, const char *path, struct reason *reason)
 {
     *dir = (struct backup_dir){.path = path, .fd = -1, .lock_fd = -1};
+    struct file_owner owner = file_owner_of_directory(path, LOCK_NAME);
+    WRITE_AS(owner);
     bool is_new = mkdir(path, 0700) == 0;
     if (is_new ? !sync_parent(path) : errno != EEXIST) {
         return reason_set(reason, ERR_IO, "cannot create %s: %s", path, strerror(errno));
     }
     int err = backup_dir_open_to_read(dir, path, reason);
+    dir->owner = owner;
     if (!err && !is_ours(dir)) {
         err = reason_set(reason, ERR_FOREIGN,
                          "%s is not empty and has no backup: name a new or empty directory", path);
@@ -107,7 +110,7 @@ void backup_dir_remove(const char *path)
     static const char *const names[] = {BACKUP_LIST_NAME, BACKUP_BEGUN_NAME, TEMPORARY_NAME,
                                         LOCK_NAME};
     char file[BACKUP_FILE_NAME_LENGTH + 1];
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     uint32_t number = 1;
     do {
         backup_file_name(number++, file);
@@ -180,6 +183,7 @@ int backup_dir_write(const struct backup_dir *dir, const char *name, const struc
     if (backup_list_format(list, &text) != 0) {
         return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
     }
+    WRITE_AS(dir->owner);
     // The first sync of the directory makes the names of the files durable that the list names.
     bool is_written = write_temporary(dir, buffer_bytes(&text)) && sync_if_supported(dir->fd) &&
                       renameat(dir->fd, TEMPORARY_NAME, dir->fd, name) == 0 &&
@@ -196,6 +200,7 @@ int backup_dir_open_file(const struct backup_dir *dir, uint32_t number, int flag
                          char name[BACKUP_FILE_NAME_LENGTH + 1])
 {
     backup_file_name(number, name);
+    WRITE_AS(dir->owner);
     return openat(dir->fd, name, flags | O_CLOEXEC, 0600);
 }
 

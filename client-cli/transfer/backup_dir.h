@@ -2,12 +2,14 @@
 // run, BACKUP_BEGUN_NAME says how far the one behind it has got.
 #pragma once
 
+#include "proto/os/file_owner.h"
 #include "proto/text/backup_list.h"
 
 #define BACKUP_BEGUN_NAME "backup.begun"
 
 struct backup_dir {
     const char *path;
+    struct file_owner owner;
     int fd;
     int lock_fd;         // -1: it is only read
     bool bypasses_cache; // lists and listed files are read from the disk, not from the page cache

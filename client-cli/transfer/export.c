@@ -23,6 +23,7 @@
 #include "client-cli/consume/consumer.h"
 #include "client-cli/transfer/archive_export.h"
 #include "client-cli/transfer/freshness.h"
+#include "proto/os/file_owner.h"
 
 enum {
     OPTION_FOLLOW = 0x200,
@@ -235,6 +236,7 @@ static int find_place(const char *path, struct bytes text, struct place *place)
 static int open_file(const char *path, struct place *place)
 {
     struct stat file;
+    WRITE_AS(file_owner_of_file(path));
     int fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0666);
     if (fd < 0 && errno == EISDIR) {
         cli_say("cannot write %s: %s; name a file, or add a slash for an archive", path,

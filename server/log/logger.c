@@ -15,6 +15,7 @@
 
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
+#include "proto/os/file_owner.h"
 
 enum { LINE_BYTES_MAX = 2048 };
 
@@ -40,6 +41,7 @@ static bool stderr_is_journal(void)
 
 static int open_file(const char *path, int *fd_out, struct reason *reason)
 {
+    WRITE_AS(file_owner_of_file(path));
     int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
     if (fd < 0) {
         int err = errno == EACCES || errno == EROFS || errno == EPERM ? ERR_DENIED : ERR_IO;

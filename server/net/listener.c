@@ -23,6 +23,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "proto/os/file_owner.h"
 #include "server/net/address.h"
 #include "server/net/connection.h"
 #include "server/net/net_state.h"
@@ -237,6 +238,7 @@ static void remove_socket_file(const struct listener *listener)
     struct stat status;
     if (lstat(path, &status) == 0 && status.st_dev == listener->device &&
         status.st_ino == listener->inode) {
+        WRITE_AS(file_owner_of_file(path));
         unlink(path);
     }
 }
@@ -423,6 +425,7 @@ int listeners_add_unix(struct listeners *listeners, const char *path, struct rea
                           sizeof address.sun_path - 1);
     }
     memcpy(address.sun_path, path, strlen(path) + 1);
+    WRITE_AS(file_owner_of_file(path));
     int err = clear_stale(&address, reason);
     if (err != 0) {
         return err;

@@ -268,7 +268,7 @@ static int explain_corruption(const struct disk_rocksdb_config *config, const ch
         }
         return reason_set(reason, ERR_CORRUPT,
                           "%s is damaged at byte %" PRIu64
-                          ": restore it, or start weir-server --drop-torn-log to continue without "
+                          ": restore it, or start once with --drop-torn-log to continue without "
                           "its data from there on (%s)",
                           damage.path, damage.offset, message);
     }

@@ -129,6 +129,7 @@ integration_tests = {
   'read_right': 180,
   'readiness': 120,
   'recipes': 240,
+  'repairs': 120,
   'retired': 180,
   'redis_eventflowdb': 120,
   'redis_keys': 120,

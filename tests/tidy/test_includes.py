@@ -10,8 +10,9 @@ BASE = ["proto/base/"]
 MODEL = BASE + ["proto/model/"]
 PROTO = MODEL + ["proto/wire/"]
 TEXT = ["proto/text/"]
+OS = ["proto/os/"]
 PROGRAM = BASE + TEXT + ["client/weir.h", "client/weir_json.h"]  # as any user of libweir
-COMMAND = PROGRAM + ["client-cli/common/"]
+COMMAND = PROGRAM + OS + ["client-cli/common/"]
 COPYING_COMMAND = COMMAND + ["proto/model/ttl.h"]  # a copy gets the time to live that is left
 PART_OF_LOG = MODEL + [
     "storage/change_copies.h",
@@ -38,6 +39,7 @@ TABLE = {
     "proto/wire": MODEL,
     "proto/text": MODEL,
     "proto/tls": BASE,
+    "proto/os": [],
     "storage": MODEL
     + ["storage/disk/", "storage/index/index.h", "storage/commit/lifetime.h"]
     + ["storage/indexer/indexer.h", "storage/read/readers.h", "storage/read/steps.h"]
@@ -58,7 +60,7 @@ TABLE = {
     + ["storage/numbered_names.h"],
     "replication": MODEL,
     "server/config": BASE,
-    "server/log": BASE + ["server/session/node_env.h"],  # it implements the seam's log
+    "server/log": BASE + OS + ["server/session/node_env.h"],  # it implements the seam's log
     "server/durable/core": MODEL,
     "server/delivery": MODEL + ["storage/store.h"],
     "server/session": MODEL
@@ -102,6 +104,7 @@ TABLE = {
         "server/turn.h",
     ],
     "server/net": BASE
+    + OS
     + [
         "proto/tls/",
         "server/cluster/peer.h",
@@ -110,7 +113,7 @@ TABLE = {
         "server/session/service.h",
         "server/turn.h",
     ],
-    "server": PROTO + TEXT + ["storage/", "replication/", "server/"],
+    "server": PROTO + TEXT + OS + ["storage/", "replication/", "server/"],
     "client": PROTO + ["client/core/"],
     "client/core": PROTO + ["client/weir.h", "client/weir/"],
     "client/blocking": PROTO + ["proto/tls/", "client/"],
@@ -171,6 +174,7 @@ SERVER_ROOT_FILES = {
     f"server/{name}.{ending}"
     for name in ("main", "run", "node_storage", "backup_intake", "receive_backup", "supervisor")
     + ("admin_token", "certificate_watch", "process_memory", "temporary_directory", "turn")
+    + ("repair",)
     for ending in "ch"
 }
 
