@@ -5,6 +5,7 @@ units = [
   'weir-backup@.service',
   'weir-export@.service',
   'weir-link@.service',
+  'weir-prepare@.service',
   'weir-server.service',
   'weir-server@.service',
 ]
@@ -28,8 +29,12 @@ foreach unit : units
 endforeach
 
 install_data(
+  'systemd/check-directory',
+  'systemd/keep-dynamic-users',
   'systemd/keep-instance-directories',
+  'systemd/prepare-node',
   'systemd/run-link',
+  'systemd/start-once',
   install_dir: get_option('datadir') / 'weir',
   install_mode: 'rwxr-xr-x',
   install_tag: 'runtime',
@@ -39,9 +44,11 @@ install_subdir('monitoring', install_dir: get_option('datadir') / 'weir', instal
 meson.add_install_script(
   'sh',
   '-c',
-  'test "$(id -u)" != 0 || "$1" "$DESTDIR"',
+  'test "$(id -u)" != 0 || { "$1" "$DESTDIR" && "$2" "$DESTDIR" "$3"; }',
   'sh',
   meson.current_source_dir() / 'systemd/keep-instance-directories',
+  meson.current_source_dir() / 'systemd/keep-dynamic-users',
+  etc / 'weir',
   install_tag: 'runtime',
 )
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import pathlib
 import shutil
 import subprocess
 
@@ -31,6 +32,9 @@ def install_build(target):
         os.rename(prefix, os.path.join(target, "new"))
         shutil.rmtree(os.path.join(target, "usr"), ignore_errors=True)
         os.rename(os.path.join(target, "new"), os.path.join(target, "usr"))
+        for unit in pathlib.Path(target, "usr/lib/systemd/system").iterdir():
+            text = unit.read_text("utf-8").replace(options["prefix"] + "/etc/", "/etc/")
+            unit.write_text(text.replace(options["prefix"] + "/", "/usr/"), "utf-8")
 
 
 def make_packages(folder):

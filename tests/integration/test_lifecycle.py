@@ -236,7 +236,7 @@ def the_systemd_units_are_valid_and_hardened(_):
         raise Skip("systemd-analyze is not installed")
     units = sorted(glob.glob(os.path.join(ROOT, "deploy", "systemd", "*.service")))
     names = [os.path.basename(unit) for unit in units]
-    expected = ["backup@", "export@", "link@", "server", "server@"]
+    expected = ["backup@", "export@", "link@", "prepare@", "server", "server@"]
     expect_equal(names, [f"weir-{name}.service" for name in expected])
     for unit in units:
         result = subprocess.run(
@@ -245,7 +245,8 @@ def the_systemd_units_are_valid_and_hardened(_):
         )  # fmt: skip
         match = re.search(r"Overall exposure level for \S+: ([0-9.]+)", result.stdout)
         expect(match, "no exposure level", result.stdout[-500:], result.stderr[-500:])
-        expect(float(match.group(1)) <= 1.1, f"exposure {match.group(1)}, at most 1.1", unit)
+        limit = 1.2 if unit.endswith("prepare@.service") else 1.1  # only root can add a user
+        expect(float(match.group(1)) <= limit, f"exposure {match.group(1)}, at most {limit}", unit)
 
 
 if __name__ == "__main__":

@@ -157,6 +157,27 @@ def new_instances_have_directories_of_their_own_and_old_ones_keep_theirs(folder)
     expect_equal((old["StateDirectory"], old["RuntimeDirectory"]), (["weir/a"], ["weir/a"]))
     expect_equal(old["WorkingDirectory"][-1], "/var/lib/weir/a")
     expect_equal(old["AssertDirectoryNotEmpty"], [])
+    call(os.path.join(units, "keep-dynamic-users"), folder, "/etc/weir")
+    expect_equal(unit_settings(template, *drop_ins())["DynamicUser"], ["yes"])
+
+
+@test
+def only_nodes_with_a_disk_in_the_private_directory_keep_their_dynamic_user(folder: str) -> None:
+    os.makedirs(folder + "/var/lib")
+    os.makedirs(folder + "/etc")
+    for name in ("weir", "weir-a", "weir-ab"):
+        os.symlink(f"private/{name}", f"{folder}/var/lib/{name}")
+    for line, expected in (
+        ("#/dev/a /var/lib/private ext4", []),
+        ("/dev/a /var/lib/private/weir-backup ext4", []),
+        ("/dev/a /var/lib/private/weir-ab/weir-data ext4", ["@ab"]),
+        ("/dev/a /var/lib/private ext4", ["", "@a", "@ab"]),
+    ):
+        with open(folder + "/etc/fstab", "w", encoding="utf-8") as file:
+            print(line, file=file)
+        call(os.path.join(ROOT, "deploy/systemd/keep-dynamic-users"), folder, "/etc/weir")
+        found = "\n".join(glob.glob(folder + "/etc/systemd/system/*/*.conf"))
+        expect_equal(sorted(re.findall(r"weir-server(.*)\.service", found)), expected, line)
 
 
 if __name__ == "__main__":

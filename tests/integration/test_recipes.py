@@ -47,7 +47,9 @@ def installed(program):
 
 def unit_text(name):
     with open(os.path.join(ROOT, "deploy", "systemd", name), encoding="utf-8") as file:
-        return file.read().replace("/usr/bin/weir-server", SERVER)
+        text = re.sub(r"(?m)^Requires=weir-.*\n", "", file.read())  # that unit is not installed
+    scripts = os.path.join(ROOT, "deploy", "systemd")
+    return text.replace("/usr/bin/weir-server", SERVER).replace("/usr/share/weir", scripts)
 
 
 @test
