@@ -153,7 +153,6 @@ def a_follower_is_killed_at_every_request_of_a_renewal(folder):
             saved = add_point(node, URL, env=s3.env())
         before, first_ms = s3.objects.copy(), heads(s3)[0]["time"]
     node.produce("/a", "new")
-    count = node.status()["events"]
     wait_until(lambda: time.time() * 1000 > first_ms + 1000, "the age for a renewal")
     for number in itertools.count():
         with S3Server() as s3:
@@ -165,8 +164,10 @@ def a_follower_is_killed_at_every_request_of_a_renewal(folder):
                 lambda follower: "deleted generation 1" in follower.stderr.text(),
             )
             expect(verified(URL, env)["timestamp"] >= saved["timestamp"], "a point is lost", number)
+            count = node.status()["events"]  # a move of the bookmark may still be under way
             add_point(node, URL, "--keep", "0s", env=env)
-            expect_equal(verified(URL, env)["events"], count, f"events after request {number}")
+            counts = [count, verified(URL, env)["events"], node.status()["events"]]
+            expect_equal(counts, sorted(counts), f"events after request {number}")
             expect_equal(len(generations(URL, env)), 1, f"generations after request {number}")
         if not was_killed:
             expect(number > 10, "too few requests", number)
@@ -180,12 +181,13 @@ def the_old_generation_follows_until_the_new_one_has_a_point(folder):
         fill(node, 10)
         add_point(node, URL, env=env)
         wait_until(lambda: time.time() * 1000 > heads(s3)[-1]["time"] + 1000, "the age to renew")
-        began = time.monotonic()
+        began, counts = time.monotonic(), []
 
         def produce_slowly(_):
             """The new generation gets twice the time that the old one has taken."""
             due = time.monotonic() + 2 * (time.monotonic() - began) + 0.1
             node.produce("/b", "meanwhile")
+            counts.append(node.status()["events"])  # only the bookmark adds more
             wait_until(lambda: time.monotonic() > due, "the next run is due", 10 * LONG)
 
         s3.inject(produce_slowly, "PUT", "000002/0000000001")
@@ -193,7 +195,8 @@ def the_old_generation_follows_until_the_new_one_has_a_point(folder):
         follower.stderr.wait_line("point 000002/", LONG)
         follower.kill()
         old = [head for head in heads(s3) if head["generation"] == 1][-1]
-        expect_equal(old["events"], node.status()["events"], "events in the old generation")
+        counts += old["events"], node.status()["events"]
+        expect_equal(counts, sorted(counts), "events in the old generation")
         expect(any(key.startswith("000001") for key, _ in points(follower)), "no old point")
 
 
@@ -207,11 +210,12 @@ def the_old_generation_follows_while_a_rival_fills_the_new_one(folder):
         first, *others = s3.names("weir/000002/")
         rival = {name: s3.objects.pop(name) for name in others}
         expect(head_of(rival[others[1]])["point"] == 0, "too few objects", first, others)
-        seen = []
+        seen, counts = [], []
 
         def add_third(_):
             s3.objects[others[1]] = rival[others[1]]
             node.produce("/b", "meanwhile")
+            counts.append(node.status()["events"])  # only the bookmark adds more
             s3.inject(lambda _: seen.append(heads(s3)), "GET", "000003/")  # the run after this
 
         def win_second(_):
@@ -223,7 +227,8 @@ def the_old_generation_follows_while_a_rival_fills_the_new_one(folder):
         wait_until(lambda: seen, "two more runs", LONG)
         follower.kill()
         old = [head for head in seen[0] if head["generation"] == 1][-1]
-        expect_equal(old["events"], node.status()["events"], "events in the old generation")
+        counts += old["events"], node.status()["events"]
+        expect_equal(counts, sorted(counts), "events in the old generation")
 
 
 class History:

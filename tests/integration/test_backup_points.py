@@ -120,7 +120,7 @@ def a_follower_adds_a_last_point_when_it_is_stopped(folder):
         return "without a last point" not in follower.stderr.text()
 
     wait_until(stops_in_time, "a last point", 5 * LONG)
-    expect_equal(verified(path)["events"], node.status()["events"], "events")
+    expect_equal(restored_events(folder, path), events_of(node), "events")
 
 
 @slow_test
