@@ -77,6 +77,11 @@ def the_examples_of_consistency_print_what_the_page_shows(folder):
 
 
 @test
+def nodes_agree_on_order_and_converge_after_a_partition(folder):
+    run_page(folder, "../tests/integration/consistency_session.txt", subprocess.PIPE)
+
+
+@test
 def the_examples_of_event_sourcing_print_what_the_page_shows(folder):
     run_page(folder, "event-sourcing.md", subprocess.STDOUT)
 
