@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Limits: each one of proto/base/limits.h is used by code and documented with its value.
+"""Limits: each one of proto/base/limits.h is used by code, and the manual has the right values.
 
-The rows in plain words name their constants in a comment, and must state the value of each.
+The manual's rows name their constants in a comment, and must state the value of each.
 """
 
 import collections
@@ -13,8 +13,7 @@ HEADER = "proto/base/limits.h"
 DOCUMENT = "docs/limits.md"
 
 DEFINE = re.compile(r"^#define\s+([A-Z][A-Z0-9_]+)\s+(.+)$", re.MULTILINE)
-ROW = re.compile(r"^\|\s*`([A-Z0-9_]+)`\s*\|\s*([0-9,]+)\s*\|", re.MULTILINE)
-PLAIN_ROW = re.compile(r"^(\|.*)<!--(.*)-->", re.MULTILINE)
+ROW = re.compile(r"^(\|.*)<!--(.*)-->", re.MULTILINE)
 AMOUNT = re.compile(r"(\d[\d,]*)(?: (KiB|MiB))?")
 UNITS = {"": 1, "KiB": 1 << 10, "MiB": 1 << 20}
 ENUMERATOR = re.compile(r"\b([A-Z][A-Z0-9_]+) = (\d+)\s*[,}]")
@@ -32,9 +31,9 @@ def limits(root):
     return values
 
 
-def check_plain_rows(document, values):
+def check_rows(document, values):
     found = []
-    for row, names in PLAIN_ROW.findall(document):
+    for row, names in ROW.findall(document):
         stated = {int(n.replace(",", "")) * UNITS[unit] for n, unit in AMOUNT.findall(row)}
         for name in names.split():
             if name not in values:
@@ -53,22 +52,14 @@ def check(root):
         if not path.startswith("tests/")
     )
     document = tidy.read(root, DOCUMENT) if DOCUMENT in tidy.files(root, ".md") else ""
-    documented = dict(ROW.findall(document))
     uses = collections.Counter(re.findall(r"\w+", code))
-    for name, value in values.items():
+    for name in values:
         if name in ("KIB", "MIB"):
             continue
         if uses[name] < 2:
             found.append(f"{HEADER}: {name} is used nowhere")
-        if name not in documented:
-            found.append(f"{DOCUMENT}: {name} is missing")
-        elif int(documented[name].replace(",", "")) != value:
-            found.append(f"{DOCUMENT}: {name} is {value:,}, not {documented[name]}")
-    for name in documented:
-        if name not in values:
-            found.append(f"{DOCUMENT}: {name} is no limit")
     enumerators = {name: int(value) for name, value in ENUMERATOR.findall(code)}
-    return found + check_plain_rows(document, {**enumerators, **values})
+    return found + check_rows(document, {**enumerators, **values})
 
 
 HEAD = "#define KIB ((uint64_t)1 << 10)\n#define A_MAX (4 * KIB)\n"
@@ -78,23 +69,20 @@ USE = {"storage/a.c": "int a = A_MAX;\n"}
 def with_row(row):
     return {
         HEADER: HEAD,
-        DOCUMENT: f"{row}\n| `A_MAX` | 4,096 | a |\n",
+        DOCUMENT: row,
         "storage/a.h": "enum { B_MAX = 7 };\n",
         **USE,
     }
 
 
 BAD = [
-    ("a wrong value in plain words", with_row("| a | 4 MiB | <!-- A_MAX --> |")),
-    ("plain words about one that is gone", with_row("| a | 4 KiB | <!-- C_MAX --> |")),
-    ("a limit that nobody uses", {HEADER: HEAD, DOCUMENT: "| `A_MAX` | 4,096 | a |\n"}),
-    ("one without a document", {HEADER: HEAD, DOCUMENT: "", **USE}),
-    ("a wrong value", {HEADER: HEAD, DOCUMENT: "| `A_MAX` | 4,097 | a |\n", **USE}),
-    ("one that is gone", {HEADER: HEAD, DOCUMENT: "| `A_MAX` | 4,096 |\n| `B` | 1 |\n", **USE}),
+    ("a wrong value", with_row("| a | 4 MiB <!--A_MAX--> |")),
+    ("a limit that is gone", with_row("| a | 4 KiB <!--C_MAX--> |")),
+    ("a limit that nobody uses", {HEADER: HEAD, DOCUMENT: ""}),
 ]
 GOOD = [
-    ("a documented limit", {HEADER: HEAD, DOCUMENT: "| `A_MAX` | 4,096 | a |\n", **USE}),
-    ("plain words", with_row("| a | 7, and 4 KiB together | <!-- A_MAX B_MAX --> |")),
+    ("a limit that users do not meet", with_row("")),
+    ("two limits in a row", with_row("| a | 7, and 4 KiB together <!--A_MAX B_MAX--> |")),
 ]
 
 if __name__ == "__main__":

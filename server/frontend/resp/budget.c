@@ -1,3 +1,8 @@
+// While other connections use up the budget, a client is not read from once 64 KiB of replies wait.
+// Above the allowance, transactions, commands other than writes, and replies that need another read
+// or list pending entries fail with OOM. The entries of a failed claim stay with their new
+// consumer. XREADGROUP with > does not fail: it takes one entry of each key, and leaves out further
+// keys.
 #include "server/frontend/resp/budget.h"
 
 void budget_charge(struct resp *resp, size_t held_bytes)
