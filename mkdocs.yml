@@ -71,6 +71,7 @@ nav:
       - Console: console.md
       - Alarms: alarms.md
       - Recovery: recovery.md
+      - A disaster drill: drill.md
   - Look up:
       - Command line: command-line.md
       - Configuration: configuration.md
