@@ -11,15 +11,6 @@
 // A long queue behind a paused leader may be full of such uploads, so these get far less patience.
 //
 // Peers are charged, but never wait: their credit bounds them, and a waiting link would seem dead.
-//
-// Only bytes that have arrived count, not the announced length. Each loop lets one upload exceed
-// the budget, so the largest request always fits. An upload of up to 1.25 MiB waits when the budget
-// is used up, a larger one at three quarters.
-//
-// If uploads have waited a second for one that is slower than 4 MiB/s, those that paused for that
-// second are refused, and then the slowest. Newer uploads then go first for a second, so a fast one
-// passes a queue of slow ones. In a queue of four or more after a paused upload, a pause of 0.1 s
-// plus two round trips is enough for a refusal.
 #include "server/net/uploads.h"
 
 #include <assert.h>
