@@ -2,11 +2,34 @@ openapi: 3.1.0
 info:
   title: weir
   version: "1"
-  description: >-
-    The HTTP interface of a weir node. The manual is docs/http.md. Every GET also works as HEAD.
-    Unknown parameters are errors, but answers may gain keys in later versions. Every answer names
-    the node's cluster in the header Weir-Cluster. Any request may send that uuid as If-Weir-Cluster,
-    and a node of another cluster then answers 421.
+  description: |-
+    The reference of a weir node's HTTP/1.1 interface. docs/http.md is the guide, and docs/limits.md
+    has the sizes. Every GET also works as HEAD. Unknown parameters are errors, but answers may gain
+    fields in later versions. The response Problem lists the errors.
+
+    **Who may connect.** Other machines and proxies (HTTP/1.0 counts as one) need `weir access on`
+    or the setting `http: open`. A web page must be in `http_origins`, with or without the ports 80
+    and 443, and may then read every answer. A page from a file cannot connect. Without a token,
+    Host must be an IP address, a name without dots, or a name in `advertise` or `http_names`; this
+    prevents DNS rebinding. An administrator has such a token or uses the socket in the data
+    directory, even while access is off.
+
+    **The cluster.** Every answer has the cluster's uuid in Weir-Cluster, or `none` while the node
+    has no cluster or no events. Any request may send that uuid as If-Weir-Cluster. A node of
+    another cluster, also of a restored one, then answers 421 before it does anything else, and a
+    node that has not joined yet answers 503. A proxy that answers CORS preflights itself must allow
+    If-Weir-Cluster and expose Weir-Cluster. The JavaScript package needs that only with its option
+    `cluster`; otherwise a page of another origin compares /status at most a second before a
+    request.
+
+    **Other If- headers** get 501, and nothing is stored. A GET accepts those that the full answer
+    satisfies: If-Modified-Since, If-Range, `If-Match: *`, and If-None-Match with entity tags.
+
+    **Syntax.** The requests of a connection are answered in turn. Trailers are ignored. Malformed
+    chunked encoding gets 400 and ends the connection. In Accept, q=0 excludes a type, and other
+    weights are ignored. Blanks after a header's value are ignored, but a tab after Content-Length
+    or Transfer-Encoding may get 400. Answers other than raw data are UTF-8, with U+0085, U+2028 and
+    U+2029 escaped, because some libraries end a line at them.
 servers:
   - url: /
 security: [{bearer: []}, {basic: []}, {}]
@@ -38,11 +61,13 @@ paths:
           schema: {type: integer, minimum: 1}
         - name: until
           in: query
-          description: End with this event. The id need not exist.
+          description: End with this event. The id need not exist. Not with follow.
           schema: {$ref: "#/components/schemas/Id"}
         - name: before
           in: query
-          description: End before this event. Together with last, it pages backward.
+          description: >-
+            End before this event. Together with last, it pages backward. The id need not exist. Not
+            with follow.
           schema: {$ref: "#/components/schemas/Id"}
         - name: latest
           in: query
@@ -54,11 +79,23 @@ paths:
           schema: {type: string, default: 15s, examples: [1s]}
         - name: parent
           in: query
-          description: Only events with this parent.
+          description: >-
+            Only events with this parent. No index finds them, so add from=ID in a long log.
           schema: {$ref: "#/components/schemas/Id"}
         - name: on-gone
           in: query
-          description: Fail with 410 at removed events, or continue with a notice.
+          description: |-
+            Fail with 410 at removed events, or continue with a notice.
+
+            The cursor of a 410 skips only the removed events. It is missing if the node cannot make
+            one, as in a read by number. An answer that has begun ends with the mark error instead,
+            whose cursor is before the removed events. A read that starts at the beginning, the end,
+            a time or the last events ignores earlier removals, and so do reads from its cursors.
+
+            A read by number is told exactly when a number up to its limit or end is missing, even
+            if a filter might have dropped that event. The 410 names the first gap. A new read from
+            its first_remaining_number skips the events before the gap, while continue delivers
+            them.
           schema: {type: string, enum: [fail, continue], default: fail}
         - name: on-restore
           in: query
@@ -66,11 +103,23 @@ paths:
           schema: {type: string, enum: [fail, continue], default: fail}
         - name: backwards
           in: query
-          description: Read the numbered events of one namespace, newest first.
+          description: >-
+            Read the numbered events of one namespace, newest first. It starts at from-number or the
+            version. The answer has no cursors, so continue with a lower from-number. It takes
+            limit, on-gone and wait-for, but no other start, order or filter, and does not come as
+            server-sent events. Its notices have names, first_number and last_number, and its 410
+            has no first_remaining_number.
           schema: {type: boolean}
         - name: raw
           in: query
-          description: Send only the data of the events, back to back; 404 if there are none.
+          description: >-
+            Send only the data of the events, back to back; 404 if there are none. Accept is
+            ignored. The headers are those that /event/{id} gives for the first event, so with
+            follow the answer begins only with that event. There are no cursors, notices or
+            heartbeats, so a quiet answer can time out in the client (300 s in Node.js's fetch).
+            After an error the connection ends before the body is complete, which an HTTP/1.0 client
+            cannot detect. A blob is checked against its hash, and has a Content-Length in HTTP/1.0.
+            Not with backwards.
           schema: {type: boolean}
         - name: lastEventId
           in: query
@@ -82,7 +131,20 @@ paths:
           schema: {type: string}
       responses: &read_responses
         "200":
-          description: The events, in the format that Accept selects.
+          description: |-
+            The events, in the format that Accept selects. The default is one object per line.
+            application/json does not go with follow, and merges its notices into the field gone.
+
+            Server-sent events have the marks caught-up and gone as events of those types. Skip
+            messages with empty data. EventSource gives up after a 410, so add on-gone=continue.
+            These libraries are tested through a stop and a crash of the node:
+
+            | library | note |
+            |---|---|
+            | `eventsource`, `eventsource-client`, `event-source-plus`, `event-source-polyfill`, `launchdarkly-eventsource` (npm); `node-eventsource` (Debian) | |
+            | `undici` 7 | version 6 may give up while the node is down |
+            | `@microsoft/fetch-event-source` | throw an error in `onclose`, or it does not reconnect after a clean stop |
+            | `extended-eventsource` | it reports blocks that only carry a position as messages |
           content:
             application/x-ndjson:
               schema:
@@ -121,7 +183,9 @@ paths:
           schema: {$ref: "#/components/schemas/Id"}
         - name: ttl
           in: query
-          description: Remove the events after this time. A token needs the right to trim.
+          description: >-
+            Remove the events after this time, or a little later. A line of JSON can have its own
+            ttl_ms. A token needs the right to trim.
           schema: {$ref: "#/components/schemas/Duration"}
         - name: replicas
           in: query
@@ -129,35 +193,78 @@ paths:
           schema: {type: integer, minimum: 1}
         - name: expect
           in: query
-          description: Number the events if the namespace is at this version, or any, none or exists.
+          description: |-
+            Number the events if the namespace is at this version, or any, none (0) or exists (above
+            0). Otherwise the status is 412. Its expectation is too_low if there are newer events,
+            or too_high. That does not settle an earlier attempt without an answer, which may still
+            arrive and succeed.
+
+            A request with expect, an idempotency key or a producer needs a majority of the nodes,
+            and never falls back to a plain produce. Its events go to one namespace, and replicas is
+            refused.
           schema: {type: string, pattern: "^(any|none|exists|[0-9]+)$", examples: [any]}
         - name: reply
           in: query
           allowEmptyValue: true
           description: >-
             Wait for the first child of the event in this namespace, and answer with its data.
-            Without a value, the namespace is that of the event followed by /reply.
+            Without a value, the namespace is that of the event followed by /reply. The token needs
+            the right to consume there, or nothing is stored. The body must be one event, and
+            replicas is refused. The reply is sandboxed and has its content type, as with raw. After
+            timeout (5s) the status is 504, with Weir-Parent. The request is stored after 502 and
+            504 too. A repeat with the same Idempotency-Key gets the reply to the first request.
           schema: {type: string, examples: [/replies]}
         - name: once
           in: query
-          description: With "no", ignore Idempotency-Key and the Producer headers.
+          description: >-
+            With "no", ignore Idempotency-Key and the Producer headers. This suits a sender that
+            always sets them, if you prefer duplicates to errors.
           schema: {type: string, enum: ["no"]}
         - name: split
           in: query
-          description: Store each line, array element or CloudEvent of the body as an event.
+          description: |-
+            Store each line, array element or CloudEvent of the body as an event. A batch without
+            records gets 200 and count 0, but 400 with expect or Producer-Id. The batch's content
+            type does not become an attribute. The body must not be UTF-16 or UTF-32, and loses its
+            byte order mark. lines and array refuse a multipart form, and gzip without its
+            Content-Encoding.
+
+            **lines** end with LF or CRLF, and empty ones are skipped. MessagePack is refused.
+
+            **array** stores a string as its text, and other elements as compact JSON. A body that
+            is another JSON value is one event.
+
+            **cloudevents** takes application/cloudevents+json and
+            application/cloudevents-batch+json. Other formats of CloudEvents get 415, and any other
+            type is the data of one event. Members become the attributes ce-id, ce-type and so on,
+            datacontenttype (default: application/json) becomes content-type, and data or
+            data_base64 the data. Data of a JSON type is stored as compact JSON, so a string keeps
+            its quotes, and null is stored as `null`. Required attributes are not checked.
           schema: {type: string, enum: [lines, array, cloudevents]}
         - name: header
           in: query
-          description: Keep these request headers as attributes, with names in lower case.
+          description: >-
+            Keep these request headers as attributes, with names in lower case. Lines with their own
+            attributes get them too. Authorization, Proxy-Authorization and Cookie cannot be kept.
+            weir checks no signatures, but stores an unsplit body unchanged, so consumers can.
           schema: {type: array, items: {type: string, examples: [X-GitHub-Event]}}
         - name: key-header
           in: query
-          description: Use this request header as the idempotency key.
+          description: >-
+            Use this request header as the idempotency key. A request without it gets 400.
           schema: {type: string, examples: [Webhook-Id]}
-        - {name: Content-Encoding, in: header, schema: {type: string, enum: [gzip, x-gzip]}}
+        - name: Content-Encoding
+          in: header
+          description: >-
+            The limits apply to the unpacked body, which may have about 260,000 blocks. Other
+            encodings get 501.
+          schema: {type: string, enum: [gzip, x-gzip]}
         - name: Idempotency-Key
           in: header
-          description: Requests with the same key and namespace are stored once.
+          description: >-
+            Requests with the same key and namespace are stored once. A repeat gets the first
+            answer, with repeated. Quotes are optional, and bodies are not compared. Without expect,
+            the events get no numbers.
           schema: {type: string, minLength: 1, maxLength: 255}
         - {name: Producer-Id, in: header, description: The sender's name., schema: {type: string}}
         - name: Producer-Epoch
@@ -166,12 +273,30 @@ paths:
           schema: {type: integer, minimum: 0}
         - name: Producer-Seq
           in: header
-          description: Counts the requests of an epoch to one namespace.
+          description: |-
+            Counts the requests of an epoch to one namespace, from 0. The Producer headers are those
+            of [Durable
+            Streams](https://github.com/durable-streams/durable-streams/blob/main/PROTOCOL.md),
+            which answers the first two cases with 200 and 204.
+
+            | request | status | headers of the answer |
+            |---|---|---|
+            | the next sequence | 201 | `Producer-Epoch`, `Producer-Seq` |
+            | an earlier sequence | 201, `"repeated":true`. `id` is `null` if it is too old to be found | the same; `Producer-Seq` is the highest stored |
+            | a later sequence | 409 `sequence_gap` | `Producer-Expected-Seq`, `Producer-Received-Seq` |
+            | a new epoch that does not begin at 0 | 400 `sequence_gap` | the same |
+            | an older epoch | 403 `stale_epoch` | `Producer-Epoch`: the current epoch |
           schema: {type: integer, minimum: 0}
       requestBody: &produce_body
-        description: >-
-          Without split, a body is the data of one event, unless it is application/x-ndjson.
-          Content-Type and the ce- headers of CloudEvents become attributes.
+        description: |-
+          Without split, a body is the data of one event, with a remark if it looks like a batch.
+          But each line of application/x-ndjson is a NewEvent, so a log record with only id and
+          timestamp would become an empty event. All events are stored, or none.
+
+          Content-Type becomes the attribute content-type, except curl's default,
+          application/x-www-form-urlencoded. The ce- headers of CloudEvents become attributes too. A
+          value is decoded if it is validly percent-encoded, or begins with a quote and closes all
+          its quotes. Other values, and all of structured mode, are kept as sent.
         content:
           "*/*": {}
           application/x-ndjson:
@@ -204,6 +329,9 @@ paths:
     delete:
       operationId: removeEvents
       summary: Remove the events of the namespace that the parameter names
+      description: >-
+        Needs an administrator. A body, an unknown or repeated parameter, an empty before= or
+        dry-run=, and a name with * that no namespace has get 400, and nothing is removed.
       parameters: &remove_parameters
         - $ref: "#/components/parameters/namespace"
         - $ref: "#/components/parameters/now"
@@ -212,7 +340,9 @@ paths:
         - $ref: "#/components/parameters/timeout"
         - name: before
           in: query
-          description: Only events before this id or time. A text that could be both is refused, as is an id of an unknown actor.
+          description: >-
+            Only events before this id or time. A text that could be both is refused, as is an id of
+            an unknown actor. A time like 1h is refused at a node whose clock is ahead.
           schema: {type: string, examples: [10m]}
       responses: &remove_responses
         "200":
@@ -222,7 +352,9 @@ paths:
     head:
       operationId: checkEvents
       summary: Check a sender's URL and token, or get the headers of a read
-      description: Takes the parameters of POST or of GET, and stores nothing.
+      description: >-
+        Takes the parameters of POST or of GET, and stores nothing. The values of POST's parameters
+        are not checked.
       security: *with_url_token
       responses: &check_responses
         "200": {description: The token may produce or read here.}
@@ -230,6 +362,7 @@ paths:
     options:
       operationId: allowWebhook
       summary: Answer the handshake of CloudEvents webhooks, or a browser's preflight
+      description: The handshake grants no rights. Such a sender may put its DNS name into Origin.
       security: []
       parameters: &handshake_parameters
         - {name: WebHook-Request-Origin, in: header, schema: {type: string}}
@@ -249,7 +382,8 @@ paths:
         required: true
         description: >-
           A namespace without its first slash. Its other slashes must not be percent-encoded, so
-          generated clients should use /events with the parameter namespace.
+          generated clients should use /events with the parameter namespace. So must a namespace
+          with empty parts, `.`, `..` or `%2F`. Percent-encode other special characters.
         schema: {type: string, examples: [food/eggs]}
     get:
       operationId: readNamespace
@@ -267,6 +401,7 @@ paths:
     delete:
       operationId: removeNamespace
       summary: Remove the events of a namespace
+      description: Needs an administrator, and is as strict as DELETE /events.
       parameters: *remove_parameters
       responses: *remove_responses
     head:
@@ -286,6 +421,11 @@ paths:
     post:
       operationId: transact
       summary: Append to several namespaces, under conditions; all parts are stored, or none
+      description: >-
+        The body is an array of parts, or parts one after the other; Content-Type is ignored. The
+        Producer headers are refused. An error of one part has its index in part, from 0, while
+        detail counts from 1. A 412 or 409 also has the part's namespace, and a 412 the version that
+        it saw. A node that is too old answers 404, and with a leader that is too old, 501.
       parameters:
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
@@ -338,6 +478,7 @@ paths:
     delete:
       operationId: removeEvent
       summary: Remove one event
+      description: Needs an administrator, and is as strict as DELETE /events.
       parameters:
         - $ref: "#/components/parameters/now"
         - $ref: "#/components/parameters/dry-run"
@@ -351,6 +492,7 @@ paths:
     post:
       operationId: awaitErasure
       summary: Wait until the bytes of a removal have left this node's files
+      description: Any node takes the id of a removal, and removes nothing more.
       parameters:
         - name: timeout
           in: query
@@ -431,6 +573,7 @@ paths:
     get:
       operationId: listSubscriptions
       summary: List the durable subscriptions
+      description: lag_events is null in this list.
       parameters:
         - &after_name
           name: after
@@ -468,6 +611,10 @@ paths:
     put:
       operationId: createSubscription
       summary: Create a subscription (201), unless it exists with the same options (200)
+      description: >-
+        If it exists, its position stays, and other options get 409. A node that has not yet
+        received a new subscription answers 404 for it, also to an ack: repeat the request, or use
+        the node that created it.
       parameters:
         - $ref: "#/components/parameters/from"
         - $ref: "#/components/parameters/since"
@@ -565,11 +712,15 @@ paths:
     post:
       operationId: retryParkedEvents
       summary: Give parked events back to this subscription only
-      description: Needs an administrator. Without ids, all parked events are meant.
+      description: >-
+        Needs an administrator. Without ids, all parked events are meant. A retried job has the
+        attribute retry_of.
       parameters: &parked_parameters
         - name: id
           in: query
-          description: A parked event, or its original. It may be repeated.
+          description: >-
+            A parked event, or its original; up to 256. An id that is not parked only lowers the
+            count.
           schema: {type: array, items: {$ref: "#/components/schemas/Id"}}
         - name: ids
           in: query
@@ -617,6 +768,11 @@ paths:
     post:
       operationId: replayParkedEvents
       summary: Produce parked events again, for every reader
+      description: >-
+        The position is kept in the subscription NAME.replay. An event that was parked with left_out
+        stops the replay with 501; `weir subscriptions replay` can put it back. While another replay
+        holds events, the status is 503. That lasts up to 30 seconds after a client has left in the
+        middle of a replay, which may also put one event back twice.
       parameters:
         - $ref: "#/components/parameters/limit"
       requestBody: *options
@@ -636,15 +792,27 @@ paths:
     post:
       operationId: leaseEvents
       summary: Get the next events, each with a lease
+      description: >-
+        A lease ends after ack_wait_ms. Its event is then delivered again, which may count as a
+        failed attempt. No other worker gets events of a group key while you hold some. Each request
+        that holds events counts as one consumer against concurrency. A node that does not accept
+        events yet may answer 503.
       parameters:
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1}}
         - name: wait
           in: query
-          description: Wait this long for the first event, 5 minutes at most.
+          description: >-
+            Wait this long for the first event, 5 minutes at most. The default is no wait. Closing
+            the connection, or its sending side, ends the wait. The request of a machine that
+            vanishes can still take events, until their leases end.
           schema: {$ref: "#/components/schemas/Duration"}
         - name: request
           in: query
-          description: A repeat with the same text returns the same events, unless the coordinator has just crashed.
+          description: >-
+            A text that is new for each request. A repeat before the leases end returns the same
+            events and counts no attempt, unless the coordinator has just crashed. It also gets its
+            notice again, unless the coordinator has changed, or it has no events left and 256 newer
+            notices were sent.
           schema: {type: string, examples: [worker-1-request-7]}
         - $ref: "#/components/parameters/data"
         - $ref: "#/components/parameters/wait-for"
@@ -669,6 +837,9 @@ paths:
     post:
       operationId: acknowledgeEvents
       summary: Report leased events as done
+      description: >-
+        This succeeds for any finished event, even if another worker finished it or it was parked.
+        So 200 does not say that only you have worked on it.
       parameters:
         - $ref: "#/components/parameters/lease"
       requestBody: &leases {$ref: "#/components/requestBodies/Leases"}
@@ -694,7 +865,9 @@ paths:
         - $ref: "#/components/parameters/lease"
         - name: delay
           in: query
-          description: Deliver the events again after this time.
+          description: >-
+            Deliver the events again after this time. The default is at once. Let it grow with the
+            event's attempt.
           schema: {$ref: "#/components/schemas/Duration"}
         - name: reason
           in: query
@@ -789,6 +962,9 @@ paths:
     put:
       operationId: setPolicy
       summary: Replace the policy of a pattern. It needs an administrator, and at least one limit
+      description: >-
+        The nodes remove the events after the answer. Unlike `weir retention set`, it does not warn
+        about other policies, blobs, programs and links. A dry_run of null is refused.
       parameters:
         - &policy_pattern
           name: pattern
@@ -872,6 +1048,9 @@ paths:
     post:
       operationId: addToken
       summary: Make a token, and show its secret this once
+      description: >-
+        A name that is taken gets 409. If the answer is lost, delete the token and make it again. An
+        empty value, as in admin=, is refused. Only the command line turns access on and off.
       parameters:
         - &right_produce
           name: produce
@@ -994,6 +1173,20 @@ paths:
     get:
       operationId: checkReady
       summary: Check that the node accepts events
+      description: |-
+        | the node | `/livez` | `/readyz?read` | `/readyz` |
+        |---|---|---|---|
+        | is a member, even one that is cut off, or was started with `--read-only` | 200 | 200 | 200 |
+        | refuses new events: it has just restarted, or its disk is full | 200 | 200 | 503 |
+        | is new and has not caught up, does not know all tokens, or is retired | 200 | 503 | 503 |
+        | has received SIGTERM | 200 | 503 | 503 |
+
+        After SIGTERM the node serves for stop_delay_ms, and closes each connection after its
+        answer. Keep that 5 s below the time after which the service manager kills the node.
+        Requests then get one more second, and an incomplete upload gets 503.
+
+        Nodes must reach each other before they are ready. In Kubernetes, set
+        publishNotReadyAddresses on the Service by which they find their peers.
       security: []
       parameters:
         - name: read
@@ -1044,12 +1237,18 @@ components:
     basic:
       type: http
       scheme: basic
-      description: Any user name, with a token as the password. Ignored in requests of browsers.
+      description: >-
+        Any user name, with a token as the password. It is ignored with Origin or Sec-Fetch-Site, so
+        in browsers, and if it does not begin with weir_, since it may be meant for a proxy. The
+        node sends no challenge, so send it unasked (wget --auth-no-challenge).
     url:
       type: apiKey
       in: query
       name: token
-      description: A derived token, or one that was made with --url, to follow streams or to produce. Also named access_token.
+      description: >-
+        A derived token, or one that was made with --url, to follow streams or to produce. Also
+        named access_token. Anyone who sees a token of --url can use it over any protocol, so give
+        it --read rather than --consume.
 
   parameters:
     namespace:
@@ -1065,7 +1264,11 @@ components:
     from:
       name: from
       in: query
-      description: Start at beginning, end, an event's id or a cursor.
+      description: >-
+        Start at beginning, end, an event's id or a cursor. A read starts at the beginning by
+        default. An id includes its event, and need not exist. With follow, the node waits for an id
+        that is ahead of it, and then answers 503. Here and in until and before, a short id that
+        looks like a time, such as 2020-11, is refused unless the node has events of that actor.
       schema: {type: string, examples: [beginning]}
     since:
       name: since
@@ -1075,7 +1278,9 @@ components:
     from-number:
       name: from-number
       in: query
-      description: Start at this number of one namespace.
+      description: >-
+        Start at this number of one namespace. A read then has only numbered events. To continue,
+        ask for the next number, or keep this one and add from=CURSOR.
       schema: {type: integer, minimum: 1}
     attr:
       name: attr
@@ -1100,12 +1305,17 @@ components:
     data:
       name: data
       in: query
-      description: With json, data that is JSON comes as a JSON value instead of a string.
+      description: >-
+        With json, data that is JSON comes as a JSON value instead of a string. Its content type
+        does not matter, and it loses its whitespace, so the copy is not exact. These stay strings:
+        null, a JSON string with its quotes, and JSON with more than 100 levels or half of a
+        surrogate pair.
       schema: {type: string, enum: [text, json], default: text}
     linearizable:
       name: linearizable
       in: query
-      description: First wait for every numbered event that was acknowledged before.
+      description: >-
+        First wait for every numbered event that was acknowledged before. This needs a majority.
       schema: {type: boolean}
     wait-for:
       name: wait-for
@@ -1135,7 +1345,9 @@ components:
 
   requestBodies:
     Options:
-      description: The query parameters may also come as a JSON object, with _ or - in their names.
+      description: >-
+        The query parameters may also come as a JSON object, with _ or - in their names. A list
+        stands for a repeated parameter.
       content: {application/json: {schema: {type: object, additionalProperties: true}}}
     Leases:
       description: The leases, and any query parameters.
@@ -1148,7 +1360,39 @@ components:
 
   responses:
     Problem:
-      description: An error.
+      description: |-
+        An error. A node also answers 503 at its maximum of connections, and to the slowest upload
+        when memory runs out.
+
+        | status | `urn:weir:` | what to do |
+        |---|---|---|
+        | 400 | `bad_request`, `bad_parameter`, `invalid_namespace`, `invalid_glob`, `invalid_id`, `invalid_cursor`, `invalid_event`, `invalid_argument` | correct the request |
+        | 400 | `other_cluster` | the cursor belongs to another cluster: start without it, or after a restore from `restored_cursor` |
+        | 401 | `no_token` | send a valid token |
+        | 403 | `forbidden`, `denied` | see "Who may connect", or ask for more rights |
+        | 403 | `stale_epoch` | another instance of the producer has taken over |
+        | 404 | `not_found` | the node has no such event, subscription, token, policy or path |
+        | 405 | `wrong_method` | use another method |
+        | 408 | `slow` | send the request faster |
+        | 409, 400 | `sequence_gap` | send the producer's missing requests first |
+        | 409 | `exists` | a subscription of that name has other options, or a token has that name |
+        | 409 | `lease_lost` | some leases have ended: leave their events alone |
+        | 409 | `skipped` | a replay has left events of weir's own namespaces parked |
+        | 409 | `refused` | the namespace has only plain events, so it gets no numbers; or the node only reads |
+        | 410 | `gone` | events that you have not read are removed or lost: use `on-gone=continue` |
+        | 412 | `version_conflict` | the namespace is at another version |
+        | 413 | `too_large` | send less at once |
+        | 415 | `wrong_type` | send the file itself, not a form; send CloudEvents as JSON, and text as UTF-8 |
+        | 421 | `wrong_cluster` | the node belongs to another cluster: use another address |
+        | 431 | `head_too_large` | send shorter headers |
+        | 501 | `not_implemented`, `unsupported` | do without it. Nothing was stored |
+        | 501 | `needs_upgrade` | upgrade the cluster's format, or for a transaction the leader. Nothing was stored |
+        | 503 | `no_leader` | nothing was stored: try again, or use another node |
+        | 503 | `busy`, `timeout`, `shutting_down`, `not_member` | try again, or use another node |
+        | 504 | `no_reply` | the event is stored, but no reply came in time, or the node had to stop waiting |
+        | 507 | `disk_full` | use another node |
+        | 520 | `unknown_outcome` | the event may have been stored: send it again with the same idempotency key, or look first |
+        | 500 | others | see the node's log |
       content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
     Subscription:
       description: The subscription.
@@ -1180,17 +1424,36 @@ components:
         attempt: {type: integer, description: Only in leased events.}
         lease: {type: string, description: Only in leased events.}
     NewEvent:
-      description: One line of the body. Lines that were read from weir are accepted too.
+      description: >-
+        One line of the body. Lines that were read from weir are accepted too. Without a namespace,
+        it goes to that of the request.
       type: object
       properties:
         namespace: *name
         parent: *id_or_null
-        attributes: {type: [object, "null"], additionalProperties: true}
-        data: {description: "A string, or another JSON value, which is stored as compact JSON."}
+        attributes:
+          type: [object, "null"]
+          additionalProperties: true
+          description: >-
+            Values that are not strings are stored as compact JSON. A list gives the attribute once
+            for each element, and {"base64":"..."} gives bytes.
+        data:
+          description: >-
+            A string is stored as its text, null as no data, and another value as compact JSON.
+            Numbers keep their digits, and members their order.
         data_base64: &string {type: string}
         ttl_ms: *integer
     Mark:
-      description: A line between events. The keys of Gone come with the mark gone.
+      description: |-
+        A line between events. `weir produce --json` skips marks, but fails at an error.
+
+        | mark | meaning |
+        |---|---|
+        | end | the last line without follow. If it is missing, the answer was cut off |
+        | caught-up | only new events follow |
+        | heartbeat | comes by time, after thousands of events that did not match, and with follow after every 100 events or 64 KiB |
+        | error | the node cannot go on, and the connection ends |
+        | gone | a notice, with the fields of Gone |
       type: object
       required: [mark]
       properties:
@@ -1212,7 +1475,18 @@ components:
         last_number: *integer
         first_remaining_number: *integer
     Gone:
-      description: A notice of removed or lost events.
+      description: |-
+        A notice of removed or lost events. In a read by number, partial means that it spans several
+        gaps.
+
+        | field | meaning |
+        |---|---|
+        | `names` | the namespace or pattern whose events are gone |
+        | `up_to` | a cursor that covers these events |
+        | `partial` | only some events up to that cursor are gone |
+        | `lost` | events were given up with `weir cluster lost` |
+        | `others` | other namespaces are affected too |
+        | `maybe` | only if true, also in the error: the node cannot tell whether this reader has lost an event |
       type: object
       required: [names]
       properties:
@@ -1225,6 +1499,7 @@ components:
         first_number: *first_number
         last_number: *integer
     Produced:
+      description: id, number and timestamp are those of the first event.
       type: object
       required: [id]
       properties:
@@ -1240,7 +1515,8 @@ components:
     Part:
       description: >-
         A numbered append has namespace, expect and events. A condition has namespace and expect.
-        Plain events have no expect. A trim has namespace and trim.
+        Plain events have no expect. A trim has namespace and trim. Each plain event may have its
+        own namespace. A part with expect and an empty list of events is a condition.
       type: object
       additionalProperties: false
       properties:
@@ -1259,7 +1535,11 @@ components:
           additionalProperties: false
           properties:
             keep: {type: integer, minimum: 0, description: Keep this many of the newest events.}
-            before: {type: integer, minimum: 0, description: Remove the events below this number.}
+            before:
+              type: integer
+              minimum: 0
+              description: >-
+                Remove the events below this number. A number that looks like a time is refused.
     Transacted:
       description: id, number and timestamp are those of the first event.
       type: object
@@ -1285,6 +1565,10 @@ components:
               version: {type: [integer, "null"], description: "With expect, the version after the part."}
               removed: {type: integer, description: "With trim, the number of removed events."}
     Removed:
+      description: >-
+        The members in unreached serve the events until they have applied the removal. The fields
+        from dry_run to before_time repeat the request as the node understood it. After a dry run,
+        removal is null.
       type: object
       required: [events, bytes, at_least, unreached]
       properties:
@@ -1332,6 +1616,10 @@ components:
         at_least: {type: boolean, description: Counting stopped early.}
         text: &remark {type: string, description: A remark for people. It may be empty.}
     Change:
+      description: >-
+        A change is answered when the connected members have it, or after two seconds. One node
+        applies overlapping changes of a token in turn. If they go to different nodes, one of them
+        replaces the whole token.
       type: object
       required: [everywhere, text]
       properties:
@@ -1379,7 +1667,10 @@ components:
         reason: {type: [string, "null"]}
         report_every_ms: *integer
     Subscription:
-      description: The object of weir subscriptions show --output json.
+      description: >-
+        The object of weir subscriptions show --output json, without to_retry and to_retry_bound.
+        parked also counts events that were retried since; the waiting ones are in
+        /$weir/parked/NAME.
       type: object
       required: [name, generation, cursor]
       properties:
@@ -1436,6 +1727,15 @@ components:
         at_least: {type: boolean, description: There may be more.}
         text: *remark
     FailedLeases:
+      description: |-
+        Each lease succeeds or fails by itself.
+
+        | `type` | why the lease has failed |
+        |---|---|
+        | `taken_over` | it had ended, and another worker has the event now |
+        | `ended` | it had ended, and the event will be delivered again |
+        | `finished` | the event is acknowledged, parked or removed already; not for `ack` |
+        | `reset` | the subscription was reset, or deleted and created again |
       type: array
       items:
         type: object
