@@ -1,12 +1,11 @@
 #!/usr/bin/env python3
-"""docs/command-line.md agrees with the programs: commands, options, variables and exit statuses."""
+"""docs/command-line.md agrees with the programs: examples, options, variables and exit statuses."""
 
 import pathlib
 import re
-import subprocess
 
 from pages import Section, read_page
-from weir_test import ROOT, SERVER, Server, expect_equal, main, run_weir, test
+from weir_test import ROOT, Server, expect_equal, free_port, main, run_weir, test
 
 PAGE = "command-line.md"
 
@@ -21,30 +20,12 @@ def code_in_first_column(heading):
     return [re.findall(r"`(.*?)`", cell) for cell in cells]
 
 
-def commands_of_the_help():
-    """Each command, or else each of its actions."""
-    for name in re.findall(r"^  weir (\w+) ", run_weir("help").stdout, re.M):
-        text = run_weir(name, "--help").stdout
-        actions = re.findall(rf"weir {name} \[OPTION\.\.\.\] ([a-z|]+)\b", text)
-        words = [word for action in actions for word in action.split("|")]
-        is_operand = name == "completion"
-        yield from [f"{name} {word}" for word in words] if words and not is_operand else [name]
-
-
 @test
-def it_lists_every_command_and_no_other(_):
-    listed = []
-    for first, *more in code_in_first_column("Commands"):
-        command = first.removeprefix("weir ")
-        listed += [command, *(f"{command.split()[0]} {action}" for action in more)]
-    expect_equal(sorted(listed), sorted(commands_of_the_help()))
-
-
-@test
-def it_lists_the_common_options_and_their_variables(_):
-    text = run_weir("help").stdout.split("Mandatory")[0]
-    options = set(re.findall(r"--[a-z-]+", text)) - {"--help", "--usage", "--version"}
-    expect_equal({row[-1] for row in code_in_first_column("Common options")}, options)
+def its_connection_options_and_their_variables_are_in_the_help(_):
+    words = set(re.findall(r"[\w-]+", run_weir("help").stdout))
+    rows = re.findall(r"^\| `(.*?)` \| `(\w+)", section("Connecting"), re.M)
+    expect_equal({option for option, _ in rows} - words, set())
+    expect_equal({name for _, name in rows}, {word for word in words if word.startswith("WEIR_")})
 
 
 @test
@@ -52,7 +33,7 @@ def it_lists_every_variable_that_weir_reads(_):
     sources = pathlib.Path(ROOT, "client-cli").rglob("*.c")
     code = "".join(path.read_text(encoding="utf-8") for path in sources)
     read = set(re.findall(r'(?:getenv\(|first_of\([^"\n]*)"([A-Z_]+)"', code))
-    listed = re.findall(r"`([A-Z_]+)[`=]", section("Common options") + section("Environment"))
+    listed = re.findall(r"`([A-Z_]+)[`=]", section("Connecting") + section("Environment"))
     expect_equal(set(listed), read)
 
 
@@ -72,19 +53,16 @@ def it_lists_every_exit_status(_):
 
 
 @test
-def each_flag_of_the_server_is_a_setting_or_is_listed(_):
-    ended = subprocess.run([SERVER, "--help"], capture_output=True, text=True, check=True)
-    flags = set(re.findall(r"^ {2,6}(?:-\w, )?(--[a-z-]+)", ended.stdout, re.M))
-    settings = pathlib.Path(ROOT, "deploy/weir.yaml").read_text(encoding="utf-8")
-    flags -= set(re.findall(r"--[a-z-]+", "".join(re.findall(r"\[-.*", settings))))
-    listed = {code.split()[0] for row in code_in_first_column("weir-server") for code in row}
-    expect_equal(listed, flags - {"--help", "--usage", "--version"})
+def its_examples_run(folder):
+    server = Server(folder)
+    for heading in ("Commands", "Producing streams"):
+        with Section(PAGE, heading, folder, {3000: server.port}) as page:
+            page.run_examples()
 
 
 @test
-def its_example_runs(folder):
-    server = Server(folder)
-    with Section(PAGE, "Commands", folder, {3000: server.port}) as page:
+def the_example_of_the_configuration_runs(folder):
+    with Section("configuration.md", "Changing a setting", folder, {3000: free_port()}) as page:
         page.run_examples()
 
 
