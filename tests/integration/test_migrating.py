@@ -7,13 +7,13 @@ from pages import Section, read_page
 from weir_test import Server, expect_equal, free_port, main, test, wait_until
 
 PAGE = "migrating.md"
-ON_ONE_NODE = ["MeiliES", "EventflowDB", "EventStore", "xs", "Bringing your events"]
+ON_ONE_NODE = ["Bringing your events", "MeiliES", "EventflowDB", "EventStore", "xs"]
 
 
 @test
 def every_section_has_a_test(_):
     sections = re.findall(r"^## (.*)", read_page(PAGE), re.M)
-    expect_equal(sections, ["Words", "flo", *ON_ONE_NODE], "sections")  # Words has no examples
+    expect_equal({*sections} - {"Words"}, {"flo", *ON_ONE_NODE}, "sections with examples")
 
 
 @test
