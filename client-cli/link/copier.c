@@ -87,8 +87,10 @@ static void note_setback(struct copier *copier, const char *text)
     bool was_copying =
         copier->step == COPIER_COLLECT || (copier->step == COPIER_SEND && copier->batch.chosen > 0);
     if (was_copying && !copier->next.stuck[0] && ++copier->setbacks >= SETBACKS_TO_REPORT) {
-        message_format(copier->next.stuck, sizeof copier->next.stuck, "copying keeps failing: %s",
-                       text);
+        message_format(
+            copier->next.stuck, sizeof copier->next.stuck,
+            "copying keeps failing: %s. Check the network, and `weir cluster status' at both ends",
+            text);
         utf8_clean(copier->next.stuck);
     }
 }
@@ -289,13 +291,17 @@ static void wait_at_event(struct copier *copier, struct weir_id id, struct weir_
     utf8_clean(copier->obstacle.text);
 }
 
-// Returns whether the event is skipped.
+// Returns whether the event is skipped. `remedy` is empty, or a sentence with a space after it.
 static bool meet_misfit(struct copier *copier, struct weir_id id, struct weir_bytes name,
-                        const char *why)
+                        const char *why, const char *remedy)
 {
     if (!copier->config.skips_misfits) {
-        wait_at_event(copier, id, name, why,
-                      "Mend the cause, remove the event at the source, or use --on-misfit skip");
+        char advice[LINK_STUCK_SIZE / 2];
+        message_format(
+            advice, sizeof advice,
+            "%sTo go on without the event, remove it at the source, or use --on-misfit skip",
+            remedy);
+        wait_at_event(copier, id, name, why, advice);
         return false;
     }
     char shown[NAME_SHOWN_SIZE];
@@ -319,7 +325,7 @@ int copier_on_event(struct copier *copier, const struct weir_event *event,
     }
     copier->next.report.is_unmatched = false;
     if (outcome == LINK_COPY_MISFIT) {
-        copier->skipped += meet_misfit(copier, event->id, event->name, reason.text);
+        copier->skipped += meet_misfit(copier, event->id, event->name, reason.text, "");
         return 0;
     }
     copy.skipped = copier->skipped;
@@ -477,8 +483,21 @@ static const char *without_part(const char *text)
     return end ? end + strlen(": ") : text;
 }
 
+static const char *remedy_for_refusal(int err)
+{
+    switch (err) {
+    case WEIR_ERR_DENIED:
+        return "Give the token that right with `weir access change' at the target. ";
+    case WEIR_ERR_LIMIT:
+        return "For large data, raise max_event_bytes at the target; for a long namespace, shorten "
+               "the prefix. ";
+    default:
+        return "";
+    }
+}
+
 // The only chosen copy was refused. `pattern` is as for copier_on_rights_checked.
-static int on_misfit_found(struct copier *copier, const char *why, const char *pattern,
+static int on_misfit_found(struct copier *copier, int refusal, const char *why, const char *pattern,
                            struct instant now)
 {
     const struct link_copy *misfit = &copier->batch.copies[copier->batch.first];
@@ -491,7 +510,7 @@ static int on_misfit_found(struct copier *copier, const char *why, const char *p
                        pattern);
         wait_at_event(copier, misfit->original, name, why, advice);
     }
-    if (pattern || !meet_misfit(copier, misfit->original, name, why)) {
+    if (pattern || !meet_misfit(copier, misfit->original, name, why, remedy_for_refusal(refusal))) {
         link_batch_clear(&copier->batch);
         return choose_step(copier, now);
     }
@@ -512,13 +531,13 @@ static int on_copies_refused(struct copier *copier, const struct weir_produced *
         copier->step = COPIER_CHECK_RIGHTS;
         return 0;
     }
-    return on_misfit_found(copier, without_part(answer->text), NULL, now);
+    return on_misfit_found(copier, answer->err, without_part(answer->text), NULL, now);
 }
 
 int copier_on_rights_checked(struct copier *copier, const char *pattern, struct instant now)
 {
     assert(copier->step == COPIER_CHECK_RIGHTS);
-    return on_misfit_found(copier, copier->denial.text, pattern, now);
+    return on_misfit_found(copier, WEIR_ERR_DENIED, copier->denial.text, pattern, now);
 }
 
 // Until the first difference, each part expects the version that keeps its numbers. So the

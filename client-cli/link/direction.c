@@ -456,7 +456,10 @@ int direction_run(const struct direction_config *config)
         direction_report_step(&direction.report, &direction.copier, step);
     }
     if (outcome < 0) {
-        direction_voice_say(copier.context, COPIER_WARNING, err_text(outcome));
+        direction_voice_say(copier.context, COPIER_WARNING,
+                            outcome == ERR_MEMORY ? "out of memory. Give the link more memory and "
+                                                    "start it again; it continues from its position"
+                                                  : err_text(outcome));
     }
     int status = outcome < 0 ? STATUS_NO_RESOURCES : direction.copier.status;
     direction_report_close(&direction.report, status);

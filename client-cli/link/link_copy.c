@@ -230,7 +230,8 @@ static int make_copy(struct link_copy *copy, const struct link_copy_rules *rules
     if (passage != PASSED_NEVER) {
         return reason_set(reason, LINK_COPY_MISFIT,
                           "its " ATTRIBUTE_COPIED_VIA " already has this link's name, so the links "
-                          "form a circle, or two links have the same name");
+                          "form a circle, or two links have the same name. Retire one link of the "
+                          "circle, or give each link its own name");
     }
     if (!make_room_for_link(&list, rules->name)) {
         return reason_set(reason, LINK_COPY_MISFIT,

@@ -34,6 +34,7 @@ from link_tools import (
 from weir_test import (
     REDUCED,
     ROOT,
+    Server,
     Skip,
     expect,
     expect_equal,
@@ -131,7 +132,8 @@ def a_link_waits_at_an_event_that_its_token_may_not_store(folder):
     site.produce("/sales/a", "after")
     options = (*SALES, "--remote-token-file", token)
     process = link(site, hub, *options)
-    process.stderr.wait_line(r"cannot copy event \d+\.1 of /sales/b: .*--on-misfit skip", SECONDS)
+    remedies = "weir access change.*--on-misfit skip"
+    process.stderr.wait_line(rf"cannot copy event \d+\.1 of /sales/b: .*{remedies}", SECONDS)
     expect_equal(data(hub, "/shop/**", env=admin), before)
     listed = hub.weir("link", "list", "--stale", "1h", env=admin, status=FAILURE).stdout
     expect("stuck" in listed and "/sales/b" in listed, "the hub is not told", listed)
@@ -143,12 +145,20 @@ def a_link_waits_at_an_event_that_its_token_may_not_store(folder):
 
 
 @test
+def a_link_names_the_setting_that_an_event_exceeds(folder):
+    site, hub = start(folder, "site"), Server(folder, env={"WEIR_MAX_EVENT_BYTES": "4096"})
+    site.produce("/sales/a", "x" * 5000)
+    link(site, hub, *SALES)
+    wait_for_state(hub, "stuck", "raise max_event_bytes at the target")
+
+
+@test
 def a_link_waits_at_a_circle_until_the_event_is_removed(folder):
     site, hub = start(folder, "site"), start(folder, "hub")
     (circle,) = site.produce("/sales/a", "round", options=("--attr", "copied-via=shop,other"))
     site.produce("/sales/a", "next")
     process = link(site, hub, *SALES)
-    process.stderr.wait_line("circle", SECONDS)
+    process.stderr.wait_line("form a circle.*Retire one link", SECONDS)
     site.weir("rm", circle, "--yes")
     wait_for(hub, "/shop/**", ["next"])
     expect_equal(position(hub)["state"], "ok")
@@ -484,7 +494,7 @@ def a_link_without_memory_ends_so_that_its_unit_restarts_it(folder):
     wait_until(lambda: bookmark(site), "the bookmark", SECONDS)
     resource.prlimit(process.pid, resource.RLIMIT_DATA, (4096, 4096))
     site.produce_lines("/sales/a", [os.urandom(500_000).hex()])
-    expect_stop(process, NO_RESOURCES, "memory")
+    expect_stop(process, NO_RESOURCES, "Give the link more memory")
     with open(os.path.join(ROOT, "deploy/systemd/weir-link@.service"), encoding="utf-8") as unit:
         expect("RestartPreventExitStatus=1 2 12\n" in unit.read(), "the unit may not restart it")
 

@@ -415,7 +415,7 @@ START_TEST(a_position_tells_that_copies_keep_failing)
     ck_assert_ptr_null(strstr(world.position, "stuck"));
     fail_copies(&world);
     fail_copies(&world);
-    ck_assert_ptr_nonnull(strstr(world.position, "the line is cut"));
+    ck_assert_ptr_nonnull(strstr(world.position, "the line is cut. Check the network"));
     run_until_send(&world);
     store_transaction(&world);
     ck_assert_uint_eq(world.copied[0], 1);
