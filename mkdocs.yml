@@ -63,6 +63,7 @@ nav:
       - Operations: operations.md
       - Backups: backups.md
       - Buckets: buckets.md
+      - Archives: archives.md
       - Links between clusters: links.md
       - Upgrading: upgrading.md
       - Compatibility: compatibility.md

@@ -1,6 +1,10 @@
 // Counters have gaps, of millions at a start, so the distance between two of them does not say how
 // many events are missing: only the nodes that have them know. What can be said is whether any are,
 // and for how long; in JSON as `lag`, 0 or 1, and `lag_ms`.
+//
+// In JSON, a member's `held` is the counter of its last event that this node has, and `claimed`
+// that of its last event that exists.
+// Nodes with equal logs have the same `checksum`, whichever removals they have swept.
 
 #include "client-cli/admin/cluster_print.h"
 

@@ -4,7 +4,9 @@
 // If the other direction of this link has made it, it is left out. But if it names another cluster
 // than the present target, that was restored or wiped, and may have lost the original. The copy is
 // then returned like any other, in one transaction with the position, and so exactly once. That
-// needs the operator's consent, because the old event becomes the newest at the target.
+// needs the operator's consent, because the old event becomes the newest at the target. An event
+// that the backup had reached counts as removed, not as lost. But a link that was stopped over two
+// restores takes any missing event from before the first for lost.
 //
 // If another link has made it, copying it would be an echo. Clusters on cloned disks share their
 // uuid, so at a local target only the original itself proves that. A remote token may lack the

@@ -1,5 +1,7 @@
 // An event is known in all clusters by its namespace, and by the id and time of its first original.
-// A search for these attributes reads one namespace, so only samples are looked up.
+// A search for these attributes reads one namespace, so only samples are looked up. Events between
+// the samples can be stored twice, and so can an event that arrives on both routes at once. The
+// search needs the right to read at the target, no prefix, and other links without --bare.
 
 #include "client-cli/link/link_twin.h"
 

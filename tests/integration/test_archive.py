@@ -507,8 +507,8 @@ def a_replay_ends_when_its_reader_has_gone(folder):
 
 @test
 def the_example_of_the_manual_works(folder):
-    with Section("buckets.md", "An archive", folder, {3000: Server(folder).port}) as section:
-        section.run_examples()
+    with Section("archives.md", "A first archive", folder, {3000: Server(folder).port}) as page:
+        page.run_examples()
 
 
 @test

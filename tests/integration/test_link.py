@@ -31,6 +31,7 @@ from link_tools import (
     wait_for,
     wait_for_state,
 )
+from pages import Section
 from weir_test import (
     REDUCED,
     ROOT,
@@ -115,6 +116,13 @@ def a_policy_removes_what_is_copied_and_a_silent_link_is_stale(folder):
     stale = ("link", "list", "--stale", "1ms")  # a last heartbeat may still be under way
     wait_until(lambda: hub.weir(*stale, status=None).status == FAILURE, "a failure", SECONDS)
     wait_until(lambda: "stale" in hub.weir(*stale, status=None).stdout, "the state", SECONDS)
+
+
+@test
+def the_example_of_the_manual_works(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    with Section("links.md", "An edge site", folder, {3000: site.port, 3001: hub.port}) as section:
+        section.run_examples()
 
 
 @test

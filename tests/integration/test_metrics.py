@@ -12,7 +12,8 @@ from urllib.parse import quote
 from cluster import Cluster, secret_env
 from http_requests import ask, post
 from metrics import parse, scrape, scrape_text, wait_for
-from weir_test import ROOT, SLOWNESS, Server, Skip, expect, expect_equal, main, test, wait_until
+from pages import Section, read_page
+from weir_test import SLOWNESS, Server, Skip, expect, expect_equal, main, test, wait_until
 
 # Only the first loop accepts connections. If the socket $GATE exists, its next accept connects to
 # that socket, and hangs until the test closes the connection.
@@ -182,15 +183,20 @@ def subscriptions_are_counted_in_turns_and_those_furthest_behind_are_reported(fo
 
 
 @test
-def names_stay_text_and_the_manual_lists_every_metric(folder):
+def names_stay_text_and_every_metric_is_explained(folder):
     server = Server(folder)
     create(server, 'a"} 1 \\n ä<b>')
     text = scrape_text(server)
     expect(of("consumers", 'a\\"} 1 \\\\n ä<b>') in parse(text), "the name is not escaped", text)
     check_with_promtool(text)
-    with open(os.path.join(ROOT, "docs/monitoring.md"), encoding="utf-8") as file:
-        listed = re.findall(r"^\| `([a-z_]+)(?:\{.*\})?` \| (\w+) \|", file.read(), re.MULTILINE)
-    expect_equal(sorted(listed), sorted(re.findall(r"^# TYPE (\w+) (\w+)$", text, re.MULTILINE)))
+    types = dict(re.findall(r"^# TYPE (\w+) (\w+)$", text, re.MULTILINE))
+    expect_equal(re.findall(r"^# HELP (\w+) .+\.$", text, re.MULTILINE), list(types))
+    page = read_page("monitoring.md")
+    listed = re.findall(r"^\| `([a-z_]+)(?:\{.*\})?` \| (\w+) \|", page, re.MULTILINE)
+    expect(listed and set(listed) <= types.items(), "the manual has other types", listed)
+    expect_equal(set(re.findall(r"\bweir_\w+", page)) - set(types), set(), "unknown metrics")
+    with Section("monitoring.md", "Metrics", folder, {3000: server.port}) as section:
+        section.run_examples()
 
 
 @test

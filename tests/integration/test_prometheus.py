@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 
 from cluster import Cluster, secret_env
 from http_requests import ask
-from metrics import scrape
+from metrics import scrape_text
 from weir_test import (
     ROOT,
     Process,
@@ -73,11 +73,10 @@ def the_rules_are_valid_and_only_existing_metrics_are_used(folder):
     command = ["promtool", "check", "rules", RULES]
     result = subprocess.run(command, text=True, capture_output=True, timeout=60)
     expect(result.returncode == 0, "promtool objects", result.stdout, result.stderr)
-    served = {series.split("{")[0] for series in scrape(Server(folder))}
-    documented = set(re.findall(r"\bweir_\w+", read(os.path.join(ROOT, "docs/monitoring.md"))))
+    served = set(re.findall(r"\bweir_\w+", scrape_text(Server(folder))))
     used = set(re.findall(r"\bweir_\w+", read(RULES) + read(DASHBOARD)))
     expect(len(used) > 20, "too few metrics were found", used)
-    expect_equal(used - served - documented, set(), "unknown metrics")
+    expect_equal(used - served, set(), "unknown metrics")
     listed = re.findall(r"(?m)^\| `(Weir\w+)`", read(os.path.join(ROOT, "docs/monitoring.md")))
     expect_equal(listed, re.findall(r"alert: (\w+)", read(RULES)), "the alerts of the page")
 

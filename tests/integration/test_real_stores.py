@@ -149,7 +149,7 @@ def duckdb_runs_the_queries_of_the_manual(folder):
     ids += node.weir("produce", "--json", "-", stdin=text).lines
     node.weir("export", archive, *CLICKS)
 
-    (sql,) = re.findall(r"^```sql\n(.*?)^```$", read_page("buckets.md"), re.M | re.S)
+    (sql,) = re.findall(r"^```sql\n(.*?)^```$", read_page("archives.md"), re.M | re.S)
     _, urls, contents, notices, _ = (query(folder, text) for text in sql.split(";\n")[:-1])
     expect_equal(urls, [("/a", 2), (None, 2), ("/b", 1)], "URLs")
     expected = [(ids[3], "x/y", "no JSON"), (ids[4], None, "\\xFF\\x00")]
