@@ -52,7 +52,7 @@ static int add_ancestors(struct archive_parts *parts, const struct archive_file 
 
 int archive_parts_init(struct archive_parts *parts, struct archive *archive)
 {
-    *parts = (struct archive_parts){.archive = archive};
+    *parts = (struct archive_parts){.archive = archive, .last_number = archive->name.number};
     int err = insert_part(parts, 0, archive->file.cluster);
     return err != 0 ? err : add_ancestors(parts, &archive->file);
 }
@@ -117,7 +117,7 @@ int archive_parts_place(struct archive_parts *parts, struct archive_place *place
         return outcome;
     }
     const char *location = bucket_location(archive->bucket);
-    if (part_of(parts, file->takeover.cluster) < parts->count) {
+    if (archive->name.number > parts->last_number) {
         return archive_fail(archive, ERR_FOREIGN,
                             "cluster %s has taken %s over meanwhile: run the command again, at "
                             "that cluster",

@@ -11,6 +11,7 @@ struct archive_parts {
     struct archive *archive;
     struct archive_takeover *list; // how each part has ended; part 0 has only `cluster`
     size_t count;
+    uint64_t last_number; // of the file that was the last one at the start
 };
 
 // Takes the parts from the current file, which must be the archive's last.

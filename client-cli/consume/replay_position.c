@@ -66,10 +66,12 @@ int replay_open_cursor_file(struct replay *replay, bool starts_there)
     size_t part = 0;
     outcome = file->cluster[0] ? archive_parts_find(&replay->parts, file->cluster, &part) : 0;
     if (outcome == ARCHIVE_END) {
-        return archive_fail(&replay->archive, ERR_FOREIGN,
-                            "the cursor in %s belongs to cluster %s, and the archive to %s; to "
-                            "start over, delete the file",
-                            file->path, file->cluster, replay->archive.file.cluster);
+        return archive_fail(
+            &replay->archive, ERR_FOREIGN,
+            "the cursor in %s belongs to cluster %s, and the archive to %s; to "
+            "start over, delete the file. But if the first was restored from the second, keep it: "
+            "read at a node of the first, or let that take the archive over",
+            file->path, file->cluster, replay->archive.file.cluster);
     }
     if (outcome != 0 || !starts_there || replay->cursor.length == 0) {
         return outcome;

@@ -31,6 +31,11 @@ static uint32_t current_day(void)
 
 // --- Files -------------------------------------------------------------------------------------
 
+static void begin_period(struct exporter *exporter)
+{
+    exporter->due = instant_add(clock_now(), duration_ms((int64_t)exporter->options->every_ms));
+}
+
 int exporter_begin_file(struct exporter *exporter, struct archive_name name, struct bytes cursor,
                         struct bytes earlier)
 {
@@ -49,7 +54,7 @@ int exporter_begin_file(struct exporter *exporter, struct archive_name name, str
     exporter->name = name;
     exporter->compressed = 0;
     exporter->events = 0;
-    exporter->due = instant_add(clock_now(), duration_ms((int64_t)exporter->options->every_ms));
+    begin_period(exporter);
     buffer_clear(&exporter->lines);
     return 0;
 }
@@ -127,6 +132,7 @@ int exporter_move_bookmark(struct exporter *exporter)
     if (err == 0 || *exporter->cli->signal) {
         return err;
     }
+    begin_period(exporter); // a time-out may have used it up, and the next try would follow at once
     bool is_final = err == ERR_INVALID;
     if (is_final || !has_failed) {
         archive_fail(&exporter->archive, err, "cannot move the bookmark %s%s: %s",
@@ -259,7 +265,7 @@ static int commit_if_needed(struct exporter *exporter)
 {
     uint32_t day = exporter->name.day;
     bool has_lines = exporter->compressed > 0 || exporter->lines.length > 0;
-    exporter->due = instant_add(clock_now(), duration_ms((int64_t)exporter->options->every_ms));
+    begin_period(exporter);
     if ((exporter->has_caught_up || exporter->name.number == 0) && current_day() > day) {
         day = current_day();
     }
@@ -267,6 +273,9 @@ static int commit_if_needed(struct exporter *exporter)
         exporter->has_caught_up && (exporter->name.number <= 1 || day > exporter->name.day);
     if (has_lines || begins) {
         return commit_file(exporter, NULL, day);
+    }
+    if (exporter->is_lost && exporter->options->follows) {
+        return exporter_check_overtaken(exporter); // no put would tell us of a takeover
     }
     return exporter->bookmark.has_failed ? exporter_move_bookmark(exporter) : 0;
 }

@@ -209,6 +209,13 @@ static int stop_ahead(struct exporter *exporter, const char *cause)
     return archive_stop_record(&exporter->archive, exporter->cursor, cause);
 }
 
+// Fails if another cluster has taken the archive over. The file that is being filled must be empty.
+static int pass_new_files(struct exporter *exporter)
+{
+    int outcome = exporter_check_overtaken(exporter);
+    return outcome == OVERTAKEN ? find_place(exporter) : outcome;
+}
+
 // Returns when the node has reached the archive's cursor. A single run does not wait: NODE_LAGS.
 static int await_position(struct exporter *exporter)
 {
@@ -239,6 +246,9 @@ static int await_position(struct exporter *exporter)
                                 : archive_fail_with(&exporter->archive, outcome, &reason);
         }
         int err = pause_at_node(exporter);
+        if (err == 0 && outcome != 0) {
+            err = pass_new_files(exporter);
+        }
         if (err != 0) {
             return err;
         }

@@ -23,6 +23,7 @@
 enum {
     IDLE_MS = 10 * 60 * 1000, // between points without new events
     REVIEW_MS = 3600 * 1000,  // between checks that all objects still exist
+    LONG_PAUSE_MS = 60 * 1000,
 };
 
 static bool is_open(const struct backup_chain *chain)
@@ -156,6 +157,22 @@ static int read_location(struct follower *follower, struct reason *reason)
     return err;
 }
 
+// Returns 0 if a later generation exists, BUCKET_MISSING or an error. A held generation can outlast
+// its successor, so only a listing is certain; but it costs more.
+static int find_later(struct bucket *bucket, uint64_t generation, bool lists, struct reason *reason)
+{
+    if (!lists) {
+        return backup_object_probe(bucket, generation + 1, 1, reason);
+    }
+    struct backup_generations all = {0};
+    int outcome = backup_generations_list(bucket, &all, reason);
+    if (outcome == 0 && (all.count == 0 || all.numbers[all.count - 1] <= generation)) {
+        outcome = BUCKET_MISSING;
+    }
+    backup_generations_deinit(&all);
+    return outcome;
+}
+
 // Whether a rival has begun a newer generation, or objects were deleted. After a long pause both
 // may have happened, and a put would then succeed where nobody can restore it.
 static int is_outdated(struct follower *follower, bool *is_outdated_out, struct reason *reason)
@@ -166,11 +183,13 @@ static int is_outdated(struct follower *follower, bool *is_outdated_out, struct 
         return 0;
     }
     const struct backup_chain *newest = newest_chain(follower);
-    int outcome = backup_object_probe(follower->bucket, newest->head.generation + 1, 1, reason);
+    bool reviews = instant_reached(follower->review_at, clock_now());
+    bool was_away = pause_ms > LONG_PAUSE_MS || pause_ms > 2 * follower->plan->every_ms;
+    int outcome =
+        find_later(follower->bucket, newest->head.generation, reviews || was_away, reason);
     if (outcome != BUCKET_MISSING) {
         return outcome;
     }
-    bool reviews = instant_reached(follower->review_at, clock_now());
     int err = backup_chain_check(newest, reviews, reason);
     if (err == ERR_CORRUPT) {
         cli_say("%s: something has deleted objects of this backup, and the points that need them "
@@ -213,7 +232,6 @@ static int catch_up(struct follower *follower, struct backup_chain *chain, struc
     return 0;
 }
 
-// Brings the chains up to what the store has. Returns 0 or the exit status.
 // Comes before the first put, because a full store makes the pruner run.
 static int confirm_keep(struct follower *follower)
 {
@@ -235,6 +253,7 @@ static int confirm_keep(struct follower *follower)
     return status;
 }
 
+// Brings the chains up to what the store has. Returns 0 or the exit status.
 static int prepare_chains(struct follower *follower)
 {
     const struct backup_plan *plan = follower->plan;
@@ -282,10 +301,19 @@ static void renew_if_due(struct follower *follower)
 
 // --- The node ----------------------------------------------------------------------------------
 
-// The caller frees *weir_out in any case.
+static bool has_new_owner(const struct follower *follower)
+{
+    return follower->current.head.number > 0 && !uuid_is_zero(&follower->served) &&
+           !uuid_equal(&follower->served, &follower->current.saved.cluster);
+}
+
+// The caller frees *weir_out in any case. A node that answers may belong to the new owner.
 static int connect_node(struct follower *follower, struct weir **weir_out)
 {
     int status = backup_node_connect(&follower->node, !follower->has_begun, weir_out);
+    if (status != 0 && has_new_owner(follower)) {
+        return backup_takeover_yield(follower, &follower->current.saved.cluster);
+    }
     if (status != 0 && follower->node.failure != BACKUP_NODE_UNAVAILABLE) {
         follower->ending =
             follower->node.failure == BACKUP_NODE_GONE ? ENDING_LOST : ENDING_REFUSED;

@@ -96,17 +96,21 @@ static int claim_generation(struct follower *follower, uint64_t generation,
     return STATUS_FAILURE;
 }
 
+int backup_takeover_yield(struct follower *follower, const struct uuid *owner)
+{
+    cli_say("cluster %s has taken %s over: to back up this node's cluster, name another location",
+            backup_cluster(owner).text, bucket_location(follower->bucket));
+    follower->ending = ENDING_TAKEN;
+    return STATUS_FAILURE;
+}
+
 // Returns 0 if the node may take the location from its present owner, or else the exit status.
 static int permit_takeover(struct follower *follower, const struct backup_source *source)
 {
     const struct backup_list *owner = &follower->owner;
     const char *location = bucket_location(follower->bucket);
     if (uuid_equal(&follower->served, &source->cluster) || !uuid_is_zero(&follower->replaced)) {
-        cli_say("cluster %s has taken %s over: to back up this node's cluster, name another "
-                "location",
-                backup_cluster(&owner->cluster).text, location);
-        follower->ending = ENDING_TAKEN;
-        return STATUS_FAILURE;
+        return backup_takeover_yield(follower, &owner->cluster);
     }
     bool is_related;
     int status = check_related(follower, source, &is_related);

@@ -9,6 +9,9 @@
 int backup_takeover_meet(struct follower *follower, const struct backup_chain *newest,
                          const struct backup_source *source);
 
+// Says that `owner` has taken the location over, and sets ENDING_TAKEN. Returns the exit status.
+int backup_takeover_yield(struct follower *follower, const struct uuid *owner);
+
 // Asks, and deletes a held generation (backup_lineage.h). Returns the exit status.
 int backup_takeover_delete(const struct cli *cli, const struct backup_plan *plan,
                            uint64_t generation);

@@ -5,10 +5,13 @@ import gzip
 import os
 import re
 import shutil
+import signal
+from pathlib import Path
 from tempfile import mkdtemp
 
 from archives import LIMIT, all_lines, data_of, events_of, keys, lines_of, wait_archived
 from backups import add_point, administrator, follow, generations, restored_events, run_restore
+from cluster import Member, wait_for_one_cluster
 from released import Programs
 from s3_server import Request, S3Server
 from weir_test import Result, Server, expect, expect_equal, main, run_weir, slow_test, test
@@ -103,6 +106,76 @@ def a_backup_stops_the_old_follower_and_holds_its_last_generation(folder: str) -
 
 
 @test
+def followers_whose_node_is_dead_end_at_the_takeover(folder: str) -> None:
+    backup, archive = f"{folder}/backup", f"{folder}/archive/"
+    old = ancestor(folder, backup)
+    saver = follow(old, backup)
+    exporter = old.weir_start("export", archive, *SALES[:2], *FOLLOW)
+    saver.stderr.wait_line("following", LIMIT)
+    wait_archived(archive, 1)
+    old.kill()
+    saver.stderr.wait_line("trying again", LIMIT)
+    exporter.stderr.wait_line("connecting again", LIMIT)
+    new = restore(folder, "new", backup)
+    new.weir("backup", backup, *TAKE)
+    new.weir("export", archive, *SALES[:2], *TAKE)
+    for follower in saver, exporter:
+        follower.stderr.wait_line("taken .*over", LIMIT)
+        expect_equal(follower.wait(LIMIT), FAILED, "the status")
+
+
+@slow_test
+def a_standby_export_that_waits_for_a_dead_node_ends_too(folder: str) -> None:
+    backup, archive = f"{folder}/backup", f"{folder}/archive/"
+    export = ("export", archive, *SALES[:2])
+    old = ancestor(folder, backup)
+    standby = old.weir_start("-v", *export, *FOLLOW)
+    wait_archived(archive, 1)
+    moved = Server(folder, start=False)  # the same node, at another port
+    old.stop()
+    moved.start()
+    moved.produce("/s/1", "b")
+    moved.weir(*export)
+    standby.stderr.wait_line("another export has written", LIMIT)
+    restore(folder, "new", backup).weir(*export, *ACCEPT)
+    standby.stderr.wait_line("was taken over", LIMIT)
+    expect_equal(standby.wait(LIMIT), FAILED, "the status")
+
+
+@slow_test
+def a_bookmark_that_times_out_does_not_hide_the_death_of_the_node(folder: str) -> None:
+    node = Server(folder)
+
+    def produce_and_die(_: Request) -> None:
+        node.produce("/s/1", *"abcdefgh")
+        node.events()
+        node.kill()
+
+    with S3Server() as s3:
+        s3.inject(produce_and_die, "PUT", "json")
+        export = ("export", s3.url("a"), *SALES, "--follow", "--every", "1s")
+        follower = node.weir_start(*export, env=s3.env())
+        follower.stderr.wait_line("cannot move the bookmark", LIMIT)
+        follower.stderr.wait_line("connecting again", 20)  # less than another time-out
+
+
+@test
+def a_paused_follower_finds_a_takeover_whose_generation_was_deleted(folder: str) -> None:
+    backup = f"{folder}/backup"
+    old = ancestor(folder, backup)
+    follower = follow(old, backup, "--every", "10ms")
+    follower.stderr.wait_line("following", LIMIT)
+    follower.signal(signal.SIGSTOP)
+    for name in "mistaken", "new":
+        restore(folder, name, backup).weir("backup", backup, *TAKE)
+    run_weir("backup", backup, "--delete-generation", "2", "--yes")
+    expect_equal(holds(backup), {1: True, 3: False})
+    follower.signal(signal.SIGCONT)
+    follower.stderr.wait_line("has taken .* over", LIMIT)
+    expect_equal(follower.wait(LIMIT), FAILED, "the status")
+
+
+@test
 def any_run_finishes_an_interrupted_takeover(folder: str) -> None:
     with S3Server() as s3:
         backup, env = s3.url("b"), s3.env()
@@ -193,6 +266,7 @@ def an_archive_that_is_behind_gets_each_event_once(folder: str) -> None:
     early = ("--cursor-file", f"{folder}/early")
     expect_equal(replay(new, archive, *early).lines, ["a", "b", "c"], "before the takeover")
     expect_equal(replay(new, archive, *early).lines, [])
+    says(replay(new, archive, *early, "--archive-only", status=FAILED), "keep it")
     begun = shutil.copytree(archive, f"{folder}/begun/", ignore=shutil.ignore_patterns("day=*"))
     new.weir("export", begun, *SALES[:2], *TAKE)
     expect_equal(data_of(events_of(begun)), ["a", "b", "c"], "after only _start")
@@ -270,6 +344,83 @@ def a_cursor_beyond_the_archive_and_the_backup_needs_the_option(folder: str) -> 
     crossed = replay(new, archive, *within, "--on-gone", "continue")
     expect_equal(crossed.lines, ["c"])
     says(crossed, "was restored from")
+
+
+@test
+def a_running_replay_meets_a_new_owner(folder: str) -> None:
+    with S3Server() as s3:
+        backup, export, env = f"{folder}/backup", ("export", s3.url("a"), *SALES), s3.env()
+        old = ancestor(folder, backup)
+        old.weir(*export, env=env)
+        new = restore(folder, "new", backup)
+        new.produce("/s/1", "b")
+        before = dict(s3.objects)
+        new.weir(*export, *TAKE, env=env)
+        after = dict(s3.objects)
+        new.produce("/s/1", "c")
+        for node, status, count in (old, FAILED, 1), (new, 0, 3):
+            for key in after.keys() - before.keys():
+                del s3.objects[key]
+            s3.inject(lambda _: s3.objects.update(after), "GET", "json")
+            read = ("consume", "--archive", s3.url("a"), "--output", "raw")
+            cursor = ("--cursor-file", f"{node.folder}/cursor")
+            first = node.weir(*read, *cursor, env=env, status=status)
+            says(first, "over meanwhile" if status else MARK)
+            expect_equal(first.lines, list("abc")[:count])
+            expect_equal(new.weir(*read, *cursor, env=env).lines, list("abc")[count:])
+
+
+@test
+def a_search_that_meets_two_takeovers_does_not_blame_the_file(folder: str) -> None:
+    _, new, archive = ahead(folder)
+    known = keys(archive)
+    new.weir("export", archive, *SALES, *ACCEPT)
+    fail_over(folder, new, "third").weir("export", archive, *SALES, *ACCEPT)
+    with S3Server() as s3:
+
+        def upload(names: list[str]) -> None:
+            s3.objects.update({f"a/{key}": Path(archive, key).read_bytes() for key in names})
+
+        upload(known)
+        s3.inject(lambda _: upload(keys(archive)), "GET", "json")
+        read = ("consume", "--archive", s3.url("a"), "--archive-only", "--from", "@")
+        says(run_weir(*read, env=s3.env(), status=FAILED), "over meanwhile")
+
+
+def grow(first: Member) -> list[Member]:
+    """Adds two members to the cluster."""
+    members = [first, *(Member(f"{first.folder}-{i}").start_with(first) for i in (2, 3))]
+    wait_for_one_cluster(*members)
+    return members
+
+
+def produce_at_each(members: list[Member], data: str) -> None:
+    for member, text in zip(members, data, strict=True):
+        member.produce("/s/1", text)
+    wait_for_one_cluster(*members)
+
+
+@test
+def a_later_member_takes_over_from_three_nodes(folder: str) -> None:
+    backup, archive = f"{folder}/backup", f"{folder}/archive/"
+    cursor = ("--cursor-file", f"{folder}/cursor")
+    old = grow(Member(f"{folder}/old").start_with())
+    produce_at_each(old, "abc")
+    old[1].weir("export", archive, *SALES)
+    produce_at_each(old, "def")
+    seen = replay(old[0], archive, *cursor, "--limit", "4").lines
+    add_point(old[2], backup)
+    for member in old:
+        member.kill()
+    founder = Member(f"{folder}/new")
+    run_restore(backup, founder.data)
+    new = grow(founder.start_with())
+    produce_at_each(new, "ghi")
+    new[1].weir("backup", backup, *TAKE)
+    new[2].weir("export", archive, *SALES, *TAKE)
+    seen += replay(new[1], archive, *cursor).lines
+    for data in seen, data_of(events_of(archive)), data_of(restored_events(folder, backup)):
+        expect_equal(sorted(data), list("abcdefghi"))
 
 
 def edit(archive: str, key: str, pattern: str, replacement: str) -> None:
