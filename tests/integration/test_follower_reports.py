@@ -245,6 +245,29 @@ def a_processor_names_the_event_at_which_its_handler_fails(folder, package):
 
 
 @scenario
+def a_processor_replaces_the_bookmark_of_a_first_attempt_with_other_patterns(folder, package):
+    node = Server(folder)
+    node.produce("/wrong", "fail")
+    client = Client(package, node)
+    client.fails("WeirError", "process", **COPY | {"patterns": ["/wrong"]})
+    wait_row(node, "processor", "stuck", lag_events=1)
+    node.produce("/in/a", "1", "fail", "3")
+    client.fails("WeirError", "process", **COPY)
+    expect_equal([(row["state"], row["lag_events"]) for row in rows(node)], [("stuck", 2)])
+
+
+@scenario
+def a_processor_without_a_stored_position_has_finished_nothing(folder, package):
+    node = Server(folder)
+    node.produce("/in/a", "1")
+    reader = token(node, "reader", "--consume", "/in/**", "--read", "/positions/**")
+    env = backups.administrator(node)
+    client = Client(package, node, token=reader["WEIR_TOKEN"])
+    client.fails("Denied", "process", **COPY, start="end")
+    expect_equal([(row["state"], row["lag_events"]) for row in rows(node, env)], [("stuck", 1)])
+
+
+@scenario
 def a_processor_needs_the_right_to_consume_only_for_its_bookmark(folder, package):
     node = Server(folder)
     node.produce("/in/a", "1", "fail")

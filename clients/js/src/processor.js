@@ -112,7 +112,9 @@ export class Processor {
     this.signal = options.signal;
     this.#cursor = start;
     this.#batch = new Batch(start);
-    this.reporter = new Reporter(nodes, position, this.patterns, () => this.#cursor);
+    // A start such as "end" would let the bookmark pass events that are not processed.
+    const storedCursor = () => (this.#version > 0 ? this.#cursor : "beginning");
+    this.reporter = new Reporter(nodes, position, this.patterns, storedCursor);
   }
 
   async run() {

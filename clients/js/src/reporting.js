@@ -4,7 +4,7 @@
 // share one bookmark. It moves only while it has a lag, because each move is an event in the log.
 
 import { bytesOfText } from "./bytes.js";
-import { Denied, NotFound, WeirError } from "./errors.js";
+import { Conflict, Denied, NotFound, WeirError } from "./errors.js";
 import { pause } from "./nodes.js";
 import { subscriptionTarget, withParameters } from "./options.js";
 
@@ -111,7 +111,8 @@ export class Reporter {
     }
     try {
       const exists = await this.#report(reason);
-      if (await (exists ? this.#move() : this.#create())) {
+      const change = exists ? this.#move().catch((error) => this.#replace(error)) : this.#create();
+      if (await change) {
         await this.#report(reason); // a move discards the stored report
       }
     } catch (error) {
@@ -159,6 +160,20 @@ export class Reporter {
     await this.#call("GET", "/followers?limit=1");
     await this.#put(this.cursor());
     return true;
+  }
+
+  /**
+   * A run that never stored a position may have left a bookmark with other patterns.
+   * @param {unknown} error Of a move. It is thrown again if it has another cause.
+   */
+  async #replace(error) {
+    const target = subscriptionTarget(this.name);
+    const key = error instanceof Conflict && (await this.#call("GET", target)).group_key;
+    if (key !== this.definition["group-key"]) {
+      throw error;
+    }
+    await this.#call("DELETE", target);
+    return this.#create();
   }
 
   async #move() {

@@ -109,7 +109,11 @@ class Processor:
         self._has_stored = False
         self._has_loaded = False  # the last call of the handler has loaded an aggregate
         self._failure: Exception | None = None  # of the handler
-        self._reporter = Reporter(cluster, position, self._patterns, lambda: self._cursor)
+        self._reporter = Reporter(cluster, position, self._patterns, self._stored_cursor)
+
+    def _stored_cursor(self) -> str:
+        """A start such as "end" would let the bookmark pass events that are not processed."""
+        return self._cursor if self._version else "beginning"
 
     async def run(self) -> None:
         try:

@@ -12,7 +12,7 @@ import time
 from collections.abc import AsyncIterator, Callable
 
 from ._cluster import Cluster, log
-from ._errors import Denied, NotFound, WeirError
+from ._errors import Conflict, Denied, NotFound, WeirError
 from ._http import Request
 
 TICK_SECONDS = 0.5
@@ -129,8 +129,15 @@ class Reporter:
         cursor, path = self._cursor(), f"/subscriptions/{self._name}"
         if cursor == self._checked:
             return False
-        # Unlike a GET, this fails if the subscription is not the processor's.
-        row = await self._cluster.call(Request("PUT", path, self._definition | {"from": cursor}))
+        query: dict[str, object] = {**self._definition, "from": cursor}
+        try:
+            row = await self._cluster.call(Request("PUT", path, query))
+        except Conflict:  # a run that never stored a position may have had other patterns
+            row = await self._cluster.call(Request("GET", path))
+            if row["group_key"] != query["group-key"]:
+                raise
+            await self._cluster.call(Request("DELETE", path))
+            return await self._create()
         has_lag: bool = row["lag_events"] != 0
         if has_lag:
             await self._cluster.call(Request("POST", f"{path}/reset", {"from": cursor}))
