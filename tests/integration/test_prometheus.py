@@ -133,6 +133,7 @@ def prometheus_fills_the_dashboard_and_alerts_when_a_node_is_killed(folder):
         prometheus = start_prometheus(folder, cluster.running(), token)
         wait_until(lambda: len(query(prometheus, "up == 1")) == 3, "three scraped nodes", 60)
         first.produce("/a", "1", "2")
+        ask(first, "POST", "/subscriptions/s/next", status=200)
         for expression in dashboard_queries():
             wait_until(lambda: query(prometheus, expression), f"data for {expression}", 30)
 
