@@ -9,6 +9,7 @@
 #include "proto/model/alarm.h"
 #include "proto/model/cluster_row.h"
 #include "proto/model/follower.h"
+#include "proto/model/follower_names.h"
 #include "proto/model/format.h"
 #include "proto/model/namespace_row.h"
 #include "proto/model/rights_text.h"
@@ -411,11 +412,26 @@ int weir_result_consumer(const struct weir_result *result,
     return 0;
 }
 
+int weir_result_follower_name(const struct weir_result *result, const char **name_out)
+{
+    struct asked *asked = asked_of(result);
+    if (!request_lists_followers(&asked->request) || asked->rest.length == 0) {
+        return WEIR_NOTHING;
+    }
+    const char *name = follower_names_next(&asked->rest);
+    if (!name) {
+        return WEIR_ERR_CORRUPT;
+    }
+    *name_out = name;
+    return 0;
+}
+
 int weir_result_follower(const struct weir_result *result, const struct weir_follower **row_out)
 {
     struct asked *asked = asked_of(result);
     struct follower_row row;
-    if (!request_is_about_follower(&asked->request) || asked->rest.length == 0) {
+    if (!request_is_about_follower(&asked->request) || request_lists_followers(&asked->request) ||
+        asked->rest.length == 0) {
         return WEIR_NOTHING;
     }
     if (follower_row_decode(asked->rest, &row) != 0) {

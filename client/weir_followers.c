@@ -1,4 +1,4 @@
-// Requests about followers. A repeated report does no harm, so neither is tied to one connection.
+// Requests about followers. A repeated report does no harm, so none is tied to one connection.
 
 #include "client/weir_state.h"
 #include "proto/model/follower.h"
@@ -32,6 +32,23 @@ static int ask(struct weir *weir, enum subscriptions_request_kind which, const c
         asked->request.subscriptions.which = which;
         asked->request.subscriptions.has_ended = has_ended;
         err = fill_request(asked, name, stuck_reason, &reason);
+    }
+    return weir_ask(weir, err, asked, ticket_out, &reason);
+}
+
+int weir_followers_list(struct weir *weir, struct weir_bytes after_name,
+                        const struct weir_request_options *options, uint64_t *ticket_out)
+{
+    struct reason reason = {0};
+    struct asked *asked = NULL;
+    if (weir->err != 0) {
+        return weir->err;
+    }
+    int err = asked_new(REQUEST_SUBSCRIPTIONS, options, &asked, &reason);
+    if (err == 0) {
+        struct request_subscriptions *request = &asked->request.subscriptions;
+        request->which = SUBSCRIPTIONS_FOLLOWER;
+        err = asked_keep(asked, bytes_of(after_name.data, after_name.length), &request->after_name);
     }
     return weir_ask(weir, err, asked, ticket_out, &reason);
 }

@@ -1,5 +1,5 @@
-// Each follower is judged by its own coordinator. So the list takes a page of subscriptions, and
-// asks about many of its names at once.
+// Each follower is judged by its own coordinator. So the list takes a page of names, and asks
+// about many of them at once.
 
 #include "client-cli/admin/follower_list.h"
 
@@ -79,7 +79,7 @@ static int take_row(struct follower_list *list, struct weir *weir, uint64_t tick
     const struct weir_follower *row;
     int outcome = wait_for(weir, ticket, &result, reason);
     if (outcome != 0) {
-        // It was deleted meanwhile, or only keeps the progress of a replay.
+        // It was deleted meanwhile.
         return outcome == WEIR_ERR_NOT_FOUND ? 0 : outcome;
     }
     int err = weir_result_follower(result, &row) == 0 ? add_row(list, row) : ERR_CORRUPT;
@@ -118,9 +118,9 @@ struct name_page {
 static int turn_page(struct name_page *page, struct weir *weir, struct reason *reason)
 {
     const struct weir_result *result = NULL;
-    const struct weir_subscription_row *row;
+    const char *name;
     uint64_t ticket;
-    int outcome = weir_subscriptions_list(weir, page->last, NULL, &ticket);
+    int outcome = weir_followers_list(weir, page->last, NULL, &ticket);
     if (outcome != 0) {
         return reason_set(reason, outcome, "%s", weir_reason_text(weir));
     }
@@ -130,13 +130,12 @@ static int turn_page(struct name_page *page, struct weir *weir, struct reason *r
     }
     page->has_more = result->has_more;
     buffer_clear(&page->names);
-    while ((outcome = weir_result_subscription(result, &row)) == 0) {
+    while ((outcome = weir_result_follower_name(result, &name)) == 0) {
         size_t start = page->names.length;
-        if (buffer_append(&page->names, bytes_from(row->name)) != 0 ||
-            buffer_append(&page->names, bytes_of("", 1)) != 0) {
+        if (buffer_append(&page->names, bytes_of(name, strlen(name) + 1)) != 0) {
             return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
         }
-        page->last = (struct weir_bytes){page->names.data + start, row->name.length};
+        page->last = (struct weir_bytes){page->names.data + start, strlen(name)};
     }
     return outcome < 0 ? reason_set(reason, outcome, "%s", weir_err_text(outcome)) : 0;
 }

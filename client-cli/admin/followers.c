@@ -41,17 +41,17 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
 static const struct argp followers_argp = {
     .options = option_table,
     .parser = parse_option,
-    .doc =
-        "List the workers, links, archives, backups and processors that follow the log.\v"
-        "Stalled followers come first. They are stuck (the next line says why), silent, or "
-        "far behind. LAG counts the events that wait, and LAG TIME is the age of the oldest. "
-        "HEARD is the time since the follower's last sign of life. A count with + is a lower "
-        "bound, and - is unknown. A token sees only the followers whose events it may consume.\n\n"
-        "`weir subscriptions delete NAME' forgets a follower that has ended for good.\n\n"
-        "Examples:\n"
-        "  weir followers\n"
-        "  weir followers --check\n"
-        "  weir followers --output json | jq 'select(.parked > 0)'",
+    .doc = "List the workers, links, archives, backups and processors that follow the log.\v"
+           "Stalled followers come first. They are stuck (the next line says why), silent, or "
+           "far behind. LAG counts the events that wait, and LAG TIME is the age of the oldest. "
+           "HEARD is the time since the follower's last sign of life. A count with + is a lower "
+           "bound, and - is unknown. A token without --monitor sees only the followers whose "
+           "events it may consume.\n\n"
+           "`weir subscriptions delete NAME' forgets a follower that has ended for good.\n\n"
+           "Examples:\n"
+           "  weir followers\n"
+           "  weir followers --check\n"
+           "  weir followers --output json | jq 'select(.parked > 0)'",
     .children = connection_children,
 };
 

@@ -1,6 +1,6 @@
-// Plain ANSI sequences on the alternate screen. The terminal itself cuts long lines, so the widths
-// of characters do not matter. Signals are blocked and read from a descriptor, so that the terminal
-// is restored before any of them stops or ends the program.
+// Plain ANSI sequences on the alternate screen. The terminal itself cuts long lines, so a wide
+// character cannot break the layout. Signals are blocked and read from a descriptor, so that the
+// terminal is restored before any of them stops or ends the program.
 
 #include "client-cli/admin/screen.h"
 
@@ -20,9 +20,10 @@
 #define ENTER "\033[?1049h\033[?25l\033[?7l"
 #define LEAVE "\033[?7h\033[?25h\033[?1049l"
 #define CLEAR_ROW "\033[%u;1H\033[K"
+#define MARK_CUT "\033[%u;%uH>"
 #define INDENT "  "
 
-enum { COLUMNS_MIN = 20 };
+enum { COLUMNS_MIN = 20, FOOTER_SIZE = 128 };
 
 static struct winsize window_size(void)
 {
@@ -94,22 +95,41 @@ static struct bytes take_line(struct bytes *rest)
     return line;
 }
 
+// The only escape sequences in a page are colours.
+static size_t count_characters(struct bytes line)
+{
+    size_t count = 0;
+    bool is_colour = false;
+    for (size_t i = 0; i < line.length; i++) {
+        is_colour |= line.data[i] == '\033';
+        count += !is_colour && !utf8_is_continuation(line.data[i]);
+        is_colour &= line.data[i] != 'm';
+    }
+    return count;
+}
+
+static void draw_row(unsigned row, unsigned columns, struct bytes line)
+{
+    printf(CLEAR_ROW "%.*s", row, (int)line.length, (const char *)line.data);
+    if (columns > 0 && count_characters(line) > columns) {
+        printf(MARK_CUT, row, columns);
+    }
+}
+
 void screen_draw(struct bytes page, const char *footer)
 {
-    const unsigned rows = window_size().ws_row;
-    for (unsigned row = 1; row < rows; row++) {
-        const struct bytes line = take_line(&page);
-        // The last column of a cut line would show the line's last character, but for the space.
-        printf(CLEAR_ROW "%.*s ", row, (int)line.length, (const char *)line.data);
+    const struct winsize size = window_size();
+    for (unsigned row = 1; row < size.ws_row; row++) {
+        draw_row(row, size.ws_col, take_line(&page));
     }
     size_t hidden_count = 0;
     for (; page.length > 0; hidden_count++) {
         (void)take_line(&page);
     }
-    printf(CLEAR_ROW "%s ", rows, footer);
-    if (hidden_count > 0) {
-        printf(" (%zu more line%s: see --once) ", hidden_count, hidden_count == 1 ? "" : "s");
-    }
+    char longer[FOOTER_SIZE];
+    snprintf(longer, sizeof longer, "%s  (%zu more line%s: see --once)", footer, hidden_count,
+             hidden_count == 1 ? "" : "s");
+    draw_row(size.ws_row, size.ws_col, bytes_of_text(hidden_count > 0 ? longer : footer));
     fflush(stdout);
 }
 

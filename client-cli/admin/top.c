@@ -69,8 +69,7 @@ static const struct argp top_argp = {
     .doc = "Show the nodes, their rates and alarms, and the followers, live. Press q to quit.\v"
            "IN/S and OUT/S are the events that a node receives and sends per second, with those of "
            "replication. Each member is asked at its own address. `weir help followers' explains "
-           "the second table. A token needs the right --monitor, and --consume for the followers' "
-           "events.\n\n"
+           "the second table. A token needs the right --monitor.\n\n"
            "Examples:\n"
            "  weir top\n"
            "  weir top -H node1,node2,node3 --every 5s",

@@ -306,10 +306,9 @@ static int take_nodes(struct top_sampler *sampler, struct output *page, struct r
     return with_reason(err, reason);
 }
 
-static int print_followers(const struct follower_list *list, bool has_token, struct output *page)
+static int print_followers(const struct follower_list *list, struct output *page)
 {
-    int err = output_text(page, "\nFollowers%s: %zu, %s%zu stalled%s\n",
-                          has_token ? " whose events the token may consume" : "", list->count,
+    int err = output_text(page, "\nFollowers: %zu, %s%zu stalled%s\n", list->count,
                           list->stalled_count > 0 ? output_paint(page, PAINT_ALARM) : "",
                           list->stalled_count, output_paint(page, PAINT_NONE));
     return err != 0 || list->count == 0 ? err : follower_list_print(list, page);
@@ -320,8 +319,7 @@ static int take_followers(struct top_sampler *sampler, struct output *page, stru
     struct follower_list list = {0};
     int outcome = follower_list_load(&list, sampler->weir, reason);
     if (outcome == 0) {
-        bool has_token = connection_options_has_token(&sampler->cli->connection);
-        outcome = with_reason(print_followers(&list, has_token, page), reason);
+        outcome = with_reason(print_followers(&list, page), reason);
     } else if (outcome == ERR_UNSUPPORTED || outcome == ERR_BUSY || outcome == ERR_DENIED) {
         drop_client(&sampler->weir); // drops the other requests of the list
         int err = print_warning(page, "\nFollowers: unknown", bytes_of_text(reason->text));

@@ -1,7 +1,7 @@
 // Followers: the workers, links, archives, backups and processors that follow the log.
 //
 // Each has a durable subscription. To list them, call weir_followers_show for each name from
-// weir_subscriptions_list, and skip WEIR_ERR_NOT_FOUND. Both requests here are repeated after a
+// weir_followers_list, and skip WEIR_ERR_NOT_FOUND. All requests here are repeated after a
 // lost connection, and return as those of weir/request.h do. Their result has the kind
 // WEIR_RESULT_SUBSCRIPTIONS, and is WEIR_ERR_UNSUPPORTED from nodes up to 1.0.0.
 #pragma once
@@ -37,8 +37,17 @@ struct weir_follower {
     bool is_parked_partial;   // likewise
 };
 
-// Asks about one follower. The result is WEIR_ERR_DENIED unless the token may consume all its
-// events.
+// Asks for a page of the names after `after_name`, in byte order; see the result's `has_more`. A
+// token that may monitor sees all followers, and any other those whose events it may consume.
+WEIR_API int weir_followers_list(struct weir *weir, struct weir_bytes after_name,
+                                 const struct weir_request_options *options,
+                                 uint64_t *ticket_out) WEIR_MUST_CHECK;
+
+// Takes the next name of that result, as weir_result_event takes an event.
+WEIR_API int weir_result_follower_name(const struct weir_result *result,
+                                       const char **name_out) WEIR_MUST_CHECK;
+
+// Asks about one follower. The result is WEIR_ERR_DENIED unless the token sees it.
 WEIR_API int weir_followers_show(struct weir *weir, const char *name,
                                  const struct weir_request_options *options,
                                  uint64_t *ticket_out) WEIR_MUST_CHECK;
@@ -46,12 +55,13 @@ WEIR_API int weir_followers_show(struct weir *weir, const char *name,
 // Tells the cluster that the owner of a bookmark is alive, or has ended as planned. `reason` says
 // why it is stuck, and is cut to 480 bytes; NULL: it is not stuck. The result's row has no lag. It
 // is WEIR_ERR_NOT_FOUND without the bookmark, WEIR_ERR_INVALID for a worker's subscription,
-// WEIR_ERR_DENIED as above and for a token for URLs, and WEIR_ERR_BUSY if it should be sent again.
+// WEIR_ERR_DENIED for a token that may not consume all its events or is for URLs, and WEIR_ERR_BUSY
+// if it should be sent again.
 WEIR_API int weir_followers_report(struct weir *weir, const char *name, const char *reason,
                                    bool has_ended, const struct weir_request_options *options,
                                    uint64_t *ticket_out) WEIR_MUST_CHECK;
 
-// Takes the one row of these results, as weir_result_event takes an event.
+// Takes the one row of these two results, as weir_result_event takes an event.
 WEIR_API int weir_result_follower(const struct weir_result *result,
                                   const struct weir_follower **row_out) WEIR_MUST_CHECK;
 

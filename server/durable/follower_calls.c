@@ -5,9 +5,11 @@
 
 #include <stdlib.h>
 
+#include "proto/model/follower_names.h"
 #include "server/durable/attachments_state.h"
 
 enum {
+    NAMES_PAGE_MAX = 1000,
     COUNT_STEPS_MAX = 1024, // see LAG_STEP_BYTES
     CHEAP_STEPS_MAX = 16,
     PAUSE_FACTOR = 50, // an expensive count is valid for this multiple of its duration
@@ -64,6 +66,30 @@ static void queue_answer(struct call *call)
 }
 
 // --- FOLLOWER ----------------------------------------------------------------------------------
+
+static void list_names(struct call *call)
+{
+    const struct request_subscriptions *request = &call->request.subscriptions;
+    const struct groups *groups = call->attachments->groups;
+    uint32_t names_count = 0;
+    for (uint32_t i = 0; i < groups->durables_count; i++) {
+        const struct bytes name = durable_name(groups->durables[i]);
+        struct reason ignored;
+        if (groups->durables[i]->follower.kind == FOLLOWER_NONE ||
+            bytes_compare(name, request->after_name) <= 0 ||
+            check_request(call->attachments, name, request->rights, NULL, &ignored)) {
+            continue;
+        }
+        if (names_count++ == NAMES_PAGE_MAX) {
+            call->reply.subscriptions.more = true;
+            return;
+        }
+        if (buffer_append(&call->rows, name) || buffer_append(&call->rows, bytes_of("", 1))) {
+            call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
+            return;
+        }
+    }
+}
 
 static void inquiry_end(struct inquiry *inquiry)
 {
@@ -213,6 +239,10 @@ static void take_report(struct call *call, struct durable *durable)
 bool follower_call_begin(struct call *call)
 {
     assert(call->attachments && request_is_about_follower(&call->request));
+    if (request_lists_followers(&call->request)) {
+        list_names(call);
+        return true;
+    }
     struct durable *durable = find_follower(call);
     if (durable && call->request.subscriptions.which == SUBSCRIPTIONS_FOLLOWER) {
         inquiry_begin(call, durable);

@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/model/follower_names.h"
 #include "proto/model/request_type.h"
 #include "proto/model/subscription_row.h"
 #include "server/durable/attachments_state.h"
@@ -446,7 +447,7 @@ void attachments_take_call(struct attachments *attachments, struct call *call)
     const struct request *request = &call->request;
     if (request->kind != REQUEST_SUBSCRIPTIONS ||
         ((request->subscriptions.which == SUBSCRIPTIONS_SHOW ||
-          request_is_about_follower(request)) &&
+          (request_is_about_follower(request) && !request_lists_followers(request))) &&
          attachments_coordinator(attachments, request->subscriptions.name))) {
         call_begin(attachments, call, NULL, bytes_of(NULL, 0));
     } else {

@@ -19,10 +19,18 @@ static void narrow_definition(const struct session *session,
     }
 }
 
+// The right to monitor covers the state of every follower, but nothing else of its subscription.
+static bool is_unrestricted(const struct session *session, const struct request *request)
+{
+    return session->is_admin || (request->kind == REQUEST_SUBSCRIPTIONS &&
+                                 request->subscriptions.which == SUBSCRIPTIONS_FOLLOWER &&
+                                 session->rights && session->rights->may_monitor);
+}
+
 struct call *ask_call_new(const struct session *session, const struct request *request)
 {
     static const struct rights everything = {.is_admin = true};
-    const struct rights *held = session->is_admin ? &everything : session->rights;
+    const struct rights *held = is_unrestricted(session, request) ? &everything : session->rights;
     const struct request_type *type = request_type_of(request->kind);
     struct request own = *request;
     struct bytes *rights = request_field(&own, type->rights_offset);

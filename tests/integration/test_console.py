@@ -439,7 +439,8 @@ def an_operator_watches_followers_and_manages_tokens_and_policies(folder):
         administer(server, "access", "on")
         browser.click("button", "Forget token")
         enter(browser, "token", monitor)
-        browser.wait_for(".health", "This node's metrics say so")
+        browser.wait_for(".health", "Look at ")
+        browser.wait_for(".followers", "stuck")
         expect_equal(browser.errors, [], "exceptions and violations of the security policy")
 
 

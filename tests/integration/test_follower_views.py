@@ -87,7 +87,7 @@ class Top:
 def the_list_begins_with_trouble_and_the_check_fails_for_it(folder: str) -> None:
     server = Server(folder)
     server.weir("followers", "--check", status=5)
-    idle = [f"a{number:03}" for number in range(130)]
+    idle = [f"a{number:04}" for number in range(1010)]  # more than one page
     for name in idle:
         ask(server, "PUT", f"/subscriptions/{name}?namespace=/other", status=201)
     park_a_job(server)
@@ -119,7 +119,7 @@ def parked_jobs_are_listed_after_their_worker_has_gone(folder: str) -> None:
 def top_prints_one_page_for_a_monitor_or_the_nodes_user(folder: str) -> None:
     server = Server(folder)
     stall_a_link(server, "no route")
-    monitor = server.weir("access", "add", "m", "--monitor", "--consume", "/jobs").lines[0]
+    monitor = server.weir("access", "add", "m", "--monitor").lines[0]
     reader = server.weir("access", "add", "r", "--read", "/jobs", "-q").stdout.strip()
     server.weir("access", "on")
     for env in ({}, {"WEIR_TOKEN": monitor}):
@@ -158,6 +158,10 @@ def top_fits_the_window_and_restores_it_after_a_signal(folder: str) -> None:
     stall_a_link(server, "word " * 20 + "end")
     with contextlib.closing(Top(server)) as top:
         top.wait_for("^  (word ){5}end")
+        width = len(server.weir("followers").lines[1])
+        for columns, ending in (width - 1, rf"\x1b\[\d+;{width - 1}H>\n"), (width, r"\n"):
+            termios.tcsetwinsize(top.terminal, (24, columns))
+            top.wait_for(rf"link\.shop{ending}")
         termios.tcsetwinsize(top.terminal, (5, 80))
         top.wait_for(r"\A(.*\n){4}q: quit +\(\d+ more lines")
         top.process.terminate()

@@ -294,6 +294,30 @@ def a_token_sees_and_reports_only_followers_whose_events_it_may_consume(folder: 
             expect_row(rows(node, owner)[PROCESSOR], state="ok")
 
 
+@test
+def a_monitor_sees_all_followers_and_nothing_else_of_their_subscriptions(folder: str) -> None:
+    with Cluster(folder, 2, env=secret_env(folder)) as cluster:
+        for name in LINKS:
+            create(cluster[1], name)
+            report(cluster[1], name)
+        token = cluster[1].weir("access", "add", "m", "--monitor").stdout.strip()
+        monitor = {"Authorization": f"Bearer {token}"}
+        cluster.wait_equal()
+        cluster[1].weir("access", "on")
+        for node in cluster.running():
+            wait_until(lambda: ask(node, "GET", "/followers", status=None).status == 401, "access")
+            listed = node.weir("followers", "--output", "json", env={"WEIR_TOKEN": token})
+            for found in listed.json_lines(), rows(node, monitor).values():
+                expect_equal([row["name"] for row in found if row["state"] == "ok"], LINKS)
+            hidden = node.weir("subscriptions", "list", env={"WEIR_TOKEN": token})
+            expect(LINKS[0] not in hidden.stdout, "it sees a subscription", hidden)
+            report(node, LINKS[0], monitor, 403)
+            for method in "GET", "DELETE":
+                ask(node, method, f"/subscriptions/{LINKS[0]}", None, monitor, 403)
+            for action in "next", "reset?from=end":
+                post(node, f"/subscriptions/{LINKS[0]}/{action}", "", monitor, 403)
+
+
 @slow_test
 def a_coordinator_of_version_1_takes_no_reports_and_ignores_notes(folder: str) -> None:
     with Cluster(folder, 2, start=False) as cluster:

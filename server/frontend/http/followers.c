@@ -1,9 +1,9 @@
-// GET /followers and POST /followers/NAME/report. A page lists the names of subscriptions, and then
+// GET /followers and POST /followers/NAME/report. A page lists the names of followers, and then
 // asks about one after the other. It is sent when it is whole, so a failure gets a proper status.
 
 #include <stdlib.h>
 
-#include "proto/model/subscription_row.h"
+#include "proto/model/follower_names.h"
 #include "proto/text/follower_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/next_request.h"
@@ -55,7 +55,7 @@ int http_followers(struct http *http, struct http_request *asked)
 {
     struct request request = {.kind = REQUEST_SUBSCRIPTIONS,
                               .id = http->request_id,
-                              .subscriptions.which = SUBSCRIPTIONS_LIST};
+                              .subscriptions.which = SUBSCRIPTIONS_FOLLOWER};
     uint64_t limit = PAGE_ROWS_MAX;
     int err = http_after_name_read(http, &asked->target, &request.subscriptions.after_name);
     if (err == 0) {
@@ -80,18 +80,18 @@ static int keep_names(struct follower_page *page, const struct reply *reply)
     struct bytes rows = reply->subscriptions.rows;
     while (rows.length > 0 && page->names_count < page->limit) {
         struct http_subscription_name *name = &page->names[page->names_count++];
-        struct subscription_row row;
-        if (subscription_row_next(&rows, &row) || row.name.length > sizeof name->bytes) {
+        const char *text = follower_names_next(&rows);
+        if (text == NULL || strlen(text) > sizeof name->bytes) {
             return ERR_INVALID;
         }
-        memcpy(name->bytes, row.name.data, row.name.length);
-        name->length = row.name.length;
+        name->length = strlen(text);
+        memcpy(name->bytes, text, name->length);
     }
     page->has_more = page->names_count > 0 && (rows.length > 0 || reply->subscriptions.more);
     return 0;
 }
 
-// A name may belong to a replay, or have been deleted since it was listed.
+// A follower may have been deleted since it was listed.
 static bool is_skipped(const struct follower_page *page, enum wire_error error)
 {
     return page->asked_count > 0 && error == WIRE_NOT_FOUND;

@@ -1,7 +1,7 @@
 // Watches the node for as long as the page is open, so that charts and the list of cluster changes
 // also cover the time spent in other views.
 
-import { getJson, request, storedToken, withQuery } from "./api.js";
+import { getJson, request, withQuery } from "./api.js";
 import { counted, sentence } from "./format.js";
 import { parseMetrics, perSecond, quantileMs } from "./metrics.js";
 import { Resource } from "./resource.js";
@@ -11,7 +11,6 @@ const PAUSE_MS = 2000;
 const FOLLOWERS_PAUSE_MS = 5000;
 const FOLLOWERS_TIMEOUT_MS = 60000;
 const NAMED_MAX = 3;
-const HIDDEN_FOLLOWERS = "A token sees only the followers whose events it may consume.";
 const CHANGES_MAX = 20;
 const FULL_MESH_MAX = 8; // in a larger cluster, a node links only to some members
 
@@ -26,7 +25,6 @@ const FULL_MESH_MAX = 8; // in a larger cluster, a node links only to some membe
 function sampleOf(before, after) {
   return {
     time: after.time,
-    stalledFollowers: after.totals.get("weir_follower_stalled") ?? 0,
     eventsIn: perSecond(before, after, "weir_events_received_total"),
     eventsOut: perSecond(before, after, "weir_events_sent_total"),
     bytesIn: perSecond(before, after, "weir_network_received_bytes_total"),
@@ -181,11 +179,6 @@ function healthOfFollowers() {
     const title = `${counted(stalled.length, "follower")} stalled`;
     return { tone: "warn", title, detail: `Look at ${listOf(stalled)}. ${advice}` };
   }
-  const reported = samples.value?.at(-1)?.stalledFollowers;
-  if (reported && storedToken()) {
-    const title = `${counted(reported, "follower")} stalled`;
-    return { tone: "warn", title, detail: `This node's metrics say so. ${HIDDEN_FOLLOWERS}` };
-  }
   return advice ? { tone: "warn", title: jobs, detail: advice } : undefined;
 }
 
@@ -260,9 +253,6 @@ function healthOfCluster() {
     return { tone: "quiet", title: "No known alarms", detail };
   }
   const reach = members.length > 1 ? `All ${members.length} members are reachable. ` : "";
-  if (storedToken() && followers.value.length === 0) {
-    return { tone: "quiet", title: "No alarms", detail: reach + HIDDEN_FOLLOWERS };
-  }
   const detail = `${reach}There are no alarms.${describeFollowers(followers.value)}`;
   return { tone: "good", title: "Healthy", detail };
 }
