@@ -9,6 +9,7 @@ from cluster import Cluster, secret_env
 from http_requests import ask, post
 from metrics import scrape, wait_for
 from released import Programs
+from small_disk import fill_with_file, small_disk
 from weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
 
 Row = dict[str, Any]
@@ -139,6 +140,19 @@ def a_follower_that_dies_with_its_node_is_silent_only_after_the_timeout(folder: 
     server.options = [QUICK]
     server.restart()
     wait_row(server, BACKUP, state="silent", heard_ago_ms=None)
+
+
+@test
+def a_full_node_keeps_reports_and_positions(folder: str) -> None:
+    with small_disk(folder, 64) as disk:
+        server = Server(disk, QUICK)
+        create(server, BACKUP)
+        server.produce("/jobs", "1", "2")
+        fill_with_file(server, disk)
+        report(server, BACKUP, reason="no store")
+        wait_quiet(server, BACKUP, 1500)
+        server.restart()
+        expect_row(rows(server)[BACKUP], state="stuck", reason="no store", lag_events=2)
 
 
 @test
