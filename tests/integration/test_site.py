@@ -35,7 +35,7 @@ def pages_of(entry):
 
 def linked_pages(name):
     """The pages whose links begin a row of a table or an item of a list."""
-    return re.findall(r"(?m)^(?:\||\d+\.) \[.*?\]\(([\w/-]+\.md)\)", read_page(name))
+    return re.findall(r"(?m)^(?:\||-|\d+\.) \[.*?\]\(([\w/-]+\.md)\)", read_page(name))
 
 
 @test
