@@ -75,6 +75,7 @@ nav:
       - A disaster drill: drill.md
   - Look up:
       - Command line: command-line.md
+      - Scripts: scripts.md
       - Configuration: configuration.md
       - HTTP: http.md
       - libweir: client.md

@@ -119,7 +119,7 @@ advertise: ''
 # [WEIR_CLUSTER_SECRET_FILE]
 cluster_secret_file: ''
 
-# auto: links with nodes that cannot encrypt them (version 0.1.0) are plain text. required: they are
+# auto: connections to nodes that cannot encrypt (version 0.1.0) are plain text. required: they are
 # refused. [WEIR_CLUSTER_TLS]
 cluster_tls: auto
 
@@ -127,9 +127,9 @@ cluster_tls: auto
 # the first start of one node of a new cluster; later it has no effect. [--bootstrap; WEIR_BOOTSTRAP]
 bootstrap: false
 
-# How long another member may be silent before this node ends their link: 2s to 20s. The waits for
-# leaders, voters and connections grow in proportion. Raise it on all members if machines or networks
-# are slow. [--cluster-timeout TIME; WEIR_CLUSTER_TIMEOUT]
+# How long another member may be silent before this node ends their connection: 2s to 20s. The waits
+# for leaders, voters and new connections grow in proportion. Raise it on all members if machines or
+# networks are slow. [--cluster-timeout TIME; WEIR_CLUSTER_TIMEOUT]
 cluster_timeout: 2s
 
 # How long a worker, link, archive, backup or processor may be silent before it counts as stalled:
@@ -182,7 +182,8 @@ after_timeout_ms: 1000
 
 # When the disk has less free space than this, in MiB, new events are refused. Reading still works, and
 # events are accepted again when there is enough space. 0 to 1073741824. auto: a twentieth of the file
-# system, at least 16 and at most 1024. [WEIR_DISK_RESERVE_MB]
+# system, at least 16 and at most 1024, or more if the node needs that to start again.
+# [WEIR_DISK_RESERVE_MB]
 disk_reserve_mb: auto
 
 # The number of days in which all stored events are read and checked once; damaged ones are fetched

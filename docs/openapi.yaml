@@ -1822,7 +1822,7 @@ components:
         lag: {type: integer, description: 1 if this node is known to lack events of the member.}
         lag_ms: {type: [integer, "null"], description: Null if the lag is unknown.}
         alarms:
-          description: The member's alarms. Null if it has no link, or is too old to share them.
+          description: The member's alarms. Null if it is not connected, or too old to share them.
           type: [array, "null"]
           items: {type: object, properties: {code: *string, text: *string}}
         promised: *integer

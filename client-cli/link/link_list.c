@@ -1,10 +1,6 @@
 // Sites write their own positions, so every text from one is made safe for a terminal.
 //
-// In JSON, `stuck` and `partial` have the reason for those states. `skipped` counts the events that
-// --on-misfit and --on-lost have left out, and `missed` the notices of removed events; a reset
-// clears both. `unmatched` says that no event has matched yet, and `catching_up` that --older copy
-// is not finished. `renumbered` is the first namespace whose copy got another number:
-// `renumbered_to` (0 for a plain copy) instead of `renumbered_from`.
+// docs/scripts.md describes the JSON.
 
 #include "client-cli/link/link_list.h"
 

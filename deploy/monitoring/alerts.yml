@@ -41,7 +41,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is behind actor {{ $labels.member }}"
-          description: Check the links with `weir cluster status`, and the disk of this node.
+          description: Check the connections with `weir cluster status`, and the disk of this node.
 
       - alert: WeirSyncsSlow
         expr: histogram_quantile(0.99, rate(weir_sync_duration_seconds_bucket[5m])) > 0.5

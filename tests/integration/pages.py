@@ -18,6 +18,12 @@ def read_page(name):
         return page.read()
 
 
+def documented_fields(command: str) -> set[str]:
+    """The JSON fields that docs/scripts.md lists for a command."""
+    table = read_page("scripts.md").split(f"### Fields of `{command}`\n")[1].split("\n#")[0]
+    return set(re.findall(r"\w+", " ".join(re.findall(r"^\| (`.*?) \|", table, re.M))))
+
+
 def examples(name):
     """(command, expected lines) in the order of docs/NAME; `...` alone stands for anything."""
     return examples_in(read_page(name))

@@ -15,6 +15,7 @@ from backups import (
     restored_events, run_restore, time_text, verified,
 )  # fmt: skip
 from cluster import Cluster, secret_env
+from pages import Section
 from s3_server import ACCESS_KEY, SECRET_KEY, S3Server, store_env
 from weir_test import (
     READY, SERVER, Process, Server, expect, expect_equal, free_port, main, run_weir, slow_test,
@@ -37,6 +38,24 @@ def wait_for_backup(node, s3):
 
 def data(folder, env):
     return [event["data"] for event in restored_events(folder, URL, env=env)]
+
+
+@test
+def the_example_of_the_manual_works(folder):
+    node = Server(folder)
+    node.produce("/orders/7", "paid")
+    with (
+        S3Server() as s3,
+        Section("buckets.md", "A backup that follows", folder, {3000: node.port}, s3.env()) as page,
+    ):
+        backup, listing, restore = page.block("sh").splitlines()
+        page.run(f"({backup}\n) > /dev/null &")
+        page.shell.stderr.wait_line("following: ", LONG)
+        expect(page.run(listing).endswith(" complete"), "no complete generation")
+        page.run(restore)
+        page.run("weir-server --data-dir new --port 0 &")
+        page.shell.stderr.wait_line("ready: ", LONG)
+        expect_equal(page.run("weir --socket new/socket consume --output raw"), "paid", "events")
 
 
 @test

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """docs/command-line.md agrees with the programs: examples, options, variables and exit statuses."""
 
+import json
 import pathlib
 import re
 
-from pages import Section, read_page
+from pages import Section, documented_fields, read_page
 from weir_test import ROOT, Server, expect_equal, free_port, main, run_weir, test
 
 PAGE = "command-line.md"
@@ -58,6 +59,17 @@ def its_examples_run(folder):
     for heading in ("Commands", "Producing streams"):
         with Section(PAGE, heading, folder, {3000: server.port}) as page:
             page.run_examples()
+
+
+@test
+def the_page_on_scripts_names_the_real_fields(folder):
+    server = Server(folder)
+    with Section("scripts.md", "JSON output", folder, {3000: server.port}) as page:
+        page.run_examples()
+        generation = json.loads(page.run("weir backup --list saved --output json"))
+        cluster = json.loads(page.run("weir cluster status --output json"))
+    expect_equal(documented_fields("backup --list"), set(generation))
+    expect_equal(documented_fields("cluster status") - {*cluster, *cluster["members"][0]}, set())
 
 
 @test

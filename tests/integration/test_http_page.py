@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""docs/http.md does what it says: its examples, and its recipes."""
+"""docs/http.md does what it says: its examples, its recipes, and those of docs/scripts.md."""
 
 import os
 import re
@@ -8,8 +8,8 @@ import subprocess
 
 from browser import chromium_command
 from nginx import start_nginx
-from pages import examples
-from weir_test import CLI, ENVIRONMENT, ROOT, SLOWNESS, Process, Server
+from pages import examples, read_page
+from weir_test import CLI, ENVIRONMENT, SLOWNESS, Process, Server
 from weir_test import expect, expect_equal, free_port, main, run_weir, slow_test, test
 
 WHERE = "localhost:3000"  # in the page
@@ -17,8 +17,8 @@ WHERE = "localhost:3000"  # in the page
 
 def recipe(language, server):
     """The text of the block in that language, for this server."""
-    with open(os.path.join(ROOT, "docs", "http.md"), encoding="utf-8") as page:
-        text = re.search(rf"^```{language}\n(.*?)^```$", page.read(), re.M | re.S)[1]
+    pages = read_page("http.md") + read_page("scripts.md")
+    text = re.search(rf"^```{language}\n(.*?)^```$", pages, re.M | re.S)[1]
     return re.sub(r"(localhost|127\.0\.0\.1):3000", f"127.0.0.1:{server.port}", text)
 
 

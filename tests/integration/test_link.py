@@ -31,7 +31,7 @@ from link_tools import (
     wait_for,
     wait_for_state,
 )
-from pages import Section
+from pages import Section, documented_fields
 from weir_test import (
     REDUCED,
     ROOT,
@@ -123,6 +123,8 @@ def the_example_of_the_manual_works(folder):
     site, hub = start(folder, "site"), start(folder, "hub")
     with Section("links.md", "An edge site", folder, {3000: site.port, 3001: hub.port}) as section:
         section.run_examples()
+    row = hub.weir("link", "list", "--output", "json").json_lines()[0]
+    expect_equal(set(row) - documented_fields("link list"), set(), "undocumented fields")
 
 
 @test
