@@ -40,6 +40,7 @@ model_sources = files(
   'model/follower.c',
   'model/gaps.c',
   'model/glob.c',
+  'model/gone_doubt.c',
   'model/kept_notice.c',
   'model/lease.c',
   'model/pending.c',

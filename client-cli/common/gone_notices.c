@@ -8,6 +8,8 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/status_text.h"
 #include "proto/base/hash.h"
+#include "proto/model/gone_doubt.h"
+#include "proto/model/gone_notice.h"
 #include "proto/model/number_range.h"
 
 enum { OPTION_ON_GONE = 0x390 };
@@ -75,7 +77,10 @@ void gone_say(const struct weir_gone *gone, uint64_t *previous)
         cli_say("some events are gone");
     } else if (hash64(buffer_bytes(&text)) != *previous) {
         *previous = hash64(buffer_bytes(&text));
-        cli_say("%.*s", (int)text.length, (const char *)text.data);
+        uint32_t flags = (gone->is_partial ? GONE_PARTLY : 0) | (gone->is_lost ? GONE_LOST : 0) |
+                         (gone->is_uncertain ? GONE_MAYBE : 0);
+        cli_say("%.*s%s", (int)text.length, (const char *)text.data,
+                gone_doubt_text(bytes_of(gone->names.data, gone->names.length), flags));
     }
     buffer_deinit(&text);
 }

@@ -8,6 +8,7 @@
 
 #include "proto/base/utf8.h"
 #include "proto/model/format.h"
+#include "proto/model/gone_doubt.h"
 #include "server/session/ask.h"
 #include "server/session/node.h"
 #include "server/session/number_lookup.h"
@@ -504,10 +505,12 @@ static void end_with_gone(struct consumer *consumer, const struct gone_notice *n
     }
     reason_set(&text, 0,
                "events of %.*s are gone, and the subscription skips them: attach again, or use "
-               "on-gone=continue",
+               "on-gone=continue%s",
                notice->names.length < NAMES_SHOWN_MAX ? (int)notice->names.length : NAMES_SHOWN_MAX,
-               (const char *)notice->names.data);
+               (const char *)notice->names.data,
+               notice->flags & GONE_MAYBE ? ". The loss is not certain" : "");
     utf8_clean(text.text);
+    gone_doubt_append(&text, notice->names, notice->flags);
     consumer->is_stopped = true;
     consumer->farewell = GROUP_MOVED;
     give_back(consumer);

@@ -139,6 +139,10 @@ def an_uncertain_error_says_why_the_node_cannot_tell(folder):
     wait_until(lambda: len(server.events("-n", "/a/1")) == 1, "the removal")
     error = ask(server, "GET", f"/events/a/2?from={cursor}", status=410).json()
     expect_equal((error["maybe"], "no exact record" in error["detail"]), (True, True), str(error))
+    cause = ". Likely cause: a policy or expiry, which records only a pattern; read sooner"
+    expect(cause in error["detail"], "the error has no cause", error)
+    told = server.weir("consume", "-n", "/a/2", "--from", "@")
+    expect("may be gone" + cause in told.stderr, "the notice has no cause", told)
 
 
 @test

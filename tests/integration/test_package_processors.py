@@ -155,6 +155,19 @@ def matches_patterns_as_a_node_does(folder, package):
 
 
 @scenario
+def tells_why_events_may_be_gone(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    node.produce("/in/a", "1")
+    client.ask("process", **ONCE)
+    node.produce("/in/deeper/a", "old", "new")
+    node.weir("retention", "set", "/in/**", "--events", "1", "--yes")
+    wait_until(lambda: texts(node, "/in/**") == ["new"], "the removal")
+    detail = client.fails("Gone", "process", **ONCE)["detail"]
+    expect("Likely cause: a policy or expiry" in detail, "the cause is missing", detail)
+
+
+@scenario
 def reports_removed_events_and_a_lost_position(folder, package):
     node = Server(folder)
     client = Client(package, node)

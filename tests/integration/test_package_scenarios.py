@@ -154,7 +154,8 @@ def reports_removed_events(folder, package):
     client = Client(package, node)
     cursor = client.send("consume", patterns=["/a"], limit=1).items()[0]["cursor"]
     remove(node, ids[1])
-    client.fails("Gone", "consume", patterns=["/a"], start=cursor)
+    detail = client.fails("Gone", "consume", patterns=["/a"], start=cursor)["detail"]
+    expect("on_gone" in detail or "onGone" in detail, "the package's option is not named", detail)
     items = client.send("consume", patterns=["/a"], start=cursor, gone=True).items()
     expect_equal([item.get("text", "gone") for item in items], ["gone", "3"])
 

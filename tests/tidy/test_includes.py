@@ -124,6 +124,7 @@ TABLE = {
     + ["proto/model/derived_token.h", "proto/model/rights_text.h", "proto/model/token.h"],
     "client-cli/common": PROGRAM
     + ["proto/model/number_range.h"]  # notices name numbers
+    + ["proto/model/gone_doubt.h", "proto/model/gone_notice.h"]  # and causes, as a node does
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # positions are checked
     "client-cli/archive": COMMAND
     + ["client-cli/bucket/bucket.h"]

@@ -152,7 +152,11 @@ export function errorOfProblem(problem, status) {
   const type = problem.type?.replace("urn:weir:", "");
   const fallback = status === undefined || status >= 500 ? Unavailable : WeirError;
   const Class = CLASS_OF_TYPE.get(type) ?? CLASS_OF_STATUS.get(status ?? 0) ?? fallback;
-  return new Class(problem.detail, { ...problem, status, type });
+  const hasAdvice = Class === Gone && problem.detail?.includes("use on-gone=continue");
+  const message = hasAdvice
+    ? `${problem.detail}. In JavaScript, pass onGone to go on`
+    : problem.detail;
+  return new Class(message, { ...problem, status, type });
 }
 
 /**
@@ -186,7 +190,8 @@ export function goneInAggregate(namespace, cause) {
 export function goneInProcessor({ maybe, message: said, status, type }) {
   const message = `events that the processor has not read ${maybe ? "may be" : "are"} gone: pass ` +
     `onGone to go on without them. The node says: ${said.split(": ")[0]}`;
-  return new Gone(message, { maybe, status, type });
+  const doubt = said.match(/\. Likely cause: [^.]*/)?.[0] ?? "";
+  return new Gone(message + doubt, { maybe, status, type });
 }
 
 /**

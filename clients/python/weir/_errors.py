@@ -1,6 +1,7 @@
 """The exceptions of the package, and their mapping from HTTP answers."""
 
 import json
+import re
 from typing import Any
 
 from ._events import Event, Produced, name_of
@@ -117,7 +118,10 @@ _CLASSES: dict[int, type[WeirError]] = {
 
 def gone_of(problem: dict[str, Any]) -> Gone:
     """Converts a problem document, or the error mark of a stream."""
-    gone = Gone(problem["detail"], 410, "gone")
+    detail = problem["detail"]
+    if "use on-gone=continue" in detail:
+        detail += ". In Python, pass on_gone to go on"
+    gone = Gone(detail, 410, "gone")
     gone.maybe = problem.get("maybe", False)
     gone.first_number = problem.get("first_number")
     gone.first_remaining_number = problem.get("first_remaining_number")
@@ -156,6 +160,8 @@ def gone_in_processor(cause: Gone) -> Gone:
         f"events that the processor has not read {'may be' if cause.maybe else 'are'} gone: pass "
         f"on_gone to go on without them. The node says: {cause.detail.partition(': ')[0]}"
     )
+    if doubt := re.search(r"\. Likely cause: [^.]*", cause.detail):
+        detail += doubt[0]
     return gone_of({"detail": detail, "maybe": cause.maybe})
 
 

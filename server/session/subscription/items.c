@@ -5,6 +5,7 @@
 
 #include "proto/base/planted.h"
 #include "proto/base/utf8.h"
+#include "proto/model/gone_doubt.h"
 #include "server/session/access.h"
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"
@@ -272,6 +273,7 @@ static void describe_gap(const struct subscription *subscription, struct reason 
                (const char *)report->names.data, is_cut ? "..." : "", numbers,
                report->flags & GONE_MAYBE ? MAY_BE_GONE : certain, remedy, missing.last + 1);
     utf8_clean(text_out->text);
+    gone_doubt_append(text_out, buffer_bytes(&report->names), report->flags);
 }
 
 void subscription_describe_gone(const struct subscription *subscription, struct reason *text_out)
@@ -285,4 +287,5 @@ void subscription_describe_gone(const struct subscription *subscription, struct 
     describe_report(report, &events);
     reason_set(text_out, 0, "%s: to read the remaining events, use on-gone=continue%s", events.text,
                report->covers_filter ? " or start after them" : "");
+    gone_doubt_append(text_out, buffer_bytes(&report->names), report->flags);
 }
