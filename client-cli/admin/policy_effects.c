@@ -1,6 +1,10 @@
 // The command line compares the policies itself, so this works with older nodes too. Where it
 // cannot tell whether two patterns or limits conflict, it reports them: a needless line is better
 // than a silent loss.
+//
+// In JSON, `replaces` has the old limits, and `cuts_short` and `cut_short_by` the overlapping
+// policies. `blobs`, `programs` and `links` count those that the pattern matches, or are null if it
+// cannot match any.
 
 #include "client-cli/admin/policy_effects.h"
 

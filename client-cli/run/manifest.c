@@ -1,6 +1,9 @@
 // A manifest is a header line, and then one line "KEY VALUE" for each field. The header keeps a
 // signature that the same key made for another purpose from being taken for a program's. A manifest
 // with an unknown key is refused: ignoring an option would run the program in a way nobody signed.
+//
+// The header is "weir program 1". The version is the signer's time in milliseconds, or one above
+// the highest version of the same signing key. A removal is a signed version without a program.
 
 #include "client-cli/run/manifest.h"
 

@@ -4,6 +4,9 @@
 // compares that with the time that it expects from the monotonic clock and the log's timestamps.
 //
 // The same readings give the majority's time, which a leader with a wrong clock uses for its slots.
+//
+// If a lone node's clock is over a minute ahead of its newest events, it first waits a minute for a
+// member. If the clock is over a day ahead, nothing expires for an hour.
 
 #include "proto/base/planted.h"
 #include "server/retention/retention_state.h"

@@ -53,6 +53,7 @@ integration_tests = {
   'groups_cluster': 240,
   'gone': 120,
   'gone_numbers': 120,
+  'guides': 120,
   'hand_over': 120,
   'health': 240,
   'http_bad_days': 180,

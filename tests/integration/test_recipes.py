@@ -14,6 +14,7 @@ import shlex
 import shutil
 import subprocess
 import threading
+from pathlib import Path
 
 from nginx import start_nginx
 from pages import Section, read_page
@@ -28,7 +29,10 @@ TWO_LINES = 'two "lines"\nof Käse'
 
 
 def recipe(heading, folder, server, env=None, other_ports=None):
-    """The section, with a shell in which scripts can import both packages."""
+    """The section, with a shell that has the scripts, which can import both packages."""
+    for script in Path(ROOT, "examples", "recipes").iterdir():
+        text = script.read_text("utf-8").replace(":3000", f":{server.port}")
+        Path(shutil.copy(script, folder)).write_text(text, "utf-8")
     os.mkdir(os.path.join(folder, "node_modules"))
     os.symlink(os.path.join(CLIENTS, "js"), os.path.join(folder, "node_modules", "weir-client"))
     python = {"PYTHONPATH": os.path.join(CLIENTS, "python"), "PYTHONDONTWRITEBYTECODE": "1"}
@@ -150,8 +154,8 @@ def a_snapshot_replaces_the_events_before_it(folder):
 
 
 @test
-def a_link_leads_to_its_event(folder):
-    with recipe("Links", folder, Server(folder)) as section:
+def a_reference_leads_to_its_event(folder):
+    with recipe("References to events", folder, Server(folder)) as section:
         section.run_examples()
 
 

@@ -1,4 +1,4 @@
-"""Blobs: content of any size in numbered parts, named by its hash. See docs/programs.md."""
+"""Blobs: content of any size in numbered parts, named by its hash. See docs/protocol.md."""
 
 import hashlib
 import os
