@@ -1,6 +1,7 @@
 // GET /followers and POST /followers/NAME/report. A page lists the names of followers, and then
-// asks about one after the other. It is sent when it is whole, so a failure gets a proper status.
+// asks about several at a time. It is sent when it is whole, so a failure gets a proper status.
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "proto/model/follower_names.h"
@@ -11,42 +12,43 @@
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/subscriptions.h"
 
-enum { PAGE_ROWS_MAX = 100 };
+enum { PAGE_ROWS_MAX = 100, OPEN_REQUESTS_MAX = 20 };
 
 struct follower_page {
     uint64_t limit;
     uint32_t names_count;
     uint32_t asked_count; // of the names; 0 while they are listed
-    uint32_t rows_count;
+    uint32_t open_count;  // of those requests
     bool has_more;
-    struct buffer json;
+    enum wire_error
+        error; // it waits for the open requests, or the next route would get their replies
+    struct reason reason;
+    struct buffer rows[PAGE_ROWS_MAX]; // empty if the follower was deleted since it was listed
     struct http_subscription_name names[PAGE_ROWS_MAX];
 };
 
-static void write_row(struct json_writer *to, const struct reply *reply)
+static void write_row(struct json_writer *to, struct bytes encoded)
 {
     struct follower_row row;
-    if (follower_row_decode(reply->subscriptions.rows, &row)) {
+    if (follower_row_decode(encoded, &row)) {
         to->err = ERR_INVALID;
         return;
     }
     follower_json_write(to, &row);
 }
 
-// Frees the writer's buffer, which may be a part of the page.
+// Frees the writer's buffer.
 static void answer_json(struct http *http, struct json_writer *to)
 {
     json_write(to, "\n");
-    struct buffer json = *to->out;
-    *to->out = (struct buffer){0};
     if (to->err == ERR_MEMORY) {
         http_answer_error(http, WIRE_BUSY, bytes_of_text(TEXT_NO_MEMORY));
     } else if (to->err != 0) {
         http_answer_error(http, WIRE_INTERNAL, bytes_of_text(TEXT_COORDINATOR_MALFORMED));
     } else {
-        http_answer(http, 200, "application/json", buffer_bytes(&json));
+        http_answer(http, 200, "application/json", buffer_bytes(to->out));
     }
-    buffer_deinit(&json);
+    buffer_deinit(to->out);
 }
 
 // --- The list ----------------------------------------------------------------------------------
@@ -91,37 +93,71 @@ static int keep_names(struct follower_page *page, const struct reply *reply)
     return 0;
 }
 
-// A follower may have been deleted since it was listed.
-static bool is_skipped(const struct follower_page *page, enum wire_error error)
+static void fail_page(struct follower_page *page, enum wire_error error, struct bytes text)
 {
-    return page->asked_count > 0 && error == WIRE_NOT_FOUND;
+    page->error = error;
+    reason_set(&page->reason, 0, "%.*s", (int)text.length, (const char *)text.data);
 }
 
-void http_followers_take(struct http *http, struct session_item *item)
+// Replies come in any order. The id of a request tells its row.
+static void keep_reply(struct http *http, const struct reply *reply)
 {
-    const struct reply *reply = &item->head;
     struct follower_page *page = http->kept;
-    struct json_writer to = {.out = &page->json};
-    if (reply->kind == REPLY_ERROR && !is_skipped(page, reply->error.code)) {
-        http_answer_error(http, reply->error.code, reply->error.text);
-        return;
+    bool is_row = page->asked_count > 0;
+    page->open_count -= is_row;
+    if (reply->kind == REPLY_ERROR) {
+        if (!is_row || reply->error.code != WIRE_NOT_FOUND) {
+            fail_page(page, reply->error.code, reply->error.text);
+        }
+    } else if (is_row) {
+        uint64_t index = reply->id - http->request_id;
+        assert(index < page->asked_count);
+        if (buffer_append(&page->rows[index], reply->subscriptions.rows)) {
+            fail_page(page, WIRE_BUSY, bytes_of_text(TEXT_NO_MEMORY));
+        }
+    } else if (keep_names(page, reply)) {
+        fail_page(page, WIRE_INTERNAL, bytes_of_text(TEXT_COORDINATOR_MALFORMED));
     }
-    if (page->asked_count == 0) {
-        to.err = keep_names(page, reply);
-        json_write(&to, "{\"followers\":[");
-    } else if (reply->kind != REPLY_ERROR) {
-        json_write(&to, page->rows_count++ > 0 ? "," : "");
-        write_row(&to, reply);
-    }
-    if (to.err == 0 && page->asked_count < page->names_count) {
+}
+
+// Only a request that is alone may wait for room in the session, or end the route.
+static void ask_for_rows(struct http *http, struct follower_page *page)
+{
+    while (page->asked_count < page->names_count && page->open_count < OPEN_REQUESTS_MAX &&
+           http->postponed.length == 0) {
         const struct request next = {
             .kind = REQUEST_SUBSCRIPTIONS,
-            .id = http->request_id,
+            .id = http->request_id + page->asked_count,
             .subscriptions = {.which = SUBSCRIPTIONS_FOLLOWER,
-                              .name = http_name_bytes(&page->names[page->asked_count++])},
+                              .name = http_name_bytes(&page->names[page->asked_count])},
         };
-        (void)http_submit_next(http, &next);
+        bool is_taken =
+            page->open_count == 0
+                ? http_submit_next(http, &next)
+                : session_submit(http->session, &next, service_now(http->config.service)) == 0;
+        if (!is_taken) {
+            return;
+        }
+        page->asked_count++;
+        page->open_count++;
+    }
+}
+
+static void answer_page(struct http *http, const struct follower_page *page)
+{
+    if (page->error) {
+        const struct reason reason = page->reason; // the answer frees the page
+        http_answer_error(http, page->error, bytes_of_text(reason.text));
         return;
+    }
+    struct buffer json = {0};
+    struct json_writer to = {.out = &json};
+    json_write(&to, "{\"followers\":[");
+    for (uint32_t i = 0, written = 0; i < page->names_count; i++) {
+        if (page->rows[i].length > 0) {
+            json_write(&to, written++ > 0 ? "," : "");
+            write_row(&to, buffer_bytes(&page->rows[i]));
+        }
     }
     if (page->has_more) {
         json_write_field(&to, "],\"next\":", http_name_bytes(&page->names[page->names_count - 1]));
@@ -130,11 +166,24 @@ void http_followers_take(struct http *http, struct session_item *item)
     answer_json(http, &to);
 }
 
+void http_followers_take(struct http *http, struct session_item *item)
+{
+    struct follower_page *page = http->kept;
+    keep_reply(http, &item->head);
+    if (!page->error && page->asked_count < page->names_count) {
+        ask_for_rows(http, page);
+    } else if (page->open_count == 0) {
+        answer_page(http, page);
+    }
+}
+
 void http_followers_end(struct http *http)
 {
     struct follower_page *page = http->kept;
     if (page != NULL) {
-        buffer_deinit(&page->json);
+        for (uint32_t i = 0; i < page->asked_count; i++) {
+            buffer_deinit(&page->rows[i]);
+        }
         free(page);
         http->kept = NULL;
     }
@@ -174,6 +223,6 @@ void http_follower_report_take(struct http *http, struct session_item *item)
         http_answer_error(http, item->head.error.code, item->head.error.text);
         return;
     }
-    write_row(&to, &item->head);
+    write_row(&to, item->head.subscriptions.rows);
     answer_json(http, &to);
 }
