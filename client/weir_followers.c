@@ -19,8 +19,8 @@ static int fill_request(struct asked *asked, const char *name, const char *stuck
 }
 
 static int ask(struct weir *weir, enum subscriptions_request_kind which, const char *name,
-               const char *stuck_reason, bool has_ended, const struct weir_request_options *options,
-               uint64_t *ticket_out)
+               const char *stuck_reason, bool has_ended, uint32_t behind_ms,
+               const struct weir_request_options *options, uint64_t *ticket_out)
 {
     struct reason reason = {0};
     struct asked *asked = NULL;
@@ -31,6 +31,9 @@ static int ask(struct weir *weir, enum subscriptions_request_kind which, const c
     if (err == 0) {
         asked->request.subscriptions.which = which;
         asked->request.subscriptions.has_ended = has_ended;
+        if (behind_ms > FOLLOWER_BEHIND_MS) {
+            asked->request.subscriptions.definition.ack_wait_ms = behind_ms;
+        }
         err = fill_request(asked, name, stuck_reason, &reason);
     }
     return weir_ask(weir, err, asked, ticket_out, &reason);
@@ -56,11 +59,12 @@ int weir_followers_list(struct weir *weir, struct weir_bytes after_name,
 int weir_followers_show(struct weir *weir, const char *name,
                         const struct weir_request_options *options, uint64_t *ticket_out)
 {
-    return ask(weir, SUBSCRIPTIONS_FOLLOWER, name, NULL, false, options, ticket_out);
+    return ask(weir, SUBSCRIPTIONS_FOLLOWER, name, NULL, false, 0, options, ticket_out);
 }
 
 int weir_followers_report(struct weir *weir, const char *name, const char *reason, bool has_ended,
-                          const struct weir_request_options *options, uint64_t *ticket_out)
+                          uint32_t behind_ms, const struct weir_request_options *options,
+                          uint64_t *ticket_out)
 {
-    return ask(weir, SUBSCRIPTIONS_REPORT, name, reason, has_ended, options, ticket_out);
+    return ask(weir, SUBSCRIPTIONS_REPORT, name, reason, has_ended, behind_ms, options, ticket_out);
 }

@@ -118,15 +118,23 @@ static struct weir *connect_node(const struct reporter *reporter, const struct r
     return weir;
 }
 
+static uint32_t behind_ms(const struct reporter_config *config)
+{
+    if (!config->saves_at_pace) {
+        return 0;
+    }
+    return config->pace_ms < UINT32_MAX / 2 ? (uint32_t)(2 * config->pace_ms) : UINT32_MAX;
+}
+
 // Returns 0, or an outcome of libweir.
 static int request_report(struct reporter *reporter, struct weir *weir, const struct report *report)
 {
     const struct weir_result *result;
     const struct weir_follower *row;
     uint64_t ticket = 0;
-    int outcome = weir_followers_report(weir, reporter->config.bookmark,
-                                        report->failure[0] ? report->failure : NULL,
-                                        report->phase == PHASE_ENDED, NULL, &ticket);
+    int outcome = weir_followers_report(
+        weir, reporter->config.bookmark, report->failure[0] ? report->failure : NULL,
+        report->phase == PHASE_ENDED, behind_ms(&reporter->config), NULL, &ticket);
     if (outcome == 0) {
         outcome = weir_wait_result(weir, ticket, REPORTER_TIMEOUT_MS, &result);
     }

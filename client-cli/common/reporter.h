@@ -16,10 +16,11 @@ enum {
 // Everything that it points to must outlive the reporter.
 struct reporter_config {
     const struct connection_options *connection;
-    const char *bookmark;     // NULL: only the unit is told
+    const char *bookmark;     // read only while attached; NULL: only the unit is told
     struct unit_status *unit; // NULL: only the cluster is told
     size_t unit_part;
-    uint64_t pace_ms; // of the follower; a short one also shortens the time between reports
+    uint64_t pace_ms;   // of the follower; a short one also shortens the time between reports
+    bool saves_at_pace; // events wait that long, so it is behind only after twice that time
     // Optional. Runs in the reporter's thread after each report that a node has answered.
     // `is_missing`: the bookmark does not exist. Returns whether it has written the bookmark.
     bool (*update_bookmark)(void *context, struct weir *weir, bool is_missing);

@@ -83,7 +83,7 @@ void direction_report_send(struct direction_report *report, struct weir *source)
     if (instant_reached(report->due, clock_now())) {
         report->sent_at = clock_now();
         report->due = instant_add(report->sent_at, report->interval); // unless it is answered
-        (void)!weir_followers_report(source, report->bookmark, NULL, false, &options, NULL);
+        (void)!weir_followers_report(source, report->bookmark, NULL, false, 0, &options, NULL);
     }
 }
 

@@ -451,7 +451,8 @@ static struct reporter *open_reporter(const struct exporter *exporter, struct un
     const struct reporter_config config = {.connection = &exporter->cli->connection,
                                            .bookmark = options->bookmark,
                                            .unit = options->follows ? unit : NULL,
-                                           .pace_ms = options->every_ms};
+                                           .pace_ms = options->every_ms,
+                                           .saves_at_pace = true};
     return config.bookmark || config.unit ? reporter_open(&config) : NULL;
 }
 

@@ -3,8 +3,9 @@
 // Each move is an event, which the next point saves. The bookmark's pattern leaves out weir's own
 // events, and it moves only while it has a lag. So idle backups come to rest, however many run.
 //
-// The name depends only on the location. So a standby shares the bookmark, and a backup that cannot
-// read its store can still say why.
+// The name depends only on the location, so a standby and a restored cluster use the same bookmark.
+// A URL is enough, and so a backup that cannot read its store can still say why. A path may mean
+// another directory on each machine, so a directory also holds a random id.
 
 #include "client-cli/transfer/backup_bookmark.h"
 
@@ -13,6 +14,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/random.h>
 #include <unistd.h>
 
 #include "client-cli/common/clock.h"
@@ -21,7 +23,10 @@
 #include "client-cli/transfer/bookmark.h"
 #include "proto/base/bookmark_name.h"
 
+#define ID_KEY BACKUP_KEEP_FOLDER "id" // version 1.0.0 ignores this folder
+
 enum {
+    ID_SIZE = 18,
     MOVE_MS_MAX = 60 * 1000,
     POINTS_PER_MOVE = 6,
     LABEL_LENGTH_MAX = 64,
@@ -31,6 +36,9 @@ enum {
 
 struct backup_bookmark {
     const struct cli *cli;
+    const char *location;
+    char id[ID_SIZE]; // of a directory
+    // Empty until the id is known. The reporter is not attached before that.
     char name[sizeof BACKUP_BOOKMARK_PREFIX "." + LABEL_LENGTH_MAX + HASH_DIGITS];
     char key[sizeof BACKUP_OWNER_PREFIX + HASH_DIGITS];
     struct duration pause; // between moves
@@ -47,7 +55,7 @@ struct backup_bookmark {
 
 // --- The name ----------------------------------------------------------------------------------
 
-// Symbolic links stay, because the name must be the same while a disk is missing.
+// Symbolic links stay, so that the name shows the path that the user gave.
 static void make_absolute(const char *location, char out[LOCATION_SIZE])
 {
     char folder[PATH_MAX];
@@ -62,7 +70,7 @@ static void make_absolute(const char *location, char out[LOCATION_SIZE])
     }
 }
 
-// FNV-1a, as in the names that the packages give to processors.
+// FNV-1a.
 static uint32_t hash_text(const char *text)
 {
     uint32_t hash = 0x811c9dc5;
@@ -90,14 +98,58 @@ static const char *make_label(char *text)
     return length > LABEL_LENGTH_MAX ? text + length - LABEL_LENGTH_MAX : text;
 }
 
-static void choose_name(struct backup_bookmark *bookmark, const char *location)
+static void choose_name(struct backup_bookmark *bookmark)
 {
     char text[LOCATION_SIZE];
-    make_absolute(location, text);
-    uint32_t hash = hash_text(text);
+    make_absolute(bookmark->location, text);
+    uint32_t hash = hash_text(text) ^ hash_text(bookmark->id);
     snprintf(bookmark->name, sizeof bookmark->name, BACKUP_BOOKMARK_PREFIX "%.*s.%08" PRIx32,
              LABEL_LENGTH_MAX, make_label(text), hash);
     snprintf(bookmark->key, sizeof bookmark->key, BACKUP_OWNER_PREFIX "%08" PRIx32, hash);
+}
+
+// Any content will do. It needs no bucket, which a failing backup may be unable to open.
+static bool read_id(const char *directory, char out[ID_SIZE])
+{
+    char path[LOCATION_SIZE];
+    snprintf(path, sizeof path, "%s/" ID_KEY, directory);
+    FILE *file = fopen(path, "re");
+    if (!file) {
+        return false;
+    }
+    out[fread(out, 1, ID_SIZE - 1, file)] = '\0';
+    bool is_read = !ferror(file);
+    (void)fclose(file);
+    return is_read;
+}
+
+// A directory that was emptied under a running backup gets the same id again. After a failure, the
+// next run tries again.
+static void provide_id(struct backup_bookmark *bookmark, struct bucket *bucket)
+{
+    char stored[ID_SIZE];
+    if (bucket_is_url(bookmark->location) || read_id(bookmark->location, stored)) {
+        return;
+    }
+    if (!bookmark->name[0]) {
+        uint64_t number;
+        if (getrandom(&number, sizeof number, 0) != sizeof number) {
+            return;
+        }
+        snprintf(bookmark->id, sizeof bookmark->id, "%016" PRIx64 "\n", number);
+    }
+    struct reason ignored;
+    (void)!bucket_put(bucket, ID_KEY, bytes_of_text(bookmark->id), &ignored);
+}
+
+// Returns whether the bookmark has its name, which never changes afterwards.
+static bool find_name(struct backup_bookmark *bookmark)
+{
+    if (!bookmark->name[0] &&
+        (bucket_is_url(bookmark->location) || read_id(bookmark->location, bookmark->id))) {
+        choose_name(bookmark);
+    }
+    return bookmark->name[0] != '\0';
 }
 
 // --- In the reporter's thread ------------------------------------------------------------------
@@ -158,16 +210,17 @@ struct backup_bookmark *backup_bookmark_open(const struct cli *cli, const struct
     bool is_fast = plan->every_ms < MOVE_MS_MAX / POINTS_PER_MOVE;
     *bookmark = (struct backup_bookmark){
         .cli = cli,
+        .location = plan->location,
         .pause = duration_ms(is_fast ? (int64_t)plan->every_ms * POINTS_PER_MOVE : MOVE_MS_MAX),
         .unit = UNIT_STATUS_INIT,
         .mutex = PTHREAD_MUTEX_INITIALIZER,
     };
-    choose_name(bookmark, plan->location);
     const struct reporter_config config = {
         .connection = &cli->connection,
         .bookmark = bookmark->name,
         .unit = &bookmark->unit,
         .pace_ms = plan->every_ms,
+        .saves_at_pace = true,
         .update_bookmark = update_bookmark,
         .context = bookmark,
     };
@@ -178,7 +231,7 @@ struct backup_bookmark *backup_bookmark_open(const struct cli *cli, const struct
 // A backup that fails before it has accepted a node tells any cluster that has its bookmark.
 static void attach_for_failure(struct backup_bookmark *bookmark)
 {
-    if (!bookmark->cursor) {
+    if (!bookmark->cursor && find_name(bookmark)) {
         reporter_attach(bookmark->reporter, "", "");
     }
 }
@@ -209,9 +262,13 @@ static void set_cursor(struct backup_bookmark *bookmark, const char *cursor)
 }
 
 void backup_bookmark_note_node(struct backup_bookmark *bookmark, const struct weir *weir,
-                               const struct uuid *cluster)
+                               const struct uuid *cluster, struct bucket *bucket)
 {
     if (!bookmark) {
+        return;
+    }
+    provide_id(bookmark, bucket);
+    if (!find_name(bookmark)) {
         return;
     }
     char text[UUID_TEXT_LENGTH + 1];

@@ -612,7 +612,7 @@ static int add_point(struct follower *follower, struct backup_chain *chain, stru
     int status = backup_source_ask(&source, follower->cli, weir);
     status = status ? status : check_cluster(follower, chain, &source);
     if (status == 0) {
-        backup_bookmark_note_node(follower->bookmark, weir, &source.cluster);
+        backup_bookmark_note_node(follower->bookmark, weir, &source.cluster, follower->bucket);
     }
     status = status ? status : check_position(follower, chain, weir, &source);
     if (status == 0 && follower->ending == ENDING_RIVAL) {

@@ -56,9 +56,11 @@ WEIR_API int weir_followers_show(struct weir *weir, const char *name,
 // why it is stuck, and is cut to 480 bytes; NULL: it is not stuck. The result's row has no lag. It
 // is WEIR_ERR_NOT_FOUND without the bookmark, WEIR_ERR_INVALID for a worker's subscription,
 // WEIR_ERR_DENIED for a token that may not consume all its events or is for URLs, and WEIR_ERR_BUSY
-// if it should be sent again.
+// if it should be sent again. `behind_ms` is the lag above which the follower counts as behind;
+// values below 15 minutes, such as 0, mean 15 minutes.
 WEIR_API int weir_followers_report(struct weir *weir, const char *name, const char *reason,
-                                   bool has_ended, const struct weir_request_options *options,
+                                   bool has_ended, uint32_t behind_ms,
+                                   const struct weir_request_options *options,
                                    uint64_t *ticket_out) WEIR_MUST_CHECK;
 
 // Takes the one row of these two results, as weir_result_event takes an event.

@@ -79,6 +79,7 @@ groups:
           max by (job, subscription)
           (weir_subscription_lag_seconds{subscription!~"(link|export)[.].+"}) > 900
           unless on (job, subscription) weir_follower_lag_seconds{kind="backup"}
+          unless on (job, subscription) weir_follower_stalled == 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -105,6 +106,7 @@ groups:
         expr: >-
           max by (job, subscription)
           (weir_subscription_lag_seconds{subscription=~"export[.].+"}) > 900
+          unless on (job, subscription) weir_follower_stalled == 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -115,7 +117,9 @@ groups:
             Delete the bookmark only if the archive has ended for good.
 
       - alert: WeirBackupBehind
-        expr: max by (job, subscription) (weir_follower_lag_seconds{kind="backup"}) > 900
+        expr: >-
+          max by (job, subscription) (weir_follower_lag_seconds{kind="backup"}) > 900
+          unless on (job, subscription) weir_follower_stalled == 0
         for: 5m
         labels: {severity: warning}
         annotations:

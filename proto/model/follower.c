@@ -14,7 +14,7 @@
 enum {
     OWNER_DIGITS = 8,
     NOTE_MARK = 0x80, // in the place of the layout version of checkpoint_tail.h
-    NOTE_HEAD_LENGTH = 10,
+    NOTE_HEAD_LENGTH = 14,
     ROW_HEAD_LENGTH = 41,
     TEXT_HEAD_LENGTH = 2,
 };
@@ -147,6 +147,7 @@ int follower_note_encode(const struct follower_note *note, struct buffer *out)
     assert(note->phase != FOLLOWER_UNHEARD);
     uint8_t head[NOTE_HEAD_LENGTH] = {NOTE_MARK, (uint8_t)note->phase};
     store_be64(head + 2, note->heard_ms);
+    store_be32(head + 10, note->behind_ms);
     int err = buffer_append(out, bytes_of(head, sizeof head));
     return err ? err : append_text(out, note->reason);
 }
@@ -158,7 +159,8 @@ bool follower_note_decode(struct bytes tail, struct follower_note *note_out)
         return false;
     }
     struct follower_note note = {.phase = (enum follower_phase)tail.data[1],
-                                 .heard_ms = load_be64(tail.data + 2)};
+                                 .heard_ms = load_be64(tail.data + 2),
+                                 .behind_ms = load_be32(tail.data + 10)};
     struct bytes rest = bytes_of(tail.data + NOTE_HEAD_LENGTH, tail.length - NOTE_HEAD_LENGTH);
     if (!take_text(&rest, &note.reason)) {
         return false;
@@ -169,10 +171,9 @@ bool follower_note_decode(struct bytes tail, struct follower_note *note_out)
 
 // --- Rows --------------------------------------------------------------------------------------
 
-void follower_row_judge(struct follower_row *row, enum follower_phase phase)
+void follower_row_judge(struct follower_row *row, enum follower_phase phase, bool is_behind)
 {
     bool is_stuck = row->reason.length > 0;
-    bool is_behind = row->lag_ms != FOLLOWER_UNKNOWN && row->lag_ms > FOLLOWER_BEHIND_MS;
     row->is_stalled = is_stuck || phase == FOLLOWER_SILENT || is_behind;
     row->state = bytes_of_text(is_stuck                    ? "stuck"
                                : phase == FOLLOWER_SILENT  ? "silent"

@@ -55,6 +55,7 @@ struct follower_note {
     enum follower_phase phase;
     uint64_t heard_ms;   // since 1970; 0: unknown
     struct bytes reason; // why it is stuck; empty if it is not
+    uint32_t behind_ms;  // a longer lag makes it behind; 0: FOLLOWER_BEHIND_MS
 };
 
 // Copies the text as one line of valid UTF-8, cut between two characters. Returns the copy.
@@ -84,8 +85,8 @@ struct follower_row {
     bool is_parked_partial;
 };
 
-// Sets `state` and `is_stalled` from the phase, the row's reason and its `lag_ms`.
-void follower_row_judge(struct follower_row *row, enum follower_phase phase);
+// Sets `state` and `is_stalled` from the arguments and the row's reason.
+void follower_row_judge(struct follower_row *row, enum follower_phase phase, bool is_behind);
 
 // Appends the row (docs/protocol.md). ERR_MEMORY.
 int follower_row_encode(const struct follower_row *row, struct buffer *out) MUST_CHECK;

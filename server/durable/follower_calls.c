@@ -49,11 +49,12 @@ static struct durable *find_follower(struct call *call)
     return durable;
 }
 
-static void put_row(struct call *call, const struct durable *durable, struct follower_row *row)
+static void put_row(struct call *call, const struct durable *durable, uint64_t ready_ms,
+                    struct follower_row *row)
 {
     bool is_stand_in =
         call->token == 0 && attachments_coordinator(call->attachments, durable_name(durable));
-    follower_describe(durable, is_stand_in, row);
+    follower_describe(durable, is_stand_in, ready_ms, row);
     if (follower_row_encode(row, &call->rows)) {
         call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
     }
@@ -124,7 +125,7 @@ static void inquiry_answer(struct inquiry *inquiry, const struct durable *durabl
         .parked = known_events(parked),
         .is_parked_partial = !parked->is_exact && parked->events > 0,
     };
-    put_row(inquiry->call, durable, &row);
+    put_row(inquiry->call, durable, inquiry->lag.ready_ms, &row);
     inquiry_end(inquiry);
 }
 
@@ -142,6 +143,7 @@ static struct follower_count end_count(const struct inquiry *inquiry, int err, u
     struct follower_count count = {
         .events = events,
         .oldest_ms = inquiry->bounds.oldest_ms,
+        .ready_ms = inquiry->bounds.ready_ms,
         .is_exact = err == 0 && !atomic_load(&attachments->node->view.may_lack_events),
     };
     if (inquiry->bounds.steps > CHEAP_STEPS_MAX) {
@@ -228,10 +230,11 @@ static void take_report(struct call *call, struct durable *durable)
         call_set_error(call, WIRE_INVALID_ARGUMENT,
                        "this subscription is not a bookmark: a worker is heard when it consumes, "
                        "and needs no reports");
-    } else if (follower_hear_report(durable, request->reason, request->has_ended)) {
+    } else if (follower_hear_report(durable, request->reason, request->has_ended,
+                                    request->definition.ack_wait_ms)) {
         call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
     } else {
-        put_row(call, durable, &row);
+        put_row(call, durable, UINT64_MAX, &row);
         follower_save(durable);
     }
 }

@@ -29,7 +29,7 @@ void follower_save(struct durable *durable)
     const struct follower_note note = follower_current_note(durable);
     if (note.phase == stored.phase) {
         struct instant now = groups->service->now;
-        if (bytes_equal(note.reason, stored.reason) ||
+        if ((bytes_equal(note.reason, stored.reason) && note.behind_ms == stored.behind_ms) ||
             !instant_reached(follower->reason_due_at, now)) {
             return;
         }

@@ -7,10 +7,14 @@
 #include <assert.h>
 
 #include "proto/base/bookmark_name.h"
+#include "proto/model/checkpoint_tail.h"
 #include "server/durable/coordinators.h"
 #include "server/durable/groups_state.h"
 
-enum { REPORTS_PER_TIMEOUT = 4 };
+enum {
+    REPORTS_PER_TIMEOUT = 4,
+    LINK_TIMEOUTS = 3, // the line of a link may be metered, so it reports less often
+};
 
 #define TEXT_HALTED                                                                                \
     "the link has found its position ahead of this cluster, and has halted: its log says how to "  \
@@ -36,9 +40,15 @@ static uint64_t ms_since(const struct durable *durable, struct instant then)
     return ns > 0 ? (uint64_t)ns / 1000000 : 0;
 }
 
+static uint64_t timeout_ms_of(const struct durable *durable)
+{
+    uint64_t timeouts = durable->follower.kind == FOLLOWER_LINK ? LINK_TIMEOUTS : 1;
+    return timeouts * followers_timeout_ms(durable->groups);
+}
+
 static bool is_recent(const struct durable *durable, struct instant then)
 {
-    return ms_since(durable, then) < followers_timeout_ms(durable->groups);
+    return ms_since(durable, then) < timeout_ms_of(durable);
 }
 
 // --- Coordinating ------------------------------------------------------------------------------
@@ -132,7 +142,8 @@ static struct event_id find_note(const struct durable *durable, struct follower_
     return found;
 }
 
-int follower_hear_report(struct durable *durable, struct bytes reason, bool has_ended)
+int follower_hear_report(struct durable *durable, struct bytes reason, bool has_ended,
+                         uint32_t behind_ms)
 {
     struct follower *follower = &durable->follower;
     uint8_t room[FOLLOWER_REASON_BYTES_MAX];
@@ -143,6 +154,7 @@ int follower_hear_report(struct durable *durable, struct bytes reason, bool has_
     }
     buffer_deinit(&follower->reason);
     follower->reason = copy;
+    follower->behind_ms = behind_ms > FOLLOWER_BEHIND_MS ? behind_ms : 0;
     follower->phase = has_ended ? FOLLOWER_ENDED : FOLLOWER_RUNNING;
     follower->heard_at = durable->groups->service->now;
     return 0;
@@ -167,7 +179,8 @@ struct follower_note follower_current_note(const struct durable *durable)
     bool is_outdated =
         is_quiet && id.actor != node_actor(service->node) && note.heard_ms > heard_ms;
     if (has_heard(durable) && !is_outdated) {
-        note = (struct follower_note){follower->phase, heard_ms, buffer_bytes(&follower->reason)};
+        note = (struct follower_note){follower->phase, heard_ms, buffer_bytes(&follower->reason),
+                                      follower->behind_ms};
     } else if (note.phase == FOLLOWER_RUNNING) {
         note.heard_ms = 0; // any number of reports may have followed that note
     }
@@ -201,7 +214,31 @@ void follower_hear_worker(struct durable *durable)
     }
 }
 
-static enum follower_phase describe_worker(const struct durable *durable, struct follower_row *row)
+// Whether a Redis consumer has read a job, and has not acknowledged it.
+static bool has_pending_job(const struct durable *durable)
+{
+    const struct hosting *hosting = durable->hosting;
+    if (hosting) {
+        return hosting->named_count > 0 && group_counts(hosting->group).in_flight > 0;
+    }
+    struct event_id id = {0};
+    struct bytes tail;
+    while (subscription_fold_next_tail(durable->fold, &id, &tail)) {
+        struct tail_head head;
+        struct bytes runs;
+        struct recorded_run run;
+        bool is_open = tail_open(tail, &head, &runs);
+        while (is_open && tail_next(&runs, &run)) {
+            if (run.holder_kind == TAIL_NEW_NAME) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static enum follower_phase describe_worker(const struct durable *durable, uint64_t wait_ms,
+                                           struct follower_row *row)
 {
     const struct hosting *hosting = durable->hosting;
     bool has_lease = false; // a worker may be quiet for as long as its lease lasts
@@ -222,11 +259,35 @@ static enum follower_phase describe_worker(const struct durable *durable, struct
     if (has_lease || row->heard_ago_ms < timeout_ms) {
         return FOLLOWER_RUNNING;
     }
-    bool has_old_job = row->lag_ms != FOLLOWER_UNKNOWN && row->lag_ms > timeout_ms;
-    return has_old_job && has_listened_long_enough(durable) ? FOLLOWER_SILENT : FOLLOWER_ENDED;
+    // Such a consumer says nothing while it works, and its lease has no end. It may as well be
+    // dead.
+    if (has_pending_job(durable)) {
+        return FOLLOWER_UNHEARD;
+    }
+    return wait_ms > timeout_ms && has_listened_long_enough(durable) ? FOLLOWER_SILENT
+                                                                     : FOLLOWER_ENDED;
 }
 
-void follower_describe(const struct durable *durable, bool is_stand_in, struct follower_row *row)
+// --- Rows --------------------------------------------------------------------------------------
+
+// Returns the lag without the delays that nacks have asked for.
+static uint64_t longest_wait_ms(const struct durable *durable, uint64_t lag_ms, uint64_t ready_ms)
+{
+    const struct service *service = durable->groups->service;
+    uint64_t now_ms = service_wall_ms(service);
+    if (lag_ms == FOLLOWER_UNKNOWN) {
+        return 0;
+    }
+    if (durable->hosting) {
+        uint64_t open_ms = group_ready_ms(durable->hosting->group, service->now, now_ms);
+        ready_ms = open_ms < ready_ms ? open_ms : ready_ms;
+    }
+    uint64_t wait_ms = ready_ms < now_ms ? now_ms - ready_ms : 0;
+    return wait_ms < lag_ms ? wait_ms : lag_ms;
+}
+
+void follower_describe(const struct durable *durable, bool is_stand_in, uint64_t ready_ms,
+                       struct follower_row *row)
 {
     const enum follower_kind kind = durable->follower.kind;
     row->name = durable_name(durable);
@@ -234,10 +295,13 @@ void follower_describe(const struct durable *durable, bool is_stand_in, struct f
     row->reason = (struct bytes){0};
     row->heard_ago_ms = FOLLOWER_UNKNOWN;
     row->consumers = durable->hosting ? durable->hosting->recipients_count : 0;
-    row->report_every_ms = followers_interval_ms(durable->groups);
+    row->report_every_ms = (uint32_t)(timeout_ms_of(durable) / REPORTS_PER_TIMEOUT);
+    uint64_t wait_ms = longest_wait_ms(durable, row->lag_ms, ready_ms);
+    bool is_behind =
+        wait_ms > FOLLOWER_BEHIND_MS && wait_ms > follower_current_note(durable).behind_ms;
     // An old coordinator takes no reports, so a stand-in's notes may have been wrong for long.
     enum follower_phase phase = is_stand_in               ? FOLLOWER_UNHEARD
-                                : kind == FOLLOWER_WORKER ? describe_worker(durable, row)
+                                : kind == FOLLOWER_WORKER ? describe_worker(durable, wait_ms, row)
                                                           : describe_bookmark(durable, row);
-    follower_row_judge(row, phase);
+    follower_row_judge(row, phase, is_behind);
 }

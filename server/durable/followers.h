@@ -12,6 +12,7 @@ struct groups;
 struct follower_count {
     uint64_t events;
     uint64_t oldest_ms; // as in struct lag_bounds
+    uint64_t ready_ms;  // likewise
     bool is_exact;
     struct instant valid_until; // a count that was expensive is used again until then
 };
@@ -28,7 +29,8 @@ struct follower {
     enum follower_phase phase; // as heard by this node, so never FOLLOWER_SILENT
     struct instant heard_at;
     struct buffer reason;
-    struct instant reason_due_at; // a change of only the reason is not stored earlier
+    uint32_t behind_ms;           // as in the note
+    struct instant reason_due_at; // a note with the same phase is not stored earlier
 
     struct follower_count lag;
     struct follower_count parked;
@@ -54,7 +56,8 @@ void follower_note_generation(struct durable *durable);
 
 void follower_hear_worker(struct durable *durable);
 // Copies the reason. ERR_MEMORY changes nothing.
-int follower_hear_report(struct durable *durable, struct bytes reason, bool has_ended) MUST_CHECK;
+int follower_hear_report(struct durable *durable, struct bytes reason, bool has_ended,
+                         uint32_t behind_ms) MUST_CHECK;
 
 // These return the newest note in the log, and the note that should be there. The phase is
 // FOLLOWER_UNHEARD if there is none. The reason is valid until the next event or report.
@@ -62,8 +65,10 @@ struct follower_note follower_stored_note(const struct durable *durable);
 struct follower_note follower_current_note(const struct durable *durable);
 
 // Fills all of the row but its counts and `lag_ms`, which must be set. `is_stand_in`: this node
-// answers because the coordinator does not. Views are valid as above.
-void follower_describe(const struct durable *durable, bool is_stand_in, struct follower_row *row);
+// answers because the coordinator does not. `ready_ms` is from the count of the lag. Views are
+// valid as above.
+void follower_describe(const struct durable *durable, bool is_stand_in, uint64_t ready_ms,
+                       struct follower_row *row);
 
 // --- follower_notes.c --------------------------------------------------------------------------
 

@@ -40,13 +40,14 @@ static bool is_coordinated_here(const struct durable *durable)
                                coordinators_choose(coordinators, durable_name(durable)) == 0);
 }
 
-static void judge_follower(const struct durable *durable, struct backlog *backlog)
+static void judge_follower(const struct durable *durable, uint64_t ready_ms,
+                           struct backlog *backlog)
 {
     if (durable->follower.kind == FOLLOWER_NONE) {
         return;
     }
     struct follower_row row = {.lag_ms = backlog->lag_events > 0 ? backlog->lag_ms : 0};
-    follower_describe(durable, false, &row);
+    follower_describe(durable, false, ready_ms, &row);
     backlog->follower_kind = follower_kind_name(durable->follower.kind);
     backlog->is_stalled = row.is_stalled;
     backlog->silence_ms = row.heard_ago_ms == FOLLOWER_UNKNOWN ? BACKLOG_UNKNOWN : row.heard_ago_ms;
@@ -75,7 +76,9 @@ static int read_backlog(struct durable *durable, struct backlog *backlog_out)
         .name_length = durable->name_length,
     };
     memcpy(backlog.name, durable->name, durable->name_length);
+    uint64_t ready_ms = UINT64_MAX;
     if (event_id_compare(kept->generation, row.generation) == 0) {
+        ready_ms = kept->ready_ms;
         uint64_t now_ms = env->wall_ms(env->context);
         uint64_t age_ms = kept->oldest_ms < now_ms ? now_ms - kept->oldest_ms : 0;
         backlog.lag_events = kept->lag_events > row.open ? kept->lag_events : row.open;
@@ -84,7 +87,7 @@ static int read_backlog(struct durable *durable, struct backlog *backlog_out)
         // Without consumers nothing is read ahead, so only the survey knows the oldest event.
         backlog.lag_ms = row.consumers == 0 && age_ms > row.lag_ms ? age_ms : row.lag_ms;
     }
-    judge_follower(durable, &backlog);
+    judge_follower(durable, ready_ms, &backlog);
     *backlog_out = backlog;
     return 0;
 }
@@ -194,6 +197,7 @@ static void lag_counted(void *context, int err, uint64_t events)
     kept->generation = survey->generation;
     kept->lag_events = events;
     kept->oldest_ms = survey->bounds.oldest_ms;
+    kept->ready_ms = survey->bounds.ready_ms;
     kept->is_exact = err == 0;
     struct backlog backlog = {0};
     kept->counted_lag_ms = read_backlog(durable, &backlog) == 0 ? backlog.lag_ms : 0;

@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/model/checkpoint_tail.h"
 #include "proto/model/parked_event.h"
 #include "server/durable/groups_state.h"
 
@@ -12,6 +13,8 @@ struct lag_count {
     struct list_node link; // of the groups'; alone: it is answered
     struct groups *groups;
     struct position done;
+    struct position delayed; // by a nack, as the checkpoints say
+    uint64_t delay_end_ms;   // the first end of those delays
     uint64_t events;
     bool lacks_events;         // its bound lies beyond this node's log
     struct lag_bounds *bounds; // NULL without a limit, or after the answer
@@ -38,8 +41,26 @@ static void count_free(struct lag_count *count)
 {
     read_deinit(&count->read);
     position_deinit(&count->done);
+    position_deinit(&count->delayed);
     version_vector_deinit(&count->retries_cursor);
     free(count);
+}
+
+static uint64_t earlier_ms(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static void note_age(struct lag_count *count, const struct block_run *run, uint64_t first,
+                     uint64_t events)
+{
+    struct lag_bounds *bounds = count->bounds;
+    bool is_delayed;
+    uint64_t alike =
+        position_run(&count->delayed, run->actor, first, first + events - 1, &is_delayed);
+    uint64_t ready_ms = is_delayed && alike == events ? count->delay_end_ms : run->timestamp_ms;
+    bounds->oldest_ms = earlier_ms(bounds->oldest_ms, run->timestamp_ms);
+    bounds->ready_ms = earlier_ms(bounds->ready_ms, ready_ms);
 }
 
 static void count_block(struct lag_count *count, const struct block *block)
@@ -53,8 +74,8 @@ static void count_block(struct lag_count *count, const struct block *block)
             bool is_done;
             uint64_t alike = position_run(&count->done, run.actor, at, last, &is_done);
             count->events += is_done ? 0 : alike;
-            if (!is_done && count->bounds && run.timestamp_ms < count->bounds->oldest_ms) {
-                count->bounds->oldest_ms = run.timestamp_ms;
+            if (!is_done && count->bounds) {
+                note_age(count, &run, at, alike);
             }
             at += alike;
         }
@@ -161,6 +182,33 @@ static int prepare(struct lag_count *count, const struct durable *durable)
     return version_vector_copy(&read->lower, group_read(hosting->group));
 }
 
+// A group without consumers is closed, and then only its checkpoints know the delays. ERR_MEMORY.
+static int find_delays(struct lag_count *count, const struct durable *durable)
+{
+    enum { NACKED = TAIL_REFUSED | TAIL_FAILED };
+    struct event_id id = {0};
+    struct bytes tail;
+    count->delay_end_ms = UINT64_MAX;
+    while (subscription_fold_next_tail(durable->fold, &id, &tail)) {
+        struct tail_head head;
+        struct bytes runs;
+        struct recorded_run run;
+        bool is_open = tail_open(tail, &head, &runs);
+        while (is_open && tail_next(&runs, &run)) {
+            if ((run.ending & NACKED) != NACKED || run.holder_kind != TAIL_NOBODY ||
+                run.wait_ms == 0 || (!run.is_retry && position_is_done(&count->done, run.first))) {
+                continue;
+            }
+            if (position_add(&count->delayed, run.first.actor, run.first.counter,
+                             run.first.counter + run.count - 1)) {
+                return ERR_MEMORY;
+            }
+            count->delay_end_ms = earlier_ms(count->delay_end_ms, head.written_ms + run.wait_ms);
+        }
+    }
+    return 0;
+}
+
 // Returns NULL if it has answered with an error.
 static struct lag_count *count_new(struct groups *groups, struct lag_bounds *bounds,
                                    groups_counted *counted, void *context)
@@ -210,6 +258,9 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
 {
     struct groups *groups = durable->groups;
     const struct version_vector *held = store_port_served(groups->service->port);
+    if (bounds) {
+        bounds->ready_ms = UINT64_MAX;
+    }
     struct lag_count *count = count_new(groups, bounds, counted, context);
     if (!count) {
         return;
@@ -218,6 +269,9 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
     count->name_length = durable->name_length;
     memcpy(count->name, durable->name, durable->name_length);
     int err = prepare(count, durable);
+    if (err == 0 && bounds) {
+        err = find_delays(count, durable);
+    }
     count->has_retries = durable_retry_arrivals(durable) > 0;
     if (err == 0 && count->has_retries) {
         err = retries_copy_cursor(durable->hosting, &count->retries_cursor);

@@ -68,6 +68,7 @@ struct durable_metrics {
     struct event_id generation; // for which the lag was counted
     uint64_t lag_events;
     uint64_t oldest_ms; // as in struct lag_bounds
+    uint64_t ready_ms;  // likewise
     bool is_exact;
     bool is_far_behind;      // it is reported although it is not among the first by name
     bool was_stalled;        // at the time of the last count
@@ -99,6 +100,7 @@ struct lag_bounds {
     uint32_t steps_max;
     uint32_t steps;
     uint64_t oldest_ms; // lowered to the timestamp of each event that the count reads
+    uint64_t ready_ms;  // durable_count_lag: as group_ready_ms, for the events that it reads
 };
 
 // Counts the lags for metrics, one subscription at a time (group_backlog.c).

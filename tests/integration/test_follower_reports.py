@@ -2,6 +2,7 @@
 """Backups, archives, links and processors tell the cluster and systemd how they are."""
 
 import contextlib
+import os
 import re
 import signal
 import socket
@@ -14,6 +15,7 @@ from cluster import Cluster
 from http_requests import ask
 from package_client import PACKAGES, Client, remove, scenario
 from s3_server import SECRET_KEY, S3Server
+from sick_node import adjustable_env, set_clock_offset
 from weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
 
 SECONDS = 40
@@ -91,6 +93,42 @@ def the_bookmarks_of_idle_followers_cause_no_points(folder):
 
     wait_until(are_current, "four followers without a lag", SECONDS)
     wait_at_rest(lambda: [backups.points(follower) for follower in followers], 3)
+
+
+@test
+def directories_with_the_same_path_have_their_own_bookmarks(folder):
+    node, path = Server(folder, *IMPATIENT), f"{folder}/backup"
+    dead = backups.follow(node, path)
+    name = wait_row(node, "backup", "ok")["name"]
+    dead.kill()
+    os.rename(path, f"{folder}/on-another-machine")
+    pair = [backups.follow(node, path) for _ in range(2)]
+    wait_row(node, "backup", "silent", name=name)
+    wait_row(node, "backup", "ok")
+    for follower in pair:
+        follower.kill()
+    os.rename(path, f"{folder}/second")
+    os.rename(f"{folder}/on-another-machine", path)
+    backups.follow(node, path)
+    wait_row(node, "backup", "ok", name=name)
+    expect_equal(len(rows(node)), 2, "bookmarks")
+
+
+@test
+def a_long_time_between_saves_is_not_behind(folder):
+    env, hourly = adjustable_env(folder), ("--follow", "--every", "1h")
+    node = Server(folder, env=env)
+    backup = node.weir_start("backup", f"{folder}/backup", *hourly)
+    export = node.weir_start("export", f"{folder}/archive/", *ARCHIVE, *hourly)
+    for kind in "backup", "archive":
+        wait_row(node, kind, "ok")
+    for follower in backup, export:
+        follower.kill()
+    node.produce("/in/a", "1")
+    node.restart()  # the notes must know it too
+    for seconds, state in (3700, "unknown"), (7300, "behind"):
+        set_clock_offset(env, seconds)
+        expect_equal([row["state"] for row in rows(node)], [state] * 2)
 
 
 @test
@@ -333,6 +371,10 @@ def after_a_restore_the_list_shows_who_goes_on_and_who_is_refused(folder):
     node.weir("backup", location, "--follow", status=1)
     reason = wait_row(node, "backup", "stuck")["reason"]
     expect(location in reason, "another reason", reason)
+    node.weir("backup", location, "--take-over", "--yes")
+    backups.follow(node, location)
+    wait_row(node, "backup", "ok")
+    expect_equal([row["kind"] for row in rows(node)], ["backup", "processor"])
 
 
 @slow_test

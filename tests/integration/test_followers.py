@@ -3,12 +3,15 @@
 
 import json
 import os
+import time
 from typing import Any
 
 from cluster import Cluster, secret_env
 from http_requests import ask, post
 from metrics import scrape, wait_for
 from released import Programs
+from resp_client import Resp
+from sick_node import adjustable_env, set_clock_offset
 from small_disk import fill_with_file, small_disk
 from weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
 
@@ -199,6 +202,72 @@ def a_worker_is_silent_only_while_a_job_waits_for_it(folder: str) -> None:
     wait_row(server, "mail", state="away", consumers=0)
     server.produce("/jobs", "2")
     wait_row(server, "mail", state="silent")
+
+
+@test
+def the_delay_of_a_nack_does_not_count_as_waiting(folder: str) -> None:
+    env = adjustable_env(folder)
+    server = Server(folder, QUICK, env=env)
+    create(server, "mail")
+    create(server, "keyed", "customer", namespace="/keyed")
+    server.produce("/jobs", "1")
+    server.produce("/keyed", "1", "waits for the first")
+    for name in "mail", "keyed":
+        post(server, f"/subscriptions/{name}/nack?delay=1h", take(server, name), status=200)
+    set_clock_offset(env, 1000)
+    wait_quiet(server, "keyed", 1500)
+    expect_equal(column(server, "state"), {"keyed": "away", "mail": "away"})
+    server.restart()  # leaves only the checkpoint
+    expect_row(rows(server)["mail"], state="away", lag_events=1)
+    wait_for(server, {'weir_follower_stalled{subscription="mail",kind="worker"}': 0})
+    set_clock_offset(env, 5000)
+    wait_row(server, "mail", state="silent")
+    set_clock_offset(env, 1000)
+    post(server, "/subscriptions/mail/next", status=None)  # opens the group again
+    expect_row(rows(server)["mail"], stalled=False)
+    server.produce("/jobs", "2")
+    wait_row(server, "mail", state="silent")
+
+
+@test
+def a_redis_consumer_may_work_on_a_job_until_it_is_behind(folder: str) -> None:
+    env = adjustable_env(folder)
+    server = Server(folder, QUICK, env=env)
+    with Resp(server.port) as redis:
+        for _ in range(2):
+            redis.call("XADD", "jobs", "*", "a", "1")
+        redis.call("XGROUP", "CREATE", "jobs", "g", "0")
+        redis.call("XREADGROUP", "GROUP", "g", "c", "COUNT", "1", "STREAMS", "jobs", ">")
+        [name] = rows(server)
+        wait_quiet(server, name, 1500)
+        expect_row(rows(server)[name], state="unknown", stalled=False)
+    server.restart()
+    expect_row(rows(server)[name], state="unknown")
+    set_clock_offset(env, 1000)
+    wait_row(server, name, state="behind")
+
+
+@test
+def a_link_reports_less_often_and_is_silent_later(folder: str) -> None:
+    server = Server(folder, QUICK)
+    create(server, "link.a")
+    expect_row(report(server, "link.a"), report_every_ms=750)
+    wait_row(server, "link.a", state="silent")
+    expect(rows(server)["link.a"]["heard_ago_ms"] > 2900, "it is silent too early")
+
+
+@test
+def a_page_does_not_take_a_round_trip_for_each_row(folder: str) -> None:
+    names = [f"link.l{i:02}" for i in range(100)]
+    with Cluster(folder, 2) as cluster:
+        for name in names:
+            create(cluster[1], name)
+        cluster.wait_equal()
+        cluster.proxy.rule(1, 2, delay=0.25)
+        begun = time.monotonic()
+        expect_equal(list(rows(cluster[1])), names)
+        seconds = time.monotonic() - begun
+        expect(seconds < 7, "it took as long as 28 round trips", seconds)
 
 
 @test

@@ -93,13 +93,19 @@ def bookmarks_have_their_own_alerts(folder):
             ("weir_subscription_at_open_limit", "1x30"),
         )
     ]
-    stalled = (("backup.late", "backup", "0+60x30"), ("process.dead", "processor", "0x30"))
-    for name, kind, lag in stalled:
+    followers = (
+        ("backup.late", "backup", "0+60x30", "1x30"),
+        ("process.dead", "processor", "0x30", "1x30"),
+        ("backup.hourly", "backup", "0+60x30", "0x30"),
+        ("export.hourly", "archive", "0+60x30", "0x30"),
+        ("delayed", "worker", "0+60x30", "0x30"),
+    )
+    for name, kind, lag, stalled in followers:
         labels = f'job="weir",subscription="{name}"'
         series += [
             {"series": f"weir_subscription_lag_seconds{{{labels}}}", "values": lag},
             {"series": f'weir_follower_lag_seconds{{{labels},kind="{kind}"}}', "values": lag},
-            {"series": f'weir_follower_stalled{{{labels},kind="{kind}"}}', "values": "1x30"},
+            {"series": f'weir_follower_stalled{{{labels},kind="{kind}"}}', "values": stalled},
         ]
     firing = [
         {"labels": f'{{alertname="{alert}",subscription="{name}"}}', "value": 1}

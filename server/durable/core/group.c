@@ -207,6 +207,24 @@ uint64_t group_oldest_ms(struct group *group)
     return oldest;
 }
 
+uint64_t group_ready_ms(struct group *group, struct instant now, uint64_t now_ms)
+{
+    uint64_t earliest_ms = UINT64_MAX;
+    struct segment *segment = first_open(segment_of(group->segments.first));
+    while (segment) {
+        struct instant end = group->has_key ? segment->lane->delay_end : segment->delay_end;
+        uint64_t ms = end.ns != 0 ? now_ms + (uint64_t)((end.ns - now.ns) / 1000000) : 0;
+        struct tree_node *last = &segment->by_id;
+        if (ms <= segment->timestamp_ms) { // the actor's later events are younger
+            ms = segment->timestamp_ms;
+            last = tree_at_or_below(&group->segments, segment_actor(segment), UINT64_MAX);
+        }
+        earliest_ms = ms < earliest_ms ? ms : earliest_ms;
+        segment = first_open(segment_of(last->next));
+    }
+    return earliest_ms;
+}
+
 // --- Consumers ---------------------------------------------------------------------------------
 
 struct consumer *consumer_find(struct group *group, consumer_id id)

@@ -383,6 +383,11 @@ const struct version_vector *group_read(const struct group *group);
 // in the order of time; 0: there is none. For status: it costs a search for each actor.
 uint64_t group_oldest_ms(struct group *group);
 
+// Returns the earliest time, since 1970, from which an open event could be delivered, or
+// UINT64_MAX. That is its timestamp, or the end of the delay that a nack gave to it or to its key.
+// `now_ms` is the wall clock at `now`. It also costs a step for each segment with such a delay.
+uint64_t group_ready_ms(struct group *group, struct instant now, uint64_t now_ms);
+
 struct group_consumer_counts {
     consumer_id id;
     uint32_t in_flight;

@@ -311,12 +311,19 @@ void segment_return(struct group *group, struct segment *segment)
     lane_changed(group, segment->lane);
 }
 
-static void segment_delay(struct group *group, struct segment *segment, struct instant due)
+static void segment_delay(struct group *group, struct segment *segment, struct instant due,
+                          bool is_nacked)
 {
     segment->state = SEGMENT_DELAYED;
     segment->due = due;
     place(&group->delayed, segment, instant_number(due));
     struct lane *lane = segment->lane;
+    if (is_nacked) {
+        segment->delay_end = due;
+        if (group->has_key && due.ns > lane->delay_end.ns) {
+            lane->delay_end = due;
+        }
+    }
     struct list_node *behind = &lane->delayed;
     while (group->has_key && behind->previous != &lane->delayed &&
            container_of(behind->previous, struct segment, list)->sequence > segment->sequence) {
@@ -390,7 +397,8 @@ void segment_again(struct group *group, struct segment *segment, const struct en
         segment_return(group, segment);
     } else {
         segment_delay(group, segment,
-                      IS_PLANTED(PLANTED_REDELIVERY_FORGOTTEN) ? INSTANT_NEVER : ending->due);
+                      IS_PLANTED(PLANTED_REDELIVERY_FORGOTTEN) ? INSTANT_NEVER : ending->due,
+                      ending->ended == ENDED_REFUSED && ending->is_failure);
     }
 }
 
@@ -418,7 +426,8 @@ void segment_restore(struct group *group, struct segment *segment,
     if (holder && (!segment->lane->owner || segment->lane->owner == holder)) {
         restore_lease(group, segment, holder, record->due);
     } else {
-        segment_delay(group, segment, record->due);
+        segment_delay(group, segment, record->due,
+                      (record->ending & TAIL_REFUSED) && (record->ending & TAIL_FAILED));
     }
     reason_unref(segment->reason);
     segment->reason = NULL;

@@ -95,6 +95,7 @@ struct segment {
     struct lane *lane;         // DONE: NULL
     struct consumer *consumer; // IN_FLIGHT
     struct instant due;        // IN_FLIGHT: when it is silence
+    struct instant delay_end;  // of its last nack with a delay; zero: it had none
     struct group_reason *reason; // REFUSED; NULL: none was given
     uint32_t attempts;           // how often it was handed out
     uint32_t failures;           // how often that failed: so often at most as there are attempts
@@ -126,6 +127,7 @@ struct lane {
     struct consumer *owner;     // who has events of it in flight
     uint64_t in_flight;         // events
     uint64_t segments;          // in any state
+    struct instant delay_end;   // the latest of its segments; only with a key
 };
 
 // The consumers of one connection. They are one process: what kills or stops it ends the work of

@@ -259,7 +259,7 @@ START_TEST(a_report_is_repeated_and_answered_with_one_follower)
     cluster_init(&cluster, NULL);
     cluster_greet(&cluster, "a:1");
     ck_assert_int_eq(weir_followers_show(cluster.weir, NULL, NULL, NULL), WEIR_ERR_INVALID);
-    ck_assert_int_eq(weir_followers_report(cluster.weir, "link.a", "cut\noff", true, NULL, NULL),
+    ck_assert_int_eq(weir_followers_report(cluster.weir, "link.a", "cut\noff", true, 0, NULL, NULL),
                      0);
     ck_assert_int_eq(taken(&cluster, &id).which, SUBSCRIPTIONS_REPORT);
     cluster_lose(&cluster);

@@ -10,24 +10,22 @@ START_TEST(the_first_state_that_matches_wins)
     static const struct {
         const char *reason;
         const char *state;
-        uint64_t lag_ms;
+        bool is_behind;
         enum follower_phase phase;
         bool is_stalled;
     } CASES[] = {
-        {"full", "stuck", FOLLOWER_BEHIND_MS + 1, FOLLOWER_SILENT, true},
-        {"full", "stuck", 0, FOLLOWER_ENDED, true},
-        {"", "silent", FOLLOWER_BEHIND_MS + 1, FOLLOWER_SILENT, true},
-        {"", "behind", FOLLOWER_BEHIND_MS + 1, FOLLOWER_UNHEARD, true},
-        {"", "behind", FOLLOWER_BEHIND_MS + 1, FOLLOWER_RUNNING, true},
-        {"", "unknown", 0, FOLLOWER_UNHEARD, false},
-        {"", "away", 0, FOLLOWER_ENDED, false},
-        {"", "ok", FOLLOWER_BEHIND_MS, FOLLOWER_RUNNING, false},
-        {"", "ok", FOLLOWER_UNKNOWN, FOLLOWER_RUNNING, false},
+        {"full", "stuck", true, FOLLOWER_SILENT, true},
+        {"full", "stuck", false, FOLLOWER_ENDED, true},
+        {"", "silent", true, FOLLOWER_SILENT, true},
+        {"", "behind", true, FOLLOWER_UNHEARD, true},
+        {"", "behind", true, FOLLOWER_RUNNING, true},
+        {"", "unknown", false, FOLLOWER_UNHEARD, false},
+        {"", "away", false, FOLLOWER_ENDED, false},
+        {"", "ok", false, FOLLOWER_RUNNING, false},
     };
     for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
-        struct follower_row row = {.reason = bytes_of_text(CASES[i].reason),
-                                   .lag_ms = CASES[i].lag_ms};
-        follower_row_judge(&row, CASES[i].phase);
+        struct follower_row row = {.reason = bytes_of_text(CASES[i].reason)};
+        follower_row_judge(&row, CASES[i].phase, CASES[i].is_behind);
         ck_assert_msg(bytes_equal(row.state, bytes_of_text(CASES[i].state)), "case %zu", i);
         ck_assert_int_eq(row.is_stalled, CASES[i].is_stalled);
     }
@@ -45,7 +43,7 @@ END_TEST
 
 START_TEST(a_note_has_the_published_bytes_and_is_no_tail_of_attempts)
 {
-    static const uint8_t BYTES[] = {0x80, 3, 0, 0, 0, 0, 0, 0, 1, 2, 0, 2, 'n', 'o'};
+    static const uint8_t BYTES[] = {0x80, 3, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 7, 0, 2, 'n', 'o'};
     const struct bytes whole = bytes_of(BYTES, sizeof BYTES);
     struct follower_note note;
     struct buffer out = {0};
@@ -55,7 +53,7 @@ START_TEST(a_note_has_the_published_bytes_and_is_no_tail_of_attempts)
         ck_assert(!follower_note_decode(bytes_of(BYTES, length), &note));
     }
     ck_assert(follower_note_decode(whole, &note));
-    ck_assert(note.phase == FOLLOWER_SILENT && note.heard_ms == 258);
+    ck_assert(note.phase == FOLLOWER_SILENT && note.heard_ms == 258 && note.behind_ms == 7);
     ck_assert_int_eq(follower_note_encode(&note, &out), 0);
     ck_assert(bytes_equal(buffer_bytes(&out), whole));
     ck_assert(!tail_open(whole, &head, &runs));
