@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/base/hash_table.h"
 #include "proto/model/checkpoint_tail.h"
 #include "proto/model/parked_event.h"
 #include "server/durable/groups_state.h"
@@ -13,8 +14,9 @@ struct lag_count {
     struct list_node link; // of the groups'; alone: it is answered
     struct groups *groups;
     struct position done;
-    struct position delayed; // by a nack, as the checkpoints say
-    uint64_t delay_end_ms;   // the first end of those delays
+    struct position delayed;        // by a nack, as the checkpoints say
+    uint64_t delay_end_ms;          // the first end of those delays
+    struct hash_table delayed_keys; // of the delayed events that were read
     uint64_t events;
     bool lacks_events;         // its bound lies beyond this node's log
     struct lag_bounds *bounds; // NULL without a limit, or after the answer
@@ -37,11 +39,17 @@ static void answer(struct lag_count *count, int err)
     }
 }
 
+static void key_free(struct hash_node *node)
+{
+    free(node);
+}
+
 static void count_free(struct lag_count *count)
 {
     read_deinit(&count->read);
     position_deinit(&count->done);
     position_deinit(&count->delayed);
+    hash_table_deinit(&count->delayed_keys, key_free);
     version_vector_deinit(&count->retries_cursor);
     free(count);
 }
@@ -51,16 +59,62 @@ static uint64_t earlier_ms(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static void note_age(struct lag_count *count, const struct block_run *run, uint64_t first,
-                     uint64_t events)
+// A delayed event holds back the later events of its key.
+static bool is_key_delayed(struct lag_count *count, struct event_id id, uint64_t key)
+{
+    if (hash_table_find(&count->delayed_keys, key)) {
+        return true;
+    }
+    struct hash_node *node = position_is_done(&count->delayed, id) ? malloc(sizeof *node) : NULL;
+    if (node) {
+        hash_table_insert(&count->delayed_keys, node, key);
+    }
+    return node != NULL;
+}
+
+// Whether all these events of the run wait for the end of a delay. False without memory.
+static bool are_delayed(struct lag_count *count, enum block_kind kind, const struct block_run *run,
+                        uint64_t first, uint64_t last)
+{
+    const struct durable *durable =
+        durable_find(count->groups, bytes_of(count->name, count->name_length));
+    if (!durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
+        return false;
+    }
+    struct subscription_definition definition;
+    bool is_delayed;
+    subscription_fold_definition(durable->fold, &definition);
+    if (definition.key == GROUP_KEY_NONE) {
+        return position_run(&count->delayed, run->actor, first, last, &is_delayed) > last - first &&
+               is_delayed;
+    }
+    const struct group_key key = {definition.key, definition.key_components,
+                                  definition.key_attribute};
+    struct buffer scratch = {0};
+    struct slice slice;
+    is_delayed = block_run_slice(kind, run, &scratch, &slice) == 0;
+    for (uint64_t at = run->first; is_delayed && at <= last; at++) {
+        const struct event_id id = {.counter = at, .actor = run->actor};
+        struct event event;
+        event_next_trusted(&slice.events, &event);
+        is_delayed = at < first ||
+                     is_key_delayed(count, id, group_key_hash(key, event.name, event.attributes));
+    }
+    buffer_deinit(&scratch);
+    return is_delayed;
+}
+
+static void note_age(struct lag_count *count, enum block_kind kind, const struct block_run *run,
+                     uint64_t first, uint64_t last)
 {
     struct lag_bounds *bounds = count->bounds;
-    bool is_delayed;
-    uint64_t alike =
-        position_run(&count->delayed, run->actor, first, first + events - 1, &is_delayed);
-    uint64_t ready_ms = is_delayed && alike == events ? count->delay_end_ms : run->timestamp_ms;
-    bounds->oldest_ms = earlier_ms(bounds->oldest_ms, run->timestamp_ms);
-    bounds->ready_ms = earlier_ms(bounds->ready_ms, ready_ms);
+    uint64_t ms = run->timestamp_ms;
+    bounds->oldest_ms = earlier_ms(bounds->oldest_ms, ms);
+    if (ms < bounds->ready_ms && position_spans_count(&count->delayed) > 0 &&
+        are_delayed(count, kind, run, first, last)) {
+        ms = count->delay_end_ms;
+    }
+    bounds->ready_ms = earlier_ms(bounds->ready_ms, ms);
 }
 
 static void count_block(struct lag_count *count, const struct block *block)
@@ -75,7 +129,7 @@ static void count_block(struct lag_count *count, const struct block *block)
             uint64_t alike = position_run(&count->done, run.actor, at, last, &is_done);
             count->events += is_done ? 0 : alike;
             if (!is_done && count->bounds) {
-                note_age(count, &run, at, alike);
+                note_age(count, block->kind, &run, at, at + alike - 1);
             }
             at += alike;
         }
