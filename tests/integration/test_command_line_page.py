@@ -68,6 +68,11 @@ def the_page_on_scripts_names_the_real_fields(folder):
         page.run_examples()
         generation = json.loads(page.run("weir backup --list saved --output json"))
         cluster = json.loads(page.run("weir cluster status --output json"))
+        page.run("weir subscriptions create mail -n /jobs")
+        subscription = json.loads(page.run("weir subscriptions show mail --output json"))
+        preview = "weir retention set /jobs --done-by mail --dry-run --output json"
+        expect_equal(documented_fields("retention set"), set(json.loads(page.run(preview))))
+    expect_equal(documented_fields("subscriptions show") - set(subscription), set())
     expect_equal(documented_fields("backup --list"), set(generation))
     expect_equal(documented_fields("cluster status") - {*cluster, *cluster["members"][0]}, set())
 
