@@ -135,14 +135,15 @@ static bool take_offset_minutes(const char **text, int *minutes_out)
     if (take_any(text, "Zz")) {
         return true;
     }
+    (void)take_any(text, " ");
     bool is_minus = **text == '-';
     unsigned hours;
-    unsigned minutes;
+    unsigned minutes = 0;
     if (!take_any(text, "+-") || !take_digits(text, 2, 23, &hours)) {
         return false;
     }
-    (void)take_any(text, ":");
-    if (!take_digits(text, 2, 59, &minutes)) {
+    bool has_minutes = take_any(text, ":") || **text != '\0';
+    if (has_minutes && !take_digits(text, 2, 59, &minutes)) {
         return false;
     }
     *minutes_out = (int)(hours * 60 + minutes) * (is_minus ? -1 : 1);

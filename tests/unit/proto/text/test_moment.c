@@ -36,6 +36,9 @@ START_TEST(times_without_a_zone_are_local)
     expect_moment("2026-11-21 10:00", midnight_ms + 10 * HOUR_MS);
     expect_moment("2026-11-21T10:00:30", midnight_ms + 10 * HOUR_MS + 30000);
     expect_moment("2026-11-21T10:00:00Z", midnight_ms + 11 * HOUR_MS);
+    expect_moment("2026-11-21 10:00:00+02", midnight_ms + 9 * HOUR_MS);
+    expect_moment("2026-11-21 10:00 +02:00", midnight_ms + 9 * HOUR_MS);
+    expect_moment("2026-11-21 03:00:00 -05", midnight_ms + 9 * HOUR_MS);
     expect_moment("2026-11-21 10:00:00+02:00", midnight_ms + 9 * HOUR_MS);
     expect_moment("2026-11-21 10:00:00 UTC", midnight_ms + 11 * HOUR_MS);
     expect_moment("2026-11-21 UTC", midnight_ms + HOUR_MS);
