@@ -141,6 +141,7 @@ text_library = static_library(
     'text/json_writer.c',
     'text/moment.c',
     'text/removal_json.c',
+    'text/opaque_cursor.c',
     'text/parse.c',
     'text/status_json.c',
     'text/subscription_json.c',

@@ -1,0 +1,220 @@
+#include "proto/text/opaque_cursor.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "proto/base/base64.h"
+#include "proto/base/hash.h"
+#include "proto/base/limits.h"
+#include "proto/model/uuid.h"
+
+enum {
+    HEAD_BYTES = 5,        // mark and check
+    NUMBER_BYTES_MAX = 10, // 64 bits, 7 a byte
+    ENTRY_BYTES_MAX = 3 + NUMBER_BYTES_MAX,
+    FILL_BYTES_MAX = 2,
+    MARK_DIGITS = 4,
+    TEXT_LENGTH_MIN = 12,
+};
+
+static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+uint32_t cursor_mark_of(struct bytes cluster_uuid)
+{
+    return (uint32_t)(hash64(cluster_uuid) >> 40);
+}
+
+static uint16_t check_of(uint32_t mark, struct bytes numbers)
+{
+    return (uint16_t)hash64_keyed(numbers, mark);
+}
+
+// --- Writing -----------------------------------------------------------------------------------
+
+static uint8_t *put_number(uint8_t *at, uint64_t number)
+{
+    while (number >= 0x80) {
+        *at++ = (uint8_t)(number | 0x80);
+        number >>= 7;
+    }
+    *at++ = (uint8_t)number;
+    return at;
+}
+
+static uint8_t *put_vector(uint8_t *at, const struct version_vector *vector)
+{
+    uint64_t highest = 0;
+    uint16_t before = 0;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        uint64_t counter = vector->entries[i].counter;
+        highest = counter > highest ? counter : highest;
+    }
+    at = put_number(at, highest);
+    at = put_number(at, vector->count);
+    for (uint32_t i = 0; i < vector->count; i++) {
+        at = put_number(at, vector->entries[i].actor - before);
+        at = put_number(at, highest - vector->entries[i].counter);
+        before = vector->entries[i].actor;
+    }
+    return at;
+}
+
+static uint8_t *put_accounted(uint8_t *at, struct bytes accounted)
+{
+    if (accounted.length == 0) {
+        return at;
+    }
+    at = put_number(at, accounted.length);
+    memcpy(at, accounted.data, accounted.length);
+    return at + accounted.length;
+}
+
+int cursor_format(uint32_t mark, const struct version_vector *vector, struct bytes accounted,
+                  struct buffer *out)
+{
+    // The bytes are made behind the room for their text.
+    size_t bytes_max = HEAD_BYTES + 3 * NUMBER_BYTES_MAX + (size_t)vector->count * ENTRY_BYTES_MAX +
+                       accounted.length + FILL_BYTES_MAX;
+    size_t text_max = 1 + (bytes_max + 2) / 3 * 4;
+    int err = buffer_reserve(out, text_max + bytes_max);
+    if (err != 0) {
+        return err;
+    }
+    uint8_t *text = out->data + out->length;
+    uint8_t *head = text + text_max;
+    uint8_t *end = put_accounted(put_vector(head + HEAD_BYTES, vector), accounted);
+    memset(end, 0, FILL_BYTES_MAX);
+    size_t length = ((size_t)(end - head) + FILL_BYTES_MAX) / 3 * 3;
+    uint16_t check = check_of(mark, bytes_of(head + HEAD_BYTES, length - HEAD_BYTES));
+    store_be32(head, mark << 8 | check >> 8);
+    head[4] = (uint8_t)check;
+    *text++ = 'c';
+    text = base64_put(BASE64_URL, bytes_of(head, length), text);
+    out->length = (size_t)(text - out->data);
+    return 0;
+}
+
+// --- Reading -----------------------------------------------------------------------------------
+
+static bool take_number(struct bytes *rest, uint64_t *number_out)
+{
+    uint64_t number = 0;
+    for (unsigned shift = 0; rest->length > 0 && shift < 64; shift += 7) {
+        uint8_t byte = *rest->data;
+        *rest = bytes_of(rest->data + 1, rest->length - 1);
+        number |= (uint64_t)(byte & 0x7f) << shift;
+        if (byte < 0x80) {
+            *number_out = number;
+            return true;
+        }
+    }
+    return false;
+}
+
+static int take_accounted(struct bytes rest, struct buffer *accounted)
+{
+    uint64_t length;
+    if (rest.length <= FILL_BYTES_MAX) {
+        return 0;
+    }
+    if (!take_number(&rest, &length) || length == 0 || length > rest.length ||
+        rest.length - length > FILL_BYTES_MAX) {
+        return ERR_INVALID;
+    }
+    return accounted != NULL ? buffer_append(accounted, bytes_of(rest.data, length)) : 0;
+}
+
+static int take_vector(struct bytes rest, struct version_vector *out, struct buffer *accounted)
+{
+    uint64_t highest;
+    uint64_t count;
+    uint64_t actor = 0;
+    if (!take_number(&rest, &highest) || !take_number(&rest, &count) || highest > COUNTER_MAX ||
+        count > rest.length / 2) {
+        return ERR_INVALID;
+    }
+    for (; count > 0; count--) {
+        uint64_t step;
+        uint64_t below;
+        if (!take_number(&rest, &step) || !take_number(&rest, &below) || step == 0 ||
+            step > ACTORS_MAX - actor || below >= highest) {
+            return ERR_INVALID;
+        }
+        actor += step;
+        int err = version_vector_set(out, (uint16_t)actor, highest - below);
+        if (err != 0) {
+            return err;
+        }
+    }
+    return take_accounted(rest, accounted);
+}
+
+static int take_cursor(uint32_t mark, struct bytes bytes, struct version_vector *out,
+                       struct buffer *accounted)
+{
+    if (bytes.length < HEAD_BYTES) {
+        return ERR_INVALID;
+    }
+    uint32_t front = load_be32(bytes.data);
+    struct bytes numbers = bytes_of(bytes.data + HEAD_BYTES, bytes.length - HEAD_BYTES);
+    if ((uint16_t)(front << 8 | bytes.data[4]) != check_of(front >> 8, numbers)) {
+        return ERR_INVALID;
+    }
+    return front >> 8 == mark ? take_vector(numbers, out, accounted) : ERR_FOREIGN;
+}
+
+int cursor_parse(uint32_t mark, struct bytes text, struct version_vector *out,
+                 struct buffer *accounted, struct reason *reason)
+{
+    struct buffer bytes = {0};
+    version_vector_clear(out);
+    if (accounted != NULL) {
+        buffer_clear(accounted);
+    }
+    if (text.length > 0 && *text.data == '@') {
+        return version_vector_parse(text, out, reason);
+    }
+    if (text.length == 0 || *text.data != 'c') {
+        return reason_set(reason, ERR_INVALID, "a cursor begins with 'c' or '@'");
+    }
+    struct bytes digits = bytes_of(text.data + 1, text.length - 1); // always whole groups of four
+    int err = digits.length % 4 == 0 ? base64_decode(BASE64_URL, digits, &bytes) : ERR_INVALID;
+    err = err != 0 ? err : take_cursor(mark, buffer_bytes(&bytes), out, accounted);
+    buffer_deinit(&bytes);
+    if (err == ERR_INVALID) {
+        reason_set(reason, err, "the cursor is cut off or changed: use it as the node gave it");
+    } else if (err == ERR_FOREIGN) {
+        reason_set(reason, err, "the cursor is of another cluster, and means nothing in this one");
+    }
+    return err;
+}
+
+bool cursor_is_opaque(const char *text)
+{
+    size_t length = strlen(text);
+    for (size_t i = 0; i < length; i++) {
+        if (strchr(DIGITS, text[i]) == NULL) {
+            return false;
+        }
+    }
+    struct uuid uuid; // has only such digits too
+    return text[0] == 'c' && length >= TEXT_LENGTH_MIN && uuid_parse(text, &uuid) != 0;
+}
+
+uint32_t cursor_mark_in(struct bytes text)
+{
+    assert(text.length > MARK_DIGITS);
+    uint32_t mark = 0;
+    for (size_t i = 1; i <= MARK_DIGITS; i++) {
+        mark = mark << 6 | (uint32_t)(strchr(DIGITS, text.data[i]) - DIGITS);
+    }
+    return mark;
+}
+
+bool cursor_is_of_cluster(const char *text, const char *uuid_text)
+{
+    struct uuid uuid;
+    return uuid_parse(uuid_text, &uuid) == 0 &&
+           cursor_mark_of(bytes_of(uuid.bytes, sizeof uuid.bytes)) ==
+               cursor_mark_in(bytes_of_text(text));
+}
