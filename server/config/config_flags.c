@@ -107,6 +107,7 @@ static const struct argp_option OPTIONS[] = {
      6},
     {"receive-backup", FLAG_RECEIVE_BACKUP, "DIR", OPTION_HIDDEN, "What weir restore runs", 6},
     {"join", FLAG_JOIN, NULL, OPTION_HIDDEN, "The same, for weir restore --join", 6},
+    {NULL, 'h', NULL, 0, "The same as --help", -1},
     {0},
 };
 
@@ -208,6 +209,18 @@ static int value_of_flag(enum config_key key, const char *text, char *out, size_
     return 0;
 }
 
+// Other servers take -h HOST. A script with that mistake must not end with status 0.
+static error_t show_help(struct argp_state *state)
+{
+    const struct flags *flags = state->input;
+    if (state->next < state->argc) {
+        reason_set(flags->reason, ERR_INVALID, "-h shows help: put it last, or use --listen ADDR");
+        return EINVAL;
+    }
+    argp_state_help(state, state->out_stream, ARGP_HELP_STD_HELP);
+    return 0;
+}
+
 static error_t parse_flag(int flag, char *text, struct argp_state *state)
 {
     struct flags *flags = state->input;
@@ -235,6 +248,8 @@ static error_t parse_flag(int flag, char *text, struct argp_state *state)
             return EINVAL;
         }
         return 0;
+    case 'h':
+        return show_help(state);
     case FLAG_CHECK_CONFIG:
         config->check_only = true;
         return 0;
