@@ -3,162 +3,117 @@
 // namespaces PREFIX'. These may be any text, so no shell is given them where it expands words.
 
 #include <ctype.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client-cli/common/command.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/print_event.h"
 #include "client-cli/completion_names.h"
 #include "proto/text/json.h"
 
+enum { ACTION_BASH, ACTION_ZSH, ACTION_FISH, ACTION_NAMESPACES, ACTION_SUBSCRIPTIONS };
+
 struct options {
-    struct connection_options *connection;
     enum format format;
-    const char *shell; // or whose names
+    int action;
     const char *prefix;
 };
 
-static const struct argp_option option_table[] = {
-    {"output", OPTION_OUTPUT, "FORMAT", 0,
-     "human (the script) or json (an object with the script in it) (default: human)", 0},
+static const struct action actions[] = {
+    [ACTION_BASH] = {"bash", "", "print the completion script for bash"},
+    [ACTION_ZSH] = {"zsh", "", "print the completion script for zsh"},
+    [ACTION_FISH] = {"fish", "", "print the completion script for fish"},
+    [ACTION_NAMESPACES] = {"namespaces", "[PREFIX]"},
+    [ACTION_SUBSCRIPTIONS] = {"subscriptions", "[PREFIX]"},
     {0},
 };
 
-static const struct action shells[] = {{"bash"}, {"zsh"}, {"fish"}, {0}};
-static const char *const kinds[] = {
-    [COMPLETION_NAMESPACES] = "namespaces", [COMPLETION_SUBSCRIPTIONS] = "subscriptions"};
-
-static bool is_of_names(const struct options *options)
+static void set_word(void *input, const char *text, struct option_parser *parser)
 {
-    return strcmp(options->shell, kinds[COMPLETION_NAMESPACES]) == 0 ||
-           strcmp(options->shell, kinds[COMPLETION_SUBSCRIPTIONS]) == 0;
-}
-
-static void set_word(struct options *options, const char *text, struct argp_state *state)
-{
-    if (!options->shell) {
-        options->shell = text;
-        if (actions_find(shells, text) < 0 && !is_of_names(options)) {
-            argp_error(state, "'%s' is not one of bash, zsh, fish", text);
-        }
-    } else if (is_of_names(options) && !options->prefix) {
-        options->prefix = text;
-    } else {
-        argp_error(state, "unexpected argument '%s'", text);
+    struct options *options = input;
+    if (parser->action < ACTION_NAMESPACES || options->prefix) {
+        option_refuse(parser, "unexpected argument '%s'", text);
     }
+    options->prefix = text;
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void set_action(void *input, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        return 0;
-    case ARGP_KEY_ARG:
-        set_word(options, argument, state);
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing shell: %s", actions_names(shells).text);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
+    struct options *options = input;
+    options->action = parser->action;
 }
 
-static const struct argp completion_argp = {
-    .options = option_table,
-    .parser = parse,
-    .args_doc = "bash|zsh|fish",
-    .doc = "Print a completion script for a shell.\v"
-           "Examples:\n"
-           "  . <(weir completion bash)\n"
-           "  weir completion zsh > ~/.zfunc/_weir\n"
-           "  weir completion fish > ~/.config/fish/completions/weir.fish",
-    .children = connection_children,
+static const struct option_row rows[] = {
+    {"output", 'o', "FORMAT", NULL,
+     "human (the script) or json (an object with the script in it) (default: human)",
+     AS_FORMAT(struct options, format, report_formats)},
+    {0},
 };
 
-// The options of a parser and its children, one by one: i counts through them all.
-static const struct argp_option *option_at(const struct argp *argp, size_t i)
+static const struct syntax completion_syntax = {
+    .options = {rows, set_action},
+    .actions = actions,
+    .operand = set_word,
+    .missing = "shell",
+    .usage = "bash|zsh|fish",
+    .description = "Print a completion script for a shell.",
+    .examples = {". <(weir completion bash)", "weir completion zsh > ~/.zfunc/_weir",
+                 "weir completion fish > ~/.config/fish/completions/weir.fish"},
+};
+
+// The options that a shell offers: those with a help text and a long name.
+static void list_offered(struct option_list *list, const struct command *command)
 {
-    const struct argp_child *child = argp->children;
-    for (const struct argp *table = argp; table; table = child ? (child++)->argp : NULL) {
-        const struct argp_option *option = table->options;
-        for (; option && (option->name || option->doc); option++) {
-            if (option->name && !(option->flags & OPTION_HIDDEN) && i-- == 0) { // or headings
-                return option;
-            }
+    option_list_init(list, command->syntax);
+    size_t count = 0;
+    for (size_t i = 0; i < list->count; i++) {
+        if (list->entries[i].row->help && list->entries[i].row->name[0]) {
+            list->entries[count++] = list->entries[i];
         }
     }
-    return NULL;
+    list->count = count;
 }
 
-// Whether it has a short form. The keys of the others are beyond what isprint may be given.
-static bool has_letter(const struct argp_option *option)
+// The ? of --help would be a wildcard in the scripts.
+static bool has_letter(const struct option_row *option)
 {
-    return option->key > 0 && option->key <= UCHAR_MAX && isprint(option->key);
+    return isalpha((unsigned char)option->letter);
 }
 
-static bool is_connection_option(const struct argp_option *option)
+static bool is_file(const struct option_row *option)
 {
-    const struct argp_option *other;
-    for (size_t i = 0; (other = option_at(&connection_options_argp, i)); i++) {
-        if (other == option) {
-            return true;
-        }
-    }
-    return false;
+    return option->complete == COMPLETE_FILE || option->complete == COMPLETE_DIRECTORY;
 }
 
-// The values that an option's argument can have, separated by blanks; NULL: anything. `command` is
-// NULL for the options of `weir' itself, here and below.
-static const char *values_of(const struct command *command, const struct argp_option *option)
+// The action of this command that lists the option's values, or NULL.
+static const char *names_of(const struct option_row *option)
 {
-    if (option->key == OPTION_OUTPUT) {
-        return command && command->prints_events ? "human json raw data" : "human json";
-    }
-    if (option->key == OPTION_DATA_FORM) {
-        return "text json";
-    }
-    return strcmp(option->name, "from") == 0 ? "beginning end"
-           : strcmp(option->name, "expect") == 0
-               ? (command == &command_bench ? "any" : "any none exists")
-           : strcmp(option->name, "order") == 0      ? "arrival stable"
-           : strcmp(option->name, "ack") == 0        ? "auto manual"
-           : strcmp(option->name, "on-gone") == 0    ? "continue fail"
-           : strcmp(option->name, "on-restore") == 0 ? "continue fail"
-           : strcmp(option->name, "group-key") == 0  ? "none namespace attribute:"
-                                                     : NULL;
-}
-
-// Whose names the argument of an option can be; NULL: nobody's.
-static const char *names_of(const struct argp_option *option)
-{
-    return strcmp(option->name, "namespace") == 0      ? kinds[COMPLETION_NAMESPACES]
-           : strcmp(option->name, "subscription") == 0 ? kinds[COMPLETION_SUBSCRIPTIONS]
+    return option->complete == COMPLETE_NAMESPACE      ? actions[ACTION_NAMESPACES].name
+           : option->complete == COMPLETE_SUBSCRIPTION ? actions[ACTION_SUBSCRIPTIONS].name
                                                        : NULL;
 }
 
 // What its argument is, as zsh completes it; NULL: no file.
 static const char *files_of(const struct command *command)
 {
-    return command->operand == OPERAND_DIRECTORY ? "directory:_files -/"
-           : command->operand == OPERAND_FILE    ? "file:_files"
-                                                 : NULL;
+    return command->syntax->complete == COMPLETE_DIRECTORY ? "directory:_files -/"
+           : command->syntax->complete == COMPLETE_FILE    ? "file:_files"
+                                                           : NULL;
 }
 
-static void write_words(FILE *out, const struct argp *argp)
+static void write_words(FILE *out, const struct command *command)
 {
-    const struct argp_option *option;
-    for (size_t i = 0; (option = option_at(argp, i)); i++) {
+    struct option_list list;
+    list_offered(&list, command);
+    for (size_t i = 0; i < list.count; i++) {
+        const struct option_row *option = list.entries[i].row;
         fprintf(out, " --%s", option->name);
         if (has_letter(option)) {
-            fprintf(out, " -%c", option->key);
+            fprintf(out, " -%c", option->letter);
         }
     }
-    fputs(" --help", out);
 }
 
 static void write_commands(FILE *out, const struct cli *cli, const char *separator)
@@ -170,74 +125,52 @@ static void write_commands(FILE *out, const struct cli *cli, const char *separat
 
 static void write_arguments(FILE *out, const struct cli *cli, const struct command *command)
 {
-    for (size_t i = 0; command->actions && command->actions[i].name; i++) {
-        fprintf(out, "%s%s", i > 0 ? " " : "", command->actions[i].name);
+    for (size_t i = 0; command->syntax->actions && command->syntax->actions[i].summary; i++) {
+        fprintf(out, "%s%s", i > 0 ? " " : "", command->syntax->actions[i].name);
     }
     if (command == &command_help) {
         write_commands(out, cli, " ");
     }
 }
 
-// Bash patterns for the places where such an operand follows, separated by '|'. They are matched
-// against the command and the word before the cursor.
-static void write_bash_places(FILE *out, const struct cli *cli, enum operand operand)
+// Writes the case for the word that follows `dashes` and `name`.
+static void write_bash_case(FILE *out, const struct command *command, const char *dashes,
+                            const char *name, const struct option_row *value)
 {
-    const char *separator = "";
-    for (size_t i = 0; cli->commands[i]; i++) {
-        const struct command *command = cli->commands[i];
-        if (command->operand == operand) {
-            fprintf(out, "%s'%s %s'", separator, command->name, command->name);
-            separator = "|";
-        }
-        for (const struct action *action = command->actions; action && action->name; action++) {
-            if (action->operand == operand) {
-                fprintf(out, "%s'%s %s'", separator, command->name, action->name);
-                separator = "|";
-            }
-        }
+    if (!value->choices && value->complete == COMPLETE_NONE) {
+        return;
+    }
+    fprintf(out, "        '%s %s%s'", command->name, dashes, name);
+    if (has_letter(value)) {
+        fprintf(out, "|'%s -%c'", command->name, value->letter);
+    }
+    if (value->choices) {
+        fprintf(out, ") words='%s' ;;\n", choices_join(value->choices, " ", " ").text);
+    } else if (names_of(value)) {
+        fprintf(out, ") _weir_names %s \"$word\"; return ;;\n", names_of(value));
+    } else {
+        fprintf(out,
+                ") [[ $word == -* ]] || { COMPREPLY=($(compgen -%c -- \"$word\")); return; } ;;\n",
+                value->complete == COMPLETE_FILE ? 'f' : 'd');
     }
 }
 
-// Of options and actions, by the word before.
-static void write_bash_values(FILE *out, const struct cli *cli)
+// The values of options and the operands, by the word before them.
+static void write_bash_values(FILE *out, const struct command *command)
 {
-    fputs("    case \"$command $before\" in\n"
-          "        *' -n'|*' --namespace') _weir_names namespaces \"$word\"; return ;;\n"
-          "        *' --subscription'|",
-          out);
-    write_bash_places(out, cli, OPERAND_SUBSCRIPTION);
-    fputs(")\n"
-          "            _weir_names subscriptions \"$word\"; return ;;\n"
-          "        *' --from') words='beginning end' ;;\n"
-          "        *' --order') words='arrival stable' ;;\n"
-          "        *' --ack') words='auto manual' ;;\n"
-          "        *' --on-gone') words='continue fail' ;;\n"
-          "        *' --on-restore') words='continue fail' ;;\n"
-          "        *' --group-key') words='none namespace attribute:' ;;\n"
-          "        get' --output'|consume' --output'|last' --output') words='human json raw data' "
-          ";;\n"
-          "        get' --data'|consume' --data'|last' --data') words='text json' ;;\n"
-          "        run' --output') return ;;\n"
-          "        run' --sign-key'|run' --trust'|run' --state-dir')\n"
-          "            COMPREPLY=($(compgen -f -- \"$word\")); return ;;\n"
-          "        *' --output') words='human json' ;;\n"
-          "        *' --lines'|*' --json'|*' --cursor-file'|*' --socket'|*' --ca'|*' "
-          "--token-file'|*' --data-dir')\n"
-          "            COMPREPLY=($(compgen -f -- \"$word\")); return ;;\n"
-          "        ",
-          out);
-    write_bash_places(out, cli, OPERAND_DIRECTORY);
-    fputs("|*' --verify'|*' --archive')\n"
-          "            [[ $word == -* ]] || { COMPREPLY=($(compgen -d -- "
-          "\"$word\")); return; } ;;\n"
-          "        ",
-          out);
-    write_bash_places(out, cli, OPERAND_FILE);
-    fputs(")\n"
-          "            [[ $word == -* ]] || { COMPREPLY=($(compgen -f -- "
-          "\"$word\")); return; } ;;\n"
-          "    esac\n",
-          out);
+    const struct syntax *syntax = command->syntax;
+    const struct option_row operand = {.complete = syntax->complete};
+    write_bash_case(out, command, "", command->name, &operand);
+    for (const struct action *action = syntax->actions; action && action->name; action++) {
+        write_bash_case(out, command, "", action->name,
+                        &(struct option_row){.complete = action->complete});
+    }
+    struct option_list list;
+    list_offered(&list, command);
+    for (size_t i = 0; i < list.count; i++) {
+        const struct option_row *row = list.entries[i].row;
+        write_bash_case(out, command, "--", row->name, row->argument ? row : &operand);
+    }
 }
 
 static void write_bash(FILE *out, const struct cli *cli)
@@ -273,19 +206,24 @@ static void write_bash(FILE *out, const struct cli *cli)
           "    done\n"
           "    COMPREPLY=()\n",
           out);
-    write_bash_values(out, cli);
+    fputs("    case \"$command $before\" in\n", out);
+    write_bash_values(out, cli->program);
+    for (size_t i = 0; cli->commands[i]; i++) {
+        write_bash_values(out, cli->commands[i]);
+    }
+    fputs("    esac\n", out);
     fputs("    if [[ -z $words ]]; then\n"
           "        case \"$command\" in\n"
           "            '') words='",
           out);
     write_commands(out, cli, " ");
-    write_words(out, &connection_options_argp);
-    fputs(" --version' ;;\n", out);
+    write_words(out, cli->program);
+    fputs("' ;;\n", out);
     for (size_t i = 0; cli->commands[i]; i++) {
         const struct command *command = cli->commands[i];
         fprintf(out, "            %s) words='", command->name);
         write_arguments(out, cli, command);
-        write_words(out, command->argp);
+        write_words(out, command);
         fputs("' ;;\n", out);
     }
     fputs("        esac\n"
@@ -307,28 +245,21 @@ static void write_quoted(FILE *out, const char *text, const char *special)
     }
 }
 
-static bool is_file(const struct argp_option *option)
+static void write_zsh_option(FILE *out, const struct option_row *option, bool is_short)
 {
-    return option->arg && strstr("FILE|-PATH|DIR|LOCATION", option->arg);
-}
-
-static void write_zsh_option(FILE *out, const struct command *command,
-                             const struct argp_option *option, bool is_short)
-{
-    const char *values = values_of(command, option);
     if (is_short) {
-        fprintf(out, " \\\n        '*-%c[", option->key);
+        fprintf(out, " \\\n        '*-%c[", option->letter);
     } else {
-        fprintf(out, " \\\n        '*--%s%s[", option->name, option->arg ? "=" : "");
+        fprintf(out, " \\\n        '*--%s%s[", option->name, option->argument ? "=" : "");
     }
-    write_quoted(out, option->doc, "[]:");
+    write_quoted(out, option->help, "[]:");
     putc(']', out);
-    if (option->arg) {
+    if (option->argument) {
         putc(':', out);
-        write_quoted(out, option->arg, ":");
-        if (values) {
+        write_quoted(out, option->argument, ":");
+        if (option->choices) {
             fputs(":(", out);
-            write_quoted(out, values, ":");
+            write_quoted(out, choices_join(option->choices, " ", " ").text, ":");
             putc(')', out);
         } else if (names_of(option)) {
             fprintf(out, ":_weir_%s", names_of(option));
@@ -341,12 +272,13 @@ static void write_zsh_option(FILE *out, const struct command *command,
 
 static void write_zsh_options(FILE *out, const struct command *command)
 {
-    const struct argp *argp = command ? command->argp : &connection_options_argp;
-    const struct argp_option *option;
-    for (size_t i = 0; (option = option_at(argp, i)); i++) {
-        write_zsh_option(out, command, option, false);
+    struct option_list list;
+    list_offered(&list, command);
+    for (size_t i = 0; i < list.count; i++) {
+        const struct option_row *option = list.entries[i].row;
+        write_zsh_option(out, option, false);
         if (has_letter(option)) {
-            write_zsh_option(out, command, option, true);
+            write_zsh_option(out, option, true);
         }
     }
 }
@@ -394,7 +326,7 @@ static void write_zsh(FILE *out, const struct cli *cli)
         fputs(")' ;;\n", out);
     }
     fputs("    *) _arguments", out);
-    write_zsh_options(out, NULL);
+    write_zsh_options(out, cli->program);
     fputs(" \\\n        '*:command:((", out);
     for (size_t i = 0; cli->commands[i]; i++) {
         fprintf(out, "%s\\:\"%s\" ", cli->commands[i]->name, cli->commands[i]->summary);
@@ -408,24 +340,22 @@ static void write_zsh(FILE *out, const struct cli *cli)
           out);
 }
 
-static void write_fish_option(FILE *out, const char *condition, const struct command *command,
-                              const struct argp_option *option)
+static void write_fish_option(FILE *out, const char *condition, const struct option_row *option)
 {
-    const char *values = option->arg ? values_of(command, option) : NULL;
     fprintf(out, "complete -c weir %s -l %s", condition, option->name);
     if (has_letter(option)) {
-        fprintf(out, " -s %c", option->key);
+        fprintf(out, " -s %c", option->letter);
     }
-    if (values) {
-        fprintf(out, " -x -a '%s'", values);
-    } else if (option->arg && names_of(option)) {
+    if (option->choices) {
+        fprintf(out, " -x -a '%s'", choices_join(option->choices, " ", " ").text);
+    } else if (option->argument && names_of(option)) {
         fprintf(out, " -x -a '(weir completion %s -- (commandline -ct) 2> /dev/null)'",
                 names_of(option));
-    } else if (option->arg) {
+    } else if (option->argument) {
         fputs(is_file(option) ? " -r -F" : " -x", out);
     }
     fputs(" -d '", out);
-    for (const char *text = option->doc; *text; text++) {
+    for (const char *text = option->help; *text; text++) {
         fputs(*text == '\'' ? "\\'" : (char[2]){*text}, out);
     }
     fputs("'\n", out);
@@ -433,10 +363,12 @@ static void write_fish_option(FILE *out, const char *condition, const struct com
 
 static void write_fish(FILE *out, const struct cli *cli)
 {
-    const struct argp_option *option;
+    struct option_list list;
     fputs("# fish completion for weir\ncomplete -c weir -f\n", out);
-    for (size_t i = 0; (option = option_at(&connection_options_argp, i)); i++) {
-        write_fish_option(out, "", NULL, option);
+    list_offered(&list, cli->program);
+    for (size_t i = 0; i < list.count; i++) {
+        const struct option_row *option = list.entries[i].row;
+        write_fish_option(out, "", option);
     }
     for (size_t i = 0; cli->commands[i]; i++) {
         const struct command *command = cli->commands[i];
@@ -444,7 +376,7 @@ static void write_fish(FILE *out, const struct cli *cli)
         fprintf(out, "complete -c weir -n __fish_use_subcommand -a %s -d '%s'\n", command->name,
                 command->summary);
         snprintf(condition, sizeof condition, "-n '__fish_seen_subcommand_from %s'", command->name);
-        if (command->actions || command == &command_help) {
+        if (command->syntax->actions || command == &command_help) {
             fprintf(out, "complete -c weir %s -a '", condition);
             write_arguments(out, cli, command);
             fputs("'\n", out);
@@ -452,9 +384,12 @@ static void write_fish(FILE *out, const struct cli *cli)
         if (files_of(command)) {
             fprintf(out, "complete -c weir %s -F\n", condition);
         }
-        for (size_t j = 0; (option = option_at(command->argp, j)); j++) {
-            if (!is_connection_option(option)) {
-                write_fish_option(out, condition, command, option);
+        list_offered(&list, command);
+        for (size_t j = 0; j < list.count; j++) {
+            const struct option_row *option = list.entries[j].row;
+            if (list.entries[j].use.set != &connection_option_set &&
+                list.entries[j].use.set != &help_option_set) {
+                write_fish_option(out, condition, option);
             }
         }
     }
@@ -465,19 +400,18 @@ static int print(const struct options *options, struct output *output, struct by
     if (options->format == FORMAT_HUMAN) {
         return buffer_append(&output->buffer, script);
     }
-    int err = output_text(output, "{\"shell\":\"%s\",\"script\":", options->shell);
+    int err = output_text(output, "{\"shell\":\"%s\",\"script\":", actions[options->action].name);
     err = err != 0 ? err : json_append_string(&output->buffer, script);
     return err != 0 ? err : json_append(&output->buffer, "}\n");
 }
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.connection = &cli->connection};
-    command_parse(&command_completion, argc, argv, &options, &options.format);
-    if (is_of_names(&options)) {
-        enum completion_kind kind = strcmp(options.shell, kinds[COMPLETION_NAMESPACES]) == 0
-                                        ? COMPLETION_NAMESPACES
-                                        : COMPLETION_SUBSCRIPTIONS;
+    struct options options = {0};
+    command_parse(&command_completion, cli, argc, argv, &options);
+    if (options.action >= ACTION_NAMESPACES) {
+        enum completion_kind kind =
+            options.action == ACTION_NAMESPACES ? COMPLETION_NAMESPACES : COMPLETION_SUBSCRIPTIONS;
         return completion_names(cli, kind, options.prefix ? options.prefix : "");
     }
     char *script = NULL;
@@ -487,9 +421,9 @@ static int run(struct cli *cli, int argc, char **argv)
         cli_say("%s", err_text(ERR_MEMORY));
         return STATUS_FAILURE;
     }
-    if (strcmp(options.shell, "bash") == 0) {
+    if (options.action == ACTION_BASH) {
         write_bash(out, cli);
-    } else if (strcmp(options.shell, "zsh") == 0) {
+    } else if (options.action == ACTION_ZSH) {
         write_zsh(out, cli);
     } else {
         write_fish(out, cli);
@@ -506,7 +440,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_completion = {
     .name = "completion",
     .summary = "print a completion script for bash, zsh or fish",
-    .argp = &completion_argp,
-    .actions = shells,
+    .task = TASK_OTHER,
+    .syntax = &completion_syntax,
     .run = run,
 };

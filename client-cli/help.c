@@ -1,61 +1,64 @@
 // `weir help consume` is `weir consume --help`: people know it from git.
 
-#include <stdio.h>
-#include <string.h>
-
 #include "client-cli/common/command.h"
+#include "client-cli/common/command_help.h"
+
+#include "client-cli/common/option_values.h"
 
 struct options {
-    const struct cli *cli;
-    const struct command *command; // NULL: about all of them
+    const struct command *command;
+    int action;
 };
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void add_word(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    if (key != ARGP_KEY_ARG) {
-        return ARGP_ERR_UNKNOWN;
+    struct options *options = input;
+    if (parser->operands_count == 0) {
+        options->command = option_command(text, parser);
+    } else if (parser->operands_count == 1 && options->command->syntax->actions) {
+        options->action = option_action(options->command->syntax->actions, text, parser);
+    } else {
+        option_refuse(parser, "unexpected argument '%s': help takes one command", text);
     }
-    if (options->command) {
-        argp_error(state, "unexpected argument '%s': help takes one command", argument);
-    }
-    for (size_t i = 0; options->cli->commands[i]; i++) {
-        if (strcmp(options->cli->commands[i]->name, argument) == 0) {
-            options->command = options->cli->commands[i];
-            return 0;
-        }
-    }
-    argp_error(state, "'%s' is not a weir command; `weir help' lists them", argument);
-    return 0;
 }
 
-static const struct argp help_argp = {
-    .parser = parse,
-    .args_doc = "[COMMAND]",
-    .doc = "Explain a command, or list all of them.\v"
-           "Examples:\n"
-           "  weir help\n"
-           "  weir help consume\n"
-           "  weir consume --help",
+static const struct syntax help_syntax = {
+    .operand = add_word,
+    .is_offline = true,
+    .usage = "[COMMAND [ACTION]]",
+    .description = "Explain a command, or list all of them.",
+    .examples = {"weir help", "weir help consume", "weir help subscriptions retry"},
 };
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.cli = cli};
-    argp_parse(&help_argp, argc, argv, 0, NULL, &options);
-    if (!options.command) {
-        return cli->help();
-    }
-    char name[64];
-    char option[] = "--help";
-    snprintf(name, sizeof name, "weir %s", options.command->name);
-    char *words[] = {name, option, NULL};
-    return options.command->run(cli, 2, words);
+    struct options options = {.command = cli->program, .action = -1};
+    command_parse(&command_help, cli, argc, argv, &options);
+    command_help_full(cli, options.command, options.action);
+    return STATUS_OK;
 }
 
 const struct command command_help = {
     .name = "help",
     .summary = "explain a command",
-    .argp = &help_argp,
+    .task = TASK_OTHER,
+    .syntax = &help_syntax,
     .run = run,
+};
+
+static const struct syntax version_syntax = {.is_offline = true, .examples = {"weir version"}};
+
+static int run_version(struct cli *cli, int argc, char **argv)
+{
+    command_parse(&command_version, cli, argc, argv, &(struct options){0});
+    command_help_version();
+    return STATUS_OK;
+}
+
+const struct command command_version = {
+    .name = "version",
+    .summary = "print the version of this program",
+    .task = TASK_OTHER,
+    .syntax = &version_syntax,
+    .run = run_version,
 };

@@ -6,7 +6,6 @@
 // Standard files that are closed are kept shut: a socket in their place would be written to. And
 // what standard output did not take is an error, be it the text of --help.
 
-#include <argp.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -21,38 +20,17 @@
 static volatile sig_atomic_t signal_received;
 static int wake_fd = -1;
 
-const char *argp_program_version = "weir " WEIR_VERSION;
-
 static const struct command *const commands[] = {
-    &command_produce,
-    &command_transact,
-    &command_consume,
-    &command_get,
-    &command_last,
-    &command_trace,
-    &command_blob,
-    &command_namespaces,
-    &command_subscriptions,
-    &command_exec,
-    &command_request,
-    &command_run,
-    &command_rm,
-    &command_retention,
-    &command_status,
-    &command_followers,
-    &command_top,
-    &command_cluster,
-    &command_access,
-    &command_link,
-    &command_backup,
-    &command_restore,
-    &command_export,
-    &command_import,
-    &command_ping,
-    &command_bench,
-    &command_completion,
-    &command_help,
-    NULL,
+    &command_produce, &command_transact,   &command_consume,
+    &command_get,     &command_last,       &command_trace,
+    &command_blob,    &command_namespaces, &command_subscriptions,
+    &command_exec,    &command_request,    &command_run,
+    &command_status,  &command_followers,  &command_top,
+    &command_cluster, &command_access,     &command_retention,
+    &command_rm,      &command_link,       &command_backup,
+    &command_restore, &command_export,     &command_import,
+    &command_ping,    &command_bench,      &command_completion,
+    &command_version, &command_help,       NULL,
 };
 
 static void on_signal(int number)
@@ -124,76 +102,34 @@ static void close_output(void)
 }
 
 struct arguments {
-    struct connection_options connection;
     const struct command *command;
     int command_index; // in argv
 };
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void set_command(void *input, const char *text, struct option_parser *parser)
 {
-    struct arguments *arguments = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &arguments->connection;
-        return 0;
-    case ARGP_KEY_ARG:
-        for (size_t i = 0; commands[i]; i++) {
-            if (strcmp(commands[i]->name, argument) == 0) {
-                arguments->command = commands[i];
-            }
-        }
-        if (!arguments->command) {
-            argp_error(state, "'%s' is not a weir command; `weir help' lists them", argument);
-        }
-        arguments->command_index = state->next - 1;
-        state->next = state->argc;
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing command; `weir help' lists them");
-        return EINVAL;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
+    struct arguments *arguments = input;
+    arguments->command = option_command(text, parser);
+    arguments->command_index = parser->state->next - 1;
+    parser->state->next = parser->state->argc;
 }
 
-// The list of commands in --help.
-static char *filter_help(int key, const char *text, void *input)
-{
-    if (key != ARGP_KEY_HELP_POST_DOC) {
-        return (char *)text;
-    }
-    char *help = NULL;
-    size_t length;
-    FILE *out = open_memstream(&help, &length);
-    if (!out) {
-        return (char *)text;
-    }
-    fputs("Commands:\n", out);
-    for (size_t i = 0; commands[i]; i++) {
-        fprintf(out, "  weir %-13s %s\n", commands[i]->name, commands[i]->summary);
-    }
-    fputs("\n" PATTERNS_HELP "\n", out);
-    fputs("\n`weir COMMAND --help' shows its options and examples.\n", out);
-    fclose(out);
-    return help;
-}
-
-static const struct argp main_argp = {
-    .parser = parse,
-    .args_doc = "COMMAND [OPTION...]",
-    .doc = "Write events to a weir cluster, and read them.\v",
-    .children = connection_children,
-    .help_filter = filter_help,
+static const struct syntax program_syntax = {
+    .operand = set_command,
+    .missing = "command; `weir help' lists them",
+    .is_in_order = true,
+    .usage = "COMMAND [OPTION...]",
+    .notes = PATTERNS_HELP "\n\n`weir COMMAND -h' shows examples and the usual options, and `weir "
+                           "COMMAND --help' shows all options.",
+    .examples = {"weir produce -n /orders/7 -d paid", "weir consume -n '/orders/**' --follow",
+                 "weir status"},
 };
 
-static int help(void)
-{
-    struct arguments arguments = {0};
-    char name[] = "weir";
-    char option[] = "--help";
-    char *words[] = {name, option, NULL};
-    return argp_parse(&main_argp, 2, words, 0, NULL, &arguments); // ends the program
-}
+static const struct command program = {
+    .name = "",
+    .summary = "write events to a weir cluster, and read them",
+    .syntax = &program_syntax,
+};
 
 int main(int argc, char **argv)
 {
@@ -203,7 +139,8 @@ int main(int argc, char **argv)
     if (atexit(close_output) != 0) {
         return STATUS_FAILURE;
     }
-    argp_parse(&main_argp, argc, argv, ARGP_IN_ORDER, NULL, &arguments);
+    struct cli cli = {.signal = &signal_received, .commands = commands, .program = &program};
+    command_parse(&program, &cli, argc, argv, &arguments);
 
     int readable = -1;
     if (set_up_signals(&readable) < 0) {
@@ -213,15 +150,12 @@ int main(int argc, char **argv)
     char name[64];
     snprintf(name, sizeof name, "weir %s", arguments.command->name);
     argv[arguments.command_index] = name;
-    struct cli cli = {
-        .connection = arguments.connection,
-        .signal = &signal_received,
-        .wake_fd = readable,
-        .commands = commands,
-        .help = help,
-    };
+    cli.wake_fd = readable;
     int status = arguments.command->run(&cli, argc - arguments.command_index,
                                         argv + arguments.command_index);
+    for (size_t i = 0; i < CURSOR_USES_COUNT; i++) {
+        buffer_deinit(&cli.cursors[i]);
+    }
     close(readable);
     close(wake_fd);
     return status;

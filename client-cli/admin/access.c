@@ -15,25 +15,10 @@
 #include "proto/text/moment.h"
 #include "proto/text/parse.h"
 
-enum {
-    OPTION_PRODUCE = 0x200,
-    OPTION_READ,
-    OPTION_CONSUME,
-    OPTION_LITERAL,
-    OPTION_TRIM,
-    OPTION_MONITOR,
-    OPTION_ADMIN,
-    OPTION_EXPIRES,
-    OPTION_URL,
-    OPTION_LINK,
-    OPTION_DELEGATE,
-    OPTION_ALL,
-};
 enum { RIGHTS_MAX = 32 };                     // what libweir takes
 enum { ACTION_DERIVE = WEIR_ACCESS_OFF + 1 }; // not a request
 
 struct options {
-    struct connection_options *connection;
     struct weir_access_action action;
     const char *produce[RIGHTS_MAX];
     const char *read[RIGHTS_MAX];
@@ -44,111 +29,71 @@ struct options {
     enum format format;
     bool is_derive; // then action.kind means nothing
     bool shows_expired;
-    const char *word;  // the action's; NULL: not given
-    const char *given; // an option that only add, change and derive take; NULL: none
 };
 
-static const struct argp_option option_table[] = {
-    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (one object per line) (default: human)",
-     0},
+static const struct option_group rights_group = {
+    "RIGHTS and expiry", FOR(WEIR_ACCESS_ADD) | FOR(WEIR_ACCESS_CHANGE) | FOR(ACTION_DERIVE)};
 
-    {"all", OPTION_ALL, NULL, 0, "For list: show expired tokens too, as JSON always does", 0},
-
-    {NULL, 0, NULL, 0, "For add, change and derive:", 1},
-    {"produce", OPTION_PRODUCE, "NAMES", 0,
-     "It may produce there: one namespace (/orders/7), a whole subtree ('/orders/**') or '**'; "
-     "repeatable",
-     1},
-    {"read", OPTION_READ, "NAMES", 0,
-     "It may read the events there, as pages and dashboards do; repeatable", 1},
-    {"consume", OPTION_CONSUME, "NAMES", 0,
-     "As --read, and it may use, reset and delete durable subscriptions to them; repeatable", 1},
-    {"trim", OPTION_TRIM, "NAMES", 0,
-     "The events that it produces there may have a time to live (--ttl); repeatable", 1},
-    {"link", OPTION_LINK, "LINK", 0,
-     "The link of this name may keep its position here: it may produce, consume and "
-     "trim " LINK_FOLDER "/LINK; repeatable",
-     1},
-    {"l", OPTION_LINK, "LINK", OPTION_HIDDEN, NULL, 1}, // released abbreviations
-    {"li", OPTION_LINK, "LINK", OPTION_HIDDEN, NULL, 1},
-    {"literal", OPTION_LITERAL, NULL, 0,
-     "Each NAMES is one namespace, even if it has '*' in it. Use it when a name contains an id "
-     "from outside",
-     1},
-    {"monitor", OPTION_MONITOR, NULL, 0, "It may read metrics and status, but no events", 1},
-    {"delegate", OPTION_DELEGATE, NULL, 0,
-     "It may derive tokens. Only a token that was added with this right can have it", 1},
-    {"admin", OPTION_ADMIN, NULL, 0, "It may do everything, also change the cluster and tokens", 1},
-    {"a", OPTION_ADMIN, NULL, OPTION_HIDDEN, NULL, 1},
-    {"expires", OPTION_EXPIRES, "WHEN", 0,
-     "After a time, such as 90d or 12h; on a day, such as 2027-01-31; or never (default: never; "
-     "for derive 10m)",
-     1},
-
-    {"url", OPTION_URL, NULL, 0,
-     "Pages and webhooks may send it in a URL (?token=). It must expire, and it either produces or "
-     "reads",
-     1},
-
-    {NULL, 0, NULL, 0, "Connection:", 90},
+static const struct action actions[] = {
+    [WEIR_ACCESS_LIST] = {"list", "[--all]",
+                          "list the tokens that have not expired, and their rights"},
+    [WEIR_ACCESS_ADD] = {"add", "NAME RIGHTS [--expires WHEN]",
+                         "make a token, and print it, this once"},
+    [WEIR_ACCESS_CHANGE] = {"change", "NAME [RIGHTS] [--expires WHEN]",
+                            "replace a token's rights or its expiry, for all who use it"},
+    [WEIR_ACCESS_REMOVE] = {"remove", "NAME",
+                            "make all nodes refuse a token; this cannot be undone"},
+    [WEIR_ACCESS_ON] = {"on", "", "require a token from the clients of all nodes"},
+    [WEIR_ACCESS_OFF] = {"off", "", "let everyone who can reach a node do everything"},
+    [ACTION_DERIVE] = {"derive", "RIGHTS [--expires WHEN]",
+                       "print a short-lived token for HTTP, with some of your rights"},
     {0},
 };
 
-static const struct action actions[] = {
-    [WEIR_ACCESS_LIST] = {"list"},     [WEIR_ACCESS_ADD] = {"add"},
-    [WEIR_ACCESS_CHANGE] = {"change"}, [WEIR_ACCESS_REMOVE] = {"remove"},
-    [WEIR_ACCESS_ON] = {"on"},         [WEIR_ACCESS_OFF] = {"off"},
-    [ACTION_DERIVE] = {"derive"},      {0},
-};
-
-static bool has_name(const struct options *options)
+static bool has_name(int action)
 {
-    return options->action.kind == WEIR_ACCESS_ADD || options->action.kind == WEIR_ACCESS_CHANGE ||
-           options->action.kind == WEIR_ACCESS_REMOVE;
+    return action == WEIR_ACCESS_ADD || action == WEIR_ACCESS_CHANGE ||
+           action == WEIR_ACCESS_REMOVE;
 }
 
-static void set_word(struct options *options, const char *text, struct argp_state *state)
+static void set_word(void *input, const char *text, struct option_parser *parser)
 {
-    if (!options->word) {
-        int index = actions_parse(actions, text, state);
-        options->is_derive = index == ACTION_DERIVE;
-        options->action.kind = options->is_derive ? WEIR_ACCESS_LIST : (enum weir_access_kind)index;
-        options->word = text;
-    } else if (has_name(options) && !options->action.name) {
-        options->action.name = text;
-    } else {
-        argp_error(state, "unexpected argument '%s'%s", text,
-                   strchr(text, '/') ? ": quote patterns, or the shell expands them" : "");
+    struct options *options = input;
+    if (!has_name(parser->action) || options->action.name) {
+        option_refuse(parser, "unexpected argument '%s'%s", text,
+                      strchr(text, '/') ? ": quote patterns, or the shell expands them" : "");
     }
+    options->action.name = text;
 }
 
 static void add_right(const char **rights, size_t *count, const char *text, const char *option,
-                      struct argp_state *state)
+                      struct option_parser *parser)
 {
     if (*count == RIGHTS_MAX) {
-        argp_error(state, "%s: too many with '%s', at most %d", option, text, RIGHTS_MAX);
+        option_refuse(parser, "%s: too many with '%s', at most %d", option, text, RIGHTS_MAX);
     } else {
         rights[(*count)++] = text;
     }
 }
 
-static void add_link(struct options *options, const char *name, struct argp_state *state)
+static void add_link(void *input, const char *name, struct option_parser *parser)
 {
+    struct options *options = input;
     struct weir_access_action *action = &options->action;
     if (!link_name_is_valid(name)) {
-        argp_error(state, "--link: '%s' is not the name of a link: " LINK_NAME_RULE, name);
+        option_refuse(parser, "--link: '%s' is not the name of a link: " LINK_NAME_RULE, name);
     } else if (options->positions_count == RIGHTS_MAX) {
-        argp_error(state, "--link: too many with '%s', at most %d", name, RIGHTS_MAX);
+        option_refuse(parser, "--link: too many with '%s', at most %d", name, RIGHTS_MAX);
     } else {
         char *position = options->positions[options->positions_count++];
         (void)snprintf(position, sizeof options->positions[0], LINK_FOLDER "/%s", name);
-        add_right(options->produce, &action->produce_count, position, "--produce", state);
-        add_right(options->consume, &action->consume_count, position, "--consume", state);
-        add_right(options->trim, &action->trim_count, position, "--trim", state);
+        add_right(options->produce, &action->produce_count, position, "--produce", parser);
+        add_right(options->consume, &action->consume_count, position, "--consume", parser);
+        add_right(options->trim, &action->trim_count, position, "--trim", parser);
     }
 }
 
-static uint64_t expiry(const char *text, struct argp_state *state)
+static uint64_t expiry(const char *text, struct option_parser *parser)
 {
     uint64_t now_ms = moment_now_ms();
     uint64_t ms = 0;
@@ -158,10 +103,11 @@ static uint64_t expiry(const char *text, struct argp_state *state)
     if (parse_duration_ms(text, &ms) && ms < UINT64_MAX / 2) {
         ms += now_ms;
     } else if (!moment_parse(text, now_ms, &ms)) {
-        argp_error(state, "--expires: '%s' is not a time: use 90d, 12h, 2027-01-31 or never", text);
+        option_refuse(parser, "--expires: '%s' is not a time: use 90d, 12h, 2027-01-31 or never",
+                      text);
     }
     if (ms <= now_ms) {
-        argp_error(state, "--expires: '%s' is over already", text);
+        option_refuse(parser, "--expires: '%s' is over already", text);
     }
     return ms;
 }
@@ -172,147 +118,123 @@ static bool names_anything(const struct weir_access_action *action)
            0;
 }
 
-static void check_derive(const struct options *options, struct argp_state *state)
+static void check_together(void *input, struct option_parser *parser)
 {
+    struct options *options = input;
+    options->is_derive = parser->action == ACTION_DERIVE;
+    options->action.kind =
+        options->is_derive ? WEIR_ACCESS_LIST : (enum weir_access_kind)parser->action;
     const struct weir_access_action *action = &options->action;
-    if (action->is_for_url) {
-        argp_error(state, "derive needs no --url: every derived token works in URLs");
-    }
-    if (action->is_admin || action->may_monitor || action->may_delegate ||
-        options->positions_count > 0) {
-        argp_error(state, "derive takes only the rights --produce, --read, --consume and --trim");
-    }
-    if (!names_anything(action)) {
-        argp_error(state, "derive: missing rights: --produce or --read");
-    }
-}
-
-static void check_together(const struct options *options, struct argp_state *state)
-{
-    const struct weir_access_action *action = &options->action;
-    bool takes_rights = action->kind == WEIR_ACCESS_ADD || action->kind == WEIR_ACCESS_CHANGE;
-    if (!options->word) {
-        return;
-    }
-    if (options->shows_expired && (options->is_derive || action->kind != WEIR_ACCESS_LIST)) {
-        argp_error(state, "--all cannot be used with %s", options->word);
-    }
     if (action->is_literal && !names_anything(action)) {
-        argp_error(state, "--literal needs a name in --produce, --read, --consume or --trim");
+        option_refuse(parser, "--literal needs a name in --produce, --read, --consume or --trim");
     }
-    if (options->is_derive) {
-        check_derive(options, state);
-        return;
+    if (options->is_derive && !names_anything(action)) {
+        option_refuse(parser, "derive: missing rights: --produce or --read");
     }
-    if (has_name(options) && !action->name) {
-        argp_error(state, "%s: missing name of the token", options->word);
+    if (has_name(parser->action) && !action->name) {
+        option_refuse(parser, "%s: missing name of the token", parser->action_name);
     }
-    if (!takes_rights && options->given) {
-        argp_error(state, "%s cannot be used with %s", options->given, options->word);
-    }
-    if (action->kind == WEIR_ACCESS_CHANGE && !options->given) {
-        argp_error(state, "change: missing new rights or a new expiry");
+    if (action->kind == WEIR_ACCESS_CHANGE && !option_given(parser, &rights_group)) {
+        option_refuse(parser, "change: missing new rights or a new expiry");
     }
     if (action->kind == WEIR_ACCESS_ADD && !action->is_admin && !action->may_monitor &&
         !names_anything(action)) {
-        argp_error(state,
-                   "add: missing rights: --produce, --read, --consume, --monitor or --admin");
+        option_refuse(parser,
+                      "add: missing rights: --produce, --read, --consume, --monitor or --admin");
     }
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void add_produce(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    struct weir_access_action *action = &options->action;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        return 0;
-    case OPTION_PRODUCE:
-        options->given = "--produce";
-        add_right(options->produce, &action->produce_count, argument, options->given, state);
-        return 0;
-    case OPTION_READ:
-        options->given = "--read";
-        add_right(options->read, &action->read_count, argument, options->given, state);
-        return 0;
-    case OPTION_LITERAL:
-        action->is_literal = true;
-        return 0;
-    case OPTION_CONSUME:
-        options->given = "--consume";
-        add_right(options->consume, &action->consume_count, argument, options->given, state);
-        return 0;
-    case OPTION_TRIM:
-        options->given = "--trim";
-        add_right(options->trim, &action->trim_count, argument, options->given, state);
-        return 0;
-    case OPTION_LINK:
-        options->given = "--link";
-        add_link(options, argument, state);
-        return 0;
-    case OPTION_MONITOR:
-        options->given = "--monitor";
-        action->may_monitor = true;
-        return 0;
-    case OPTION_DELEGATE:
-        options->given = "--delegate";
-        action->may_delegate = true;
-        return 0;
-    case OPTION_ALL:
-        options->shows_expired = true;
-        return 0;
-    case OPTION_ADMIN:
-        options->given = "--admin";
-        action->is_admin = true;
-        return 0;
-    case OPTION_EXPIRES:
-        options->given = "--expires";
-        action->expires_ms = expiry(argument, state);
-        return 0;
-    case OPTION_URL:
-        options->given = "--url";
-        action->is_for_url = true;
-        return 0;
-    case ARGP_KEY_ARG:
-        set_word(options, argument, state);
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing action: %s", actions_names(actions).text);
-        return 0;
-    case ARGP_KEY_END:
-        check_together(options, state);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
+    struct options *options = input;
+    add_right(options->produce, &options->action.produce_count, text, parser->label, parser);
 }
 
-static const struct argp access_argp = {
-    .options = option_table,
-    .parser = parse,
-    .args_doc = "list [--all]\n"
-                "add NAME RIGHTS [--expires WHEN]\n"
-                "change NAME [RIGHTS] [--expires WHEN]\n"
-                "remove NAME\n"
-                "derive RIGHTS [--expires WHEN]\n"
-                "on|off",
-    .doc = "Say who may do what: make tokens for clients, and require them.\v"
-           "list    list the tokens that have not expired, and their rights\n"
-           "add     make a token, and print it, this once\n"
-           "change  replace its rights with those given, or its expiry, for all who use it\n"
-           "remove  no node accepts it any more; this cannot be undone\n"
-           "derive  print a short-lived token for HTTP, with some of your token's rights\n"
-           "on      from now on, clients of all nodes need a token\n"
-           "off     from now on, everyone who can reach a node may do "
-           "everything\n\n" ADMINISTRATOR_HELP
-           " Only derive needs no node, but a token with --delegate.\n\n"
-           "Examples:\n"
-           "  weir access add shop --produce '/orders/**' --expires 90d\n"
-           "  weir access on\n"
-           "  WEIR_TOKEN=weir_... weir access derive --literal --read \"/sessions/$id\"\n"
-           "  WEIR_TOKEN=weir_... weir produce -n /orders/7 -d paid",
-    .children = connection_children,
+static void add_read(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    add_right(options->read, &options->action.read_count, text, parser->label, parser);
+}
+
+static void add_consume(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    add_right(options->consume, &options->action.consume_count, text, parser->label, parser);
+}
+
+static void add_trim(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    add_right(options->trim, &options->action.trim_count, text, parser->label, parser);
+}
+
+static void set_expiry(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->action.expires_ms = expiry(text, parser);
+}
+
+static const struct option_row rows[] = {
+    {"all", 0, NULL, NULL, "Show expired tokens too, as JSON always does",
+     AS_FLAG(struct options, shows_expired), .actions = FOR(WEIR_ACCESS_LIST), .is_usual = true},
+    {"produce", 0, "NAMES", &rights_group,
+     "Allow producing to these namespaces. NAMES is one namespace (/orders/7), a whole subtree "
+     "('/orders/**') or '**'; repeatable",
+     .set = add_produce, .complete = COMPLETE_NAMESPACE, .is_usual = true},
+    {"read", 0, "NAMES", &rights_group, "Allow reading their events, as dashboards do; repeatable",
+     .set = add_read, .complete = COMPLETE_NAMESPACE, .is_usual = true},
+    {"consume", 0, "NAMES", &rights_group,
+     "Allow reading, also with durable subscriptions. The token may use, reset and delete those; "
+     "repeatable",
+     .set = add_consume, .complete = COMPLETE_NAMESPACE, .is_usual = true},
+    {"trim", 0, "NAMES", &rights_group,
+     "Allow a time to live (--ttl) on the events that the token produces there; repeatable",
+     .set = add_trim, .complete = COMPLETE_NAMESPACE},
+    {"link", 0, "LINK", &rights_group,
+     "The link of this name may keep its position here: it may produce, consume and "
+     "trim " LINK_FOLDER "/LINK; repeatable",
+     .set = add_link, .actions = FOR(WEIR_ACCESS_ADD) | FOR(WEIR_ACCESS_CHANGE),
+     .aliases = {"l", "li"}},
+    {"literal", 0, NULL, &rights_group,
+     "Each NAMES is one namespace, even if it has '*' in it. Use it when a name contains an id "
+     "from outside",
+     AS_FLAG(struct options, action.is_literal)},
+    {"monitor", 0, NULL, &rights_group, "Allow reading metrics and status, but no events",
+     AS_FLAG(struct options, action.may_monitor),
+     .actions = FOR(WEIR_ACCESS_ADD) | FOR(WEIR_ACCESS_CHANGE), .is_usual = true},
+    {"delegate", 0, NULL, &rights_group,
+     "Allow deriving tokens. Only a token that was added with this right can have it",
+     AS_FLAG(struct options, action.may_delegate),
+     .actions = FOR(WEIR_ACCESS_ADD) | FOR(WEIR_ACCESS_CHANGE)},
+    {"admin", 0, NULL, &rights_group,
+     "Allow everything; this includes changing the cluster and tokens",
+     AS_FLAG(struct options, action.is_admin),
+     .actions = FOR(WEIR_ACCESS_ADD) | FOR(WEIR_ACCESS_CHANGE), .aliases = {"a"}, .is_usual = true},
+    {"expires", 0, "WHEN", &rights_group,
+     "When the token expires: 12h, 90d or 2027-01-31; or never (default: never; for derive 10m)",
+     .set = set_expiry, .is_usual = true},
+    {"url", 0, NULL, &rights_group,
+     "Pages and webhooks may send the token in a URL (?token=). It must expire, and it either "
+     "produces or reads. Every derived token works in URLs",
+     AS_FLAG(struct options, action.is_for_url),
+     .actions = FOR(WEIR_ACCESS_ADD) | FOR(WEIR_ACCESS_CHANGE)},
+    {0},
+};
+
+static const struct syntax access_syntax = {
+    .options = {rows, check_together},
+    .uses = {{&report_option_set, offsetof(struct options, format)}},
+    .actions = actions,
+    .operand = set_word,
+    .description = "Say who may do what: make tokens for clients, and require them.",
+    .notes = ADMINISTRATOR_HELP " Only derive needs no node, but a token with --delegate.",
+    .examples = {"weir access add shop --produce '/orders/**' --expires 90d", "weir access list",
+                 "weir access on",
+                 "WEIR_TOKEN=weir_... weir access derive --literal --read \"/sessions/$id\"",
+                 "WEIR_TOKEN=weir_... weir produce -n /orders/7 -d paid",
+                 "weir access add web --read '/sessions/**' --delegate",
+                 "weir access change shop --expires 30d", "weir access remove shop",
+                 "weir access off"},
 };
 
 // --- Output ------------------------------------------------------------------------------------
@@ -459,9 +381,8 @@ static int print_done(const struct cli *cli, struct output *output, const struct
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {
-        .connection = &cli->connection,
         .action = {.size = sizeof options.action, .expires_ms = WEIR_SAME_EXPIRY}};
-    command_parse(&command_access, argc, argv, &options, &options.format);
+    command_parse(&command_access, cli, argc, argv, &options);
     struct weir_access_action *action = &options.action;
     action->produce = options.produce;
     action->read = options.read;
@@ -503,7 +424,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_access = {
     .name = "access",
     .summary = "say who may do what: tokens and their rights",
-    .argp = &access_argp,
-    .actions = actions,
+    .task = TASK_OPERATE,
+    .syntax = &access_syntax,
     .run = run,
 };

@@ -139,8 +139,8 @@ static int act(const struct cli *cli, const struct cluster_options *options, str
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct cluster_options options = {.connection = &cli->connection};
-    command_parse(&command_cluster, argc, argv, &options, &options.format);
+    struct cluster_options options = {0};
+    command_parse(&command_cluster, cli, argc, argv, &options);
     // If the first node has left or stopped, a second address would name another node.
     struct connection_addresses addresses;
     connection_options_addresses(&cli->connection, &addresses);
@@ -163,7 +163,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_cluster = {
     .name = "cluster",
     .summary = "show the cluster; retire, leave, rescue, upgrade",
-    .argp = &cluster_argp,
-    .actions = cluster_actions,
+    .task = TASK_OPERATE,
+    .syntax = &cluster_syntax,
     .run = run,
 };

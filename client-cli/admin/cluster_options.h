@@ -9,7 +9,6 @@ enum {
 };
 
 struct cluster_options {
-    struct connection_options *connection;
     enum format format;
     const char *action;      // NULL: not given
     bool is_dangerous;       // asks, or needs --yes
@@ -17,15 +16,11 @@ struct cluster_options {
     bool is_sure;            // --yes
     bool waits;              // --wait
     uint64_t wait_ms;
-    uint32_t words; // of those that are wanted behind the action, how many came
     struct weir_cluster_action request;
 };
 
-// By enum weir_cluster_kind.
-extern const struct action cluster_actions[];
-
-// The parser; its input is a struct cluster_options.
-extern const struct argp cluster_argp;
+// It fills a struct cluster_options.
+extern const struct syntax cluster_syntax;
 
 // Writes the consequence of a dangerous action, and returns the question that follows it. `address`
 // is that of the node for an action about one node, else NULL.

@@ -2,57 +2,34 @@
 
 #include "client-cli/admin/follower_list.h"
 #include "client-cli/common/administrator.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/views.h"
 #include "proto/text/follower_json.h"
 
-enum { OPTION_CHECK = 0x200 };
-
 struct options {
-    struct connection_options *connection;
     enum format format;
     bool is_check;
 };
 
-static const struct argp_option option_table[] = {
-    {"check", OPTION_CHECK, NULL, 0,
-     "exit with 1 if a follower is stalled, and with 5 if there is no follower", 0},
-    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 0},
+static const struct option_row rows[] = {
+    {"check", 0, NULL, NULL, "Exit with 1 if a follower is stalled; with 5 if there is no follower",
+     AS_FLAG(struct options, is_check), .is_usual = true},
     {0},
 };
 
-static error_t parse_option(int key, char *argument, struct argp_state *state)
-{
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        return 0;
-    case OPTION_CHECK:
-        options->is_check = true;
-        return 0;
-    case ARGP_KEY_ARG:
-        argp_error(state, "unexpected argument '%s': this command lists all followers", argument);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
-}
-
-static const struct argp followers_argp = {
-    .options = option_table,
-    .parser = parse_option,
-    .doc = "List the workers, links, archives, backups and processors that follow the log.\v"
-           "Stalled followers come first. They are stuck (the next line says why), silent, or "
-           "far behind. LAG counts the events that wait, and LAG TIME is the age of the oldest. "
-           "HEARD is the time since the follower's last sign of life. A count with + is a lower "
-           "bound, and - is unknown. A token without --monitor sees only the followers whose "
-           "events it may consume.\n\n"
-           "`weir subscriptions delete NAME' forgets a follower that has ended for good.\n\n"
-           "Examples:\n"
-           "  weir followers\n"
-           "  weir followers --check\n"
-           "  weir followers --output json | jq 'select(.parked > 0)'",
-    .children = connection_children,
+static const struct syntax followers_syntax = {
+    .options = {rows},
+    .uses = {{&report_option_set, offsetof(struct options, format)}},
+    .surplus = ": this command lists all followers",
+    .description = "List the workers, links, archives, backups and processors that follow the log.",
+    .notes = "Stalled followers come first. They are stuck (the next line says why), silent, or "
+             "far behind. LAG counts the events that wait, and LAG TIME is the age of the oldest. "
+             "HEARD is the time since the follower's last sign of life. A count with + is a lower "
+             "bound, and - is unknown. A token without --monitor sees only the followers whose "
+             "events it may consume.\n\n"
+             "`weir subscriptions delete NAME' forgets a follower that has ended for good.",
+    .examples = {"weir followers", "weir followers --check",
+                 "weir followers -o json | jq 'select(.parked > 0)'"},
 };
 
 static int print_json(const struct follower_list *list, struct output *output)
@@ -107,8 +84,8 @@ static int check_list(const struct follower_list *list)
 
 static int run_followers(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.connection = &cli->connection};
-    command_parse(&command_followers, argc, argv, &options, &options.format);
+    struct options options = {0};
+    command_parse(&command_followers, cli, argc, argv, &options);
     struct weir *weir;
     int status = administrator_open_at(cli, NULL, false, &weir);
     if (status != 0) {
@@ -136,6 +113,7 @@ static int run_followers(struct cli *cli, int argc, char **argv)
 const struct command command_followers = {
     .name = "followers",
     .summary = "list workers, links, archives, backups and processors",
-    .argp = &followers_argp,
+    .task = TASK_OPERATE,
+    .syntax = &followers_syntax,
     .run = run_followers,
 };

@@ -2,23 +2,17 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/command.h"
-#include "client-cli/common/format_options.h"
+#include "client-cli/common/option_values.h"
 
-static const struct argp ping_argp = {
-    .options = format_option_table,
-    .parser = format_options_parse,
-    .doc = "Measure how long a node takes to answer.\v"
-           "Examples:\n"
-           "  weir ping\n"
-           "  weir ping --output json\n"
-           "  weir -H node1.example -p 3001 ping",
-    .children = connection_children,
+static const struct syntax ping_syntax = {
+    .uses = {{&report_option_set}},
+    .examples = {"weir ping", "weir ping -o json", "weir -H node1.example -p 3001 ping"},
 };
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct format_options options = {.connection = &cli->connection};
-    command_parse(&command_ping, argc, argv, &options, &options.format);
+    enum format format = FORMAT_HUMAN;
+    command_parse(&command_ping, cli, argc, argv, &format);
     struct weir *weir;
     int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
     if (status != 0) {
@@ -33,7 +27,7 @@ static int run(struct cli *cli, int argc, char **argv)
     status = cli_result(cli, weir, err, ticket, &result);
     if (status == 0) {
         double microseconds = (double)(clock_now().ns - start.ns) / 1000;
-        err = options.format == FORMAT_JSON
+        err = format == FORMAT_JSON
                   ? output_text(&output, "{\"round_trip_us\":%.1f}\n", microseconds)
                   : output_text(&output, "pong after %.3f ms\n", microseconds / 1000);
         status = output_end(&output, err);
@@ -46,6 +40,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_ping = {
     .name = "ping",
     .summary = "measure how long a node takes to answer",
-    .argp = &ping_argp,
+    .task = TASK_OPERATE,
+    .syntax = &ping_syntax,
     .run = run,
 };

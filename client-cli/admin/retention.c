@@ -10,22 +10,12 @@
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/confirm.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
 #include "proto/text/parse.h"
 #include "proto/text/subscription_json.h"
 
-enum {
-    OPTION_AGE = 0x200,
-    OPTION_EVENTS,
-    OPTION_BYTES,
-    OPTION_LAST,
-    OPTION_DONE_BY,
-    OPTION_KEEP,
-    OPTION_KEEP_AFTER_DONE,
-    OPTION_DRY_RUN,
-    OPTION_JSON
-};
 enum { LIMIT_TEXT_SIZE = 32, QUESTION_SIZE = PATTERN_BYTES_MAX + 512 };
 enum { COUNT_WAIT_MS = 3000 }; // with --yes
 enum { LAST_MAX = 65536 };     // the limit of libweir
@@ -33,96 +23,51 @@ enum { LAST_MAX = 65536 };     // the limit of libweir
 #define DETAIL_INDENT "            " // of the lines below a policy in the list
 
 struct options {
-    struct connection_options *connection;
     struct weir_retention_action action;
     enum format format;
-    const char *word; // the action's; NULL: not given
     bool is_sure;
     const char *done_by[POLICY_DONE_BY_MAX];
     struct buffer names; // the same, as in struct policy
 };
 
-static const struct argp_option option_table[] = {
-    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (one object per line) (default: human)",
-     0},
-    {"json", OPTION_JSON, NULL, OPTION_HIDDEN, NULL, 0}, // short for --output json
-
-    {NULL, 0, NULL, 0, "For set:", 1},
-    {"age", OPTION_AGE, "DURATION", 0, "Keep events for this long, such as 12h or 7d", 1},
-    {"events", OPTION_EVENTS, "N", 0, "Keep the newest N events of all these namespaces together",
-     1},
-    {"bytes", OPTION_BYTES, "SIZE", 0,
-     "Keep the newest events up to this uncompressed size, such as 500M or 10G (K, M, G and T are "
-     "powers of 1024)",
-     1},
-    {"last", OPTION_LAST, "N", 0, "Keep the last N events of each namespace (at most 65536)", 1},
-    {"done-by", OPTION_DONE_BY, "NAME[,NAME]", 0,
-     "Keep events until all these durable subscriptions have finished them", 1},
-    {"keep-after-done", OPTION_KEEP_AFTER_DONE, "DURATION", 0,
-     "With --done-by: keep events at least this long after they were finished", 1},
-    {"keep", OPTION_KEEP, "DURATION", 0,
-     "With --done-by: keep finished events until their timestamp is this old", 1},
-    {"k", OPTION_KEEP, "DURATION", OPTION_HIDDEN, NULL, 1}, // released abbreviations
-    {"ke", OPTION_KEEP, "DURATION", OPTION_HIDDEN, NULL, 1},
-    {"kee", OPTION_KEEP, "DURATION", OPTION_HIDDEN, NULL, 1},
-    {"dry-run", OPTION_DRY_RUN, NULL, 0, "Only count the events that would go now", 1},
-    {"d", OPTION_DRY_RUN, NULL, OPTION_HIDDEN, NULL, 1}, // a released abbreviation
-    {"yes", 'y', NULL, 0, "Do not ask; needed without a terminal", 1},
-
-    {NULL, 0, NULL, 0, "Connection:", 90},
-    {0},
-};
+static const struct option_group limits_group = {"LIMITS", FOR(WEIR_RETENTION_SET)};
 
 static const struct action actions[] = {
-    [WEIR_RETENTION_LIST] = {"list"},
-    [WEIR_RETENTION_SET] = {"set"},
-    [WEIR_RETENTION_DELETE] = {"delete"},
+    [WEIR_RETENTION_LIST] = {"list", "", "list the policies"},
+    [WEIR_RETENTION_SET] = {"set", "PATTERN LIMITS [--dry-run]",
+                            "limit the namespaces that match; replaces this pattern's policy"},
+    [WEIR_RETENTION_DELETE] = {"delete", "PATTERN",
+                               "delete this pattern's policy; removed events do not come back"},
     {0},
 };
 
-static void set_word(struct options *options, const char *text, struct argp_state *state)
+static void set_word(void *input, const char *text, struct option_parser *parser)
 {
-    struct weir_retention_action *action = &options->action;
-    struct weir_reason reason;
-    if (!options->word) {
-        action->kind = (enum weir_retention_kind)actions_parse(actions, text, state);
-        options->word = text;
-        return;
+    struct options *options = input;
+    if (parser->action == WEIR_RETENTION_LIST || options->action.pattern) {
+        option_refuse(parser, "unexpected argument '%s'%s", text,
+                      options->action.pattern ? ": quote the pattern, or the shell expands it"
+                                              : "");
     }
-    if (action->kind == WEIR_RETENTION_LIST || action->pattern) {
-        argp_error(state, "unexpected argument '%s'%s", text,
-                   action->pattern ? ": quote the pattern, or the shell expands it" : "");
-    }
-    if (weir_pattern_check(text, &reason) != 0) {
-        argp_error(state, "'%s' is not a pattern: %s", text, reason.text);
-    }
-    action->pattern = text;
+    options->action.pattern = option_pattern(text, parser);
 }
 
-static void check_together(const struct options *options, struct argp_state *state)
+static void check_together(void *input, struct option_parser *parser)
 {
+    struct options *options = input;
+    options->action.kind = (enum weir_retention_kind)parser->action;
     const struct weir_retention_action *action = &options->action;
     bool has_limit =
         action->age_ms || action->events || action->bytes || action->last || action->done_by_count;
     if (action->kind != WEIR_RETENTION_LIST && !action->pattern) {
-        argp_error(state, "%s: missing pattern", options->word);
+        option_refuse(parser, "%s: missing pattern", parser->action_name);
     }
     if ((action->keep_ms != 0 || action->keep_after_done_ms != 0) && action->done_by_count == 0) {
-        argp_error(state, "%s needs --done-by; to remove by age alone, use --age",
-                   action->keep_ms != 0 ? "--keep" : "--keep-after-done");
+        option_refuse(parser, "%s needs --done-by; to remove by age alone, use --age",
+                      action->keep_ms != 0 ? "--keep" : "--keep-after-done");
     }
     if (action->kind == WEIR_RETENTION_SET && !has_limit) {
-        argp_error(state, "set: missing limit: --age, --events, --bytes, --last or --done-by");
-    }
-    if (action->kind != WEIR_RETENTION_SET && (has_limit || action->is_dry_run)) {
-        argp_error(state, "limits and --dry-run cannot be used with %s", options->word);
-    }
-}
-
-static void refuse_second(uint64_t limit, const char *option, struct argp_state *state)
-{
-    if (limit != 0) {
-        argp_error(state, "%s can be given only once", option);
+        option_refuse(parser, "set: missing limit: --age, --events, --bytes, --last or --done-by");
     }
 }
 
@@ -140,8 +85,10 @@ static char *split_name(char *list)
     return rest;
 }
 
-static void add_done_by(struct options *options, char *list, struct argp_state *state)
+static void add_done_by(void *input, const char *text, struct option_parser *parser)
 {
+    struct options *options = input;
+    char *list = (char *)text; // a part of argv, which is split in place
     struct weir_retention_action *action = &options->action;
     action->done_by = options->done_by;
     while (list) {
@@ -149,107 +96,80 @@ static void add_done_by(struct options *options, char *list, struct argp_state *
         struct reason reason;
         list = split_name(list);
         if (action->done_by_count == POLICY_DONE_BY_MAX) {
-            argp_error(state, "--done-by takes at most %d subscriptions", POLICY_DONE_BY_MAX);
-            return;
+            option_refuse(parser, "--done-by takes at most %d subscriptions", POLICY_DONE_BY_MAX);
         }
         int err = policy_append_name(&options->names, bytes_of_text(name), &reason);
         if (err != 0) {
-            argp_error(state, "--done-by: %s", err == ERR_MEMORY ? err_text(err) : reason.text);
+            option_refuse(parser, "--done-by: %s", err == ERR_MEMORY ? err_text(err) : reason.text);
         }
         options->done_by[action->done_by_count++] = name;
     }
 }
 
-static void set_duration(uint64_t *ms, const char *text, const char *option,
-                         struct argp_state *state)
+static void set_bytes(void *input, const char *text, struct option_parser *parser)
 {
-    refuse_second(*ms, option, state);
-    if (!parse_duration_ms(text, ms) || *ms == 0) {
-        argp_error(state, "%s: '%s' is not a duration above 0 in ms, s, m, h or d (12h, 365d)",
-                   option, text);
+    struct options *options = input;
+    if (!parse_size(text, &options->action.bytes) || options->action.bytes == 0) {
+        option_refuse(parser, "--bytes: '%s' is not a size above 0 (4096, 500M, 10G)", text);
     }
 }
 
-static error_t parse_option(int key, char *argument, struct argp_state *state)
+static void set_json(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    struct weir_retention_action *action = &options->action;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        return 0;
-    case OPTION_AGE:
-        set_duration(&action->age_ms, argument, "--age", state);
-        return 0;
-    case OPTION_DONE_BY:
-        add_done_by(options, argument, state);
-        return 0;
-    case OPTION_KEEP:
-        set_duration(&action->keep_ms, argument, "--keep", state);
-        return 0;
-    case OPTION_KEEP_AFTER_DONE:
-        set_duration(&action->keep_after_done_ms, argument, "--keep-after-done", state);
-        return 0;
-    case OPTION_EVENTS:
-        refuse_second(action->events, "--events", state);
-        action->events = option_number(argument, 1, INT64_MAX, "--events", state);
-        return 0;
-    case OPTION_BYTES:
-        refuse_second(action->bytes, "--bytes", state);
-        if (!parse_size(argument, &action->bytes) || action->bytes == 0) {
-            argp_error(state, "--bytes: '%s' is not a size above 0 (4096, 500M, 10G)", argument);
-        }
-        return 0;
-    case OPTION_LAST:
-        refuse_second(action->last, "--last", state);
-        action->last = option_number(argument, 1, LAST_MAX, "--last", state);
-        return 0;
-    case OPTION_DRY_RUN:
-        action->is_dry_run = true;
-        return 0;
-    case OPTION_JSON:
-        options->format = FORMAT_JSON;
-        return 0;
-    case 'y':
-        options->is_sure = true;
-        return 0;
-    case ARGP_KEY_ARG:
-        set_word(options, argument, state);
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing action: %s", actions_names(actions).text);
-        return 0;
-    case ARGP_KEY_END:
-        check_together(options, state);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
+    struct options *options = input;
+    options->format = FORMAT_JSON;
 }
 
-static const struct argp retention_argp = {
-    .options = option_table,
-    .parser = parse_option,
-    .args_doc = "list\n"
-                "set PATTERN LIMITS [--dry-run]\n"
-                "delete PATTERN",
-    .doc = "Say how long events are kept. All nodes then remove older events, for good.\v"
-           "list    list the policies\n"
-           "set     limit the namespaces that match; replaces this pattern's policy\n"
-           "delete  delete this pattern's policy; removed events do not come back\n\n"
-           "An event goes as soon as any limit of any matching policy says so. Limits are "
-           "approximate: events go somewhat late, never early.\n\n" PATTERNS_HELP
-           "\n\n" ADMINISTRATOR_HELP "\n\n"
-           "Copies that a subscription has parked outlive the policy of their old namespace, and "
-           "`weir subscriptions replay' brings them back: give '/$weir/parked/*' a policy too. "
-           "When the newest event of a namespace expires, `consume --latest' shows the older "
-           "value again, unless --last 1 has removed that.\n\n"
-           "Examples:\n"
-           "  weir retention set '/metrics/**' --age 7d\n"
-           "  weir retention set '/state/*' --last 1 --yes\n"
-           "  weir retention set '/jobs/**' --done-by mail,audit --keep-after-done 1d\n"
-           "  weir retention set '**' --bytes 50G --dry-run",
-    .children = connection_children,
+static const struct option_row rows[] = {
+    {"json", 0, NULL, NULL, NULL, .set = set_json},
+    {"dry-run", 0, NULL, NULL, "Only count the events that would go now",
+     AS_FLAG(struct options, action.is_dry_run), .actions = FOR(WEIR_RETENTION_SET),
+     .aliases = {"d"}, .is_usual = true},
+    {"yes", 'y', NULL, NULL, "Do not ask; needed without a terminal",
+     AS_FLAG(struct options, is_sure), .actions = FOR(WEIR_RETENTION_SET), .is_tolerated = true,
+     .is_usual = true},
+    {"age", 0, "DURATION", &limits_group, "Keep events for this long, such as 12h or 7d",
+     AS_DURATION(struct options, action.age_ms, 1, UINT64_MAX), .is_once = true, .is_usual = true},
+    {"events", 0, "N", &limits_group,
+     "Keep the newest N events in total; all namespaces of the pattern count together",
+     AS_NUMBER(struct options, action.events, 1, INT64_MAX), .is_once = true, .is_usual = true},
+    {"bytes", 0, "SIZE", &limits_group,
+     "Keep the newest events up to this uncompressed size. Examples: 500M or 10G (K, M, G and T "
+     "are powers of 1024)",
+     .set = set_bytes, .is_once = true, .is_usual = true},
+    {"last", 0, "N", &limits_group, "Keep the last N events of each namespace; at most 65536",
+     AS_NUMBER(struct options, action.last, 1, LAST_MAX), .is_once = true, .is_usual = true},
+    {"done-by", 0, "NAME[,NAME]", &limits_group,
+     "Keep events until these subscriptions finish them. All of them must have finished an event",
+     .set = add_done_by, .complete = COMPLETE_SUBSCRIPTION, .is_usual = true},
+    {"keep-after-done", 0, "DURATION", &limits_group,
+     "With --done-by: keep events at least this long after they were finished",
+     AS_DURATION(struct options, action.keep_after_done_ms, 1, UINT64_MAX), .is_once = true},
+    {"keep", 0, "DURATION", &limits_group,
+     "With --done-by: keep finished events until their timestamp is this old",
+     AS_DURATION(struct options, action.keep_ms, 1, UINT64_MAX), .is_once = true,
+     .aliases = {"k", "ke", "kee"}},
+    {0},
+};
+
+static const struct syntax retention_syntax = {
+    .options = {rows, check_together},
+    .uses = {{&report_option_set, offsetof(struct options, format)}},
+    .actions = actions,
+    .operand = set_word,
+    .description = "Say how long events are kept. All nodes then remove older events, for good.",
+    .notes = "An event goes as soon as any limit of any matching policy says so. Limits are "
+             "approximate: events go somewhat late, never early.\n\n" PATTERNS_HELP
+             "\n\n" ADMINISTRATOR_HELP "\n\n"
+             "Copies that a subscription has parked outlive the policy of their old namespace, and "
+             "`weir subscriptions replay' brings them back: give '/$weir/parked/*' a policy too. "
+             "When the newest event of a namespace expires, `consume --latest' shows the older "
+             "value again, unless --last 1 has removed that.",
+    .examples = {"weir retention list", "weir retention set '/metrics/**' --age 7d",
+                 "weir retention set '/state/*' --last 1 --yes",
+                 "weir retention set '/jobs/**' --done-by mail,audit --keep-after-done 1d",
+                 "weir retention set '**' --bytes 50G --dry-run",
+                 "weir retention delete '/metrics/**'"},
 };
 
 // --- The list ----------------------------------------------------------------------------------
@@ -508,9 +428,8 @@ static int report_unreached(const struct weir_result *result)
 
 static int run_retention(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.connection = &cli->connection,
-                              .action = {.size = sizeof options.action}};
-    command_parse(&command_retention, argc, argv, &options, &options.format);
+    struct options options = {.action = {.size = sizeof options.action}};
+    command_parse(&command_retention, cli, argc, argv, &options);
     const struct weir_retention_action *action = &options.action;
     struct policy_effects effects = {0};
     struct weir_removed count = {0};
@@ -522,6 +441,7 @@ static int run_retention(struct cli *cli, int argc, char **argv)
     }
     int status = administrator_open(cli, true, &access, &weir);
     if (status == 0 && action->kind == WEIR_RETENTION_SET) {
+        pattern_hint(cli, &action->pattern, 1);
         status = prepare_policy(cli, weir, &options, &effects, &count);
     }
     if (status == 0) {
@@ -545,7 +465,7 @@ static int run_retention(struct cli *cli, int argc, char **argv)
 const struct command command_retention = {
     .name = "retention",
     .summary = "say how long events are kept",
-    .argp = &retention_argp,
-    .actions = actions,
+    .task = TASK_OPERATE,
+    .syntax = &retention_syntax,
     .run = run_retention,
 };

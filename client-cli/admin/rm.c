@@ -15,18 +15,9 @@
 #include "proto/text/moment.h"
 #include "proto/text/removal_json.h"
 
-enum {
-    OPTION_BEFORE = 0x200,
-    OPTION_NOW,
-    OPTION_DRY_RUN,
-    OPTION_JSON,
-    OPTION_WAIT,
-    OPTION_WAIT_TIMEOUT
-};
 enum { SUBJECT_SIZE = NAMESPACE_BYTES_MAX + 128, QUESTION_SIZE = SUBJECT_SIZE + 192 };
 
 struct options {
-    struct connection_options *connection;
     struct weir_removal removal;
     struct weir_id awaited; // the removal of --wait
     uint32_t wait_timeout_ms;
@@ -35,168 +26,126 @@ struct options {
     bool is_sure;
 };
 
-static const struct argp_option option_table[] = {
-    {"namespace", 'n', "NAME", 0,
-     "Remove the events of exactly this namespace; it is not a pattern", 0},
-    {"before", OPTION_BEFORE, "ID|TIME", 0,
-     "With --namespace: only events with a lower ID, or older than a time such as 30d (ago) or "
-     "2026-11-21",
-     0},
-    {"now", OPTION_NOW, NULL, 0, "Wait until the bytes have left the files of this node", 0},
-    {"wait", OPTION_WAIT, "REMOVAL", 0,
-     "Remove nothing, but wait until the bytes of an earlier removal have left the files of this "
-     "node, the first of --host. REMOVAL is the id that rm has printed",
-     0},
-    {"wait-timeout", OPTION_WAIT_TIMEOUT, "DURATION", 0,
-     "With --wait: fail if the removal has not reached this node after so long (default: 10s)", 0},
-    {"dry-run", OPTION_DRY_RUN, NULL, 0, "Only count the events that would go", 0},
-    {"yes", 'y', NULL, 0, "Do not ask; needed without a terminal", 0},
-    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 0},
-    {"json", OPTION_JSON, NULL, OPTION_HIDDEN, NULL, 0}, // short for --output json
-    {NULL, 0, NULL, 0, "Connection:", 90},
-    {0},
-};
-
-static void set_id(struct options *options, const char *text, struct argp_state *state)
+static void set_id(void *input, const char *text, struct option_parser *parser)
 {
+    struct options *options = input;
     struct weir_reason reason;
-    if (state->arg_num > 0) {
-        argp_error(state, "unexpected argument '%s': rm takes one id", text);
-    }
     if (weir_id_parse(text, &options->removal.id, &reason) != 0) {
-        argp_error(state, "'%s' is not an id: %s", text,
-                   text[0] == '/' ? "to remove a namespace use --namespace" : reason.text);
+        option_refuse(parser, "'%s' is not an id: %s", text,
+                      text[0] == '/' ? "to remove a namespace use --namespace" : reason.text);
     }
 }
 
-static void set_name(struct options *options, const char *text, struct argp_state *state)
+static void set_name(void *input, const char *text, struct option_parser *parser)
 {
+    struct options *options = input;
     struct weir_reason reason;
-    if (options->removal.name) {
-        argp_error(state, "--namespace can be given only once");
-    }
     if (weir_name_check(text, &reason) != 0) {
-        argp_error(state, "--namespace: %s", reason.text);
+        option_refuse(parser, "--namespace: %s", reason.text);
     }
     options->removal.name = text;
 }
 
-static void set_bound(struct options *options, const char *text, struct argp_state *state)
+static void set_bound(void *input, const char *text, struct option_parser *parser)
 {
+    struct options *options = input;
     struct weir_removal *removal = &options->removal;
     struct weir_reason ignored;
-    if (options->has_bound) {
-        argp_error(state, "--before can be given only once");
-    }
     options->has_bound = true;
     struct event_id id;
     if (moment_resembles_id(bytes_of_text(text), &id)) {
         char digits[EVENT_ID_TEXT_LENGTH + 1];
         event_id_format(id, digits);
-        argp_error(state,
-                   "--before: '%s' could be a time or an id. Write a time like 2026-11-21 or "
-                   "@1600000000, or the id as %s",
-                   text, digits);
+        option_refuse(parser,
+                      "--before: '%s' could be a time or an id. Write a time like 2026-11-21 or "
+                      "@1600000000, or the id as %s",
+                      text, digits);
     }
     uint64_t now_ms = moment_now_ms();
     removal->clock_ms = moment_is_relative(text) ? now_ms : 0;
     if (weir_id_parse(text, &removal->before_id, &ignored) != 0 &&
         !moment_parse(text, now_ms, &removal->before_time_ms)) {
-        argp_error(state, "--before: '%s' is neither an id nor a time: use 900.1, " MOMENT_FORMS,
-                   text);
+        option_refuse(parser,
+                      "--before: '%s' is neither an id nor a time: use 900.1, " MOMENT_FORMS, text);
     }
     if (id_is_none(removal->before_id) && removal->before_time_ms == 0) { // would mean no bound
-        argp_error(state, "--before: no event can be older than '%s'", text);
+        option_refuse(parser, "--before: no event can be older than '%s'", text);
     }
 }
 
-static void check_together(const struct options *options, struct argp_state *state)
+static void check_together(void *input, struct option_parser *parser)
 {
+    const struct options *options = input;
     bool has_id = !id_is_none(options->removal.id);
     if (!id_is_none(options->awaited)) {
         if (has_id || options->removal.name || options->has_bound || options->removal.is_dry_run) {
-            argp_error(state, "--wait removes nothing, so it cannot be combined with an id, "
-                              "--namespace, --before or --dry-run; did you mean --now?");
+            option_refuse(parser, "--wait removes nothing, so it cannot be combined with an id, "
+                                  "--namespace, --before or --dry-run; did you mean --now?");
         }
         return;
     }
     if (options->wait_timeout_ms != 0) {
-        argp_error(state, "--wait-timeout needs --wait");
+        option_refuse(parser, "--wait-timeout needs --wait");
     }
     if (has_id && options->removal.name) {
-        argp_error(state, "an id cannot be combined with --namespace; did you mean --before ID?");
+        option_refuse(parser,
+                      "an id cannot be combined with --namespace; did you mean --before ID?");
     }
     if (!has_id && !options->removal.name) {
-        argp_error(state, "missing id, or --namespace NAME");
+        option_refuse(parser, "missing id, or --namespace NAME");
     }
     if (has_id && options->has_bound) {
-        argp_error(state, "--before needs --namespace");
+        option_refuse(parser, "--before needs --namespace");
     }
 }
 
-static error_t parse_option(int key, char *argument, struct argp_state *state)
+static void set_json(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        return 0;
-    case 'n':
-        set_name(options, argument, state);
-        return 0;
-    case OPTION_BEFORE:
-        set_bound(options, argument, state);
-        return 0;
-    case OPTION_NOW:
-        options->removal.is_now = true;
-        return 0;
-    case OPTION_WAIT:
-        if (!id_is_none(options->awaited)) {
-            argp_error(state, "--wait can be given only once");
-        }
-        options->awaited = option_id(argument, "--wait", state);
-        return 0;
-    case OPTION_WAIT_TIMEOUT:
-        options->wait_timeout_ms =
-            (uint32_t)option_duration_ms(argument, 1, "--wait-timeout", state);
-        return 0;
-    case OPTION_DRY_RUN:
-        options->removal.is_dry_run = true;
-        return 0;
-    case OPTION_JSON:
-        options->format = FORMAT_JSON;
-        return 0;
-    case 'y':
-        options->is_sure = true;
-        return 0;
-    case ARGP_KEY_ARG:
-        set_id(options, argument, state);
-        return 0;
-    case ARGP_KEY_END:
-        check_together(options, state);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
+    struct options *options = input;
+    options->format = FORMAT_JSON;
 }
 
-static const struct argp rm_argp = {
-    .options = option_table,
-    .parser = parse_option,
-    .args_doc = "ID\n--namespace NAME [--before ID|TIME]\n--wait REMOVAL",
-    .doc = "Remove an event, or the events of a namespace, from all nodes. This cannot be undone.\v"
-           "The events vanish at once, and their bytes leave the files within an hour. Backups and "
-           "exports keep them. Exit status 9: the events are removed, but a member was not "
-           "reached. It removes them when it is back; run the command again then, for events that "
-           "only it holds.\n\n"
-           "To be sure that the bytes have left all nodes, run --wait at each of "
-           "them.\n\n" ADMINISTRATOR_HELP "\n\n"
-           "Examples:\n"
-           "  weir rm 900.1\n"
-           "  weir rm --namespace /users/42 --now\n"
-           "  weir -H db2 rm --wait 1043.1\n"
-           "  weir rm --namespace /imports/7 --before 2026-11-21 --yes",
-    .children = connection_children,
+static const struct option_row rows[] = {
+    {"namespace", 'n', "NAME", NULL,
+     "Remove the events of exactly this namespace; it is not a pattern", .set = set_name,
+     .is_once = true, .complete = COMPLETE_NAMESPACE, .is_usual = true},
+    {"before", 0, "ID|TIME", NULL,
+     "With --namespace: only older events. Give an ID, or a time such as 30d (ago) or 2026-11-21",
+     .set = set_bound, .is_once = true, .is_usual = true},
+    {"now", 0, NULL, NULL, "Wait until the bytes have left this node's files",
+     AS_FLAG(struct options, removal.is_now), .is_usual = true},
+    {"wait", 0, "REMOVAL", NULL,
+     "Remove nothing, but wait until the bytes of an earlier removal have left the files of this "
+     "node, the first of --host. REMOVAL is the id that rm has printed",
+     AS_ID(struct options, awaited), .is_once = true},
+    {"wait-timeout", 0, "DURATION", NULL,
+     "With --wait: fail if the removal has not reached this node after so long (default: 10s)",
+     AS_DURATION(struct options, wait_timeout_ms, 1, INT32_MAX)},
+    {"dry-run", 0, NULL, NULL, "Only count the events that would go",
+     AS_FLAG(struct options, removal.is_dry_run), .is_usual = true},
+    {"yes", 'y', NULL, NULL, "Do not ask; needed without a terminal",
+     AS_FLAG(struct options, is_sure), .is_usual = true},
+    {"json", 0, NULL, NULL, NULL, .set = set_json},
+    {0},
+};
+
+static const struct syntax rm_syntax = {
+    .options = {rows, check_together},
+    .uses = {{&report_option_set, offsetof(struct options, format)}},
+    .operand = set_id,
+    .surplus = ": rm takes one id",
+    .usage = "ID\n--namespace NAME [--before ID|TIME]\n--wait REMOVAL",
+    .description =
+        "Remove an event, or the events of a namespace, from all nodes. This cannot be undone.",
+    .notes = "The events vanish at once, and their bytes leave the files within an hour. Backups "
+             "and exports keep them. Exit status 9: the events are removed, but a member was not "
+             "reached. It removes them when it is back; run the command again then, for events "
+             "that only it holds.\n\n"
+             "To be sure that the bytes have left all nodes, run --wait at each of "
+             "them.\n\n" ADMINISTRATOR_HELP,
+    .examples = {"weir rm 900.1", "weir rm --namespace /users/42 --now",
+                 "weir -H db2 rm --wait 1043.1",
+                 "weir rm --namespace /imports/7 --before 2026-11-21 --yes"},
 };
 
 // Writes "with the id ..." or "of /users/42 before ...", so that people see how --before was read.
@@ -360,9 +309,8 @@ static int await_erasure(const struct cli *cli, struct weir *weir, const struct 
 
 static int run_rm(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.connection = &cli->connection,
-                              .removal = {.size = sizeof options.removal}};
-    command_parse(&command_rm, argc, argv, &options, &options.format);
+    struct options options = {.removal = {.size = sizeof options.removal}};
+    command_parse(&command_rm, cli, argc, argv, &options);
     struct weir *weir = NULL;
     const struct weir_result *result;
     // --wait speaks of one node's files, so another node must not answer in its place.
@@ -391,6 +339,7 @@ static int run_rm(struct cli *cli, int argc, char **argv)
 const struct command command_rm = {
     .name = "rm",
     .summary = "remove an event, or the events of a namespace",
-    .argp = &rm_argp,
+    .task = TASK_OPERATE,
+    .syntax = &rm_syntax,
     .run = run_rm,
 };

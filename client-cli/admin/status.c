@@ -5,19 +5,14 @@
 #include <string.h>
 
 #include "client-cli/common/administrator.h"
-#include "client-cli/common/format_options.h"
+#include "client-cli/common/command.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
 
-static const struct argp status_argp = {
-    .options = format_option_table,
-    .parser = format_options_parse,
-    .doc = "Show the state of a node.\v"
-           "Examples:\n"
-           "  weir status\n"
-           "  weir status --output json | jq .cursor\n"
-           "  weir -H node1.example status",
-    .children = connection_children,
+static const struct syntax status_syntax = {
+    .uses = {{&report_option_set}},
+    .examples = {"weir status", "weir status -o json | jq .cursor", "weir -H node1.example status"},
 };
 
 static int print_json(struct output *output, const struct weir_result *result, const char *cursor,
@@ -182,22 +177,22 @@ static int print_human(struct output *output, const struct weir_result *result, 
     return err != 0 ? err : print_alarms(output, result);
 }
 
-static int print(const struct format_options *options, struct output *output,
-                 const struct weir_result *result, const char *access)
+static int print(enum format format, struct output *output, const struct weir_result *result,
+                 const char *access)
 {
     const char *cursor = "@";
     int err = weir_result_cursor(result, &cursor);
     if (err >= 0) {
-        err = options->format == FORMAT_JSON ? print_json(output, result, cursor, access)
-                                             : print_human(output, result, cursor, access);
+        err = format == FORMAT_JSON ? print_json(output, result, cursor, access)
+                                    : print_human(output, result, cursor, access);
     }
     return output_end(output, err);
 }
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct format_options options = {.connection = &cli->connection};
-    command_parse(&command_status, argc, argv, &options, &options.format);
+    enum format format = FORMAT_HUMAN;
+    command_parse(&command_status, cli, argc, argv, &format);
     struct weir *weir;
     const char *access;
     int status = administrator_open(cli, false, &access, &weir);
@@ -211,7 +206,7 @@ static int run(struct cli *cli, int argc, char **argv)
     int err = weir_status(weir, NULL, &ticket);
     status = cli_result(cli, weir, err, ticket, &result);
     if (status == 0) {
-        status = print(&options, &output, result, access);
+        status = print(format, &output, result, access);
     }
     output_deinit(&output);
     weir_free(weir);
@@ -221,6 +216,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_status = {
     .name = "status",
     .summary = "show the state of a node",
-    .argp = &status_argp,
+    .task = TASK_OPERATE,
+    .syntax = &status_syntax,
     .run = run,
 };

@@ -16,11 +16,9 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/wakes.h"
 
-enum { OPTION_EVERY = 0x200, OPTION_ONCE };
 enum { EVERY_MS_DEFAULT = 2000, EVERY_MS_MIN = 100, OVERDUE_MS = 5000, REDRAW_MS = 1000 };
 
 struct options {
-    struct connection_options *connection;
     int every_ms;
     bool is_once;
 };
@@ -39,41 +37,22 @@ struct top {
     struct reason problem; // why there is no newer page, or empty
 };
 
-static const struct argp_option option_table[] = {
-    {"every", OPTION_EVERY, "DURATION", 0, "the pause between two samples (default: 2s)", 0},
-    {"once", OPTION_ONCE, NULL, 0, "print one page and exit; the default without a terminal", 0},
+static const struct option_row rows[] = {
+    {"every", 0, "DURATION", NULL, "The pause between two samples (default: 2s)",
+     AS_DURATION(struct options, every_ms, EVERY_MS_MIN, INT32_MAX), .is_usual = true},
+    {"once", 0, NULL, NULL, "Print one page and exit; the default without a terminal",
+     AS_FLAG(struct options, is_once), .is_usual = true},
     {0},
 };
 
-static error_t parse_option(int key, char *argument, struct argp_state *state)
-{
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        return 0;
-    case OPTION_EVERY:
-        options->every_ms = (int)option_duration_ms(argument, EVERY_MS_MIN, "--every", state);
-        return 0;
-    case OPTION_ONCE:
-        options->is_once = true;
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
-}
-
-static const struct argp top_argp = {
-    .options = option_table,
-    .parser = parse_option,
-    .doc = "Show the nodes, their rates and alarms, and the followers, live. Press q to quit.\v"
-           "IN/S and OUT/S are the events that a node receives and sends per second, with those of "
-           "replication. Each member is asked at its own address. `weir help followers' explains "
-           "the second table. A token needs the right --monitor.\n\n"
-           "Examples:\n"
-           "  weir top\n"
-           "  weir top -H node1,node2,node3 --every 5s",
-    .children = connection_children,
+static const struct syntax top_syntax = {
+    .options = {rows},
+    .description =
+        "Show the nodes, their rates and alarms, and the followers, live. Press q to quit.",
+    .notes = "IN/S and OUT/S are the events that a node receives and sends per second, with those "
+             "of replication. Each member is asked at its own address. `weir help followers' "
+             "explains the second table. A token needs the right --monitor.",
+    .examples = {"weir top", "weir top -H node1,node2,node3 --every 5s", "weir top --once"},
 };
 
 // Returns false if the program is to end.
@@ -197,8 +176,8 @@ static int connect_and_show(struct top *top, bool is_live)
 
 static int run_top(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.connection = &cli->connection, .every_ms = EVERY_MS_DEFAULT};
-    argp_parse(&top_argp, argc, argv, 0, NULL, &options);
+    struct options options = {.every_ms = EVERY_MS_DEFAULT};
+    command_parse(&command_top, cli, argc, argv, &options);
     struct top top = {
         .cli = *cli,
         .wakes.fd = -1,
@@ -219,6 +198,7 @@ static int run_top(struct cli *cli, int argc, char **argv)
 const struct command command_top = {
     .name = "top",
     .summary = "watch the nodes, their rates and the followers",
-    .argp = &top_argp,
+    .task = TASK_OPERATE,
+    .syntax = &top_syntax,
     .run = run_top,
 };

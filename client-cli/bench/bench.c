@@ -12,89 +12,49 @@
 #include "client-cli/common/print_event.h"
 #include "proto/base/limits.h"
 
-enum {
-    OPTION_PAYLOAD = 0x200,
-    OPTION_CONNECTIONS,
-    OPTION_IN_FLIGHT,
-    OPTION_BATCH,
-    OPTION_NAMESPACES,
-    OPTION_CONSUMERS,
-    OPTION_RATE,
-    OPTION_DURATION,
-    OPTION_RANDOM,
-    OPTION_TO,
-    OPTION_REPLICAS,
-    OPTION_EXPECT,
-    DURATION_DEFAULT = 10,
-};
+enum { DURATION_DEFAULT = 10 };
 
 struct options {
-    struct connection_options *connection;
     struct bench_options bench;
     enum format format;
     bool has_duration;
     char to[CONNECTION_ADDRESS_SIZE];
 };
 
-static const struct argp_option option_table[] = {
-    {"payload", OPTION_PAYLOAD, "BYTES", 0, "Size of each event's data (default: 100)", 0},
-    {"random", OPTION_RANDOM, NULL, 0,
-     "Payloads of random letters, which do not compress, instead of records of text", 0},
-    {"namespaces", OPTION_NAMESPACES, "N", 0, "Spread events over N of them (default: 1000)", 0},
-    {"connections", OPTION_CONNECTIONS, "N", 0,
-     "produce: producers (default: 4); replay: readers, each of everything (default: 1)", 1},
-    {"in-flight", OPTION_IN_FLIGHT, "EVENTS", 0,
-     "produce: sent and not acknowledged, per connection (default: 4096)", 1},
-    {"i", OPTION_IN_FLIGHT, "EVENTS", OPTION_HIDDEN, NULL, 1}, // short for it in 0.1.0
-    {"in", OPTION_IN_FLIGHT, "EVENTS", OPTION_HIDDEN, NULL, 1},
-    {"batch", OPTION_BATCH, "EVENTS", 0,
-     "produce: per request (default: 64, or what is in flight if that is less)", 1},
-    {"replicas", OPTION_REPLICAS, "N", 0,
-     "produce: an event counts when N nodes have stored it (default: 1)", 1},
-    {"expect", OPTION_EXPECT, "any", 0,
-     "produce: numbered events, in the namespaces /numbered/N. The events of a request share a "
-     "namespace",
-     1},
-    {"consumers", OPTION_CONSUMERS, "N", 0,
-     "latency, replicate, fanout, subscriptions: each on a connection of its own (default: 1, 1, "
-     "100 and 100)",
-     1},
-    {"to", OPTION_TO, "HOST:PORT", 0,
-     "replicate: the node of the consumers; failover: the node of the producer, where the "
-     "consumer continues when its own node is gone",
-     1},
-    {"t", OPTION_TO, "HOST:PORT", OPTION_HIDDEN, NULL, 1}, // short for it in 0.1.0
-    {"rate", OPTION_RATE, "N", 0,
-     "All but produce, replay, subscription: events per second (default: 1000)", 1},
-    {"duration", OPTION_DURATION, "S", 0,
-     "Seconds (default: 10; replay, and each half of subscription: to the end)", 1},
-    {"namespace", 'n', "PATTERN", 0, "All but produce: subscribe to this; repeatable", 1},
-    {"output", OPTION_OUTPUT, "FORMAT", 0, "json or human (default: json)", 2},
-    {0},
+enum {
+    ACTION_PRODUCE,
+    ACTION_REPLAY,
+    ACTION_LATENCY,
+    ACTION_FANOUT,
+    ACTION_REPLICATE,
+    ACTION_SUBSCRIPTION,
+    ACTION_SUBSCRIPTIONS,
+    ACTION_FAILOVER
 };
 
 static const struct action actions[] = {
-    {"produce"},      {"replay"},        {"latency"},  {"fanout"}, {"replicate"},
-    {"subscription"}, {"subscriptions"}, {"failover"}, {0},
+    [ACTION_PRODUCE] = {"produce", "", "measure how many events a second are stored"},
+    [ACTION_REPLAY] = {"replay", "", "measure how many events a second are read"},
+    [ACTION_LATENCY] = {"latency", "",
+                        "time events from when they are due until a consumer has them"},
+    [ACTION_FANOUT] = {"fanout", "", "measure the latency with many consumers"},
+    [ACTION_REPLICATE] = {"replicate", "--to HOST:PORT",
+                          "time events from their acknowledgement to another node's reader"},
+    [ACTION_SUBSCRIPTION] = {"subscription", "",
+                             "compare the speed of a durable subscription with a replay"},
+    [ACTION_SUBSCRIPTIONS] = {"subscriptions", "",
+                              "measure the latency with a durable subscription per consumer"},
+    [ACTION_FAILOVER] = {"failover", "--to HOST:PORT",
+                         "time a durable consumer's pause when you kill its node"},
+    {0},
 };
 
-static void set_kind(struct options *options, const char *text, struct argp_state *state)
+static void set_to(void *input, const char *text, struct option_parser *parser)
 {
-    if (options->bench.kind || actions_find(actions, text) < 0) {
-        argp_error(state, "'%s' is not one benchmark: %s", text, actions_names(actions).text);
-    }
-    options->bench.kind = text;
-    options->bench.is_replicate = strcmp(text, "replicate") == 0;
-    options->bench.is_failover = strcmp(text, "failover") == 0;
-    options->bench.is_durable = strcmp(text, "subscriptions") == 0;
-}
-
-static void set_to(struct options *options, const char *text, struct argp_state *state)
-{
+    struct options *options = input;
     struct parse_address to;
     if (!parse_address(text, &to)) {
-        argp_error(state, "--to: '%s' is not HOST:PORT", text);
-        return;
+        option_refuse(parser, "--to: '%s' is not HOST:PORT", text);
     }
     connection_address_format(to.host, to.port, options->to);
     options->bench.to = options->to;
@@ -103,121 +63,102 @@ static void set_to(struct options *options, const char *text, struct argp_state 
 // What the lag of replication is remembered for: 8 bytes each.
 enum { REPLICATE_EVENTS_MAX = 100000000 };
 
-static void check_together(const struct options *options, struct argp_state *state)
+static void check_together(void *input, struct option_parser *parser)
 {
+    struct options *options = input;
+    options->bench.kind = parser->action_name;
+    options->bench.is_replicate = parser->action == ACTION_REPLICATE;
+    options->bench.is_failover = parser->action == ACTION_FAILOVER;
+    options->bench.is_durable = parser->action == ACTION_SUBSCRIPTIONS;
+    options->has_duration = option_value(parser, "duration") != NULL;
     const struct bench_options *bench = &options->bench;
     uint64_t duration_s = options->has_duration ? bench->duration_s : DURATION_DEFAULT;
-    if (!bench->kind) {
-        return;
-    }
-    if (bench->replicas > 0 && strcmp(bench->kind, "produce") != 0) {
-        argp_error(state, "--replicas cannot be used with %s, only with produce", bench->kind);
-    }
-    if (bench->is_numbered && (bench->replicas > 0 || strcmp(bench->kind, "produce") != 0)) {
-        argp_error(state, "--expect can only be used with produce, and without --replicas");
+    if (bench->is_numbered && bench->replicas > 0) {
+        option_refuse(parser, "--expect can only be used with produce, and without --replicas");
     }
     bool has_other = bench->is_replicate || bench->is_failover;
     if (has_other && !bench->to) {
-        argp_error(state, "%s: missing --to HOST:PORT", bench->kind);
-    }
-    if (!has_other && bench->to) {
-        argp_error(state, "--to cannot be used with %s, only with replicate and failover",
-                   bench->kind);
+        option_refuse(parser, "%s: missing --to HOST:PORT", bench->kind);
     }
     if (has_other && bench->rate * duration_s > REPLICATE_EVENTS_MAX) {
-        argp_error(state, "%s: at most %d events, rate times duration", bench->kind,
-                   REPLICATE_EVENTS_MAX);
+        option_refuse(parser, "%s: at most %d events, rate times duration", bench->kind,
+                      REPLICATE_EVENTS_MAX);
     }
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
-{
-    struct options *options = state->input;
-    struct bench_options *bench = &options->bench;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        return 0;
-    case OPTION_PAYLOAD:
-        bench->payload_bytes = option_number(argument, 0, 64 << 20, "--payload", state);
-        return 0;
-    case OPTION_RANDOM:
-        bench->is_random = true;
-        return 0;
-    case OPTION_CONNECTIONS:
-        bench->connections = option_number(argument, 1, 100000, "--connections", state);
-        return 0;
-    case OPTION_IN_FLIGHT:
-        bench->in_flight = option_number(argument, 1, 10000000, "--in-flight", state);
-        return 0;
-    case OPTION_BATCH:
-        bench->batch = option_number(argument, 1, 65536, "--batch", state);
-        return 0;
-    case OPTION_REPLICAS:
-        bench->replicas = option_number(argument, 1, REPLICAS_MAX, "--replicas", state);
-        return 0;
-    case OPTION_EXPECT:
-        if (strcmp(argument, "any") != 0) {
-            argp_error(state, "--expect: '%s' is not any", argument);
-        }
-        bench->is_numbered = true;
-        return 0;
-    case OPTION_NAMESPACES:
-        bench->namespaces = option_number(argument, 1, 100000000, "--namespaces", state);
-        return 0;
-    case OPTION_CONSUMERS:
-        bench->consumers = option_number(argument, 1, 100000, "--consumers", state);
-        return 0;
-    case OPTION_RATE:
-        bench->rate = option_number(argument, 1, 10000000, "--rate", state);
-        return 0;
-    case OPTION_DURATION:
-        bench->duration_s = option_number(argument, 1, 1000000, "--duration", state);
-        options->has_duration = true;
-        return 0;
-    case OPTION_TO:
-        set_to(options, argument, state);
-        return 0;
-    case 'n':
-        patterns_add(&bench->patterns, argument, state);
-        return 0;
-    case ARGP_KEY_ARG:
-        set_kind(options, argument, state);
-        return 0;
-    case ARGP_KEY_END:
-        check_together(options, state);
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing benchmark: %s", actions_names(actions).text);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
-}
+static const struct option_choice expect_choices[] = {{"any", true}, {0}};
 
-static const struct argp bench_argp = {
-    .options = option_table,
-    .parser = parse,
-    .args_doc = "produce|replay|latency|fanout|replicate|subscription|subscriptions|failover",
-    .doc =
-        "Measure a node. produce and replay: how many events a second; latency and fanout: how "
-        "long from the moment an event is due to be sent until its consumers have it; "
-        "replicate: how long from its acknowledgement until consumers at another node have it; "
-        "subscription: how much slower a durable subscription is than a replay; subscriptions: "
-        "latency as of fanout, each consumer with a durable subscription of its own; failover: how "
-        "long a consumer of one is without events when you kill its node meanwhile. "
-        "The events are stored, so take a node of its own.\v"
-        "Examples:\n"
-        "  weir bench produce --connections 4 --in-flight 4096\n"
-        "  weir bench produce --expect any --connections 50 --in-flight 1\n"
-        "  weir bench replay\n"
-        "  weir bench latency --rate 1000 --duration 30\n"
-        "  weir bench fanout --consumers 1000\n"
-        "  weir bench subscription\n"
-        "  weir bench subscriptions --consumers 1000\n"
-        "  weir -p 3000 bench replicate --to localhost:3001\n"
-        "  weir -p 3000 bench failover --to localhost:3001 & kill -9 PID-OF-THE-FIRST",
-    .children = connection_children,
+static const struct option_row rows[] = {
+    {"payload", 0, "BYTES", NULL, "Size of each event's data (default: 100)",
+     AS_NUMBER(struct options, bench.payload_bytes, 0, 64 << 20), .is_usual = true},
+    {"random", 0, NULL, NULL,
+     "Payloads of random letters, which do not compress, instead of records of text",
+     AS_FLAG(struct options, bench.is_random)},
+    {"namespaces", 0, "N", NULL, "Spread events over N namespaces (default: 1000)",
+     AS_NUMBER(struct options, bench.namespaces, 1, 100000000)},
+    {"connections", 0, "N", NULL,
+     "The number of producers or readers. Each reader reads everything (default: 4 producers, 1 "
+     "reader)",
+     AS_NUMBER(struct options, bench.connections, 1, 100000),
+     .actions = FOR(ACTION_PRODUCE) | FOR(ACTION_REPLAY), .is_tolerated = true, .is_usual = true},
+    {"in-flight", 0, "EVENTS", NULL,
+     "Events sent and not acknowledged, per connection (default: 4096)",
+     AS_NUMBER(struct options, bench.in_flight, 1, 10000000), .actions = FOR(ACTION_PRODUCE),
+     .is_tolerated = true, .aliases = {"i", "in"}, .is_usual = true},
+    {"batch", 0, "EVENTS", NULL,
+     "Events per request (default: 64, or what is in flight if that is less)",
+     AS_NUMBER(struct options, bench.batch, 1, 65536), .actions = FOR(ACTION_PRODUCE),
+     .is_tolerated = true},
+    {"replicas", 0, "N", NULL, "An event counts when N nodes have stored it (default: 1)",
+     AS_NUMBER(struct options, bench.replicas, 1, REPLICAS_MAX), .actions = FOR(ACTION_PRODUCE)},
+    {"expect", 0, "any", NULL,
+     "Produce numbered events, in the namespaces /numbered/N. The events of a request share a "
+     "namespace",
+     AS_CHOICE(struct options, bench.is_numbered, expect_choices), .actions = FOR(ACTION_PRODUCE)},
+    {"consumers", 0, "N", NULL,
+     "The number of consumers, each with a connection (default: 1; 100 for fanout and "
+     "subscriptions)",
+     AS_NUMBER(struct options, bench.consumers, 1, 100000),
+     .actions = FOR(ACTION_LATENCY) | FOR(ACTION_FANOUT) | FOR(ACTION_REPLICATE) |
+                FOR(ACTION_SUBSCRIPTIONS),
+     .is_tolerated = true, .is_usual = true},
+    {"to", 0, "HOST:PORT", NULL,
+     "The second node. With replicate it has the consumers. With failover it has the producer, and "
+     "the consumer continues there when its own node is gone",
+     .set = set_to, .actions = FOR(ACTION_REPLICATE) | FOR(ACTION_FAILOVER), .aliases = {"t"},
+     .is_usual = true},
+    {"rate", 0, "N", NULL, "Events per second (default: 1000)",
+     AS_NUMBER(struct options, bench.rate, 1, 10000000),
+     .actions = FOR(ACTION_LATENCY) | FOR(ACTION_FANOUT) | FOR(ACTION_REPLICATE) |
+                FOR(ACTION_SUBSCRIPTIONS) | FOR(ACTION_FAILOVER),
+     .is_tolerated = true, .is_usual = true},
+    {"duration", 0, "S", NULL,
+     "Run for S seconds (default: 10; replay, and each half of subscription: to the end)",
+     AS_NUMBER(struct options, bench.duration_s, 1, 1000000), .is_usual = true},
+    {"namespace", 'n', "PATTERN", NULL, "Subscribe to this pattern; repeatable",
+     AS_PATTERNS(struct options, bench.patterns),
+     .actions = FOR(ACTION_REPLAY) | FOR(ACTION_LATENCY) | FOR(ACTION_FANOUT) |
+                FOR(ACTION_REPLICATE) | FOR(ACTION_SUBSCRIPTION) | FOR(ACTION_SUBSCRIPTIONS) |
+                FOR(ACTION_FAILOVER),
+     .is_tolerated = true},
+    {"output", 'o', "FORMAT", NULL, "json or human (default: json)",
+     AS_FORMAT(struct options, format, report_formats), .is_usual = true},
+    {0},
+};
+
+static const struct syntax bench_syntax = {
+    .options = {rows, check_together},
+    .actions = actions,
+    .missing = "benchmark",
+    .usage = "produce|replay|latency|fanout|replicate|subscription|subscriptions|failover",
+    .notes = "The events are stored, so use a node without real data.",
+    .examples = {"weir bench produce --connections 4 --in-flight 4096",
+                 "weir bench produce --expect any --connections 50 --in-flight 1",
+                 "weir bench replay", "weir bench latency --rate 1000 --duration 30",
+                 "weir bench fanout --consumers 1000", "weir bench subscription",
+                 "weir bench subscriptions --consumers 1000",
+                 "weir -p 3000 bench replicate --to localhost:3001",
+                 "weir -p 3000 bench failover --to localhost:3001   # then kill the first node"},
 };
 
 static void set_defaults(struct options *options)
@@ -347,7 +288,6 @@ static int measure(const struct cli *cli, const struct options *options,
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {
-        .connection = &cli->connection,
         .bench = {.payload_bytes = 100,
                   .in_flight = 4096,
                   .batch = 64,
@@ -355,7 +295,7 @@ static int run(struct cli *cli, int argc, char **argv)
                   .rate = 1000},
         .format = FORMAT_JSON,
     };
-    command_parse(&command_bench, argc, argv, &options, &options.format);
+    command_parse(&command_bench, cli, argc, argv, &options);
     set_defaults(&options);
     struct bench_result *result = calloc(1, sizeof *result);
     if (!result) {
@@ -380,7 +320,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_bench = {
     .name = "bench",
     .summary = "measure the speed of a node or cluster",
-    .argp = &bench_argp,
-    .actions = actions,
+    .task = TASK_OTHER,
+    .syntax = &bench_syntax,
     .run = run,
 };

@@ -6,18 +6,22 @@
 
 #include "client-cli/blobs/blob_put.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/option_values.h"
 
 enum { ACTION_PUT, ACTION_GET };
-enum { OPTION_CONTENT_TYPE = 0x200 };
 
 static const struct action actions[] = {
-    [ACTION_PUT] = {"put", OPERAND_FILE},
-    [ACTION_GET] = {"get"},
+    [ACTION_PUT] =
+        {"put", "FILE", "store a file, or standard input for -, and print its hash",
+         "put stores only the missing parts, so it also continues an interrupted upload. Under a "
+         "retention policy it stores a fresh copy, whose age begins now.",
+         .complete = COMPLETE_FILE},
+    [ACTION_GET] = {"get", "HASH", "write a blob to standard output, and check its hash",
+                    "Use the output of get only if the exit status is 0."},
     {0},
 };
 
 struct options {
-    struct connection_options *connection;
     struct read_options read;
     int action;
     const char *operand;
@@ -25,80 +29,48 @@ struct options {
     char name[BLOB_NAME_SIZE]; // get: the namespace
 };
 
-static const struct argp_option option_table[] = {
-    {"content-type", OPTION_CONTENT_TYPE, "TYPE", 0,
-     "put: the type with which HTTP serves the blob, unless the blob is stored already", 0},
-    {0},
-};
-
-static void check_arguments(struct options *options, struct argp_state *state)
+static void check_arguments(void *input, struct option_parser *parser)
 {
+    struct options *options = input;
+    options->action = parser->action;
     if (options->operand == NULL) {
-        argp_error(state, options->action == ACTION_PUT ? "missing file; - is standard input"
-                                                        : "missing hash");
-        return;
+        option_refuse(parser, options->action == ACTION_PUT ? "missing file; - is standard input"
+                                                            : "missing hash");
     }
     if (options->action == ACTION_PUT) {
         return;
     }
-    if (options->content_type != NULL) {
-        argp_error(state, "--content-type cannot be used with get, only with put");
-    }
     int length = snprintf(options->name, BLOB_NAME_SIZE, BLOB_FOLDER "%s", options->operand);
     if (length >= BLOB_NAME_SIZE || !blob_is_name(bytes_of_text(options->name))) {
-        argp_error(state, "'%s' is not a hash: it is sha256- and 64 lower-case hexadecimal digits",
-                   options->operand);
+        option_refuse(parser,
+                      "'%s' is not a hash: it is sha256- and 64 lower-case hexadecimal digits",
+                      options->operand);
     }
 }
 
-static error_t parse_option(int key, char *argument, struct argp_state *state)
+static void set_operand(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = &options->read;
-        return 0;
-    case OPTION_CONTENT_TYPE:
-        options->content_type = argument;
-        return 0;
-    case ARGP_KEY_ARG:
-        if (state->arg_num == 0) {
-            options->action = actions_parse(actions, argument, state);
-        } else if (state->arg_num == 1) {
-            options->operand = argument;
-        } else {
-            argp_error(state, "unexpected argument '%s': give one file or hash", argument);
-        }
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing action: %s", actions_names(actions).text);
-        return 0;
-    case ARGP_KEY_END:
-        check_arguments(options, state);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
+    struct options *options = input;
+    options->operand = text;
 }
 
-static const struct argp blob_argp = {
-    .options = option_table,
-    .parser = parse_option,
-    .args_doc = "put FILE\nget HASH",
-    .doc = "Store content of any size under its hash, or read it.\v"
-           "put   store the file, or standard input for -, and print its hash. It stores\n"
-           "      only the missing parts, so it also continues an interrupted upload.\n"
-           "      Under a retention policy it stores a fresh copy, whose age begins now\n"
-           "get   write the blob to standard output, and check its hash. Use the output\n"
-           "      only if the exit status is 0\n"
-           "\n"
-           "Examples:\n"
-           "  hash=$(weir blob put video.mp4 --content-type video/mp4)\n"
-           "  weir blob get $hash > video.mp4\n"
-           "  tar cz photos | weir blob put -\n"
-           "  weir rm -n /blobs/$hash",
-    .children = read_children,
+static const struct option_row rows[] = {
+    {"content-type", 0, "TYPE", NULL,
+     "The type with which HTTP serves the blob; ignored if the blob is stored already",
+     AS_TEXT(struct options, content_type), .actions = FOR(ACTION_PUT), .is_usual = true},
+    {0},
+};
+
+static const struct syntax blob_syntax = {
+    .options = {rows, check_arguments},
+    .uses = {{&after_option_set, offsetof(struct options, read.after)},
+             {&read_option_set, offsetof(struct options, read)}},
+    .actions = actions,
+    .operand = set_operand,
+    .surplus = ": give one file or hash",
+    .examples = {"hash=$(weir blob put video.mp4 --content-type video/mp4)",
+                 "weir blob get $hash > video.mp4", "tar cz photos | weir blob put -",
+                 "weir rm -n /blobs/$hash"},
 };
 
 struct download {
@@ -177,8 +149,8 @@ static int get_blob(struct blob *blob, struct output *output)
 
 static int run_blob(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.connection = &cli->connection};
-    argp_parse(&blob_argp, argc, argv, 0, NULL, &options);
+    struct options options = {0};
+    command_parse(&command_blob, cli, argc, argv, &options);
     struct blob blob = {.cli = cli, .read = &options.read};
     struct output output;
     output_init(&output, cli->signal);
@@ -198,7 +170,7 @@ static int run_blob(struct cli *cli, int argc, char **argv)
 const struct command command_blob = {
     .name = "blob",
     .summary = "store content of any size under its hash, or read it",
-    .argp = &blob_argp,
-    .actions = actions,
+    .task = TASK_WRITE,
+    .syntax = &blob_syntax,
     .run = run_blob,
 };

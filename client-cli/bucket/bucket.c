@@ -8,37 +8,22 @@
 #include "client-cli/bucket/backend.h"
 #include "client-cli/bucket/listing.h"
 
-enum { OPTION_CREDENTIALS_COMMAND = 0x600, OPTION_ONLY_WRITER };
+static const struct option_group bucket_group = {"Buckets"};
 
-static const struct argp_option option_table[] = {
-    {"only-writer", OPTION_ONLY_WRITER, NULL, 0,
-     "promise that nothing else writes to this s3:// location; needed for a store without "
+static const struct option_row rows[] = {
+    {"only-writer", 0, NULL, &bucket_group,
+     "Promise that nothing else writes to this s3:// location; needed for a store without "
      "conditional puts",
-     0},
-    {"credentials-command", OPTION_CREDENTIALS_COMMAND, "CMD", 0,
-     "get the keys for s3:// from this shell command, such as 'aws configure export-credentials' "
+     AS_FLAG(struct bucket_options, is_only_writer)},
+    {"credentials-command", 0, "CMD", &bucket_group,
+     "Get the keys for s3:// from this shell command, such as 'aws configure export-credentials' "
      "(default: AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY)",
-     0},
+     AS_TEXT(struct bucket_options, credentials_command)},
     {0},
 };
 
-static error_t parse_option(int key, char *argument, struct argp_state *state)
-{
-    struct bucket_options *options = state->input;
-    switch (key) {
-    case OPTION_CREDENTIALS_COMMAND:
-        options->credentials_command = argument;
-        return 0;
-    case OPTION_ONLY_WRITER:
-        options->is_only_writer = true;
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
-}
-
-const struct argp bucket_writer_argp = {.options = option_table, .parser = parse_option};
-const struct argp bucket_reader_argp = {.options = option_table + 1, .parser = parse_option};
+const struct option_set bucket_writer_option_set = {rows};
+const struct option_set bucket_reader_option_set = {rows + 1};
 
 bool bucket_is_url(const char *location)
 {

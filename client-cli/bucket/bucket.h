@@ -37,10 +37,10 @@ struct bucket_options {
     struct reporter *reporter; // is told of the outages that the bucket waits out; may be NULL
 };
 
-// Parsers for use as a child; their input is a struct bucket_options. The first has
+// These options fill a struct bucket_options. The first has
 // --credentials-command, and the second also --only-writer.
-extern const struct argp bucket_reader_argp;
-extern const struct argp bucket_writer_argp;
+extern const struct option_set bucket_reader_option_set;
+extern const struct option_set bucket_writer_option_set;
 
 struct bucket;
 

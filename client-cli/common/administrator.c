@@ -4,6 +4,7 @@
 
 #include "client-cli/common/administrator.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 

@@ -2,9 +2,10 @@
 // elsewhere.
 #pragma once
 
-#include <argp.h>
 #include <stdbool.h>
 #include <stdint.h>
+
+#include "client-cli/common/option.h"
 
 // Zero-initialised: nothing was given.
 struct after_options {
@@ -12,7 +13,6 @@ struct after_options {
     uint32_t timeout_ms;
 };
 
-// A parser for use as a child; its input is a struct after_options.
-extern const struct argp after_options_argp;
-// The children of a command that has no others: the connection's options, then these.
-extern const struct argp_child after_children[];
+// These options fill a struct after_options.
+extern const struct option_set after_option_set;
+extern const struct option_group after_group;

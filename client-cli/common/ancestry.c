@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "client-cli/common/clock.h"
+#include "proto/text/opaque_cursor.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, PATIENCE_MS = 10000, PAUSE_MS = 100 };
 
@@ -27,17 +28,23 @@ void ancestry_deinit(struct ancestry *ancestry)
     *ancestry = (struct ancestry){0};
 }
 
+static bool is_cluster(const char *uuid_text, const char *cluster)
+{
+    return cursor_is_opaque(cluster) ? cursor_is_of_cluster(cluster, uuid_text)
+                                     : strcmp(uuid_text, cluster) == 0;
+}
+
 static enum ancestry_kind judge(const struct weir_connection *node, const char *cluster,
                                 const char **seals_out)
 {
-    if (strcmp(node->cluster, cluster) == 0) {
+    if (is_cluster(node->cluster, cluster)) {
         return ANCESTRY_SAME;
     }
     if (node->may_lack_seals || strspn(node->cluster, "0-") == strlen(node->cluster)) {
         return ANCESTRY_NOT_YET;
     }
     for (size_t i = 0; i < node->former_clusters_count; i++) {
-        if (strcmp(node->former_clusters[i], cluster) == 0) {
+        if (is_cluster(node->former_clusters[i], cluster)) {
             *seals_out = node->former_seals ? node->former_seals[i] : NULL;
             return node->former_seals ? ANCESTRY_ANCESTOR : ANCESTRY_UNTOLD;
         }

@@ -20,6 +20,7 @@ struct ancestry {
     char *seals; // ANCESTOR: the cursor that covers the restored events; otherwise NULL
 };
 
+// `cluster` is a uuid, or an HTTP cursor of that cluster.
 // Asks each address, whatever cluster `cli` insists on, and waits some seconds while the answer is
 // NOT_YET. Returns 0, or prints the cause and returns the exit status: no node has answered, or the
 // addresses lead to two different restored clusters. *out needs ancestry_deinit in either case.

@@ -2,7 +2,6 @@
 
 #include "client-cli/common/command.h"
 
-#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -12,109 +11,6 @@
 #include "proto/base/utf8.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, TEXT_SIZE = 8192 };
-
-struct parsing {
-    const struct command *command;
-    void *input;
-    enum format *format;
-    bool has_output;
-    bool embeds_json;
-};
-
-static enum format format_of_option(const char *text, bool is_for_events, struct argp_state *state)
-{
-    static const char *const names[] = {[FORMAT_HUMAN] = "human",
-                                        [FORMAT_JSON] = "json",
-                                        [FORMAT_RAW] = "raw",
-                                        [FORMAT_DATA] = "data"};
-    for (enum format i = FORMAT_HUMAN; i <= (is_for_events ? FORMAT_DATA : FORMAT_JSON); i++) {
-        if (strcmp(text, names[i]) == 0) {
-            return i;
-        }
-    }
-    argp_error(state, "'%s' is not an output format: human%s", text,
-               is_for_events ? ", json, raw or data" : " or json");
-    return FORMAT_HUMAN;
-}
-
-static void apply_data_form(const struct parsing *parsing, struct argp_state *state)
-{
-    if (!parsing->embeds_json) {
-        return;
-    }
-    if (parsing->has_output && *parsing->format != FORMAT_JSON) {
-        argp_error(state, "--data json works only with --output json");
-    }
-    *parsing->format = FORMAT_JSON_EMBEDDED;
-}
-
-// Takes --output and --data, and passes every other key on to the command's parser.
-static error_t parse(int key, char *argument, struct argp_state *state)
-{
-    struct parsing *parsing = state->input;
-    if (key == OPTION_OUTPUT) {
-        *parsing->format = format_of_option(argument, parsing->command->prints_events, state);
-        parsing->has_output = true;
-        return 0;
-    }
-    if (key == OPTION_DATA_FORM) {
-        parsing->embeds_json = strcmp(argument, "json") == 0;
-        if (!parsing->embeds_json && strcmp(argument, "text") != 0) {
-            argp_error(state, "'%s' is not a form of data: text or json", argument);
-        }
-        return 0;
-    }
-    if (key == ARGP_KEY_END) {
-        apply_data_form(parsing, state);
-    }
-    state->input = parsing->input;
-    error_t error = parsing->command->argp->parser(key, argument, state);
-    state->input = parsing;
-    return error;
-}
-
-void command_parse(const struct command *command, int argc, char **argv, void *input,
-                   enum format *format)
-{
-    assert(command->argp->parser && format);
-    struct parsing parsing = {.command = command, .input = input, .format = format};
-    struct argp argp = *command->argp;
-    argp.parser = parse;
-    argp_parse(&argp, argc, argv, 0, NULL, &parsing);
-}
-
-int actions_find(const struct action *actions, const char *name)
-{
-    for (int i = 0; actions[i].name; i++) {
-        if (strcmp(actions[i].name, name) == 0) {
-            return i;
-        }
-    }
-    return -1;
-}
-
-int actions_parse(const struct action *actions, const char *name, struct argp_state *state)
-{
-    int index = actions_find(actions, name);
-    if (index < 0) {
-        argp_error(state, "'%s' is not an action: %s", name, actions_names(actions).text);
-    }
-    assert(index >= 0);
-    return index;
-}
-
-struct action_names actions_names(const struct action *actions)
-{
-    struct action_names names = {0};
-    size_t length = 0;
-    for (size_t i = 0; actions[i].name; i++) {
-        const char *separator = i == 0 ? "" : actions[i + 1].name ? ", " : " or ";
-        length += (size_t)snprintf(names.text + length, sizeof names.text - length, "%s%s",
-                                   separator, actions[i].name);
-        assert(length < sizeof names.text);
-    }
-    return names;
-}
 
 static PRINTF_LIKE(2, 0) void say(bool is_error, const char *format, va_list arguments)
 {

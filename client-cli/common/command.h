@@ -1,10 +1,10 @@
 // A subcommand of `weir`, and what every one of them is given.
 #pragma once
 
-#include <argp.h>
 #include <signal.h>
 
 #include "client-cli/common/connection_options.h"
+#include "client-cli/common/option.h"
 #include "client-cli/common/print_event.h"
 #include "client/weir.h"
 #include "proto/base/err.h"
@@ -28,50 +28,26 @@ enum {
     STATUS_SIGNAL = 128,      // plus the signal's number
 };
 
-// The key of --output. A command lists the option in its table, with its own help text, and
-// command_parse reads the value. The keys of a command's own options begin at 0x200.
-enum { OPTION_OUTPUT = 0x1ff };
-
-// The row of --data in the table of a command that prints events. command_parse reads the value.
-enum { OPTION_DATA_FORM = 0x1fe };
-#define DATA_FORM_OPTION                                                                           \
-    {                                                                                              \
-        "data", OPTION_DATA_FORM, "FORM", 0,                                                       \
-            "text, or json: print data that is JSON as a value, not as a string; json "            \
-            "implies --output json (default: text)",                                               \
-            0                                                                                      \
-    }
+enum cursor_use { CURSOR_START, CURSOR_AFTER, CURSOR_USES_COUNT };
 
 struct cli {
     struct connection_options connection;
-    const volatile sig_atomic_t *signal;   // the signal that asked us to end, 0: none
-    int wake_fd;                           // readable from then on
-    const struct command *const *commands; // all, NULL at the end
-    int (*help)(void);                     // prints that of `weir' itself
+    const volatile sig_atomic_t *signal;      // the signal that asked us to end, 0: none
+    int wake_fd;                              // readable from then on
+    const struct command *const *commands;    // all, NULL at the end
+    const struct command *program;            // `weir' itself
+    struct buffer cursors[CURSOR_USES_COUNT]; // see http_cursors.h
+    char cursors_cluster[WEIR_UUID_TEXT_SIZE];
 };
 
-// The kind of argument that follows a command or an action, for shell completion.
-enum operand { OPERAND_OTHER, OPERAND_FILE, OPERAND_DIRECTORY, OPERAND_SUBSCRIPTION };
-
-// A word that selects what a command does: the `list' of `weir access list'.
-struct action {
-    const char *name;
-    enum operand
-        operand; // OPERAND_OTHER, OPERAND_FILE, or OPERAND_SUBSCRIPTION for one that exists
-};
-
-// The names of actions for a message: "list, add or remove".
-struct action_names {
-    char text[256];
-};
+// The headings under which `weir --help' lists the commands.
+enum task { TASK_WRITE, TASK_READ, TASK_WORK, TASK_OPERATE, TASK_COPY, TASK_OTHER, TASKS_COUNT };
 
 struct command {
     const char *name;
     const char *summary;
-    const struct argp *argp;
-    const struct action *actions; // ended by one without a name; NULL: it has none
-    enum operand operand;         // OPERAND_OTHER, OPERAND_FILE or OPERAND_DIRECTORY
-    bool prints_events;           // --output may also be raw or data
+    enum task task;
+    const struct syntax *syntax;
     // argv[0] is "weir NAME". Returns the exit status.
     int (*run)(struct cli *cli, int argc, char **argv);
 };
@@ -104,17 +80,12 @@ extern const struct command command_subscriptions;
 extern const struct command command_top;
 extern const struct command command_trace;
 extern const struct command command_transact;
+extern const struct command command_version;
 
-// Parses the arguments of a command that has --output. `input` is for the command's own parser.
-// `format` holds the default, and is set if the option is given. A usage error ends the program.
-void command_parse(const struct command *command, int argc, char **argv, void *input,
-                   enum format *format);
-
-// The index of the action with this name, or -1.
-int actions_find(const struct action *actions, const char *name);
-// The same, but an unknown name ends the program with a usage error that lists the actions.
-int actions_parse(const struct action *actions, const char *name, struct argp_state *state);
-struct action_names actions_names(const struct action *actions);
+// Parses the arguments into `input`, which holds the defaults, and into cli->connection. Help and
+// errors end the program. It connects only to check a cursor from HTTP.
+void command_parse(const struct command *command, struct cli *cli, int argc, char **argv,
+                   void *input);
 
 // A line on stderr that begins with "weir: ": what went wrong.
 void cli_say(const char *format, ...) PRINTF_LIKE(1, 2);

@@ -10,64 +10,26 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "client-cli/common/option_parser.h"
 #include "proto/text/parse.h"
 
-enum {
-    OPTION_SOCKET = 0x100,
-    OPTION_TLS,
-    OPTION_CA,
-    OPTION_TOKEN_FILE,
-    OPTION_INSECURE,
-    OPTION_CLUSTER,
-};
+static const struct option_group connection_group = {"Connection"};
 
-static const struct argp_option options[] = {
-    {"host", 'H', "HOST[,...]", 0,
-     "Node to connect to, as HOST or HOST:PORT. With several nodes of one cluster: the first that "
-     "answers, and another one when it goes down (default: $WEIR_HOST or localhost)",
-     90},
-    {"port", 'p', "PORT", 0, "Port, where HOST does not name one (default: $WEIR_PORT or 3000)",
-     90},
-    {"socket", OPTION_SOCKET, "PATH", 0,
-     "Connect to this Unix socket instead (default: $WEIR_SOCKET)", 90},
-    {"s", OPTION_SOCKET, "PATH", OPTION_HIDDEN, NULL, 90}, // short for it in 0.1.0
-    {"tls", OPTION_TLS, NULL, 0, "Encrypt, and check the node's certificate (default: $WEIR_TLS)",
-     90},
-    {"ca", OPTION_CA, "FILE", 0,
-     "With TLS: trust these authorities (PEM) instead of the system's (default: $WEIR_CA, unless "
-     "WEIR_TLS=0)",
-     90},
-    {"c", OPTION_CA, "FILE", OPTION_HIDDEN, NULL, 90}, // short for it in 0.2.0
-    {"token-file", OPTION_TOKEN_FILE, "FILE", 0,
-     "Identify with the token in this file, which is read again when a node refuses the token "
-     "(default: with $WEIR_TOKEN)",
-     90},
-    {"insecure", OPTION_INSECURE, NULL, 0,
-     "Send the token to other machines even without TLS, where everyone on the way can read "
-     "it",
-     90},
-    // `weir run serve` gives this to its commands. The x keeps abbreviated options unambiguous.
-    {"x-cluster", OPTION_CLUSTER, "UUID", OPTION_HIDDEN, NULL, 90},
-    {"verbose", 'v', NULL, 0, "Say more on standard error", 90},
-    {"quiet", 'q', NULL, 0, "Print only errors and warnings on standard error", 90},
-    {0},
-};
-
-static void check_port(struct argp_state *state, const char *text, const char *where)
+static void check_port(struct option_parser *parser, const char *text, const char *where)
 {
     uint64_t port;
     if (!parse_number(text, 1, 65535, &port)) {
-        argp_error(state, "%s: '%s' is not a port (1 to 65535)", where, text);
+        option_refuse(parser, "%s: '%s' is not a port (1 to 65535)", where, text);
     }
 }
 
-static void check_socket_path(struct argp_state *state, const char *path)
+static void check_socket_path(void *input, const char *path, struct option_parser *parser)
 {
     if (strlen(path) > CONNECTION_PATH_MAX || !*path) {
-        argp_error(state,
-                   "--socket: the path must have 1 to %d bytes (if it is longer, change to its "
-                   "directory): '%s'",
-                   CONNECTION_PATH_MAX, path);
+        option_refuse(parser,
+                      "--socket: the path must have 1 to %d bytes (if it is longer, change to its "
+                      "directory): '%s'",
+                      CONNECTION_PATH_MAX, path);
     }
 }
 
@@ -98,7 +60,7 @@ static bool next_host(const char **rest, const char **text_out, size_t *length_o
 }
 
 // Returns how many there are.
-static size_t check_hosts(struct argp_state *state, const char *list, const char *where)
+static size_t check_hosts(struct option_parser *parser, const char *list, const char *where)
 {
     const char *rest = list;
     const char *text;
@@ -109,31 +71,31 @@ static size_t check_hosts(struct argp_state *state, const char *list, const char
         struct weir_address_parts parts;
         struct weir_reason reason = {0};
         if (length == 0) {
-            argp_error(state, "%s: empty host in '%s'", where, list);
+            option_refuse(parser, "%s: empty host in '%s'", where, list);
         } else if (length > CONNECTION_HOST_MAX) {
-            argp_error(state, "%s: longer than %d bytes", where, CONNECTION_HOST_MAX);
+            option_refuse(parser, "%s: longer than %d bytes", where, CONNECTION_HOST_MAX);
         } else {
             format_address(text, length, "3000", address);
             if (weir_address_split(address, &parts, &reason) != 0) {
-                argp_error(state, "%s: %s", where, reason.text);
+                option_refuse(parser, "%s: %s", where, reason.text);
             }
         }
     }
     return count;
 }
 
-static void check_count(struct argp_state *state, size_t count, const char *where)
+static void check_count(struct option_parser *parser, size_t count, const char *where)
 {
     if (count > CONNECTION_ADDRESSES_MAX) {
-        argp_error(state, "%s: more than %d addresses", where, CONNECTION_ADDRESSES_MAX);
+        option_refuse(parser, "%s: more than %d addresses", where, CONNECTION_ADDRESSES_MAX);
     }
 }
 
 void connection_options_add_hosts(struct connection_options *connection, const char *list,
-                                  const char *option, struct argp_state *state)
+                                  const char *option, struct option_parser *parser)
 {
-    connection->addresses_count += check_hosts(state, list, option);
-    check_count(state, connection->addresses_count, option);
+    connection->addresses_count += check_hosts(parser, list, option);
+    check_count(parser, connection->addresses_count, option);
     if (connection->addresses_count <= CONNECTION_ADDRESSES_MAX) {
         connection->hosts[connection->hosts_count++] = list;
     }
@@ -147,69 +109,70 @@ static const char *port_of_environment(void)
     return port && *port && strncmp(port, "tcp://", 6) != 0 ? port : NULL;
 }
 
-static void check_environment(const struct connection_options *connection, struct argp_state *state)
+static void check_environment(void *input, struct option_parser *parser)
 {
+    const struct connection_options *connection = input;
     const char *host = getenv("WEIR_HOST");
     const char *port = port_of_environment();
     if (connection->hosts_count == 0 && host && *host) {
-        check_count(state, check_hosts(state, host, "WEIR_HOST"), "WEIR_HOST");
+        check_count(parser, check_hosts(parser, host, "WEIR_HOST"), "WEIR_HOST");
     }
     if (!connection->port && port) {
-        check_port(state, port, "WEIR_PORT");
+        check_port(parser, port, "WEIR_PORT");
     }
     const char *tls = getenv("WEIR_TLS");
     if (tls && *tls && strcmp(tls, "0") != 0 && strcmp(tls, "1") != 0) {
-        argp_error(state, "WEIR_TLS: '%s' is neither 1 (encrypt) nor 0", tls);
+        option_refuse(parser, "WEIR_TLS: '%s' is neither 1 (encrypt) nor 0", tls);
     }
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void add_hosts(void *input, const char *text, struct option_parser *parser)
 {
-    struct connection_options *connection = state->input;
-    switch (key) {
-    case 'H':
-        connection_options_add_hosts(connection, argument, "-H", state);
-        return 0;
-    case 'p':
-        check_port(state, argument, "-p");
-        connection->port = argument;
-        return 0;
-    case OPTION_SOCKET:
-        check_socket_path(state, argument);
-        connection->socket_path = argument;
-        return 0;
-    case OPTION_TLS:
-        connection->has_tls = true;
-        return 0;
-    case OPTION_CA:
-        connection->ca_file = argument;
-        return 0;
-    case OPTION_TOKEN_FILE:
-        connection->token_file = argument;
-        return 0;
-    case OPTION_CLUSTER:
-        connection->cluster = argument;
-        return 0;
-    case OPTION_INSECURE:
-        connection->is_insecure = true;
-        return 0;
-    case 'v':
-        connection->is_verbose = true;
-        return 0;
-    case 'q':
-        connection->is_quiet = true;
-        return 0;
-    case ARGP_KEY_END:
-        check_environment(connection, state);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
+    connection_options_add_hosts(input, text, parser->label, parser);
 }
 
-const struct argp connection_options_argp = {.options = options, .parser = parse};
+static void check_port_option(void *input, const char *text, struct option_parser *parser)
+{
+    check_port(parser, text, parser->label);
+}
 
-const struct argp_child connection_children[] = {{&connection_options_argp, 0, NULL, 0}, {0}};
+static const struct option_row rows[] = {
+    {"host", 'H', "HOST[,...]", &connection_group,
+     "Node to connect to, as HOST or HOST:PORT. With several nodes of one cluster: the first that "
+     "answers, and another one when it goes down (default: $WEIR_HOST or localhost)",
+     .set = add_hosts, .label = "-H", .is_usual = true},
+    {"port", 'p', "PORT", &connection_group,
+     "Port, where HOST does not name one (default: $WEIR_PORT or 3000)",
+     AS_TEXT(struct connection_options, port), .set = check_port_option, .label = "-p"},
+    {"socket", 0, "PATH", &connection_group,
+     "Connect to this Unix socket instead (default: $WEIR_SOCKET)",
+     AS_TEXT(struct connection_options, socket_path), .set = check_socket_path,
+     .complete = COMPLETE_FILE, .aliases = {"s"}},
+    {"tls", 0, NULL, &connection_group,
+     "Encrypt, and check the node's certificate (default: $WEIR_TLS)",
+     AS_FLAG(struct connection_options, has_tls)},
+    {"ca", 0, "FILE", &connection_group,
+     "With TLS: trust these authorities (PEM) instead of the system's (default: $WEIR_CA, unless "
+     "WEIR_TLS=0)",
+     AS_TEXT(struct connection_options, ca_file), .complete = COMPLETE_FILE, .aliases = {"c"}},
+    {"token-file", 0, "FILE", &connection_group,
+     "Identify with the token in this file, which is read again when a node refuses the token "
+     "(default: with $WEIR_TOKEN)",
+     AS_TEXT(struct connection_options, token_file), .complete = COMPLETE_FILE},
+    {"insecure", 0, NULL, &connection_group,
+     "Send the token to other machines even without TLS, where everyone on the way can read it",
+     AS_FLAG(struct connection_options, is_insecure)},
+    // `weir run serve` gives this to its commands. The x keeps abbreviated options unambiguous.
+    {"x-cluster", 0, "UUID", &connection_group, NULL, AS_TEXT(struct connection_options, cluster)},
+    {"verbose", 'v', NULL, &connection_group, "Say more on standard error",
+     AS_FLAG(struct connection_options, is_verbose)},
+    {"quiet", 'q', NULL, &connection_group, "Print only errors and warnings on standard error",
+     AS_FLAG(struct connection_options, is_quiet)},
+    {0},
+};
+
+const struct option_set connection_option_set = {rows, check_environment,
+                                                 .is_for_connection = true};
 
 static const char *first_of(const char *given, const char *variable, const char *otherwise)
 {

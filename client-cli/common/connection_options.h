@@ -2,9 +2,9 @@
 // subcommand.
 #pragma once
 
-#include <argp.h>
 #include <stdbool.h>
 
+#include "client-cli/common/option.h"
 #include "client/weir.h"
 #include "proto/base/err.h"
 
@@ -28,19 +28,17 @@ struct connection_options {
     bool is_insecure;
     bool is_verbose;
     bool is_quiet;
-    bool fails_on_gone; // set by gone_options_argp
+    bool fails_on_gone; // set by gone_option_set
     bool has_on_gone;   // --on-gone was given
     bool is_remote;     // of a second cluster: the environment does not apply
 };
 
-// A parser for use as a child; its input is a struct connection_options.
-extern const struct argp connection_options_argp;
-// The children of a command that has no others.
-extern const struct argp_child connection_children[];
+// These options fill a struct connection_options.
+extern const struct option_set connection_option_set;
 
 // Adds the hosts of a list between commas, or ends the program with a usage error.
 void connection_options_add_hosts(struct connection_options *options, const char *list,
-                                  const char *option, struct argp_state *state);
+                                  const char *option, struct option_parser *parser);
 
 // Addresses of libweir. The list points into the texts.
 struct connection_addresses {

@@ -6,40 +6,32 @@
 #include <string.h>
 
 #include "client-cli/common/command.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
 #include "proto/base/hash.h"
 #include "proto/model/gone_doubt.h"
 #include "proto/model/gone_notice.h"
 #include "proto/model/number_range.h"
 
-enum { OPTION_ON_GONE = 0x390 };
+static const struct option_choice gone_choices[] = {{"continue", false}, {"fail", true}, {0}};
 
-static const struct argp_option option_table[] = {
-    {"on-gone", OPTION_ON_GONE, "ACTION", 0,
+static void note_on_gone(void *input, const char *text, struct option_parser *parser)
+{
+    struct connection_options *options = input;
+    options->has_on_gone = true;
+}
+
+static const struct option_row rows[] = {
+    {"on-gone", 0, "ACTION", NULL,
      "If events were removed or lost before they were read: continue (after a line on standard "
      "error) or fail (with exit status 12) (default: continue, but fail for a listing with consume "
      "--latest)",
-     0},
-    {"on-", OPTION_ON_GONE, "ACTION", OPTION_HIDDEN, NULL, 0}, // short for it in 1.0.0
-    {"on", OPTION_ON_GONE, "ACTION", OPTION_HIDDEN, NULL, 0},
+     AS_CHOICE(struct connection_options, fails_on_gone, gone_choices), .set = note_on_gone,
+     .aliases = {"on-", "on"}},
     {0},
 };
 
-static error_t parse_on_gone(int key, char *argument, struct argp_state *state)
-{
-    struct connection_options *connection = state->input;
-    if (key != OPTION_ON_GONE) {
-        return ARGP_ERR_UNKNOWN;
-    }
-    connection->has_on_gone = true;
-    connection->fails_on_gone = strcmp(argument, "fail") == 0;
-    if (!connection->fails_on_gone && strcmp(argument, "continue") != 0) {
-        argp_error(state, "--on-gone: '%s' is not one of continue, fail", argument);
-    }
-    return 0;
-}
-
-const struct argp gone_options_argp = {.options = option_table, .parser = parse_on_gone};
+const struct option_set gone_option_set = {rows, .is_for_connection = true};
 
 static int append_extent(struct buffer *out, const struct weir_gone *gone)
 {

@@ -1,13 +1,12 @@
 // Notices about removed or lost events, and the option --on-gone of the commands that read.
 #pragma once
 
-#include <argp.h>
-
+#include "client-cli/common/option.h"
 #include "client/weir.h"
 #include "proto/base/bytes.h"
 
-// A parser for use as a child; its input is a struct connection_options.
-extern const struct argp gone_options_argp;
+// These options fill a struct connection_options.
+extern const struct option_set gone_option_set;
 
 // Appends "events of /metrics/** up to @900.1 are gone", safe for a terminal. ERR_MEMORY.
 int gone_append_text(struct buffer *out, const struct weir_gone *gone) MUST_CHECK;

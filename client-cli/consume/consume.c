@@ -18,34 +18,10 @@
 #include "proto/model/event_id.h"
 #include "proto/model/glob.h"
 
-enum {
-    OPTION_FROM = 0x200,
-    OPTION_SINCE,
-    OPTION_LAST,
-    OPTION_HEARTBEAT,
-    OPTION_CURSOR_FILE,
-    OPTION_NO_RECONNECT,
-    OPTION_ORDER,
-    OPTION_MARKS,
-    OPTION_ATTRIBUTE,
-    OPTION_NOT_BEFORE,
-    OPTION_TO,
-    OPTION_FROM_NUMBER,
-    OPTION_BACKWARDS,
-    OPTION_LATEST,
-    OPTION_UNTIL,
-    OPTION_ALL_MARKS,
-    OPTION_SHORT_USAGE,
-    OPTION_ARCHIVE,
-    OPTION_ARCHIVE_ONLY,
-    OPTION_ON_RESTORE,
-};
-
 enum { ATTRIBUTES_MATCHED_MAX = 16 };    // what libweir takes
 enum { ALL_MARKS_HEARTBEAT_MS = 15000 }; // as over HTTP
 
 struct options {
-    struct connection_options *connection;
     struct consumer_options consumer;
     struct patterns patterns;
     struct weir_attribute attributes[ATTRIBUTES_MATCHED_MAX];
@@ -63,146 +39,53 @@ struct options {
     char name[NAMESPACE_BYTES_MAX + 1]; // with --from-number or --backwards
 };
 
-static const struct argp_option option_table[] = {
-    {"namespace", 'n', "PATTERN", 0, "Only events whose namespace matches; repeatable", 0},
-    {"tail", 't', NULL, 0, "Keep waiting for new events instead of stopping at the end", 0},
-    {"last", OPTION_LAST, "N", 0, "Start with the last N matching events (at most 65536)", 0},
-    {"la", OPTION_LAST, "N", OPTION_HIDDEN, NULL, 0}, // short for it in 0.2.0
-    {"latest", OPTION_LATEST, NULL, 0,
-     "Only the event with the highest ID of each namespace; with --tail, then each event with a "
-     "higher ID",
-     0},
-    {"since", OPTION_SINCE, "TIME", 0,
-     "Start at a time: 10m or 1h30m (ago), yesterday, 2026-11-21, '2026-11-21 10:00' (local time) "
-     "or 2026-11-21T10:00:00Z",
-     0},
-    {"to", OPTION_TO, "WHERE", OPTION_HIDDEN, NULL, 0}, // refused, or it would mean --token-file
-    {"limit", 'l', "N", 0, "Stop after N events", 0},
-    {"li", 'l', "N", OPTION_HIDDEN, NULL, 0}, // short for it in 0.2.0
-    {"until", OPTION_UNTIL, "ID", 0, "Stop after this event; the ID need not exist", 0},
-    {"u", OPTION_SHORT_USAGE, NULL, OPTION_HIDDEN, NULL, 0}, // short for --usage in 0.2.0
-    {"attr", OPTION_ATTRIBUTE, "KEY=VALUE", 0,
-     "Only events with this attribute; repeatable, then they must have all", 0},
-    {"parent", 'P', "ID", 0, "Only the children of this event, such as its replies", 0},
-    {"output", OPTION_OUTPUT, "FORMAT", 0,
-     "human, json (one object per line), raw (data and a newline) or data (byte for byte) "
-     "(default: human)",
-     0},
-    DATA_FORM_OPTION,
-
-    {NULL, 0, NULL, 0, "Where to start and continue:", 1},
-    {"from", OPTION_FROM, "WHERE", 0,
-     "Start at the beginning (the default), the end, an event ID, or after a CURSOR", 1},
-    {"f", OPTION_FROM, "WHERE", OPTION_HIDDEN, NULL, 1}, // short for it in 0.2.0
-    {"fr", OPTION_FROM, "WHERE", OPTION_HIDDEN, NULL, 1},
-    {"fro", OPTION_FROM, "WHERE", OPTION_HIDDEN, NULL, 1},
-    {"from-number", OPTION_FROM_NUMBER, "N", 0,
-     "Print the numbered events of one namespace from number N on; with --tail, N need not exist "
-     "yet. With --subscription: start it there",
-     1},
-    {"backwards", OPTION_BACKWARDS, NULL, 0,
-     "Print the numbered events of one namespace from the last, or from --from-number, down to "
-     "number 1",
-     1},
-    {"start-after", 's', "ID|CURSOR", 0,
-     "Start after this event or cursor. To continue later use a cursor or --cursor-file: events "
-     "that arrive late from another node can have lower IDs",
-     1},
-    {"sta", 's', "ID|CURSOR", OPTION_HIDDEN, NULL, 1}, // short for it in 0.2.0
-    {"st", 's', "ID|CURSOR", OPTION_HIDDEN, NULL, 1},  // short for it in 0.1.0
-    {"cursor-file", OPTION_CURSOR_FILE, "FILE", 0,
-     "Remember the position in FILE, and continue from there next time. After a crash the last "
-     "100 ms may be printed again",
-     1},
-    {"on-restore", OPTION_ON_RESTORE, "ACTION", 0,
-     "If the cluster was restored from a backup that ends before the cursor file's position: "
-     "continue (after a line on standard error) or fail (default: fail)",
-     1},
-    {"not-before", OPTION_NOT_BEFORE, "TIME", 0,
-     "Skip events older than this, wherever it starts; same forms as --since", 1},
-
-    {NULL, 0, NULL, 0, "Order and delivery:", 2},
-    {"order", OPTION_ORDER, "ORDER", 0,
-     "arrival: what the node has, then events as they arrive. stable: the same sequence on every "
-     "node, which may have to wait for other members; -v shows for which (default: arrival)",
-     2},
-    {"marks", OPTION_MARKS, NULL, 0,
-     "With --order arrival: report up to which ID the sequence is final, on standard error, or in "
-     "JSON between the events: {\"mark\":\"frontier\",\"at\":ID}",
-     2},
-    {"all-marks", OPTION_ALL_MARKS, NULL, 0,
-     "With --output json: print the marks caught-up, heartbeat and gone between the events, each "
-     "with the cursor",
-     2},
-    {"batch", 'b', "N", 0, "Receive up to N KiB ahead of what is printed (default: 4096)", 2},
-    {"b", 'b', "N", OPTION_HIDDEN, NULL, 2}, // short for it in 0.2.0
-    {"ba", 'b', "N", OPTION_HIDDEN, NULL, 2},
-    {"heartbeat", OPTION_HEARTBEAT, "DURATION", 0,
-     "Report on standard error, with the cursor, when nothing has arrived for this long (a bare "
-     "number is milliseconds); also detects a dead node sooner",
-     2},
-    {"no-reconnect", OPTION_NO_RECONNECT, NULL, 0,
-     "Fail when the connection is lost instead of reconnecting", 2},
-
-    {NULL, 0, NULL, 0, "Durable subscriptions, whose position the cluster keeps:", 5},
-    {NULL, 0, NULL, 0, "For the consumer that creates the subscription:", 12},
-    {NULL, 0, NULL, 0, "History that `weir export' has archived:", 70},
-    {"archive", OPTION_ARCHIVE, "LOCATION", 0,
-     "First print the events of the archive in s3://BUCKET/PREFIX or a directory, and then "
-     "continue at the cluster. Without -n: the archive's namespaces",
-     70},
-    {"archive-only", OPTION_ARCHIVE_ONLY, NULL, 0,
-     "With --archive: stop after its last file, and do not connect to a node", 70},
-    {NULL, 0, NULL, 0, "To read what was written on another node:", 80},
-    {NULL, 0, NULL, 0, "Connection:", 90},
-    {0},
-};
+static const struct option_group start_group = {"Where to start and continue"};
+static const struct option_group delivery_group = {"Order and delivery"};
+static const struct option_group archive_group = {"History that `weir export' has archived"};
 
 static void set_start(struct options *options, enum weir_start start, const char *option,
-                      struct argp_state *state)
+                      struct option_parser *parser)
 {
     if (options->start) {
-        argp_error(state, "%s and %s cannot be combined: both say where to start", options->start,
-                   option);
+        option_refuse(parser, "%s and %s cannot be combined: both say where to start",
+                      options->start, option);
     }
     options->start = option;
     options->consumer.subscribe.start = start;
 }
 
 static void set_start_id(struct options *options, enum weir_start start, const char *text,
-                         const char *option, struct argp_state *state)
+                         const char *option, struct option_parser *parser)
 {
     struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
-    struct weir_reason reason;
-    if (text[0] == '@') {
-        if (weir_cursor_check(text, &reason) != 0) {
-            argp_error(state, "%s: '%s' is not a cursor: %s", option, text, reason.text);
-        }
-        subscribe->start_cursor = text;
-        set_start(options, WEIR_START_CURSOR, option, state);
+    if (option_is_cursor(text)) {
+        option_cursor(&subscribe->start_cursor, CURSOR_START, text, parser);
+        set_start(options, WEIR_START_CURSOR, option, parser);
         return;
     }
-    subscribe->start_id = definition_options_start_id(text, option, state);
+    subscribe->start_id = definition_options_start_id(text, option, parser);
     options->start_id_option = option;
     options->start_id_text = text;
-    set_start(options, start, option, state);
+    set_start(options, start, option, parser);
 }
 
-static void set_from(struct options *options, const char *text, struct argp_state *state)
+static void set_from(void *input, const char *text, struct option_parser *parser)
 {
+    struct options *options = input;
     if (strcmp(text, "beginning") == 0) {
-        set_start(options, WEIR_START_BEGINNING, "--from", state);
+        set_start(options, WEIR_START_BEGINNING, "--from", parser);
     } else if (strcmp(text, "end") == 0) {
-        set_start(options, WEIR_START_END, "--from", state);
+        set_start(options, WEIR_START_END, "--from", parser);
     } else {
-        set_start_id(options, WEIR_START_AT_ID, text, "--from", state);
+        set_start_id(options, WEIR_START_AT_ID, text, "--from", parser);
     }
 }
 
-static void set_since(struct options *options, const char *text, struct argp_state *state)
+static void set_since(void *input, const char *text, struct option_parser *parser)
 {
-    options->consumer.subscribe.start_time_ms = moment_of_option(text, "--since", state);
-    set_start(options, WEIR_START_TIME, "--since", state);
+    struct options *options = input;
+    options->consumer.subscribe.start_time_ms = moment_of_option(text, parser);
+    set_start(options, WEIR_START_TIME, "--since", parser);
 }
 
 // As libweir finds it, before anything is connected.
@@ -222,18 +105,18 @@ static int check_attribute(const struct weir_attribute *attribute, struct weir_r
     return err;
 }
 
-static void add_attribute(struct options *options, const char *text, struct argp_state *state)
+static void add_attribute(void *input, const char *text, struct option_parser *parser)
 {
+    struct options *options = input;
     struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
     const char *equals = strchr(text, '=');
     struct weir_reason reason;
     if (!equals) {
-        argp_error(state, "--attr: '%s' is not KEY=VALUE", text);
-        return;
+        option_refuse(parser, "--attr: '%s' is not KEY=VALUE", text);
     }
     if (subscribe->attributes_count == ATTRIBUTES_MATCHED_MAX) {
-        argp_error(state, "--attr: too many with '%s', at most %d", text, ATTRIBUTES_MATCHED_MAX);
-        return;
+        option_refuse(parser, "--attr: too many with '%s', at most %d", text,
+                      ATTRIBUTES_MATCHED_MAX);
     }
     struct weir_attribute *attribute = &options->attributes[subscribe->attributes_count++];
     *attribute = (struct weir_attribute){
@@ -242,109 +125,33 @@ static void add_attribute(struct options *options, const char *text, struct argp
         .is_text = true,
     };
     if (check_attribute(attribute, &reason) != 0) {
-        argp_error(state, "--attr: '%s': %s", text, reason.text);
+        option_refuse(parser, "--attr: '%s': %s", text, reason.text);
     }
 }
 
-static void set_parent(struct options *options, const char *text, struct argp_state *state)
+static void set_parent(void *input, const char *text, struct option_parser *parser)
 {
+    struct options *options = input;
     size_t *count = &options->consumer.subscribe.attributes_count;
     if (options->has_parent || *count == ATTRIBUTES_MATCHED_MAX) {
-        argp_error(state, "--parent: give it once, with at most %d --attr",
-                   ATTRIBUTES_MATCHED_MAX - 1);
-        return;
+        option_refuse(parser, "--parent: give it once, with at most %d --attr",
+                      ATTRIBUTES_MATCHED_MAX - 1);
     }
     options->has_parent = true;
-    options->attributes[(*count)++] =
-        attribute_of_parent(option_id(text, "--parent", state), options->parent);
+    options->attributes[(*count)++] = attribute_of_parent(option_id(text, parser), options->parent);
 }
 
-static void set_order(struct weir_subscribe_options *subscribe, const char *text,
-                      struct argp_state *state)
+static void set_until(struct options *options, struct option_parser *parser)
 {
-    bool is_stable = strcmp(text, "stable") == 0;
-    subscribe->order = is_stable ? WEIR_ORDER_STABLE : WEIR_ORDER_ARRIVAL;
-    if (!is_stable && strcmp(text, "arrival") != 0) {
-        argp_error(state, "--order: '%s' is not one of arrival, stable", text);
-    }
-}
-
-static void set_until(struct options *options, struct argp_state *state)
-{
-    struct weir_id until = read_options_end_id(options->until_text, "--until", state);
+    struct weir_id until = read_options_end_id(options->until_text, "--until", parser);
     struct event_id before =
         event_id_successor((struct event_id){.counter = until.counter, .actor = until.actor});
     options->consumer.subscribe.before_id =
         (struct weir_id){.counter = before.counter, .actor = before.actor};
 }
 
-// Options that say how events come, not which.
-static error_t parse_delivery(int key, char *argument, struct options *options,
-                              struct argp_state *state)
-{
-    struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
-    switch (key) {
-    case 'b':
-        subscribe->credit_bytes =
-            KIB * option_number(argument, 1, SUBSCRIPTION_CREDIT_BYTES_MAX / KIB, "-b", state);
-        return 0;
-    case OPTION_HEARTBEAT:
-        subscribe->heartbeat_ms =
-            (uint32_t)(argument[strspn(argument, "0123456789")] == '\0'
-                           ? option_number(argument, 1, INT32_MAX, "--heartbeat", state)
-                           : option_duration_ms(argument, 1, "--heartbeat", state));
-        options->consumer.says_heartbeats = true;
-        return 0;
-    case OPTION_CURSOR_FILE:
-        options->consumer.cursor_file = argument;
-        return 0;
-    case OPTION_ON_RESTORE:
-        options->consumer.continues_after_restore = strcmp(argument, "continue") == 0;
-        if (!options->consumer.continues_after_restore && strcmp(argument, "fail") != 0) {
-            argp_error(state, "--on-restore: '%s' is not one of continue, fail", argument);
-        }
-        return 0;
-    case OPTION_BACKWARDS:
-        options->is_backwards = true;
-        return 0;
-    case OPTION_ORDER:
-        set_order(subscribe, argument, state);
-        return 0;
-    case OPTION_MARKS:
-        subscribe->has_marks = true;
-        return 0;
-    case 'P':
-        set_parent(options, argument, state);
-        return 0;
-    case OPTION_ALL_MARKS:
-        options->consumer.prints_all_marks = true;
-        return 0;
-    case OPTION_LATEST:
-        subscribe->is_latest = true;
-        return 0;
-    case OPTION_UNTIL:
-        options->has_until = true;
-        options->until_text = argument;
-        return 0;
-    case OPTION_SHORT_USAGE:
-        argp_state_help(state, state->out_stream, ARGP_HELP_USAGE | ARGP_HELP_EXIT_OK);
-        return 0;
-    case OPTION_ARCHIVE:
-        options->archive.location = argument;
-        return 0;
-    case OPTION_ARCHIVE_ONLY:
-        options->archive.is_alone = true;
-        return 0;
-    case OPTION_NO_RECONNECT:
-        options->consumer.reconnects = false;
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
-}
-
 // Numbers count within one namespace, so the only pattern must be a name.
-static void find_name(struct options *options, struct argp_state *state)
+static void find_name(struct options *options, struct option_parser *parser)
 {
     struct glob *glob = NULL;
     struct reason reason;
@@ -357,14 +164,14 @@ static void find_name(struct options *options, struct argp_state *state)
         glob_free(glob);
     }
     if (!is_exact) {
-        argp_error(state,
-                   "%s needs exactly one -n NAMESPACE without wildcards: each namespace has its "
-                   "own numbers",
-                   options->is_backwards ? "--backwards" : "--from-number");
+        option_refuse(parser,
+                      "%s needs exactly one -n NAMESPACE without wildcards: each namespace has its "
+                      "own numbers",
+                      options->is_backwards ? "--backwards" : "--from-number");
     }
 }
 
-static void check_backwards(const struct options *options, struct argp_state *state)
+static void check_backwards(const struct options *options, struct option_parser *parser)
 {
     const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
     const char *unfit = subscribe->stop == WEIR_STOP_NEVER ? "--tail"
@@ -377,12 +184,12 @@ static void check_backwards(const struct options *options, struct argp_state *st
                         : subscribe->number_min == 0       ? options->start
                                                            : NULL;
     if (unfit) {
-        argp_error(state, "%s cannot be combined with --backwards", unfit);
+        option_refuse(parser, "%s cannot be combined with --backwards", unfit);
     }
 }
 
 // Checks --latest, --until and --all-marks, which only an ordinary subscription has.
-static void check_range(const struct options *options, struct argp_state *state)
+static void check_range(const struct options *options, struct option_parser *parser)
 {
     const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
     const char *used = subscribe->is_latest                 ? "--latest"
@@ -390,15 +197,15 @@ static void check_range(const struct options *options, struct argp_state *state)
                        : options->consumer.prints_all_marks ? "--all-marks"
                                                             : NULL;
     if (used && (options->is_backwards || options->durable.name)) {
-        argp_error(state, "%s cannot be combined with %s", used,
-                   options->is_backwards ? "--backwards" : "--subscription");
+        option_refuse(parser, "%s cannot be combined with %s", used,
+                      options->is_backwards ? "--backwards" : "--subscription");
     }
     if (options->has_until && subscribe->stop == WEIR_STOP_NEVER) {
-        argp_error(state, "--until cannot be combined with --tail, which never stops");
+        option_refuse(parser, "--until cannot be combined with --tail, which never stops");
     }
     if (subscribe->is_latest &&
         (subscribe->start == WEIR_START_LAST || subscribe->order == WEIR_ORDER_STABLE)) {
-        argp_error(state, "--latest cannot be combined with --last or --order stable");
+        option_refuse(parser, "--latest cannot be combined with --last or --order stable");
     }
 }
 
@@ -420,27 +227,28 @@ static const char *find_unfit_for_archive(const struct options *options)
                                                    : NULL;
 }
 
-static void check_archive(const struct options *options, struct argp_state *state)
+static void check_archive(const struct options *options, struct option_parser *parser)
 {
     const struct archive_replay_options *archive = &options->archive;
     if (!archive->location) {
         if (archive->is_alone || archive->bucket.credentials_command) {
-            argp_error(state, "%s needs --archive LOCATION",
-                       archive->is_alone ? "--archive-only" : "--credentials-command");
+            option_refuse(parser, "%s needs --archive LOCATION",
+                          archive->is_alone ? "--archive-only" : "--credentials-command");
         }
         return;
     }
     const char *unfit = find_unfit_for_archive(options);
     if (unfit) {
-        argp_error(state,
-                   "%s cannot be combined with --archive, which is read in the order of its files, "
-                   "from the beginning, a time or a cursor",
-                   unfit);
+        option_refuse(
+            parser,
+            "%s cannot be combined with --archive, which is read in the order of its files, "
+            "from the beginning, a time or a cursor",
+            unfit);
     }
     if (archive->is_alone && (options->consumer.subscribe.stop == WEIR_STOP_NEVER ||
                               options->read.is_linearizable || options->read.after.cursor)) {
-        argp_error(state,
-                   "--tail, --after and --linearizable need a node: leave out --archive-only");
+        option_refuse(parser,
+                      "--tail, --after and --linearizable need a node: leave out --archive-only");
     }
 }
 
@@ -453,149 +261,233 @@ static bool is_single_listing(const struct options *options)
            !options->consumer.cursor_file;
 }
 
-static void check_together(const struct options *options, struct argp_state *state)
+static void check_together(const struct options *options, struct option_parser *parser)
 {
     if (options->consumer.continues_after_restore && !options->consumer.cursor_file &&
         !options->archive.location) {
-        argp_error(state, "--on-restore needs --cursor-file: only that file names the cluster");
+        option_refuse(parser, "--on-restore needs --cursor-file: only that file names the cluster");
     }
     const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
     if (subscribe->has_marks && subscribe->order == WEIR_ORDER_STABLE) {
-        argp_error(state,
-                   "--marks cannot be combined with --order stable, where every event is final");
+        option_refuse(parser,
+                      "--marks cannot be combined with --order stable, where every event is final");
     }
     if (!options->durable.name) {
         return;
     }
     if (options->has_parent) {
-        argp_error(state, "--parent cannot be combined with --subscription: use --tail");
+        option_refuse(parser, "--parent cannot be combined with --subscription: use --tail");
     }
     if (options->read.is_linearizable) {
-        argp_error(state, "--linearizable cannot be combined with --subscription, which waits for "
-                          "every event anyway");
+        option_refuse(parser,
+                      "--linearizable cannot be combined with --subscription, which waits for "
+                      "every event anyway");
     }
     const char *unfit = options->consumer.cursor_file         ? "--cursor-file"
                         : subscribe->has_marks                ? "--marks"
                         : subscribe->start == WEIR_START_LAST ? "--last"
                                                               : NULL;
     if (unfit) {
-        argp_error(state,
-                   "%s cannot be combined with --subscription, whose position the cluster keeps",
-                   unfit);
+        option_refuse(parser,
+                      "%s cannot be combined with --subscription, whose position the cluster keeps",
+                      unfit);
     }
 }
 
-static void set_child_inputs(struct options *options, struct argp_state *state)
+static void set_start_after(void *input, const char *text, struct option_parser *parser)
 {
-    state->child_inputs[0] = options->connection;
-    state->child_inputs[1] = &options->read;
-    state->child_inputs[2] = &options->durable;
-    state->child_inputs[3] = &options->durable.definition;
-    state->child_inputs[4] = options->connection;
-    state->child_inputs[5] = &options->archive.bucket;
+    set_start_id(input, WEIR_START_AFTER_ID, text, "-s", parser);
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void start_at_last(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        set_child_inputs(options, state);
-        return 0;
-    case 'n':
-        patterns_add(&options->patterns, argument, state);
-        return 0;
-    case 's':
-        set_start_id(options, WEIR_START_AFTER_ID, argument, "-s", state);
-        return 0;
-    case OPTION_FROM:
-        set_from(options, argument, state);
-        return 0;
-    case OPTION_SINCE:
-        set_since(options, argument, state);
-        return 0;
-    case OPTION_ATTRIBUTE:
-        add_attribute(options, argument, state);
-        return 0;
-    case OPTION_NOT_BEFORE:
-        subscribe->time_min_ms = moment_of_option(argument, "--not-before", state);
-        return 0;
-    case OPTION_LAST:
-        set_start(options, WEIR_START_LAST, "--last", state);
-        subscribe->start_last = option_number(argument, 1, LAST_EVENTS_MAX, "--last", state);
-        return 0;
-    case 'l':
-        subscribe->limit = option_number(argument, 1, INT64_MAX, "-l", state);
-        return 0;
-    case 't':
-        subscribe->stop = WEIR_STOP_NEVER;
-        return 0;
-    case OPTION_FROM_NUMBER:
-        set_start(options, WEIR_START_BEGINNING, "--from-number", state);
-        subscribe->number_min = definition_options_start_number(argument, state);
-        return 0;
-    case OPTION_TO:
-        argp_error(
-            state,
-            "there is no option --to: use --limit N or --until ID to stop early, or --token-file "
-            "to give a token");
-        return 0;
-    case ARGP_KEY_ARG:
-        argp_error(state, "unexpected argument '%s'; to choose namespaces use -n '%s'", argument,
-                   argument);
-        return 0;
-    case ARGP_KEY_END:
-        check_archive(options, state);
-        if (options->has_until) {
-            set_until(options, state);
-        }
-        if (options->is_backwards) {
-            check_backwards(options, state);
-        }
-        if (options->is_backwards || subscribe->number_min > 0) {
-            find_name(options, state);
-        }
-        check_range(options, state);
-        check_together(options, state);
-        options->connection->fails_on_gone |=
-            !options->connection->has_on_gone && is_single_listing(options);
-        return 0;
-    default:
-        return parse_delivery(key, argument, options, state);
+    set_start(input, WEIR_START_LAST, "--last", parser);
+}
+
+static void start_at_number(void *input, const char *text, struct option_parser *parser)
+{
+    set_start(input, WEIR_START_BEGINNING, "--from-number", parser);
+}
+
+static void set_tail(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->consumer.subscribe.stop = WEIR_STOP_NEVER;
+}
+
+static void set_batch(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->consumer.subscribe.credit_bytes =
+        KIB * option_number(text, 1, SUBSCRIPTION_CREDIT_BYTES_MAX / KIB, parser);
+}
+
+static void set_heartbeat(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    bool is_bare = text[strspn(text, "0123456789")] == '\0';
+    options->consumer.subscribe.heartbeat_ms =
+        (uint32_t)(is_bare ? option_number(text, 1, INT32_MAX, parser)
+                           : option_duration_ms(text, 1, parser));
+    options->consumer.says_heartbeats = true;
+}
+
+static void set_no_reconnect(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->consumer.reconnects = false;
+}
+
+// Without its hidden row, --to would be short for --token-file.
+static void refuse_to(void *input, const char *text, struct option_parser *parser)
+{
+    option_refuse(parser, "there is no option --to: use --limit N or --until ID to stop early, or "
+                          "--token-file to give a token");
+}
+
+static void refuse_operand(void *input, const char *text, struct option_parser *parser)
+{
+    option_refuse(parser, "unexpected argument '%s'; to choose namespaces use -n '%s'", text, text);
+}
+
+static void check_options(void *input, struct option_parser *parser)
+{
+    struct options *options = input;
+    struct connection_options *connection = &parser->cli->connection;
+    options->has_until = options->until_text != NULL;
+    check_archive(options, parser);
+    if (options->archive.is_alone && parser->http_cursors.options[CURSOR_START].label) {
+        option_refuse(parser, "only a node can check a cursor from HTTP: leave out --archive-only");
     }
+    if (options->has_until) {
+        set_until(options, parser);
+    }
+    if (options->is_backwards) {
+        check_backwards(options, parser);
+    }
+    if (options->is_backwards || options->consumer.subscribe.number_min > 0) {
+        find_name(options, parser);
+    }
+    check_range(options, parser);
+    check_together(options, parser);
+    connection->fails_on_gone |= !connection->has_on_gone && is_single_listing(options);
 }
 
-static const struct argp_child children[] = {{&connection_options_argp, 0, NULL, 0},
-                                             {&read_options_argp, 0, NULL, 0},
-                                             {&subscription_options_argp, 0, NULL, 0},
-                                             {&sharing_options_argp, 0, NULL, 0},
-                                             {&gone_options_argp, 0, NULL, 0},
-                                             {&bucket_reader_argp, 0, NULL, 0},
-                                             {0}};
+static const struct option_choice restore_choices[] = {{"continue", true}, {"fail", false}, {0}};
 
-static const struct argp consume_argp = {
-    .options = option_table,
-    .parser = parse,
-    .doc = "Print events: all of them, or from any point on, until the end or forever.\v"
-           "Patterns (quote them, or the shell expands them):\n"
-           "  /food/bacon   this namespace only\n"
-           "  /food/*       one level below /food; also /food/b*, /food/?, /food/[a-c]\n"
-           "  /food/**      everything below /food, at any depth\n"
-           "  /**/bacon     bacon, wherever it is\n"
-           "  /$weir/**     weir's own events, which no other pattern matches\n\n"
-           "Examples:\n"
-           "  weir consume -n '/food/**' --since yesterday\n"
-           "  weir consume --tail --from end --output json | jq .data\n"
-           "  weir consume --tail --cursor-file ~/food.cursor -n '/food/*/bacon'\n"
-           "  weir consume --latest --tail -n '/config/**'\n"
-           "  weir consume --from 1000.1 --until 1042.1\n"
-           "  weir consume -n /accounts/7 --from-number 2 --linearizable\n"
-           "  weir consume -n /accounts/7 --backwards --limit 10\n"
-           "  weir consume --archive s3://acme/clicks --since 90d --tail\n"
-           "  weir consume --subscription mail -n '/orders/**'\n"
-           "  weir consume --subscription mail --stop-when-empty",
-    .children = children,
+static const struct option_row rows[] = {
+    {"namespace", 'n', "PATTERN", NULL, "Only events whose namespace matches; repeatable",
+     AS_PATTERNS(struct options, patterns), .is_usual = true},
+    {"tail", 't', NULL, NULL, "The same as --follow", .set = set_tail},
+    {"follow", 0, NULL, NULL, "Keep waiting for new events; do not stop at the end",
+     .set = set_tail, .is_usual = true},
+    {"latest", 0, NULL, NULL,
+     "Only the newest event of each namespace. That is the one with the highest ID; with --tail, "
+     "each event with a higher ID follows",
+     AS_FLAG(struct options, consumer.subscribe.is_latest), .is_usual = true},
+    {"to", 0, "WHERE", NULL, NULL, .set = refuse_to},
+    {"limit", 'l', "N", NULL, "Stop after N events",
+     AS_NUMBER(struct options, consumer.subscribe.limit, 1, INT64_MAX), .label = "-l",
+     .aliases = {"li"}, .is_usual = true},
+    {"until", 0, "ID", NULL, "Stop after this event; the ID need not exist",
+     AS_TEXT(struct options, until_text)},
+    {"attr", 0, "KEY=VALUE", NULL,
+     "Only events with this attribute; repeatable, then they must have all", .set = add_attribute},
+    {"parent", 'P', "ID", NULL, "Only the children of this event, such as its replies",
+     .set = set_parent},
+    {"last", 0, "N", &start_group, "Start with the last N matching events; at most 65536",
+     AS_NUMBER(struct options, consumer.subscribe.start_last, 1, LAST_EVENTS_MAX),
+     .set = start_at_last, .aliases = {"la"}, .is_usual = true},
+    {"since", 0, "TIME", &start_group,
+     "Start at a time: 10m (ago), yesterday, 2026-11-21. Also 1h30m, '2026-11-21 10:00' (local "
+     "time), '2026-11-21 10:00 +01:00' or 2026-11-21T10:00:00Z",
+     .set = set_since, .is_usual = true},
+    {"from", 0, "WHERE", &start_group,
+     "Start at: beginning, end, an event ID or a cursor. The cursor may be from HTTP (default: "
+     "beginning)",
+     .set = set_from, .choices = start_choices, .aliases = {"f", "fr", "fro"}, .is_usual = true},
+    {"from-number", 0, "N", &start_group,
+     "Print the numbered events of one namespace from number N on; with --tail, N need not exist "
+     "yet. With --subscription: start it there",
+     AS_NUMBER(struct options, consumer.subscribe.number_min, 1, INT64_MAX),
+     .set = start_at_number},
+    {"backwards", 0, NULL, &start_group,
+     "Print the numbered events of one namespace from the last, or from --from-number, down to "
+     "number 1",
+     AS_FLAG(struct options, is_backwards)},
+    {"start-after", 's', "ID|CURSOR", &start_group,
+     "Start after this event or cursor. To continue later use a cursor or --cursor-file: events "
+     "that arrive late from another node can have lower IDs",
+     .set = set_start_after, .label = "-s", .aliases = {"sta", "st"}},
+    {"cursor-file", 0, "FILE", &start_group,
+     "Save the position, and continue there next time. After a crash the last 100 ms may be "
+     "printed again",
+     AS_TEXT(struct options, consumer.cursor_file), .complete = COMPLETE_FILE, .is_usual = true},
+    {"on-restore", 0, "ACTION", &start_group,
+     "If the cluster was restored from a backup that ends before the cursor file's position: "
+     "continue (after a line on standard error) or fail (default: fail)",
+     AS_CHOICE(struct options, consumer.continues_after_restore, restore_choices)},
+    {"not-before", 0, "TIME", &start_group,
+     "Skip events older than this, wherever it starts; same forms as --since",
+     AS_MOMENT(struct options, consumer.subscribe.time_min_ms)},
+    {"order", 0, "ORDER", &delivery_group,
+     "arrival: what the node has, then events as they arrive. stable: the same sequence on every "
+     "node, which may have to wait for other members; -v shows for which (default: arrival)",
+     AS_CHOICE(struct options, consumer.subscribe.order, order_choices)},
+    {"marks", 0, NULL, &delivery_group,
+     "With --order arrival: report up to which ID the sequence is final, on standard error, or in "
+     "JSON between the events: {\"mark\":\"frontier\",\"at\":ID}",
+     AS_FLAG(struct options, consumer.subscribe.has_marks)},
+    {"all-marks", 0, NULL, &delivery_group,
+     "With --output json: print the marks caught-up, heartbeat and gone between the events, each "
+     "with the cursor",
+     AS_FLAG(struct options, consumer.prints_all_marks)},
+    {"batch", 'b', "N", &delivery_group,
+     "Receive up to N KiB ahead of what is printed (default: 4096)", .set = set_batch,
+     .label = "-b", .aliases = {"b", "ba"}},
+    {"heartbeat", 0, "DURATION", &delivery_group,
+     "Report on standard error, with the cursor, when nothing has arrived for this long (a bare "
+     "number is milliseconds); also detects a dead node sooner",
+     .set = set_heartbeat},
+    {"no-reconnect", 0, NULL, &delivery_group,
+     "Fail when the connection is lost instead of reconnecting", .set = set_no_reconnect},
+    {"archive", 0, "LOCATION", &archive_group,
+     "First print the events of the archive in s3://BUCKET/PREFIX or a directory, and then "
+     "continue at the cluster. Without -n: the archive's namespaces",
+     AS_TEXT(struct options, archive.location), .complete = COMPLETE_DIRECTORY},
+    {"archive-only", 0, NULL, &archive_group,
+     "With --archive: stop after its last file, and do not connect to a node",
+     AS_FLAG(struct options, archive.is_alone)},
+    {0},
+};
+
+static const struct syntax consume_syntax = {
+    .options = {rows, check_options},
+    .uses = {{&event_option_set, offsetof(struct options, consumer.format)},
+             {&gone_option_set},
+             {&bucket_reader_option_set, offsetof(struct options, archive.bucket)},
+             {&subscription_option_set, offsetof(struct options, durable)},
+             {&sharing_option_set, offsetof(struct options, durable.definition)},
+             {&after_option_set, offsetof(struct options, read.after)},
+             {&read_option_set, offsetof(struct options, read)}},
+    .operand = refuse_operand,
+    .description = "Print events: all of them, or from any point on, until the end or forever.",
+    .notes = "Patterns (quote them, or the shell expands them):\n"
+             "  /food/bacon   this namespace only\n"
+             "  /food/*       one level below /food; also /food/b*, /food/?, /food/[a-c]\n"
+             "  /food/**      everything below /food, at any depth\n"
+             "  /**/bacon     bacon, wherever it is\n"
+             "  /$weir/**     weir's own events, which no other pattern matches",
+    .examples = {"weir consume -n '/food/**' --since yesterday",
+                 "weir consume --follow --from end -o json | jq .data",
+                 "weir consume --follow --cursor-file ~/food.cursor -n '/food/*/bacon'",
+                 "weir consume --latest --tail -n '/config/**'",
+                 "weir consume --from 1000.1 --until 1042.1",
+                 "weir consume -n /accounts/7 --from-number 2 --linearizable",
+                 "weir consume -n /accounts/7 --backwards --limit 10",
+                 "weir consume --archive s3://acme/clicks --since 90d --tail",
+                 "weir consume --subscription mail -n '/orders/**'",
+                 "weir consume --subscription mail --stop-when-empty"},
 };
 
 // Of a durable subscription.
@@ -659,11 +551,10 @@ static int run_backwards(const struct cli *cli, struct options *options)
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {
-        .connection = &cli->connection,
         .consumer = {.subscribe = {.stop = WEIR_STOP_NOW}, .reconnects = true},
     };
     definition_options_init(&options.durable.definition);
-    command_parse(&command_consume, argc, argv, &options, &options.consumer.format);
+    command_parse(&command_consume, cli, argc, argv, &options);
     struct weir_subscribe_options *subscribe = &options.consumer.subscribe;
     if (options.consumer.prints_all_marks && !format_is_json(options.consumer.format)) {
         cli_say("--all-marks needs --output json");
@@ -695,7 +586,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_consume = {
     .name = "consume",
     .summary = "print events, by pattern, time or position",
-    .argp = &consume_argp,
-    .prints_events = true,
+    .task = TASK_READ,
+    .syntax = &consume_syntax,
     .run = run,
 };

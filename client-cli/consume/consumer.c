@@ -19,6 +19,7 @@
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/losses.h"
+#include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/progress.h"
 #include "client-cli/common/wakes.h"
 #include "client-cli/consume/cursor_file.h"
@@ -290,6 +291,7 @@ static void say_nothing_matches(struct consumer *consumer)
     } else {
         cli_remark(consumer->cli, "nothing matches yet; waiting for new events");
     }
+    pattern_hint(consumer->cli, subscribe->patterns, subscribe->patterns_count);
 }
 
 // Returns whether a read by number has found nothing because the events are plain, and says so.
@@ -501,6 +503,9 @@ static void say_nothing_printed(const struct consumer *consumer)
     bool is_whole = subscribe->start == WEIR_START_LAST ||
                     (subscribe->start == WEIR_START_BEGINNING && consumer->cursor.length == 0 &&
                      subscribe->number_min == 0);
+    if (!consumer->options->has_printed) {
+        pattern_hint(consumer->cli, subscribe->patterns, subscribe->patterns_count);
+    }
     if (format_is_json(consumer->options->format) || consumer->options->has_printed ||
         !isatty(STDERR_FILENO)) {
         return;

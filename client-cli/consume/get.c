@@ -1,59 +1,33 @@
 // One event by its id.
 
 #include "client-cli/common/command.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/print_event.h"
 #include "client-cli/consume/read_options.h"
 
 struct options {
-    struct connection_options *connection;
     enum format format;
     struct weir_id id;
     struct read_options read;
 };
 
-static const struct argp_option option_table[] = {
-    {"output", OPTION_OUTPUT, "FORMAT", 0,
-     "human, json, raw (the data and a newline) or data (byte for byte) (default: human)", 0},
-    DATA_FORM_OPTION,
-    {0},
-};
-
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void set_id(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    struct weir_reason reason;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = &options->read;
-        return 0;
-    case ARGP_KEY_ARG:
-        if (state->arg_num > 0) {
-            argp_error(state, "unexpected argument '%s': get takes one id", argument);
-        }
-        if (weir_id_parse(argument, &options->id, &reason) != 0) {
-            argp_error(state, "'%s' is not an id: %s", argument, reason.text);
-        }
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing id");
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
+    struct options *options = input;
+    options->id = option_id(text, parser);
 }
 
-static const struct argp get_argp = {
-    .options = option_table,
-    .parser = parse,
-    .args_doc = "ID",
-    .doc = "Print one event.\v"
-           "Examples:\n"
-           "  weir get 0000000000000000000100001\n"
-           "  weir get 1.1 --output json\n"
-           "  weir get 1-1 --output data > photo.jpg\n"
-           "  weir -p 3001 get 1.1 --after @1.1",
-    .children = read_children,
+static const struct syntax get_syntax = {
+    .uses = {{&event_option_set, offsetof(struct options, format)},
+             {&after_option_set, offsetof(struct options, read.after)},
+             {&read_option_set, offsetof(struct options, read)}},
+    .operand = set_id,
+    .missing = "id",
+    .surplus = ": get takes one id",
+    .usage = "ID",
+    .description = "Print one event.",
+    .examples = {"weir get 1.1", "weir get 1.1 -o json", "weir get 1-1 --output data > photo.jpg",
+                 "weir -p 3001 get 1.1 --after @1.1"},
 };
 
 static int print_found(const struct options *options, struct output *output,
@@ -88,8 +62,8 @@ static int get_event(const struct cli *cli, const struct options *options, struc
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.connection = &cli->connection};
-    command_parse(&command_get, argc, argv, &options, &options.format);
+    struct options options = {0};
+    command_parse(&command_get, cli, argc, argv, &options);
     struct weir *weir;
     int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
     if (status != 0) {
@@ -107,7 +81,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_get = {
     .name = "get",
     .summary = "print one event by its id",
-    .argp = &get_argp,
-    .prints_events = true,
+    .task = TASK_READ,
+    .syntax = &get_syntax,
     .run = run,
 };

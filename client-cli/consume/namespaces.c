@@ -3,6 +3,8 @@
 #include <inttypes.h>
 
 #include "client-cli/common/command.h"
+#include "client-cli/common/option_values.h"
+#include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/print_event.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
@@ -11,58 +13,28 @@
 #include "proto/text/json.h"
 
 struct options {
-    struct connection_options *connection;
     enum format format;
     const char *pattern;
     struct read_options read;
 };
 
-static const struct argp_option option_table[] = {
-    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (one object per line) (default: human)",
-     0},
-    {0},
-};
-
-static void set_pattern(struct options *options, const char *text, struct argp_state *state)
+static void set_pattern(void *input, const char *text, struct option_parser *parser)
 {
-    struct weir_reason reason;
-    if (weir_pattern_check(text, &reason) != 0) {
-        argp_error(state, "'%s' is not a pattern: %s", text, reason.text);
-    }
-    options->pattern = text;
+    struct options *options = input;
+    options->pattern = option_pattern(text, parser);
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
-{
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = &options->read;
-        return 0;
-    case ARGP_KEY_ARG:
-        if (state->arg_num > 0) {
-            argp_error(state, "unexpected argument '%s': namespaces takes one pattern", argument);
-        }
-        set_pattern(options, argument, state);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
-}
-
-static const struct argp namespaces_argp = {
-    .options = option_table,
-    .parser = parse,
-    .args_doc = "[PATTERN]",
-    .doc = "List namespaces, with their size and latest event.\v"
-           "A namespace with numbered events also shows its version: its last number. "
-           "Counts that may still include removed events are marked \"at most\".\n\n"
-           "Examples:\n"
-           "  weir namespaces\n"
-           "  weir namespaces '/food/**'\n"
-           "  weir namespaces --output json | jq -r .namespace",
-    .children = read_children,
+static const struct syntax namespaces_syntax = {
+    .uses = {{&report_option_set, offsetof(struct options, format)},
+             {&after_option_set, offsetof(struct options, read.after)},
+             {&read_option_set, offsetof(struct options, read)}},
+    .operand = set_pattern,
+    .surplus = ": namespaces takes one pattern",
+    .usage = "[PATTERN]",
+    .notes = "A namespace with numbered events also shows its version: its last number. Counts "
+             "that may still include removed events are marked \"at most\".",
+    .examples = {"weir namespaces", "weir namespaces '/food/**'",
+                 "weir namespaces -o json | jq -r .namespace"},
 };
 
 static int print_header(struct output *output)
@@ -166,14 +138,17 @@ static int list(const struct cli *cli, const struct options *options, struct wei
             has_more = false;
         }
     }
+    if (status == STATUS_OK && options->pattern && last_name.length == 0) {
+        pattern_hint(cli, &options->pattern, 1);
+    }
     buffer_deinit(&last_name);
     return status;
 }
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.connection = &cli->connection};
-    command_parse(&command_namespaces, argc, argv, &options, &options.format);
+    struct options options = {0};
+    command_parse(&command_namespaces, cli, argc, argv, &options);
     struct weir *weir;
     int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
     if (status != 0) {
@@ -194,6 +169,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_namespaces = {
     .name = "namespaces",
     .summary = "list namespaces, with their size and latest event",
-    .argp = &namespaces_argp,
+    .task = TASK_READ,
+    .syntax = &namespaces_syntax,
     .run = run,
 };

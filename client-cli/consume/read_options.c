@@ -4,40 +4,18 @@
 
 #include "client-cli/consume/read_options.h"
 
+#include "client-cli/common/option_values.h"
 #include "proto/model/numbered.h"
 #include "proto/model/version_vector.h"
 
-enum { OPTION_LINEARIZABLE = 0x380 };
-
-static const struct argp_option option_table[] = {
-    {"linearizable", OPTION_LINEARIZABLE, NULL, 0,
-     "See every numbered event that any node has acknowledged so far; needs a majority", 80},
+static const struct option_row rows[] = {
+    {"linearizable", 0, NULL, &after_group,
+     "See every numbered event that any node has acknowledged so far; needs a majority",
+     AS_FLAG(struct read_options, is_linearizable)},
     {0},
 };
 
-static error_t parse_linearizable(int key, char *argument, struct argp_state *state)
-{
-    struct read_options *options = state->input;
-    (void)argument;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = &options->after;
-        return 0;
-    case OPTION_LINEARIZABLE:
-        options->is_linearizable = true;
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
-}
-
-static const struct argp_child children[] = {{&after_options_argp, 0, NULL, 0}, {0}};
-
-const struct argp read_options_argp = {
-    .options = option_table, .parser = parse_linearizable, .children = children};
-
-const struct argp_child read_children[] = {
-    {&connection_options_argp, 0, NULL, 0}, {&read_options_argp, 0, NULL, 0}, {0}};
+const struct option_set read_option_set = {rows};
 
 void read_options_deinit(struct read_options *options)
 {
@@ -115,12 +93,13 @@ struct weir_request_options read_options_request(const struct read_options *opti
     };
 }
 
-struct weir_id read_options_end_id(const char *text, const char *option, struct argp_state *state)
+struct weir_id read_options_end_id(const char *text, const char *option,
+                                   struct option_parser *parser)
 {
     struct weir_id id = {0};
     struct weir_reason reason;
     if (weir_id_parse(text, &id, &reason) != 0) {
-        argp_error(state, "%s: '%s' is not an event ID: %s", option, text, reason.text);
+        option_refuse(parser, "%s: '%s' is not an event ID: %s", option, text, reason.text);
     }
     return id;
 }

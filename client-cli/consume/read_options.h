@@ -13,10 +13,8 @@ struct read_options {
 
 void read_options_deinit(struct read_options *options);
 
-// A parser for use as a child; its input is a struct read_options.
-extern const struct argp read_options_argp;
-// The children of a command that has no others: the connection's options, then these.
-extern const struct argp_child read_children[];
+// These options fill a struct read_options, with after_option_set for its `after`.
+extern const struct option_set read_option_set;
 
 // With --linearizable, waits for a round of the leader and then calls read_options_raise. Returns
 // 0, or prints an error and returns the exit status.
@@ -27,7 +25,8 @@ int read_options_await(struct read_options *options, const struct cli *cli, stru
 int read_options_raise(struct read_options *options, const struct weir_result *result);
 
 // Parses the id of --before or --until, or ends the program with a usage error.
-struct weir_id read_options_end_id(const char *text, const char *option, struct argp_state *state);
+struct weir_id read_options_end_id(const char *text, const char *option,
+                                   struct option_parser *parser);
 
 // The options of a request that waits for after.cursor.
 struct weir_request_options read_options_request(const struct read_options *options);

@@ -15,7 +15,6 @@
 enum { TRACE_EVENTS_MAX = 100000, PREVIEW_BYTES = 60, INDENT_LEVELS_MAX = 32 };
 
 struct options {
-    struct connection_options *connection;
     enum format format;
     struct weir_id id;
     struct patterns patterns;
@@ -44,51 +43,34 @@ struct trace {
     struct buffer lines;
 };
 
-static const struct argp_option option_table[] = {
-    {"namespace", 'n', "PATTERN", 0,
-     "Look for descendants only in these namespaces, which is faster; can be repeated", 0},
-    {"output", OPTION_OUTPUT, "FORMAT", 0,
-     "human (a tree), or json (whole events, each after its parent) (default: human)", 0},
+static void set_id(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->id = option_id(text, parser);
+}
+
+static const struct option_row rows[] = {
+    {"namespace", 'n', "PATTERN", NULL,
+     "Look for descendants only in these namespaces; this is faster. Repeatable",
+     AS_PATTERNS(struct options, patterns), .is_usual = true},
+    {"output", 'o', "FORMAT", NULL,
+     "human (a tree) or json; json has whole events, each after its parent (default: human)",
+     AS_FORMAT(struct options, format, report_formats), .is_usual = true},
     {0},
 };
 
-static error_t parse_option(int key, char *argument, struct argp_state *state)
-{
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = &options->read;
-        return 0;
-    case 'n':
-        patterns_add(&options->patterns, argument, state);
-        return 0;
-    case ARGP_KEY_ARG:
-        if (state->arg_num > 0) {
-            argp_error(state, "unexpected argument '%s': trace takes one id", argument);
-        }
-        options->id = option_id(argument, "ID", state);
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing id");
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
-}
-
-static const struct argp trace_argp = {
-    .options = option_table,
-    .parser = parse_option,
-    .args_doc = "ID",
-    .doc = "Show the events that caused an event, and the events that it caused.\v"
-           "It follows the parents of events, and marks the event itself with *. To find the "
-           "descendants, it reads all later events.\n"
-           "\n"
-           "Examples:\n"
-           "  weir trace 1042.1\n"
-           "  weir trace 1042.1 -n '/orders/**' --output json",
-    .children = read_children,
+static const struct syntax trace_syntax = {
+    .options = {rows},
+    .uses = {{&after_option_set, offsetof(struct options, read.after)},
+             {&read_option_set, offsetof(struct options, read)}},
+    .operand = set_id,
+    .missing = "id",
+    .surplus = ": trace takes one id",
+    .usage = "ID",
+    .description = "Show the events that caused an event, and the events that it caused.",
+    .notes = "It follows the parents of events, and marks the event itself with *. To find the "
+             "descendants, it reads all later events.",
+    .examples = {"weir trace 1042.1", "weir trace 1042.1 -n '/orders/**' -o json"},
 };
 
 static int fail_at_limit(void)
@@ -335,8 +317,8 @@ static int print_trace(struct trace *trace)
 
 static int run_trace(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.connection = &cli->connection};
-    command_parse(&command_trace, argc, argv, &options, &options.format);
+    struct options options = {0};
+    command_parse(&command_trace, cli, argc, argv, &options);
     struct trace trace = {.cli = cli, .options = &options};
     int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &trace.weir);
     if (status != 0) {
@@ -357,6 +339,7 @@ static int run_trace(struct cli *cli, int argc, char **argv)
 const struct command command_trace = {
     .name = "trace",
     .summary = "show the causes and the effects of an event",
-    .argp = &trace_argp,
+    .task = TASK_READ,
+    .syntax = &trace_syntax,
     .run = run_trace,
 };

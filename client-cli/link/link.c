@@ -9,38 +9,18 @@
 
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/unit_status.h"
 #include "client-cli/link/direction.h"
 #include "client-cli/link/link_end.h"
 #include "client-cli/link/link_list.h"
 #include "proto/model/glob.h"
 
-enum {
-    OPTION_REMOTE = 0x200,
-    OPTION_REMOTE_TOKEN_FILE,
-    OPTION_REMOTE_CA,
-    OPTION_REMOTE_TLS,
-    OPTION_REMOTE_INSECURE,
-    OPTION_SEND,
-    OPTION_SEND_INTO,
-    OPTION_RECEIVE,
-    OPTION_RECEIVE_INTO,
-    OPTION_FROM,
-    OPTION_SINCE,
-    OPTION_ORDER,
-    OPTION_BARE,
-    OPTION_ON_MISFIT,
-    OPTION_ON_LOST,
-    OPTION_HEARTBEAT,
-    OPTION_STALE,
-    OPTION_OLDER,
-};
 enum { ACTION_RUN, ACTION_RESET, ACTION_LIST };
 enum { SEND, RECEIVE, DIRECTIONS_COUNT };
 enum { HEARTBEAT_MS = 5 * 60 * 1000, HEARTBEAT_MIN_MS = 100 };
 
 struct options {
-    struct connection_options *connection;
     struct connection_options remote;
     int action;
     const char *name;
@@ -48,287 +28,222 @@ struct options {
     const char *into[DIRECTIONS_COUNT];
     struct weir_subscribe_options subscribe;
     struct copier_config copier;
-    bool has_copy_option;
     bool is_sure;
     uint64_t stale_ms;
     enum format format;
 };
 
 static const struct action actions[] = {
-    [ACTION_RUN] = {"run"}, [ACTION_RESET] = {"reset"}, [ACTION_LIST] = {"list"}, {0}};
-
-static const struct argp_option option_table[] = {
-    {NULL, 0, NULL, 0, "For run and reset:", 1},
-    {"send", OPTION_SEND, "PATTERN", 0, "Copy these events to the remote cluster; repeatable", 1},
-    {"send-into", OPTION_SEND_INTO, "PREFIX", 0, "Put this before their namespaces", 1},
-    {"receive", OPTION_RECEIVE, "PATTERN", 0,
-     "Copy these events from the remote cluster; repeatable", 1},
-    {"receive-into", OPTION_RECEIVE_INTO, "PREFIX", 0, "Put this before their namespaces", 1},
-    {"from", OPTION_FROM, "WHERE", 0,
-     "Start the first run, or a reset, at the beginning (the default of a first run), the end, or "
-     "after a CURSOR of the source",
-     1},
-    {"since", OPTION_SINCE, "TIME", 0, "Start it at a time: 10m (ago), yesterday or 2026-11-21", 1},
-    {"order", OPTION_ORDER, "ORDER", 0, "arrival, or stable (default: arrival)", 1},
-    {"bare", OPTION_BARE, NULL, 0,
-     "Add only the attribute copied-via, not original-* and copied-from", 1},
-    {"on-misfit", OPTION_ON_MISFIT, "ACTION", 0,
-     "If an event cannot be copied: wait, or skip (after a line on standard error) (default: wait)",
-     1},
-    {"on-lost", OPTION_ON_LOST, "ACTION", 0,
-     "If a restored or wiped cluster lacks events that this link has copied from it: wait, return "
-     "them, or skip them (default: wait)",
-     1},
-    {"heartbeat", OPTION_HEARTBEAT, "DURATION", 0,
-     "How often an idle link writes its position (default: 5m)", 1},
-    {"older", OPTION_OLDER, "ACTION", 0,
-     "reset: if new patterns match older events, copy or skip them (default: refuse)", 1},
-    {"yes", 'y', NULL, 0,
-     "reset with a new start, or that takes over a bookmark: do not ask; needed without a terminal",
-     1},
-
-    {NULL, 0, NULL, 0, "The remote cluster:", 2},
-    {"remote", OPTION_REMOTE, "HOST[,...]", 0, "Its nodes, as HOST or HOST:PORT", 2},
-    {"remote-token-file", OPTION_REMOTE_TOKEN_FILE, "FILE", 0, "Like --token-file", 2},
-    {"remote-ca", OPTION_REMOTE_CA, "FILE", 0, "Like --ca; implies --remote-tls", 2},
-    {"remote-tls", OPTION_REMOTE_TLS, NULL, 0, "Like --tls", 2},
-    {"remote-insecure", OPTION_REMOTE_INSECURE, NULL, 0, "Like --insecure", 2},
-
-    {NULL, 0, NULL, 0, "For list:", 3},
-    {"stale", OPTION_STALE, "DURATION", 0,
-     "Fail if a position is older than this, if a link is stuck, or if no link exists", 3},
-    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (one object per line) (default: human)",
-     3},
-
-    {NULL, 0, NULL, 0, "The local cluster:", 90},
+    [ACTION_RUN] = {"run", "NAME --remote HOST --send|--receive PATTERN",
+                    "copy events until it is stopped, and wait through any outage"},
+    [ACTION_RESET] = {"reset", "NAME --remote HOST --send|--receive PATTERN",
+                      "accept new patterns, prefixes or a start; take over a bookmark"},
+    [ACTION_LIST] = {"list", "[NAME] [--stale DURATION]",
+                     "show the links that copy into this cluster"},
     {0},
 };
 
-static void add_pattern(struct patterns *patterns, const char *text, struct argp_state *state)
+static const struct option_group copy_group = {"Copying", FOR(ACTION_RUN) | FOR(ACTION_RESET)};
+static const struct option_group remote_group = {"The remote cluster",
+                                                 FOR(ACTION_RUN) | FOR(ACTION_RESET)};
+
+static void add_pattern(struct patterns *patterns, const char *text, struct option_parser *parser)
 {
     if (strncmp(text, "/$", 2) == 0 || link_folder_has(text, strlen(text))) {
-        argp_error(state, "'%s': a link never copies /$... or " LINK_FOLDER, text);
+        option_refuse(parser, "'%s': a link never copies /$... or " LINK_FOLDER, text);
     }
-    patterns_add(patterns, text, state);
+    patterns_add(patterns, text, parser);
 }
 
-static const char *parse_prefix(const char *text, const char *option, struct argp_state *state)
+static void check_prefix(void *input, const char *text, struct option_parser *parser)
 {
-    size_t length = strlen(option_namespace(text, option, state));
+    size_t length = strlen(option_namespace(text, parser));
     if (text[0] != '/' || text[length - 1] == '/' || strchr(text, '*')) {
-        argp_error(state, "%s: '%s' is not a prefix such as /shops/7", option, text);
+        option_refuse(parser, "%s: '%s' is not a prefix such as /shops/7", parser->label, text);
     }
     if (strcmp(text, LINK_FOLDER) == 0 || link_folder_has(text, length)) {
-        argp_error(state, "%s: " LINK_FOLDER " is reserved for positions", option);
+        option_refuse(parser, "%s: " LINK_FOLDER " is reserved for positions", parser->label);
     }
-    return text;
 }
 
-static void parse_start(struct options *options, int key, const char *text,
-                        struct argp_state *state)
+static void parse_start(void *input, const char *text, struct option_parser *parser)
 {
+    struct options *options = input;
     struct weir_subscribe_options *subscribe = &options->subscribe;
     if (options->copier.has_start) {
-        argp_error(state, "give only one --from or --since");
+        option_refuse(parser, "give only one --from or --since");
     }
     options->copier.has_start = true;
     options->copier.start = text;
-    if (key == OPTION_SINCE) {
+    if (strcmp(parser->label, "--since") == 0) {
         subscribe->start = WEIR_START_TIME;
-        subscribe->start_time_ms = moment_of_option(text, "--since", state);
+        subscribe->start_time_ms = moment_of_option(text, parser);
         if (subscribe->start_time_ms > moment_now_ms()) {
-            argp_error(state, "--since: '%s' is in the future", text);
+            option_refuse(parser, "--since: '%s' is in the future", text);
         }
     } else if (strcmp(text, "beginning") == 0) {
         options->copier.start = "the beginning";
     } else if (strcmp(text, "end") == 0) {
         subscribe->start = WEIR_START_END;
         options->copier.start = "the end";
-    } else if (text[0] == '@' && weir_cursor_check(text, NULL) == 0) {
+    } else if (option_is_cursor(text)) {
         subscribe->start = WEIR_START_CURSOR;
-        subscribe->start_cursor = text;
+        option_cursor(&subscribe->start_cursor, CURSOR_START, text, parser);
     } else {
-        argp_error(state, "--from: '%s' is not beginning, end or a cursor such as @120.1", text);
+        option_refuse(parser, "--from: '%s' is not beginning, end or a cursor such as @120.1",
+                      text);
     }
 }
 
-// Returns whether the text is the second word.
-static bool parse_choice(const char *text, const char *option, const char *first,
-                         const char *second, struct argp_state *state)
+static void check_together(void *input, struct option_parser *parser)
 {
-    if (strcmp(text, first) != 0 && strcmp(text, second) != 0) {
-        argp_error(state, "%s: '%s' is not one of %s, %s", option, text, first, second);
-    }
-    return strcmp(text, second) == 0;
-}
-
-static enum copier_on_lost parse_on_lost(const char *text, struct argp_state *state)
-{
-    if (strcmp(text, "return") == 0) {
-        return COPIER_LOST_RETURN;
-    }
-    if (strcmp(text, "skip") == 0) {
-        return COPIER_LOST_SKIP;
-    }
-    if (strcmp(text, "wait") != 0) {
-        argp_error(state, "--on-lost: '%s' is not one of wait, return, skip", text);
-    }
-    return COPIER_LOST_WAIT;
-}
-
-static error_t parse_copy_option(int key, char *argument, struct argp_state *state)
-{
-    struct options *options = state->input;
-    switch (key) {
-    case OPTION_REMOTE:
-        connection_options_add_hosts(&options->remote, argument, "--remote", state);
-        break;
-    case OPTION_REMOTE_TOKEN_FILE:
-        options->remote.token_file = argument;
-        break;
-    case OPTION_REMOTE_CA:
-        options->remote.ca_file = argument;
-        break;
-    case OPTION_REMOTE_TLS:
-        options->remote.has_tls = true;
-        break;
-    case OPTION_REMOTE_INSECURE:
-        options->remote.is_insecure = true;
-        break;
-    case OPTION_SEND:
-    case OPTION_RECEIVE:
-        add_pattern(&options->patterns[key == OPTION_SEND ? SEND : RECEIVE], argument, state);
-        break;
-    case OPTION_SEND_INTO:
-        options->into[SEND] = parse_prefix(argument, "--send-into", state);
-        break;
-    case OPTION_RECEIVE_INTO:
-        options->into[RECEIVE] = parse_prefix(argument, "--receive-into", state);
-        break;
-    case OPTION_FROM:
-    case OPTION_SINCE:
-        parse_start(options, key, argument, state);
-        break;
-    case OPTION_ORDER:
-        options->subscribe.order = parse_choice(argument, "--order", "arrival", "stable", state)
-                                       ? WEIR_ORDER_STABLE
-                                       : WEIR_ORDER_ARRIVAL;
-        break;
-    case OPTION_BARE:
-        options->copier.rules.is_bare = true;
-        break;
-    case OPTION_ON_MISFIT:
-        options->copier.skips_misfits =
-            parse_choice(argument, "--on-misfit", "wait", "skip", state);
-        break;
-    case OPTION_ON_LOST:
-        options->copier.on_lost = parse_on_lost(argument, state);
-        break;
-    case OPTION_OLDER:
-        options->copier.older = parse_choice(argument, "--older", "copy", "skip", state)
-                                    ? COPIER_OLDER_SKIP
-                                    : COPIER_OLDER_COPY;
-        break;
-    case OPTION_HEARTBEAT:
-        options->copier.heartbeat = duration_ms(
-            (int64_t)option_duration_ms(argument, HEARTBEAT_MIN_MS, "--heartbeat", state));
-        break;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
-    options->has_copy_option = true;
-    return 0;
-}
-
-static void check_together(const struct options *options, struct argp_state *state)
-{
+    struct options *options = input;
+    options->action = parser->action;
     bool sends = options->patterns[SEND].count > 0;
     bool receives = options->patterns[RECEIVE].count > 0;
-    if (options->is_sure && options->action != ACTION_RESET) {
-        argp_error(state, "--yes is only for reset");
-    } else if (options->copier.older != COPIER_OLDER_REFUSE &&
-               (options->action != ACTION_RESET || options->copier.has_start)) {
-        argp_error(state, "--older is only for a reset without --from or --since");
-    } else if (options->action == ACTION_LIST) {
-        if (options->has_copy_option || options->connection->has_on_gone) {
-            argp_error(state, "list takes only --stale, --output and the local cluster's options");
-        }
+    parser->http_cursors.source = sends ? &parser->cli->connection : &options->remote;
+    if (options->action == ACTION_LIST) {
+        return;
+    }
+    if (options->copier.older != COPIER_OLDER_REFUSE && options->copier.has_start) {
+        option_refuse(parser, "--older is only for a reset without --from or --since");
     } else if (!options->name) {
-        argp_error(state, "missing name of the link");
+        option_refuse(parser, "missing name of the link");
     } else if (options->stale_ms > 0 || options->format != FORMAT_HUMAN) {
-        argp_error(state, "--stale and --output are only for list");
+        option_refuse(parser, "--stale and --output are only for list");
     } else if (options->remote.hosts_count == 0) {
-        argp_error(state, "missing --remote");
+        option_refuse(parser, "missing --remote");
     } else if (!sends && !receives) {
-        argp_error(state, "missing --send or --receive");
+        option_refuse(parser, "missing --send or --receive");
     } else if ((options->into[SEND] && !sends) || (options->into[RECEIVE] && !receives)) {
-        argp_error(state, "--send-into needs --send, and --receive-into needs --receive");
+        option_refuse(parser, "--send-into needs --send, and --receive-into needs --receive");
     } else if (options->copier.on_lost != COPIER_LOST_WAIT &&
                (!sends || !receives || options->into[SEND] || options->into[RECEIVE])) {
-        argp_error(state, "--on-lost is only for a link with both directions and without a prefix");
+        option_refuse(parser,
+                      "--on-lost is only for a link with both directions and without a prefix");
     } else if (sends && receives && options->action == ACTION_RESET && options->copier.has_start) {
-        argp_error(state, "a new start repeats or skips events, so reset one direction at a time: "
-                          "give either --send or --receive");
+        option_refuse(parser,
+                      "a new start repeats or skips events, so reset one direction at a time: "
+                      "give either --send or --receive");
     } else if (sends && receives && options->subscribe.start == WEIR_START_CURSOR) {
-        argp_error(state, "a cursor belongs to one cluster: set it with `weir link reset' for that "
-                          "direction, and run the link without --from");
+        option_refuse(parser,
+                      "a cursor belongs to one cluster: set it with `weir link reset' for that "
+                      "direction, and run the link without --from");
     }
 }
 
-static error_t parse_option(int key, char *argument, struct argp_state *state)
+static void add_send(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = options->connection;
-        return 0;
-    case 'y':
-        options->is_sure = true;
-        return 0;
-    case OPTION_STALE:
-        options->stale_ms = option_duration_ms(argument, 1, "--stale", state);
-        return 0;
-    case ARGP_KEY_ARG:
-        if (state->arg_num == 0) {
-            options->action = actions_parse(actions, argument, state);
-        } else if (options->name) {
-            argp_error(state, "unexpected argument '%s'%s", argument,
-                       strchr(argument, '/') ? ": quote patterns, or the shell expands them" : "");
-        } else if (!link_name_is_valid(argument)) {
-            argp_error(state, "'%s' is not a link's name: " LINK_NAME_RULE, argument);
-        } else {
-            options->name = argument;
-        }
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing action: %s", actions_names(actions).text);
-        return 0;
-    case ARGP_KEY_END:
-        check_together(options, state);
-        return 0;
-    default:
-        return parse_copy_option(key, argument, state);
-    }
+    struct options *options = input;
+    add_pattern(&options->patterns[SEND], text, parser);
 }
 
-static const struct argp_child children[] = {
-    {&connection_options_argp, 0, NULL, 0}, {&gone_options_argp, 0, NULL, 1}, {0}};
+static void add_receive(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    add_pattern(&options->patterns[RECEIVE], text, parser);
+}
 
-static const struct argp link_argp = {
-    .options = option_table,
-    .parser = parse_option,
-    .args_doc = "run NAME --remote HOST --send|--receive PATTERN\n"
-                "reset NAME --remote HOST --send|--receive PATTERN\n"
-                "list [NAME] [--stale DURATION]",
-    .doc = "Copy namespaces between this cluster and another one, each event exactly once.\v"
-           "run    copy until it is stopped; it waits for a line or a node for ever\n"
-           "reset  accept new patterns or prefixes, set a new start, or take over a bookmark\n"
-           "list   show the links that copy into this cluster\n\n"
-           "Examples:\n"
-           "  weir link run shop7 --remote hub --send '/sales/**' --send-into /shops/7\n"
-           "  weir link list --stale 15m",
-    .children = children,
+static void add_remote(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    connection_options_add_hosts(&options->remote, text, parser->label, parser);
+}
+
+static void set_heartbeat(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->copier.heartbeat =
+        duration_ms((int64_t)option_duration_ms(text, HEARTBEAT_MIN_MS, parser));
+}
+
+static void set_name(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    if (options->name) {
+        option_refuse(parser, "unexpected argument '%s'%s", text,
+                      strchr(text, '/') ? ": quote patterns, or the shell expands them" : "");
+    }
+    if (!link_name_is_valid(text)) {
+        option_refuse(parser, "'%s' is not a link's name: " LINK_NAME_RULE, text);
+    }
+    options->name = text;
+}
+
+static const struct option_choice misfit_choices[] = {{"wait", false}, {"skip", true}, {0}};
+
+static const struct option_choice lost_choices[] = {
+    {"wait", COPIER_LOST_WAIT}, {"return", COPIER_LOST_RETURN}, {"skip", COPIER_LOST_SKIP}, {0}};
+
+static const struct option_choice older_choices[] = {
+    {"copy", COPIER_OLDER_COPY}, {"skip", COPIER_OLDER_SKIP}, {0}};
+
+static const struct option_row rows[] = {
+    {"stale", 0, "DURATION", NULL,
+     "Fail if a position is older than this; also if a link is stuck, or if no link exists",
+     AS_DURATION(struct options, stale_ms, 1, INT32_MAX), .actions = FOR(ACTION_LIST),
+     .is_tolerated = true, .is_usual = true},
+    {"output", 'o', "FORMAT", NULL, "human or json (one object per line) (default: human)",
+     AS_FORMAT(struct options, format, report_formats), .actions = FOR(ACTION_LIST),
+     .is_tolerated = true, .is_usual = true},
+    {"send", 0, "PATTERN", &copy_group, "Copy these events to the remote cluster; repeatable",
+     .set = add_send, .complete = COMPLETE_NAMESPACE, .is_usual = true},
+    {"send-into", 0, "PREFIX", &copy_group, "Put this before the namespaces of sent events",
+     AS_TEXT(struct options, into[SEND]), .set = check_prefix, .is_usual = true},
+    {"receive", 0, "PATTERN", &copy_group, "Copy these events from the remote cluster; repeatable",
+     .set = add_receive, .is_usual = true},
+    {"receive-into", 0, "PREFIX", &copy_group, "Put this before the namespaces of received events",
+     AS_TEXT(struct options, into[RECEIVE]), .set = check_prefix, .is_usual = true},
+    {"from", 0, "WHERE", &copy_group,
+     "Start at: beginning, end or a cursor of the source. It applies to the first run, whose "
+     "default is the beginning, and to a reset",
+     .set = parse_start, .choices = start_choices, .is_usual = true},
+    {"since", 0, "TIME", &copy_group, "Start at a time: 10m (ago), yesterday or 2026-11-21",
+     .set = parse_start},
+    {"order", 0, "ORDER", &copy_group, "arrival, or stable (default: arrival)",
+     AS_CHOICE(struct options, subscribe.order, order_choices)},
+    {"bare", 0, NULL, &copy_group,
+     "Add only the attribute copied-via, not original-* and copied-from",
+     AS_FLAG(struct options, copier.rules.is_bare)},
+    {"on-misfit", 0, "ACTION", &copy_group,
+     "If an event cannot be copied: wait, or skip (after a line on standard error) (default: wait)",
+     AS_CHOICE(struct options, copier.skips_misfits, misfit_choices)},
+    {"on-lost", 0, "ACTION", &copy_group,
+     "If a restored or wiped cluster lacks events that this link has copied from it: wait, return "
+     "them, or skip them (default: wait)",
+     AS_CHOICE(struct options, copier.on_lost, lost_choices)},
+    {"heartbeat", 0, "DURATION", &copy_group,
+     "How often an idle link writes its position (default: 5m)", .set = set_heartbeat},
+    {"older", 0, "ACTION", &copy_group,
+     "Older events that new patterns match: copy or skip (default: refuse)",
+     AS_CHOICE(struct options, copier.older, older_choices), .actions = FOR(ACTION_RESET),
+     .is_usual = true},
+    {"yes", 'y', NULL, &copy_group,
+     "Do not ask before setting a new start or taking over a bookmark; needed without a terminal",
+     AS_FLAG(struct options, is_sure), .actions = FOR(ACTION_RESET)},
+    {"remote", 0, "HOST[,...]", &remote_group, "The remote cluster's nodes, as HOST or HOST:PORT",
+     .set = add_remote, .is_usual = true},
+    {"remote-token-file", 0, "FILE", &remote_group, "Like --token-file",
+     AS_TEXT(struct options, remote.token_file), .complete = COMPLETE_FILE},
+    {"remote-ca", 0, "FILE", &remote_group, "Like --ca; implies --remote-tls",
+     AS_TEXT(struct options, remote.ca_file), .complete = COMPLETE_FILE},
+    {"remote-tls", 0, NULL, &remote_group, "Like --tls", AS_FLAG(struct options, remote.has_tls)},
+    {"remote-insecure", 0, NULL, &remote_group, "Like --insecure",
+     AS_FLAG(struct options, remote.is_insecure)},
+    {0},
+};
+
+static const struct syntax link_syntax = {
+    .options = {rows, check_together},
+    .uses = {{&gone_option_set, .actions = FOR(ACTION_RUN) | FOR(ACTION_RESET)}},
+    .actions = actions,
+    .operand = set_name,
+    .description = "Copy namespaces between this cluster and another one, each event exactly once.",
+    .notes = "The connection options are for the local cluster.",
+    .examples = {"weir link run shop7 --remote hub --send '/sales/**' --send-into /shops/7",
+                 "weir link list --stale 15m",
+                 "weir link run prices --remote hub --receive '/prices/**'",
+                 "weir link reset prices --remote hub --receive '/prices/**' --from end"},
 };
 
 // --- Running -----------------------------------------------------------------------------------
@@ -491,11 +406,10 @@ static void tell_skipped_names(const struct cli *cli, const char *name, const ch
 static int run_command(struct cli *cli, int argc, char **argv)
 {
     struct options options = {
-        .connection = &cli->connection,
         .remote = {.is_remote = true},
         .copier = {.start = "the beginning", .heartbeat = duration_ms(HEARTBEAT_MS)},
     };
-    command_parse(&command_link, argc, argv, &options, &options.format);
+    command_parse(&command_link, cli, argc, argv, &options);
     if (options.action == ACTION_LIST) {
         return link_list(cli, options.name, options.stale_ms, options.format);
     }
@@ -504,13 +418,16 @@ static int run_command(struct cli *cli, int argc, char **argv)
     }
     tell_skipped_names(cli, options.name, "send", &options.patterns[SEND]);
     tell_skipped_names(cli, options.name, "receive", &options.patterns[RECEIVE]);
+    for (size_t i = 0; i < DIRECTIONS_COUNT; i++) {
+        pattern_hint(cli, options.patterns[i].texts, options.patterns[i].count);
+    }
     return options.action == ACTION_RUN ? run_link(cli, &options) : reset_link(cli, &options);
 }
 
 const struct command command_link = {
     .name = "link",
     .summary = "copy namespaces between this cluster and another one",
-    .argp = &link_argp,
-    .actions = actions,
+    .task = TASK_COPY,
+    .syntax = &link_syntax,
     .run = run_command,
 };

@@ -18,21 +18,6 @@
 #include "proto/text/parse.h"
 
 enum {
-    OPTION_ATTRIBUTE = 0x200,
-    OPTION_FILE,
-    OPTION_LINES,
-    OPTION_JSON,
-    OPTION_ENCODING,
-    OPTION_SKIP_BAD_LINES,
-    OPTION_COPY,
-    OPTION_IN_FLIGHT,
-    OPTION_CONNECT_TIMEOUT,
-    OPTION_REPLICAS,
-    OPTION_TIMEOUT,
-    OPTION_EXPECT,
-    OPTION_KEY,
-    OPTION_PRODUCER,
-    OPTION_TTL,
     IN_FLIGHT_DEFAULT = 4096,
     START_TIMEOUT_MS = 60000, // of streams
     LEADER_TIMEOUT_MS = 6000, // lets a single produce hear "no leader" from two nodes
@@ -60,173 +45,71 @@ struct options {
     struct producer_options produce;
 };
 
-static const struct argp_option option_table[] = {
-    {"namespace", 'n', "NS", 0, "Namespace for the events (with --json: for those without one)", 0},
-    {"data", 'd', "DATA", 0,
-     "The body of an event; repeatable: several are stored together or not at all (default: one "
-     "event without a body)",
-     1},
-    {"file", OPTION_FILE, "FILE|-", 0, "Make one event of a whole file; - is standard input", 1},
-    {"lines", OPTION_LINES, "FILE|-", 0, "Make an event of each line, as soon as it arrives", 1},
-    {"json", OPTION_JSON, "FILE|-", 0,
-     "Make an event of each line, a JSON object as printed by `weir consume --output json': "
-     "namespace, data or data_base64, parent, attributes, ttl_ms. A number or timestamp is ignored",
-     1},
-    {"parent", 'P', "ID", 0, "The event that caused the new ones", 2},
-    {"attr", OPTION_ATTRIBUTE, "KEY=VALUE", 0, "An attribute; repeatable", 2},
-    {"ttl", OPTION_TTL, "DURATION", 0,
-     "Remove the events after this time, such as 90s or 7d, or a little later (with --json: those "
-     "without ttl_ms). While access is on, the token needs the right --trim",
-     2},
-    {"expect", OPTION_EXPECT, "any|none|exists|N", 0,
-     "Give the events the next numbers of their namespace, if its version (its last number) is as "
-     "expected; none is version 0. Otherwise the exit status is 10. With --lines or --json, this "
-     "is for the first event of each namespace; after none or N, nobody else may append in between",
-     2},
-    {"key", OPTION_KEY, "KEY", 0,
-     "Store the events only if the namespace has no produce with this key; otherwise print the ids "
-     "of that produce. Not with --lines or --json",
-     2},
-    {"producer", OPTION_PRODUCER, "NAME", 0,
-     "Store no event twice when a connection is lost. A new run with this name takes over the "
-     "namespace: an older run then ends with exit status 11",
-     2},
-    {"quiet", 'q', NULL, 0, "Print nothing, not even ids, unless something goes wrong", 3},
-    {"output", OPTION_OUTPUT, "FORMAT", 0, "How to print the ids: human or json (default: human)",
-     3},
-    {"skip-bad-lines", OPTION_SKIP_BAD_LINES, NULL, 0,
-     "With --lines or --json: report lines that cannot be events, and continue. The exit status "
-     "is then 8",
-     4},
-    {"encoding", OPTION_ENCODING, "NAME", 0,
-     "With --lines or --json: the encoding of the text, such as windows-1252 (see `iconv -l'); "
-     "binary: change nothing, not even Windows line endings (default: UTF-8; UTF-16 is recognised)",
-     4},
-    {"e", OPTION_ENCODING, "NAME", OPTION_HIDDEN, NULL, 4}, // short for it in 0.2.0
-    {"copy", OPTION_COPY, NULL, 0,
-     "With --json: copy events from another cluster. They get new ids, also as parents of events "
-     "copied in the same run. The attributes original-id, original-time and original-parent keep "
-     "the old values",
-     4},
-    {"connect-timeout", OPTION_CONNECT_TIMEOUT, "DURATION", 0,
-     "Give up, with exit status 3, if no node can be reached for this long. 0s: do not reconnect "
-     "(default: 0s; with several nodes 5s once one has answered; with --lines or --json 1m at the "
-     "start, and no limit later)",
-     4},
-    {"in-flight", OPTION_IN_FLIGHT, "N", 0,
-     "With --lines or --json: send at most N events ahead of their acknowledgement (default: 4096)",
-     4},
-    {"i", OPTION_IN_FLIGHT, "N", OPTION_HIDDEN, NULL, 4}, // short for it in 0.1.0
-    {"in", OPTION_IN_FLIGHT, "N", OPTION_HIDDEN, NULL, 4},
-    {"replicas", OPTION_REPLICAS, "N", 0,
-     "Wait until N nodes, including this one, have stored the events (default: 1), or until "
-     "--timeout. If fewer have by then, the events are still stored, and the exit status is 4",
-     4},
-    {"timeout", OPTION_TIMEOUT, "DURATION", 0,
-     "With --replicas: how long to wait (default: 5s). With --expect, --key or --producer: how "
-     "long to try (default: 6s; with --lines or --json, see --connect-timeout)",
-     4},
-    {"t", OPTION_TIMEOUT, "DURATION", OPTION_HIDDEN, NULL, 4}, // short for it in 0.1.0
-    {0},
-};
+static const struct option_group conditions_group = {"Conditions and duplicates"};
+static const struct option_group lines_group = {"With --lines or --json"};
+static const struct option_group waiting_group = {"Waiting"};
 
-static void check_conditions(const struct options *options, struct argp_state *state)
+static void check_conditions(const struct options *options, struct option_parser *parser)
 {
     const struct producer_options *produce = &options->produce;
     bool has_conditions = producer_has_conditions(produce);
     if (produce->key && produce->producer) {
-        argp_error(state, "--key and --producer cannot be combined");
+        option_refuse(parser, "--key and --producer cannot be combined");
     }
     if (produce->key && (options->lines || options->json)) {
-        argp_error(state, "--key names a single produce; with --lines or --json, use --producer");
+        option_refuse(parser,
+                      "--key names a single produce; with --lines or --json, use --producer");
     }
     if (has_conditions && produce->replicas > 0) {
-        argp_error(state, "--replicas cannot be combined with --expect, --key or --producer, which "
-                          "always wait for a majority");
+        option_refuse(parser,
+                      "--replicas cannot be combined with --expect, --key or --producer, which "
+                      "always wait for a majority");
     }
     if (options->timeout_ms > 0 && produce->replicas == 0 && !has_conditions) {
-        argp_error(state, "--timeout needs --replicas, --expect, --key or --producer");
+        option_refuse(parser, "--timeout needs --replicas, --expect, --key or --producer");
     }
 }
 
-static void check_together(const struct options *options, struct argp_state *state)
+static void check_together(void *input, struct option_parser *parser)
 {
+    struct options *options = input;
+    options->has_connect_timeout = option_value(parser, "connect-timeout") != NULL;
     if (options->lines && options->json) {
-        argp_error(state, "--lines and --json cannot be combined");
+        option_refuse(parser, "--lines and --json cannot be combined");
     }
-    const char *input = options->lines ? "--lines" : options->json ? "--json" : NULL;
-    if (options->file && input) {
-        argp_error(state, "--file and %s cannot be combined", input);
+    const char *stream = options->lines ? "--lines" : options->json ? "--json" : NULL;
+    if (options->file && stream) {
+        option_refuse(parser, "--file and %s cannot be combined", stream);
     }
-    if (options->data_count > 0 && (input || options->file)) {
-        argp_error(state, "-d and %s cannot be combined", input ? input : "--file");
+    if (options->data_count > 0 && (stream || options->file)) {
+        option_refuse(parser, "-d and %s cannot be combined", stream ? stream : "--file");
     }
-    if (!input && (options->encoding || options->skips_bad_lines)) {
-        argp_error(state, "%s needs --lines or --json",
-                   options->encoding ? "--encoding" : "--skip-bad-lines");
+    if (!stream && (options->encoding || options->skips_bad_lines)) {
+        option_refuse(parser, "%s needs --lines or --json",
+                      options->encoding ? "--encoding" : "--skip-bad-lines");
     }
     if (options->is_copy && !options->json) {
-        argp_error(state, "--copy needs --json");
+        option_refuse(parser, "--copy needs --json");
     }
-    check_conditions(options, state);
+    check_conditions(options, parser);
     if (!options->name && !options->json) {
-        argp_error(state, "missing namespace: -n NS");
+        option_refuse(parser, "missing namespace: -n NS");
     }
 }
 
-static void set_replicas(struct options *options, const char *text, struct argp_state *state)
+static void set_ttl(void *input, const char *text, struct option_parser *parser)
 {
-    uint64_t replicas = 0;
-    if (!parse_number(text, 1, REPLICAS_MAX, &replicas)) {
-        argp_error(state, "--replicas: '%s' is not a number from 1 to %d", text, REPLICAS_MAX);
-    }
-    options->produce.replicas = (uint32_t)replicas;
-}
-
-static void set_timeout(struct options *options, const char *text, struct argp_state *state)
-{
-    uint64_t ms = 0;
-    if (!parse_duration_ms(text, &ms) || ms == 0 || ms > UINT32_MAX) {
-        argp_error(state, "--timeout: '%s' is not a duration (500ms, 5s, 1m)", text);
-    }
-    options->timeout_ms = (uint32_t)ms;
-}
-
-static void set_ttl(struct options *options, const char *text, struct argp_state *state)
-{
+    struct options *options = input;
     if (!parse_duration_ms(text, &options->ttl_ms) || !ttl_is_valid(options->ttl_ms)) {
-        argp_error(state, "--ttl: '%s' is not a duration " TTL_RANGE_TEXT " (90s, 1h, 7d)", text);
+        option_refuse(parser, "--ttl: '%s' is not a duration " TTL_RANGE_TEXT " (90s, 1h, 7d)",
+                      text);
     }
 }
 
-static void set_in_flight(struct options *options, const char *text, struct argp_state *state)
+static void set_expect(void *input, const char *text, struct option_parser *parser)
 {
-    if (!parse_number(text, 1, PRODUCER_EVENTS_MAX, &options->in_flight_max)) {
-        argp_error(state, "--in-flight: '%s' is not a number from 1 to %d", text,
-                   PRODUCER_EVENTS_MAX);
-    }
-}
-
-static void set_connect_timeout(struct options *options, const char *text, struct argp_state *state)
-{
-    if (!parse_duration_ms(text, &options->connect_timeout_ms) ||
-        options->connect_timeout_ms > UINT32_MAX) {
-        argp_error(state, "--connect-timeout: '%s' is not a duration (30s, 10m, 24h)", text);
-    }
-    options->has_connect_timeout = true;
-}
-
-static void set_file(const char **file, const char *option, const char *text,
-                     struct argp_state *state)
-{
-    if (*file) {
-        argp_error(state, "%s is given twice; use one file at a time", option);
-    }
-    *file = text;
-}
-
-static void set_expect(struct producer_options *produce, const char *text, struct argp_state *state)
-{
+    struct options *options = input;
+    struct producer_options *produce = &options->produce;
     produce->version = 0;
     produce->expect = WEIR_EXPECT_VERSION;
     if (strcmp(text, "any") == 0) {
@@ -235,120 +118,116 @@ static void set_expect(struct producer_options *produce, const char *text, struc
         produce->expect = WEIR_EXPECT_EXISTS;
     } else if (strcmp(text, "none") != 0 &&
                !parse_number(text, 0, WEIR_NUMBER_MAX, &produce->version)) {
-        argp_error(state, "--expect: '%s' is not any, none, exists or a version", text);
+        option_refuse(parser, "--expect: '%s' is not any, none, exists or a version", text);
     }
 }
 
-// The options that say how the events are stored.
-static error_t parse_storing(int key, const char *argument, struct argp_state *state)
+static void add_data(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    switch (key) {
-    case OPTION_CONNECT_TIMEOUT:
-        set_connect_timeout(options, argument, state);
-        return 0;
-    case OPTION_IN_FLIGHT:
-        set_in_flight(options, argument, state);
-        return 0;
-    case OPTION_REPLICAS:
-        set_replicas(options, argument, state);
-        return 0;
-    case OPTION_TIMEOUT:
-        set_timeout(options, argument, state);
-        return 0;
-    case OPTION_TTL:
-        set_ttl(options, argument, state);
-        return 0;
-    case OPTION_EXPECT:
-        set_expect(&options->produce, argument, state);
-        return 0;
-    case OPTION_KEY:
-        options->produce.key = argument;
-        return 0;
-    case OPTION_PRODUCER:
-        options->produce.producer = argument;
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
+    struct options *options = input;
+    options->data[options->data_count++] = text;
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void set_quiet(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = &options->after;
-        return 0;
-    case 'n':
-        options->name = option_namespace(argument, "-n", state);
-        return 0;
-    case 'd':
-        options->data[options->data_count++] = argument;
-        return 0;
-    case 'P':
-        options->parent = option_id(argument, "-P", state);
-        return 0;
-    case OPTION_ATTRIBUTE:
-        attribute_options_add(&options->attributes, argument, state);
-        return 0;
-    case OPTION_FILE:
-        set_file(&options->file, "--file", argument, state);
-        return 0;
-    case OPTION_LINES:
-        set_file(&options->lines, "--lines", argument, state);
-        return 0;
-    case OPTION_JSON:
-        set_file(&options->json, "--json", argument, state);
-        return 0;
-    case OPTION_ENCODING:
-        options->encoding = option_encoding(argument, state);
-        return 0;
-    case OPTION_SKIP_BAD_LINES:
-        options->skips_bad_lines = true;
-        return 0;
-    case OPTION_COPY:
-        options->is_copy = true;
-        return 0;
-    case 'q':
-        options->connection->is_quiet = true;
-        return 0;
-    case ARGP_KEY_ARG:
-        argp_error(state, "unexpected argument '%s'; for data use -d", argument);
-        return 0;
-    case ARGP_KEY_END:
-        check_together(options, state);
-        return 0;
-    default:
-        return parse_storing(key, argument, state);
-    }
+    parser->cli->connection.is_quiet = true;
 }
 
-static const struct argp produce_argp = {
-    .options = option_table,
-    .parser = parse,
-    .doc = "Store events and print their ids, each as soon as it is durable.\v"
-           "Examples:\n"
-           "  weir produce -n /food/breakfast/eggs -d 'I made some eggs'\n"
-           "  weir produce -n /food/lunch/salad -P 1.1 --attr type=green\n"
-           "  weir produce -n /orders -d 'two eggs' --replicas 2 --timeout 2s\n"
-           "  weir produce -n /logins/9 -d x --ttl 1h\n"
-           "  weir produce -n /photos --file egg.jpg\n"
-           "  tail -F access.log | weir produce -n /web/access --lines - --quiet\n"
-           "  weir produce -n /accounts/7 -d +100 -d -30 --expect 1\n"
-           "  weir produce -n /mail -d hello --key order-42\n"
-           "  tail -F log | weir produce -n /web --lines - --producer web1\n"
-           "  weir consume --output json | weir -H other.example produce --json - --copy\n"
-           "\n"
-           "If the connection is lost, --lines and --json reconnect and continue. Events that were "
-           "not acknowledged are sent again: a few may be stored twice, but none are lost. With "
-           "--expect or --producer, none are stored twice.\n"
-           "\n"
-           "--expect, --key and --producer need a majority of the nodes. Exit status 7 means that "
-           "no leader got the events in time, so they are not stored. With --expect, each id is "
-           "followed by the event's number and time.",
-    .children = after_children,
+static const struct option_choice expect_choices[] = {{"any"}, {"none"}, {"exists"}, {0}};
+
+static const struct option_row rows[] = {
+    {"namespace", 'n', "NS", NULL, "Namespace for the events; with --json, for those without one",
+     AS_NAMESPACE(struct options, name), .label = "-n", .is_usual = true},
+    {"data", 'd', "DATA", NULL,
+     "The body of an event; repeatable: several are stored together or not at all (default: one "
+     "event without a body)",
+     .set = add_data, .is_usual = true},
+    {"file", 0, "FILE|-", NULL, "Make one event of a whole file; - is standard input",
+     AS_TEXT(struct options, file), .is_once = true, .complete = COMPLETE_FILE, .is_usual = true},
+    {"lines", 0, "FILE|-", NULL, "Make an event of each line, as soon as it arrives",
+     AS_TEXT(struct options, lines), .is_once = true, .complete = COMPLETE_FILE, .is_usual = true},
+    {"json", 0, "FILE|-", NULL,
+     "Make an event of each line of JSON. The objects are as printed by `weir consume --output "
+     "json': namespace, data or data_base64, parent, attributes, ttl_ms. A number or timestamp is "
+     "ignored",
+     AS_TEXT(struct options, json), .is_once = true, .complete = COMPLETE_FILE, .is_usual = true},
+    {"parent", 'P', "ID", NULL, "The event that caused the new ones", AS_ID(struct options, parent),
+     .label = "-P"},
+    {"attr", 0, "KEY=VALUE", NULL, "Give the events an attribute; repeatable",
+     AS_ATTRIBUTES(struct options, attributes), .is_usual = true},
+    {"ttl", 0, "DURATION", NULL,
+     "Remove the events after this time, such as 7d. They may go a little later (with --json: "
+     "those without ttl_ms). While access is on, the token needs the right --trim",
+     .set = set_ttl, .is_usual = true},
+    {"quiet", 'q', NULL, NULL, "Print nothing, not even ids, unless something goes wrong",
+     .set = set_quiet},
+    {"output", 'o', "FORMAT", NULL, "How to print the ids: human or json (default: human)",
+     AS_FORMAT(struct options, produce.format, report_formats), .is_usual = true},
+    {"expect", 0, "any|none|exists|N", &conditions_group,
+     "Give the events the next numbers of their namespace, if its version (its last number) is as "
+     "expected; none is version 0. Otherwise the exit status is 10. With --lines or --json, this "
+     "is for the first event of each namespace; after none or N, nobody else may append in between",
+     .set = set_expect, .choices = expect_choices},
+    {"key", 0, "KEY", &conditions_group,
+     "Store the events only once for this key. If the namespace has a produce with this key, print "
+     "the ids of that produce. Not with --lines or --json",
+     AS_TEXT(struct options, produce.key), .is_usual = true},
+    {"producer", 0, "NAME", &conditions_group,
+     "Store no event twice when a connection is lost. A new run with this name takes over the "
+     "namespace: an older run then ends with exit status 11",
+     AS_TEXT(struct options, produce.producer)},
+    {"skip-bad-lines", 0, NULL, &lines_group,
+     "Report lines that cannot be events, and continue. The exit status is then 8",
+     AS_FLAG(struct options, skips_bad_lines)},
+    {"encoding", 0, "NAME", &lines_group,
+     "The encoding of the text, such as windows-1252 (see `iconv -l'); binary: change nothing, not "
+     "even Windows line endings (default: UTF-8; UTF-16 is recognised)",
+     AS_ENCODING(struct options, encoding), .aliases = {"e"}},
+    {"copy", 0, NULL, &lines_group,
+     "With --json: copy events from another cluster. They get new ids, also as parents of events "
+     "copied in the same run. The attributes original-id, original-time and original-parent keep "
+     "the old values",
+     AS_FLAG(struct options, is_copy)},
+    {"in-flight", 0, "N", &lines_group,
+     "Send at most N events ahead of their acknowledgement (default: 4096)",
+     AS_NUMBER(struct options, in_flight_max, 1, PRODUCER_EVENTS_MAX), .aliases = {"i", "in"}},
+    {"connect-timeout", 0, "DURATION", &waiting_group,
+     "Give up, with exit status 3, if no node can be reached for this long. 0s: do not reconnect "
+     "(default: 0s; with several nodes 5s once one has answered; with --lines or --json 1m at the "
+     "start, and no limit later)",
+     AS_DURATION(struct options, connect_timeout_ms, 0, UINT32_MAX)},
+    {"replicas", 0, "N", &waiting_group,
+     "Wait until N nodes, including this one, have stored the events (default: 1), or until "
+     "--timeout. If fewer have by then, the events are still stored, and the exit status is 4",
+     AS_NUMBER(struct options, produce.replicas, 1, REPLICAS_MAX)},
+    {"timeout", 0, "DURATION", &waiting_group,
+     "With --replicas: how long to wait (default: 5s). With --expect, --key or --producer: how "
+     "long to try (default: 6s; with --lines or --json, see --connect-timeout)",
+     AS_DURATION(struct options, timeout_ms, 1, UINT32_MAX), .aliases = {"t"}},
+    {0},
+};
+
+static const struct syntax produce_syntax = {
+    .options = {rows, check_together},
+    .uses = {{&after_option_set, offsetof(struct options, after)}},
+    .surplus = "; for data use -d",
+    .description = "Store events and print their ids, each as soon as it is durable.",
+    .notes = "If the connection is lost, --lines and --json reconnect and continue. Events that "
+             "were not acknowledged are sent again: a few may be stored twice, but none are lost. "
+             "With --expect or --producer, none are stored twice.\n\n"
+             "--expect, --key and --producer need a majority of the nodes. Exit status 7 means "
+             "that no leader got the events in time, so they are not stored. With --expect, each "
+             "id is followed by the event's number and time.",
+    .examples = {"weir produce -n /food/breakfast/eggs -d 'I made some eggs'",
+                 "weir produce -n /photos --file egg.jpg",
+                 "tail -F access.log | weir produce -n /web/access --lines - --quiet",
+                 "weir produce -n /food/lunch/salad -P 1.1 --attr type=green",
+                 "weir produce -n /orders -d 'two eggs' --replicas 2 --timeout 2s",
+                 "weir produce -n /logins/9 -d x --ttl 1h",
+                 "weir produce -n /accounts/7 -d +100 -d -30 --expect 1",
+                 "weir produce -n /mail -d hello --key order-42",
+                 "tail -F log | weir produce -n /web --lines - --producer web1",
+                 "weir consume -o json | weir -H other.example produce --json - --copy"},
 };
 
 static void fill_drafts(const struct options *options, struct weir_draft *drafts, size_t count)
@@ -606,7 +485,7 @@ static int run(struct cli *cli, int argc, char **argv)
         free(drafts);
         return STATUS_FAILURE;
     }
-    command_parse(&command_produce, argc, argv, &options, &options.produce.format);
+    command_parse(&command_produce, cli, argc, argv, &options);
     options.produce.is_quiet = cli->connection.is_quiet;
     options.produce.after = options.after.cursor;
     options.produce.after_timeout_ms = options.after.timeout_ms;
@@ -627,6 +506,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_produce = {
     .name = "produce",
     .summary = "store events, from options, files, lines or JSON",
-    .argp = &produce_argp,
+    .task = TASK_WRITE,
+    .syntax = &produce_syntax,
     .run = run,
 };

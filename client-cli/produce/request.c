@@ -15,10 +15,7 @@
 #include "client-cli/produce/produce_file.h"
 #include "proto/text/replies.h"
 
-enum { OPTION_FILE = 0x200, OPTION_ATTRIBUTE, OPTION_REPLY, OPTION_TIMEOUT };
-
 struct options {
-    struct connection_options *connection;
     enum format format;
     const char *name;
     const char *data;
@@ -40,91 +37,64 @@ struct call {
     char id_text[WEIR_ID_TEXT_SIZE];
 };
 
-static const struct argp_option option_table[] = {
-    {"namespace", 'n', "NS", 0, "Namespace for the request", 0},
-    {"data", 'd', "DATA", 0, "The body of the request (default: empty)", 0},
-    {"file", OPTION_FILE, "FILE|-", 0, "Send a whole file as the body; - is standard input", 0},
-    {"parent", 'P', "ID", 0, "The event that caused the request", 1},
-    {"attr", OPTION_ATTRIBUTE, "KEY=VALUE", 0, "An attribute; repeatable", 1},
-    {"reply", OPTION_REPLY, "NS", 0,
-     "Wait for the reply in this namespace, which the worker chooses (default: the request's "
-     "namespace followed by /reply)",
-     2},
-    {"timeout", OPTION_TIMEOUT, "DURATION", 0, "Wait this long for the reply (default: 5s)", 2},
-    {"output", OPTION_OUTPUT, "FORMAT", 0,
-     "data (byte for byte), raw (the data and a newline), or the whole event: human or json "
-     "(default: data)",
-     2},
-    {NULL, 0, NULL, 0, "Connection:", 90},
-    {0},
-};
-
-static void complete_options(struct options *options, struct argp_state *state)
+static void complete_options(void *input, struct option_parser *parser)
 {
+    struct options *options = input;
     if (!options->name) {
-        argp_error(state, "missing namespace: -n NS");
-        return;
+        option_refuse(parser, "missing namespace: -n NS");
     }
     if (!options->reply_name) {
         snprintf(options->default_reply_name, sizeof options->default_reply_name,
                  "%s" REPLIES_SUFFIX, options->name);
-        options->reply_name = option_namespace(options->default_reply_name, "--reply", state);
+        parser->label = "--reply";
+        options->reply_name = option_namespace(options->default_reply_name, parser);
     }
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void set_body(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        return 0;
-    case 'n':
-        options->name = option_namespace(argument, "-n", state);
-        return 0;
-    case 'd':
-    case OPTION_FILE:
-        if (options->data || options->file) {
-            argp_error(state, "a request is one event: give either -d or --file, once");
-        }
-        *(key == 'd' ? &options->data : &options->file) = argument;
-        return 0;
-    case 'P':
-        options->parent = option_id(argument, "-P", state);
-        return 0;
-    case OPTION_ATTRIBUTE:
-        attribute_options_add(&options->attributes, argument, state);
-        return 0;
-    case OPTION_REPLY:
-        options->reply_name = option_namespace(argument, "--reply", state);
-        return 0;
-    case OPTION_TIMEOUT:
-        options->timeout_ms = option_duration_ms(argument, 1, "--timeout", state);
-        return 0;
-    case ARGP_KEY_ARG:
-        argp_error(state, "unexpected argument '%s': use -n for the namespace, -d for the body",
-                   argument);
-        return 0;
-    case ARGP_KEY_END:
-        complete_options(options, state);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
+    struct options *options = input;
+    if (options->data || options->file) {
+        option_refuse(parser, "a request is one event: give either -d or --file, once");
     }
+    *(strcmp(parser->label, "--file") == 0 ? &options->file : &options->data) = text;
 }
 
-static const struct argp request_argp = {
-    .options = option_table,
-    .parser = parse,
-    .doc = "Produce one event, wait for its reply, and print the reply's data. A reply is an event "
-           "whose parent is the request, as `weir exec --reply' stores it.\v"
-           "The exit status is 1 if the reply has the attribute `error', and 7 if no reply comes "
-           "in time. The request stays stored then, and may still be answered: `weir consume "
-           "--parent ID' finds the reply.\n\n"
-           "Examples:\n"
-           "  weir request -n /upper -d hello\n"
-           "  weir request -n /thumbs --file a.jpg --timeout 1m > small.jpg",
-    .children = connection_children,
+static const struct option_row rows[] = {
+    {"namespace", 'n', "NS", NULL, "Namespace for the request", AS_NAMESPACE(struct options, name),
+     .label = "-n", .is_usual = true},
+    {"data", 'd', "DATA", NULL, "The body of the request (default: empty)", .set = set_body,
+     .is_usual = true},
+    {"file", 0, "FILE|-", NULL, "Send a whole file as the body; - is standard input",
+     .set = set_body, .complete = COMPLETE_FILE, .is_usual = true},
+    {"parent", 'P', "ID", NULL, "The event that caused the request", AS_ID(struct options, parent),
+     .label = "-P"},
+    {"attr", 0, "KEY=VALUE", NULL, "An attribute; repeatable",
+     AS_ATTRIBUTES(struct options, attributes)},
+    {"reply", 0, "NS", NULL,
+     "Wait for the reply in this namespace, which the worker chooses (default: the request's "
+     "namespace followed by /reply)",
+     AS_NAMESPACE(struct options, reply_name)},
+    {"timeout", 0, "DURATION", NULL, "Wait this long for the reply (default: 5s)",
+     AS_DURATION(struct options, timeout_ms, 1, INT32_MAX), .is_usual = true},
+    {"output", 'o', "FORMAT", NULL,
+     "data (byte for byte), raw, human or json; raw is the data and a newline, and the last two "
+     "print the whole event (default: data)",
+     AS_FORMAT(struct options, format, event_formats), .is_usual = true},
+    {0},
+};
+
+static const struct syntax request_syntax = {
+    .options = {rows, complete_options},
+    .surplus = ": use -n for the namespace, -d for the body",
+    .description = "Produce one event, wait for its reply, and print the reply's data. A reply is "
+                   "an event whose parent is the request, as `weir exec --reply' stores it.",
+    .notes = "The exit status is 1 if the reply has the attribute `error', and 7 if no reply comes "
+             "in time. The request stays stored then, and may still be answered: `weir consume "
+             "--parent ID' finds the reply.",
+    .examples = {"weir exec --subscription upper -n /upper --reply -- tr a-z A-Z &",
+                 "weir request -n /upper -d hello",
+                 "weir request -n /thumbs --file a.jpg --timeout 1m > small.jpg"},
 };
 
 // --- Waiting -----------------------------------------------------------------------------------
@@ -308,9 +278,8 @@ static int send_and_wait(const struct cli *cli, const struct options *options, s
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {
-        .connection = &cli->connection, .format = FORMAT_DATA, .timeout_ms = REPLIES_TIMEOUT_MS};
-    command_parse(&command_request, argc, argv, &options, &options.format);
+    struct options options = {.format = FORMAT_DATA, .timeout_ms = REPLIES_TIMEOUT_MS};
+    command_parse(&command_request, cli, argc, argv, &options);
     if (!options.file && !options.data && produce_file_is_waiting()) {
         cli_remark(cli, "standard input is not read: add --file - to send it");
     }
@@ -335,7 +304,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_request = {
     .name = "request",
     .summary = "produce an event and print its reply",
-    .argp = &request_argp,
-    .prints_events = true,
+    .task = TASK_WORK,
+    .syntax = &request_syntax,
     .run = run,
 };

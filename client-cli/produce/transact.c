@@ -16,15 +16,11 @@
 #include "client-cli/produce/transaction_parts.h"
 
 enum {
-    OPTION_KEY = 0x200,
-    OPTION_TIMEOUT,
-    OPTION_ENCODING,
     LEADER_TIMEOUT_MS = 6000, // lets it hear "no leader" from two nodes
     SLIPS_ASKED_MAX = 3,      // each question may take a second
 };
 
 struct options {
-    struct connection_options *connection;
     const char *path;
     const char *key;
     const char *encoding;
@@ -33,70 +29,58 @@ struct options {
     enum format format;
 };
 
-static const struct argp_option option_table[] = {
-    {"key", OPTION_KEY, "KEY", 0,
-     "Store the transaction only if this key is new in the namespace of its first event", 0},
-    {"timeout", OPTION_TIMEOUT, "DURATION", 0, "How long to try (default: 6s)", 0},
-    {"encoding", OPTION_ENCODING, "NAME", 0,
-     "The encoding of the text, such as windows-1252 (default: UTF-8; UTF-16 is recognised)", 0},
-    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 0},
-    {0},
-};
-
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void set_path(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        state->child_inputs[1] = &options->after;
-        return 0;
-    case OPTION_KEY:
-        if (argument[0] == '\0' || strlen(argument) > WEIR_PRODUCER_BYTES_MAX) {
-            argp_error(state, "--key: a key has 1 to %d bytes", WEIR_PRODUCER_BYTES_MAX);
-        }
-        options->key = argument;
-        return 0;
-    case OPTION_TIMEOUT:
-        options->timeout_ms = (uint32_t)option_duration_ms(argument, 1, "--timeout", state);
-        return 0;
-    case OPTION_ENCODING:
-        options->encoding = option_encoding(argument, state);
-        return 0;
-    case ARGP_KEY_ARG:
-        if (options->path) {
-            argp_error(state, "unexpected argument '%s': a transaction is one file", argument);
-        }
-        options->path = argument;
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
+    struct options *options = input;
+    options->path = text;
+}
+
+static void check_key(void *input, const char *text, struct option_parser *parser)
+{
+    if (text[0] == '\0' || strlen(text) > WEIR_PRODUCER_BYTES_MAX) {
+        option_refuse(parser, "--key: a key has 1 to %d bytes", WEIR_PRODUCER_BYTES_MAX);
     }
 }
 
-static const struct argp transact_argp = {
-    .options = option_table,
-    .parser = parse,
-    .args_doc = "[FILE]",
-    .doc = "Append to several namespaces at once: all parts of the transaction are stored, or "
-           "none. The parts are JSON objects in FILE or on standard input, one after the other or "
-           "in an array.\v"
-           "A numbered append, a condition, plain events and a trim:\n"
-           "  {\"namespace\":\"/accounts/7\",\"expect\":3,\"events\":[{\"data\":-30}]}\n"
-           "  {\"namespace\":\"/limits/7\",\"expect\":12}\n"
-           "  {\"namespace\":\"/mail\",\"events\":[{\"data\":\"30 were sent\"}]}\n"
-           "  {\"namespace\":\"/positions/p\",\"trim\":{\"keep\":1}}\n\n"
-           "expect is a version, \"none\", \"exists\" or \"any\". An event has data or "
-           "data_base64, and may have attributes, parent and ttl_ms; a plain event also its own "
-           "namespace. A trim keeps the newest events, or with {\"before\":N} those from number N "
-           "on.\n\n"
-           "A transaction needs a majority of the nodes. Exit status 10 means that a namespace is "
-           "not at the expected version, and 7 that no leader got the transaction in time. Nothing "
-           "is stored then.\n\n"
-           "Examples:\n"
-           "  weir transact transfer.json --key transfer-81\n"
-           "  ./decide | weir transact --output json | jq '.parts[0].version'",
-    .children = after_children,
+static const struct option_row rows[] = {
+    {"key", 0, "KEY", NULL,
+     "Store the transaction only if this key is new. It counts in the namespace of its first event",
+     AS_TEXT(struct options, key), .set = check_key, .is_usual = true},
+    {"timeout", 0, "DURATION", NULL, "How long to try (default: 6s)",
+     AS_DURATION(struct options, timeout_ms, 1, INT32_MAX), .is_usual = true},
+    {"encoding", 0, "NAME", NULL,
+     "The encoding of the text, such as windows-1252 (default: UTF-8; UTF-16 is recognised)",
+     AS_ENCODING(struct options, encoding)},
+    {0},
+};
+
+static const struct syntax transact_syntax = {
+    .options = {rows},
+    .uses = {{&report_option_set, offsetof(struct options, format)},
+             {&after_option_set, offsetof(struct options, after)}},
+    .operand = set_path,
+    .surplus = ": a transaction is one file",
+    .complete = COMPLETE_FILE,
+    .usage = "[FILE]",
+    .description = "Append to several namespaces at once: all parts of the transaction are stored, "
+                   "or none. The parts are JSON objects in FILE or on standard input, one after "
+                   "the other or in an array.",
+    .notes =
+        "A numbered append, a condition, plain events and a trim:\n"
+        "  {\"namespace\":\"/accounts/7\",\"expect\":3,\"events\":[{\"data\":-30}]}\n"
+        "  {\"namespace\":\"/limits/7\",\"expect\":12}\n"
+        "  {\"namespace\":\"/mail\",\"events\":[{\"data\":\"30 were sent\"}]}\n"
+        "  {\"namespace\":\"/positions/p\",\"trim\":{\"keep\":1}}\n\n"
+        "expect is a version, \"none\", \"exists\" or \"any\". An event has data or data_base64, "
+        "and may have attributes, parent and ttl_ms; a plain event also its own namespace. A trim "
+        "keeps the newest events, or with {\"before\":N} those from number N on.\n\n"
+        "A transaction needs a majority of the nodes. Exit status 10 means that a namespace is not "
+        "at the expected version, and 7 that no leader got the transaction in time. Nothing is "
+        "stored then.",
+    .examples =
+        {"echo '{\"namespace\":\"/a\",\"expect\":0,\"events\":[{\"data\":1}]}' | weir transact",
+         "weir transact transfer.json --key transfer-81",
+         "./decide | weir transact -o json | jq '.parts[0].version'"},
 };
 
 // --- The input ---------------------------------------------------------------------------------
@@ -338,8 +322,8 @@ static int connect_and_transact(const struct cli *cli, const struct options *opt
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.connection = &cli->connection};
-    command_parse(&command_transact, argc, argv, &options, &options.format);
+    struct options options = {0};
+    command_parse(&command_transact, cli, argc, argv, &options);
     struct transaction_json transaction = {0};
     int status = read_transaction(cli, &options, &transaction);
     if (status == 0) {
@@ -352,7 +336,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_transact = {
     .name = "transact",
     .summary = "append to several namespaces at once, under conditions",
-    .argp = &transact_argp,
-    .operand = OPERAND_FILE,
+    .task = TASK_WRITE,
+    .syntax = &transact_syntax,
     .run = run,
 };

@@ -2,8 +2,7 @@
 // consumers share it. The same in every command that can create one.
 #pragma once
 
-#include <argp.h>
-
+#include "client-cli/common/option.h"
 #include "client/weir.h"
 
 enum {
@@ -22,38 +21,31 @@ struct definition_options {
     struct weir_attribute attributes[DEFINITION_ATTRIBUTES_MAX];
     const char *start;         // the option that said where to start; NULL: none
     const char *start_id_text; // its value, if that is an id
-    const char *wanted;        // one of those that say what is wanted
-    const char *shared;        // one of those that say how it is shared
 };
 
 void definition_options_init(struct definition_options *options);
 
-// Parsers for use as children; the input of each is a struct definition_options.
-extern const struct argp start_options_argp;     // --from, --from-number, --start-after, --since
-extern const struct argp selection_options_argp; // --namespace, --attr, --order, ...
-extern const struct argp sharing_options_argp;   // --group-key, --concurrency, --attempts, ...
+// These options fill a struct definition_options.
+extern const struct option_set start_option_set; // --from, --from-number, --start-after, --since
+extern const struct option_set selection_option_set; // --namespace, --attr, --order, ...
+extern const struct option_set sharing_option_set;   // --group-key, --concurrency, --attempts, ...
+
+extern const struct option_group sharing_group;
+extern const struct option_choice group_key_choices[];
 
 // The value of --group-key: none, namespace, a number of components, or attribute:KEY. false: it is
 // none of these.
 bool definition_options_parse_key(const char *text, struct weir_definition *definition);
 
-// Sets the value of --group-key, or ends the program with a usage error.
-void definition_options_set_key(struct definition_options *options, const char *text,
-                                struct argp_state *state);
+// Sets --group-key in a struct definition_options, or ends the program with a usage error.
+void definition_options_set_key(void *input, const char *text, struct option_parser *parser);
 
 // Whether any of the options was given.
-bool definition_options_are_given(const struct definition_options *options);
-
-// Adds a pattern, or ends the program with a usage error.
-void definition_options_add_pattern(struct definition_options *options, const char *pattern,
-                                    struct argp_state *state);
+bool definition_options_are_given(const struct option_parser *parser);
 
 // The event ID that is the value of --from or -s, or ends the program with a usage error.
 struct weir_id definition_options_start_id(const char *text, const char *option,
-                                           struct argp_state *state);
-
-// The value of --from-number, or ends the program with a usage error.
-uint64_t definition_options_start_number(const char *text, struct argp_state *state);
+                                           struct option_parser *parser);
 
 // Has the library check the name and, unless it is NULL, the definition, before anything connects.
 // WEIR_ERR_INVALID and others, with a reason.

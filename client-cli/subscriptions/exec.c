@@ -13,6 +13,7 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
@@ -21,6 +22,7 @@
 
 #include "client-cli/common/ambiguous_id.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/pattern_hint.h"
 #include "client-cli/subscriptions/backlog.h"
 #include "client-cli/subscriptions/command_environment.h"
 #include "client-cli/subscriptions/definition_found.h"
@@ -633,6 +635,12 @@ static void turn(struct exec *exec)
         if (notice->kind == WEIR_NOTICE_MARK && notice->mark->kind == WEIR_MARK_MOVED) {
             exec->extend_at = clock_now(); // the next coordinator does not know what runs
         }
+        if (notice->kind == WEIR_NOTICE_MARK && notice->mark->kind == WEIR_MARK_CAUGHT_UP &&
+            exec->member.has_created && exec->started == 0 && list_is_empty(&exec->waiting)) {
+            const struct weir_definition *created = &exec->options->definition.definition;
+            pattern_hint(exec->cli, created->patterns, created->patterns_count);
+            exec->member.has_created = false; // it is said once
+        }
         bool is_attached = notice->kind == WEIR_NOTICE_ATTACHED;
         bool is_created = is_attached && notice->attached->is_created;
         int status;
@@ -710,7 +718,7 @@ static int attach_and_follow(struct exec *exec)
         .name = options->subscription,
         .definition = options->is_existing ? NULL : &definition,
     };
-    if (command_environment_inherit(&exec->inherited, environ, options->connection) != 0) {
+    if (command_environment_inherit(&exec->inherited, environ, &exec->cli->connection) != 0) {
         cli_say("%s", weir_err_text(WEIR_ERR_MEMORY));
         return STATUS_FAILURE;
     }
@@ -737,11 +745,10 @@ static int attach_and_follow(struct exec *exec)
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct exec_options options = {
-        .connection = &cli->connection, .jobs = 1, .retry_delay_ms = RETRY_DELAY_DEFAULT_MS};
+    struct exec_options options = {.jobs = 1, .retry_delay_ms = RETRY_DELAY_DEFAULT_MS};
     struct weir_reason reason = {0};
     definition_options_init(&options.definition);
-    argp_parse(&exec_argp, argc, argv, ARGP_IN_ORDER, NULL, &options);
+    command_parse(&command_exec, cli, argc, argv, &options);
     int err =
         definition_options_check(options.subscription, &options.definition.definition, &reason);
     if (err != 0) {
@@ -785,6 +792,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_exec = {
     .name = "exec",
     .summary = "run a command for each event of a durable subscription",
-    .argp = &exec_argp,
+    .task = TASK_WORK,
+    .syntax = &exec_syntax,
     .run = run,
 };

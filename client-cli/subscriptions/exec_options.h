@@ -8,7 +8,6 @@
 enum { EXEC_JOBS_MAX = 1024 };
 
 struct exec_options {
-    struct connection_options *connection;
     struct definition_options definition;
     const char *subscription;
     bool is_existing; // it is not created
@@ -24,4 +23,4 @@ struct exec_options {
 };
 
 // Its input is a struct exec_options, whose definition was set up.
-extern const struct argp exec_argp;
+extern const struct syntax exec_syntax;

@@ -14,6 +14,7 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/line_source.h"
+#include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/progress.h"
 #include "client-cli/subscriptions/backlog.h"
 
@@ -283,6 +284,8 @@ static int on_notice(struct group_consumer *consumer, const struct weir_notice *
         consumer->member.has_created && consumer->printed == 0 && !consumer->backlog.name) {
         consumer->member.has_created = false; // it is said once
         cli_remark(consumer->cli, "nothing matches yet; waiting for new events");
+        const struct weir_definition *created = consumer->options->attach.definition;
+        pattern_hint(consumer->cli, created->patterns, created->patterns_count);
     }
     backlog_notice(&consumer->backlog, notice);
     return group_member_notice(&consumer->member, notice, status_out) ? STEP_DONE : 0;

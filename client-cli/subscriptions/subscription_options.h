@@ -5,7 +5,6 @@
 
 struct subscription_options {
     const char *name; // NULL: no durable subscription
-    const char *used; // one of the options that need a name; NULL: none
     bool is_existing; // it is not created
     bool is_manual;   // --ack manual
     bool stops_when_empty;
@@ -14,6 +13,6 @@ struct subscription_options {
     struct definition_options definition; // how it is shared; the rest is the caller's to fill in
 };
 
-// A parser for use as a child, beside sharing_options_argp; its input is a struct
-// subscription_options, whose definition was set up and is the other's input.
-extern const struct argp subscription_options_argp;
+// These options fill a struct subscription_options. They need sharing_option_set, for its
+// definition.
+extern const struct option_set subscription_option_set;

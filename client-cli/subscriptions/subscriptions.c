@@ -18,7 +18,6 @@
 #include "client-cli/subscriptions/subscriptions_print.h"
 #include "client-cli/subscriptions/unpark.h"
 
-enum { OPTION_YES = 0x200, OPTION_DRY_RUN };
 enum { QUESTION_LENGTH = 512, SHOWN_AT_ONCE = 64, STATUS_WAIT_MS = 2000 };
 
 enum action_kind {
@@ -33,11 +32,9 @@ enum action_kind {
 };
 
 struct options {
-    struct connection_options *connection;
     struct definition_options definition;
     struct after_options after;
     enum format format;
-    const char *word; // the action's; NULL: not given
     enum action_kind action;
     const char *name;
     struct buffer ids; // of retry and discard: struct weir_id
@@ -46,33 +43,38 @@ struct options {
     bool is_dry_run;
 };
 
-static const struct argp_option option_table[] = {
-    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (one object per line) (default: human)",
-     0},
-    {"yes", OPTION_YES, NULL, 0, "create, reset, delete, discard: do not ask for confirmation", 0},
-    {"dry-run", OPTION_DRY_RUN, NULL, 0,
-     "create, reset, delete: only count the unfinished jobs that it would skip; replay: only list "
-     "what it would put back",
-     0},
-    {"limit", 'l', "N", 0, "replay: put back at most N events", 0},
-
-    {NULL, 0, NULL, 0, "START, for create and reset:", 10},
-    {NULL, 0, NULL, 0, "WHAT, for create:", 11},
-    {NULL, 0, NULL, 0, "HOW, for create:", 12},
-    {NULL, 0, NULL, 0, "To read what was written on another node:", 80},
-    {NULL, 0, NULL, 0, "Connection:", 90},
-    {0},
-};
-
 static const struct action actions[] = {
-    [ACTION_LIST] = {"list"},
-    [ACTION_SHOW] = {"show", OPERAND_SUBSCRIPTION},
-    [ACTION_CREATE] = {"create"},
-    [ACTION_RESET] = {"reset", OPERAND_SUBSCRIPTION},
-    [ACTION_REPLAY] = {"replay", OPERAND_SUBSCRIPTION},
-    [ACTION_DELETE] = {"delete", OPERAND_SUBSCRIPTION},
-    [ACTION_RETRY] = {"retry", OPERAND_SUBSCRIPTION},
-    [ACTION_DISCARD] = {"discard", OPERAND_SUBSCRIPTION},
+    [ACTION_LIST] = {"list", "", "list all subscriptions, and how far behind each one is"},
+    [ACTION_SHOW] = {"show", "NAME", "show a subscription in detail",
+                     .complete = COMPLETE_SUBSCRIPTION},
+    [ACTION_CREATE] =
+        {"create", "NAME", "create a subscription",
+         "`consume --subscription' and `exec' create their subscription by themselves."},
+    [ACTION_RESET] = {"reset", "NAME --from WHERE|--since TIME",
+                      "move a subscription and its consumers to another start",
+                      "reset asks first if a policy would remove the jobs that it skips.",
+                      .complete = COMPLETE_SUBSCRIPTION},
+    [ACTION_REPLAY] =
+        {"replay", "NAME [--dry-run] [--limit N]",
+         "produce parked events again, as new events for EVERY reader",
+         "replay stores the events in their old namespaces, with the attribute replay_of, "
+         "even if a policy or Redis' DEL has removed the originals. Events that were "
+         "replayed before are left out. With tokens, it is only for administrators.",
+         .complete = COMPLETE_SUBSCRIPTION},
+    [ACTION_DELETE] = {"delete", "NAME [--dry-run] [--yes]",
+                       "delete a subscription and its position, and stop its consumers",
+                       .complete = COMPLETE_SUBSCRIPTION},
+    [ACTION_RETRY] =
+        {"retry", "NAME [ID...]", "give parked events back to this subscription only",
+         "retry gives the events fresh attempts and the attribute retry_of, even if a policy or "
+         "Redis' "
+         "DEL has removed the originals. An ID names a parked event or its original (exit status 5 "
+         "if it is not parked); without IDs, all are retried. " ADMINISTRATOR_HELP,
+         .complete = COMPLETE_SUBSCRIPTION},
+    [ACTION_DISCARD] = {"discard", "NAME [ID...] [--yes]",
+                        "drop parked events; without IDs, all of them",
+                        "discard takes the same IDs as retry. " ADMINISTRATOR_HELP,
+                        .complete = COMPLETE_SUBSCRIPTION},
     {0},
 };
 
@@ -87,140 +89,78 @@ static bool is_change(const struct options *options)
            options->action == ACTION_DELETE;
 }
 
-static void add_id(struct options *options, const char *text, struct argp_state *state)
+static void add_id(struct options *options, const char *text, struct option_parser *parser)
 {
     struct weir_id id;
     struct weir_reason reason = {0};
     if (weir_id_parse(text, &id, &reason) != 0) {
-        argp_error(state, "%s", reason.text);
+        option_refuse(parser, "%s", reason.text);
     } else if (buffer_append(&options->ids, bytes_of(&id, sizeof id)) != 0) {
-        argp_failure(state, STATUS_FAILURE, 0, "out of memory");
+        argp_failure(parser->state, STATUS_FAILURE, 0, "out of memory");
     }
 }
 
-static void set_word(struct options *options, const char *text, struct argp_state *state)
+static void set_word(void *input, const char *text, struct option_parser *parser)
 {
-    if (!options->word) {
-        options->action = (enum action_kind)actions_parse(actions, text, state);
-        options->word = text;
-    } else if (options->action != ACTION_LIST && !options->name) {
+    struct options *options = input;
+    if (parser->action != ACTION_LIST && !options->name) {
         options->name = text;
-    } else if (is_about_parked(options)) {
-        add_id(options, text, state);
+    } else if (parser->action == ACTION_RETRY || parser->action == ACTION_DISCARD) {
+        add_id(options, text, parser);
     } else {
-        argp_error(state, "unexpected argument '%s'", text);
+        option_refuse(parser, "unexpected argument '%s'", text);
     }
 }
 
-static void check_together(const struct options *options, struct argp_state *state)
+static void check_together(void *input, struct option_parser *parser)
 {
+    struct options *options = input;
+    options->action = (enum action_kind)parser->action;
     const struct definition_options *definition = &options->definition;
-    const char *given = definition->start    ? definition->start
-                        : definition->wanted ? definition->wanted
-                                             : definition->shared;
-    if (!options->word) {
-        return;
-    }
     if (options->action != ACTION_LIST && !options->name) {
-        argp_error(state, "%s: missing name of the subscription", options->word);
-    }
-    if (options->action == ACTION_RESET && (definition->wanted || definition->shared)) {
-        argp_error(state, "%s cannot be used with reset, which only changes where it starts",
-                   definition->wanted ? definition->wanted : definition->shared);
+        option_refuse(parser, "%s: missing name of the subscription", parser->action_name);
     }
     if (options->action == ACTION_RESET && !definition->start) {
-        argp_error(state,
-                   "reset: missing new start: --from, --from-number, --start-after or --since");
-    }
-    if (options->action != ACTION_RESET && options->action != ACTION_CREATE && given) {
-        argp_error(state, "%s cannot be used with %s", given, options->word);
-    }
-    if (options->is_sure && !is_change(options) && options->action != ACTION_DISCARD) {
-        argp_error(state, "--yes cannot be used with %s, which needs no confirmation",
-                   options->word);
-    }
-    if (options->replay.limit != 0 && options->action != ACTION_REPLAY) {
-        argp_error(state, "--limit cannot be used with %s", options->word);
-    }
-    if (options->is_dry_run && !is_change(options) && options->action != ACTION_REPLAY) {
-        argp_error(state, "--dry-run cannot be used with %s", options->word);
+        option_refuse(parser,
+                      "reset: missing new start: --from, --from-number, --start-after or --since");
     }
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
-{
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[0] = options->connection;
-        state->child_inputs[4] = &options->after;
-        for (int i = 1; i <= 3; i++) {
-            state->child_inputs[i] = &options->definition;
-        }
-        return 0;
-    case OPTION_YES:
-        options->is_sure = true;
-        return 0;
-    case OPTION_DRY_RUN:
-        options->is_dry_run = true;
-        return 0;
-    case 'l':
-        options->replay.limit = option_number(argument, 1, INT64_MAX, "--limit", state);
-        return 0;
-    case ARGP_KEY_ARG:
-        set_word(options, argument, state);
-        return 0;
-    case ARGP_KEY_NO_ARGS:
-        argp_error(state, "missing action: %s", actions_names(actions).text);
-        return 0;
-    case ARGP_KEY_END:
-        check_together(options, state);
-        return 0;
-    default:
-        return ARGP_ERR_UNKNOWN;
-    }
-}
+static const struct option_row rows[] = {
+    {"yes", 0, NULL, NULL, "Do not ask for confirmation", AS_FLAG(struct options, is_sure),
+     .actions = FOR(ACTION_CREATE) | FOR(ACTION_RESET) | FOR(ACTION_DELETE) | FOR(ACTION_DISCARD),
+     .is_usual = true},
+    {"dry-run", 0, NULL, NULL,
+     "Only show the effect. That is the number of unfinished jobs that would be skipped, or the "
+     "events that replay would put back",
+     AS_FLAG(struct options, is_dry_run),
+     .actions = FOR(ACTION_CREATE) | FOR(ACTION_RESET) | FOR(ACTION_REPLAY) | FOR(ACTION_DELETE),
+     .is_usual = true},
+    {"limit", 'l', "N", NULL, "Put back at most N events",
+     AS_NUMBER(struct options, replay.limit, 1, INT64_MAX), .actions = FOR(ACTION_REPLAY),
+     .is_usual = true},
+    {0},
+};
 
-static const struct argp_child children[] = {
-    {&connection_options_argp, 0, NULL, 0}, {&start_options_argp, 0, NULL, 0},
-    {&selection_options_argp, 0, NULL, 0},  {&sharing_options_argp, 0, NULL, 0},
-    {&after_options_argp, 0, NULL, 0},      {0}};
-
-static const struct argp subscriptions_argp = {
-    .options = option_table,
-    .parser = parse,
-    .args_doc = "list\n"
-                "show NAME\n"
-                "create NAME [START] [WHAT] [HOW]\n"
-                "reset NAME START [--dry-run] [--yes]\n"
-                "retry NAME [ID...]\n"
-                "discard NAME [ID...] [--yes]\n"
-                "replay NAME [--dry-run] [--limit N]\n"
-                "delete NAME [--dry-run] [--yes]",
-    .doc = "Manage durable subscriptions, whose position the cluster keeps.\v"
-           "list    list them all, and how far behind each one is\n"
-           "show    show one in detail\n"
-           "create  create one; `consume --subscription' and `exec' do so by themselves\n"
-           "reset   move it to another start; its consumers continue from there. It\n"
-           "        asks first if a policy would remove the jobs that it skips\n"
-           "retry   give parked events back to this subscription only, with fresh\n"
-           "        attempts and the attribute retry_of. An ID names a parked event or its\n"
-           "        original (exit status 5 if it is not parked); default: all\n"
-           "discard drop parked events; without IDs, all of them\n"
-           "replay  produce parked events again, as new events for EVERY reader of their\n"
-           "        namespaces, with the attribute replay_of. Events that were replayed\n"
-           "        before are left out. With tokens, only for administrators\n"
-           "delete  delete it with its position, and stop its consumers\n\n"
-           "Parked copies outlive a policy on their old namespace and Redis' DEL, so retry and "
-           "replay also bring back events that those have removed.\n\n"
-           "retry and discard: " ADMINISTRATOR_HELP "\n\n"
-           "Examples:\n"
-           "  weir subscriptions list\n"
-           "  weir subscriptions create mail -n '/orders/**' --group-key 2 --attempts 5\n"
-           "  weir subscriptions show mail --output json | jq .lag_events\n"
-           "  weir subscriptions reset mail --since 1h\n"
-           "  weir subscriptions retry mail",
-    .children = children,
+static const struct syntax subscriptions_syntax = {
+    .options = {rows, check_together},
+    .uses = {{&report_option_set, offsetof(struct options, format)},
+             {&start_option_set, offsetof(struct options, definition),
+              .actions = FOR(ACTION_CREATE) | FOR(ACTION_RESET)},
+             {&selection_option_set, offsetof(struct options, definition),
+              .actions = FOR(ACTION_CREATE)},
+             {&sharing_option_set, offsetof(struct options, definition),
+              .actions = FOR(ACTION_CREATE)},
+             {&after_option_set, offsetof(struct options, after)}},
+    .actions = actions,
+    .operand = set_word,
+    .description = "Manage durable subscriptions, whose position the cluster keeps.",
+    .examples = {"weir subscriptions list",
+                 "weir subscriptions create mail -n '/orders/**' --group-key 2 --attempts 5",
+                 "weir subscriptions show mail -o json | jq .lag_events",
+                 "weir subscriptions reset mail --since 1h", "weir subscriptions retry mail",
+                 "weir subscriptions retry mail 1042.1", "weir subscriptions discard mail",
+                 "weir subscriptions replay mail --dry-run", "weir subscriptions delete mail"},
 };
 
 // What flushing has said, as an exit status; -1: go on.
@@ -545,9 +485,9 @@ static int make_sure(const struct cli *cli, const struct options *options)
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.connection = &cli->connection};
+    struct options options = {0};
     definition_options_init(&options.definition);
-    command_parse(&command_subscriptions, argc, argv, &options, &options.format);
+    command_parse(&command_subscriptions, cli, argc, argv, &options);
     struct weir *weir = NULL;
     int status = make_sure(cli, &options);
     if (is_about_parked(&options)) {
@@ -587,7 +527,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_subscriptions = {
     .name = "subscriptions",
     .summary = "manage durable subscriptions; retry parked events",
-    .argp = &subscriptions_argp,
-    .actions = actions,
+    .task = TASK_WORK,
+    .syntax = &subscriptions_syntax,
     .run = run,
 };

@@ -7,6 +7,7 @@
 #include <sys/random.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/position_check.h"
 #include "client-cli/transfer/archive_export_state.h"
 #include "client-cli/transfer/archive_stop.h"
@@ -367,6 +368,8 @@ static int export_events(struct exporter *exporter)
                    "no event matches -n yet. If that is a mistake, delete %s: an archive keeps its "
                    "patterns",
                    location_of(exporter));
+        const struct patterns *patterns = exporter->options->patterns;
+        pattern_hint(exporter->cli, patterns->texts, patterns->count);
     }
     if (outcome == FINISHED && exporter->bookmark.has_failed) {
         cli_say(

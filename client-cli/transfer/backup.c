@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "client-cli/common/administrator.h"
-#include "client-cli/common/format_options.h"
+#include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/transfer/backup_fetch.h"
 #include "client-cli/transfer/backup_follower.h"
@@ -19,178 +19,138 @@
 #define FILE_BYTES (1024 * MIB)
 #define FILE_WITH_HOLES_BYTES (64 * MIB) // after an interruption, such a file is fetched again
 
-enum {
-    OPTION_VERIFY = 0x200,
-    OPTION_FOLLOW,
-    OPTION_EVERY,
-    OPTION_RENEW,
-    OPTION_KEEP,
-    OPTION_LIST,
-    OPTION_STALE,
-    OPTION_RESET,
-    OPTION_TAKE_OVER,
-    OPTION_DELETE_GENERATION,
-};
 enum { EVERY_MS = 10000, EVERY_MS_MIN = 10, RENEW_MS_MIN = 1000 };
 
 struct options {
-    struct format_options common;
+    const char *location;
+    enum format format;
     struct backup_plan plan;
     uint64_t stale_ms;
-    uint64_t generation; // to delete; 0: none
-    bool has_every;
+    uint64_t generation;  // to delete; 0: none
     bool has_generations; // --renew, --keep or --reset
     bool verifies;
     bool lists;
 };
 
-static const struct argp_option option_table[] = {
-    {"follow", OPTION_FOLLOW, NULL, 0,
-     "do not end: keep adding points to which `weir restore --until' can return", 0},
-    {"every", OPTION_EVERY, "DURATION", 0, "with --follow: the time between points (default: 10s)",
-     0},
-    {"renew", OPTION_RENEW, "AGE", 0,
-     "begin a new generation, without removed events, when the last one has this age; or now "
-     "(default: 7d)",
-     0},
-    {"keep", OPTION_KEEP, "AGE", 0,
-     "delete a generation this long after the next one became complete. The location remembers it "
-     "(default for a new one: 7d)",
-     0},
-    {"reset", OPTION_RESET, NULL, 0,
-     "if the backup has stopped because it is ahead of the node, begin a new generation", 0},
-    {"take-over", OPTION_TAKE_OVER, NULL, 0,
-     "after a restore: stop the old cluster's writers, hold its last generation, and begin a new "
-     "one",
-     0},
-    {"delete-generation", OPTION_DELETE_GENERATION, "N", 0,
-     "delete a generation that is held since a takeover; needs no node", 0},
-    {"yes", 'y', NULL, 0,
-     "do not ask; without a terminal, --reset, --take-over and --delete-generation need this", 0},
-    {"list", OPTION_LIST, NULL, 0,
-     "show the generations, with their first and last points; needs no node", 0},
-    {"stale", OPTION_STALE, "AGE", 0,
-     "with --list: exit with status 9 if the last point is older. An idle backup adds a point "
-     "every 10m",
-     0},
-    {"verify", OPTION_VERIFY, NULL, 0, "read the backup and check every byte; needs no node", 0},
-    {"output", OPTION_OUTPUT, "FORMAT", 0, "human or json (default: human)", 0},
-    {"o", OPTION_OUTPUT, "FORMAT", OPTION_HIDDEN, NULL, 0}, // short for it in 0.2.0
-    {"r", OPTION_RENEW, "AGE", OPTION_HIDDEN, NULL, 0},     // both short for --renew in 1.0.0
-    {"re", OPTION_RENEW, "AGE", OPTION_HIDDEN, NULL, 0},
-    {0},
-};
+static const struct option_group checking_group = {"Checking a backup"};
+static const struct option_group recovery_group = {"After a restore"};
 
 static uint64_t option_age_ms(const char *text, uint64_t min_ms, const char *option,
-                              struct argp_state *state)
+                              struct option_parser *parser)
 {
     uint64_t ms = min_ms;
     if (!parse_duration_ms(text, &ms) || ms > AGE_MS_MAX) {
-        argp_error(state, "%s: '%s' is not a duration (15m, 12h, 7d)", option, text);
+        option_refuse(parser, "%s: '%s' is not a duration (15m, 12h, 7d)", option, text);
     } else if (ms < min_ms) {
-        argp_error(state, "%s: '%s' is too short: at least %" PRIu64 "ms", option, text, min_ms);
+        option_refuse(parser, "%s: '%s' is too short: at least %" PRIu64 "ms", option, text,
+                      min_ms);
     }
     return ms;
 }
 
-static void check_options(const struct options *options, struct argp_state *state)
+static void check_options(void *input, struct option_parser *parser)
 {
+    struct options *options = input;
+    options->has_generations =
+        option_value(parser, "renew") || option_value(parser, "keep") || options->plan.resets;
     const struct backup_plan *plan = &options->plan;
     bool deletes = options->generation != 0;
     bool has_other_task =
         options->verifies || options->lists || plan->follows || options->has_generations;
     if (plan->takes_over && deletes) {
-        argp_error(state, "use either --take-over or --delete-generation");
+        option_refuse(parser, "use either --take-over or --delete-generation");
     } else if ((plan->takes_over || deletes) && has_other_task) {
-        argp_error(state,
-                   "%s is a step of its own: leave out --follow, --renew, --keep, --reset, --list "
-                   "and --verify",
-                   deletes ? "--delete-generation" : "--take-over");
+        option_refuse(
+            parser,
+            "%s is a step of its own: leave out --follow, --renew, --keep, --reset, --list "
+            "and --verify",
+            deletes ? "--delete-generation" : "--take-over");
     } else if (options->verifies && options->lists) {
-        argp_error(state, "use either --list or --verify");
+        option_refuse(parser, "use either --list or --verify");
     } else if ((options->verifies || options->lists) &&
                (plan->follows || options->has_generations)) {
-        argp_error(state, "%s only reads: leave out --follow, --renew, --keep and --reset",
-                   options->lists ? "--list" : "--verify");
-    } else if (options->has_every && !plan->follows) {
-        argp_error(state, "--every needs --follow");
+        option_refuse(parser, "%s only reads: leave out --follow, --renew, --keep and --reset",
+                      options->lists ? "--list" : "--verify");
+    } else if (option_value(parser, "every") && !plan->follows) {
+        option_refuse(parser, "--every needs --follow");
     } else if (options->stale_ms > 0 && !options->lists) {
-        argp_error(state, "--stale needs --list");
+        option_refuse(parser, "--stale needs --list");
     } else if (plan->follows && plan->renew_ms == 0) {
-        argp_error(state, "--renew now is for a single run, which may run beside --follow");
+        option_refuse(parser, "--renew now is for a single run, which may run beside --follow");
     } else if (plan->follows && plan->resets) {
-        argp_error(state, "--reset is for a single run, which may run beside --follow");
+        option_refuse(parser, "--reset is for a single run, which may run beside --follow");
     }
 }
 
-static error_t parse_option(int key, char *argument, struct argp_state *state)
+static void set_location(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    struct backup_plan *plan = &options->plan;
-    switch (key) {
-    case OPTION_VERIFY:
-        options->verifies = true;
-        return 0;
-    case OPTION_FOLLOW:
-        plan->follows = true;
-        return 0;
-    case OPTION_EVERY:
-        plan->every_ms = option_duration_ms(argument, EVERY_MS_MIN, "--every", state);
-        options->has_every = true;
-        return 0;
-    case OPTION_RENEW:
-        plan->renew_ms = strcmp(argument, "now") == 0
-                             ? 0
-                             : option_age_ms(argument, RENEW_MS_MIN, "--renew", state);
-        options->has_generations = true;
-        return 0;
-    case OPTION_KEEP:
-        plan->keep.ms = option_age_ms(argument, 0, "--keep", state);
-        plan->keep.origin = BACKUP_KEEP_GIVEN;
-        options->has_generations = true;
-        return 0;
-    case OPTION_RESET:
-        plan->resets = options->has_generations = true;
-        return 0;
-    case OPTION_TAKE_OVER:
-        plan->takes_over = true;
-        return 0;
-    case OPTION_DELETE_GENERATION:
-        options->generation =
-            option_number(argument, 1, BACKUP_GENERATIONS_MAX, "--delete-generation", state);
-        return 0;
-    case 'y':
-        plan->is_sure = true;
-        return 0;
-    case OPTION_LIST:
-        options->lists = true;
-        return 0;
-    case OPTION_STALE:
-        options->stale_ms = option_age_ms(argument, 1, "--stale", state);
-        return 0;
-    case ARGP_KEY_INIT:
-        state->child_inputs[1] = &plan->bucket;
-        return format_options_parse(key, argument, state);
-    case ARGP_KEY_END:
-        check_options(options, state);
-        return 0;
-    default:
-        return format_options_parse(key, argument, state);
-    }
+    struct options *options = input;
+    options->location = text;
 }
 
-static const struct argp_child children[] = {
-    {&connection_options_argp, 0, NULL, 0},
-    {&bucket_writer_argp, 0, NULL, 0},
+static void set_renew(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->plan.renew_ms =
+        strcmp(text, "now") == 0 ? 0 : option_age_ms(text, RENEW_MS_MIN, parser->label, parser);
+}
+
+static void note_keep(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->plan.keep.origin = BACKUP_KEEP_GIVEN;
+}
+
+static const struct option_row rows[] = {
+    {"follow", 0, NULL, NULL,
+     "Keep running, and keep adding points. `weir restore --until' can return to each of them",
+     AS_FLAG(struct options, plan.follows), .is_usual = true},
+    {"every", 0, "DURATION", NULL, "With --follow: the time between points (default: 10s)",
+     AS_DURATION(struct options, plan.every_ms, EVERY_MS_MIN, INT32_MAX), .is_usual = true},
+    {"renew", 0, "AGE", NULL,
+     "Begin a new generation, without removed events, when the last one has this age; or now "
+     "(default: 7d)",
+     .set = set_renew, .aliases = {"r", "re"}},
+    {"keep", 0, "AGE", NULL,
+     "How long to keep an old generation. The time begins when the next one is complete. The "
+     "location remembers it (default for a new one: 7d)",
+     AS_DURATION(struct options, plan.keep.ms, 0, AGE_MS_MAX), .set = note_keep, .is_usual = true},
+    {"output", 'o', "FORMAT", NULL, "human or json (default: human)",
+     AS_FORMAT(struct options, format, report_formats), .aliases = {"o"}, .is_usual = true},
+    {"list", 0, NULL, &checking_group,
+     "Show the generations and their range of points; needs no node",
+     AS_FLAG(struct options, lists), .is_usual = true},
+    {"stale", 0, "AGE", &checking_group,
+     "With --list: exit with status 9 if the last point is older. An idle backup adds a point "
+     "every 10m",
+     AS_DURATION(struct options, stale_ms, 1, AGE_MS_MAX)},
+    {"verify", 0, NULL, &checking_group, "Read the backup and check every byte; needs no node",
+     AS_FLAG(struct options, verifies), .is_usual = true},
+    {"reset", 0, NULL, &recovery_group,
+     "If the backup has stopped because it is ahead of the node, begin a new generation",
+     AS_FLAG(struct options, plan.resets)},
+    {"take-over", 0, NULL, &recovery_group,
+     "Stop the old cluster's writers, hold its last generation, and begin a new one",
+     AS_FLAG(struct options, plan.takes_over)},
+    {"delete-generation", 0, "N", &recovery_group,
+     "Delete a generation that is held since a takeover; needs no node",
+     AS_NUMBER(struct options, generation, 1, BACKUP_GENERATIONS_MAX)},
+    {"yes", 'y', NULL, &recovery_group,
+     "Do not ask; without a terminal, --reset, --take-over and --delete-generation need this",
+     AS_FLAG(struct options, plan.is_sure)},
     {0},
 };
 
-static const struct argp backup_argp = {
-    .options = option_table,
-    .parser = parse_option,
-    .args_doc = "LOCATION",
-    .doc =
-        "Save all events of a node in a directory or a bucket, while the node runs.\v"
+static const struct syntax backup_syntax = {
+    .options = {rows, check_options},
+    .uses = {{&bucket_writer_option_set, offsetof(struct options, plan.bucket)}},
+    .operand = set_location,
+    .missing = "directory for the backup",
+    .surplus = ": backup takes one directory",
+    .complete = COMPLETE_DIRECTORY,
+    .usage = "LOCATION",
+    .description = "Save all events of a node in a directory or a bucket, while the node runs.",
+    .notes =
         "LOCATION is s3://BUCKET/PREFIX, or a directory, which is created if it is missing. Later "
         "runs only add what is new, and continue one that was interrupted. Only administrators can "
         "make backups: use a token of one (--token-file), or run this on the machine of the node, "
@@ -198,14 +158,11 @@ static const struct argp backup_argp = {
         "In a bucket, and in a directory that was begun with --follow, --renew or --keep, each run "
         "adds a point that can be restored. Other directories have only their last state.\n\n"
         "Exit status 9: the events of the node are saved, but another member cannot be reached or "
-        "is ahead, so newer events may be missing.\n\n"
-        "Examples:\n"
-        "  weir backup /backup/weir\n"
-        "  weir backup s3://acme/weir --follow\n"
-        "  weir backup --list --stale 15m s3://acme/weir\n"
-        "  weir backup --verify /backup/weir\n"
-        "  weir -H node1,node2 --ca ca.pem --token-file admin.token backup DIR",
-    .children = children,
+        "is ahead, so newer events may be missing.",
+    .examples = {"weir backup /backup/weir", "weir backup s3://acme/weir --follow",
+                 "weir backup --list --stale 15m s3://acme/weir",
+                 "weir backup --verify /backup/weir",
+                 "weir -H node1,node2 --ca ca.pem --token-file admin.token backup DIR"},
 };
 
 // --- Adding files ------------------------------------------------------------------------------
@@ -257,7 +214,7 @@ static int check_position(const struct backup_fetch *fetch, const struct backup_
 static int add_events(const struct cli *cli, const struct options *options, struct weir *weir,
                       const struct backup_source *source, bool *is_lost_out)
 {
-    const char *path = options->common.argument;
+    const char *path = options->location;
     struct backup_writer writer;
     struct reason reason = {0};
     struct position_finding position;
@@ -291,7 +248,7 @@ static int add_events(const struct cli *cli, const struct options *options, stru
                                                .new_bytes = bytes - writer.old_bytes,
                                                .bytes = bytes,
                                                .files = writer.list.files_count};
-        outcome = backup_summary_print(cli, options->common.format, &summary);
+        outcome = backup_summary_print(cli, options->format, &summary);
     }
     backup_writer_close(&writer);
     if (outcome != 0) {
@@ -350,15 +307,13 @@ static int add_files(const struct cli *cli, const struct options *options)
 static int run_backup(struct cli *cli, int argc, char **argv)
 {
     struct options options = {
-        .common = {.connection = &cli->connection,
-                   .missing = "directory for the backup",
-                   .only = ": backup takes one directory"},
+
         .plan = {.every_ms = EVERY_MS, .renew_ms = WEEK_MS, .keep.ms = WEEK_MS},
     };
     struct backup_plan *plan = &options.plan;
-    command_parse(&command_backup, argc, argv, &options, &options.common.format);
-    plan->location = options.common.argument;
-    plan->format = options.common.format;
+    command_parse(&command_backup, cli, argc, argv, &options);
+    plan->location = options.location;
+    plan->format = options.format;
     if (options.verifies) {
         plan->bucket.bypasses_cache = true;
         return backup_verify(cli, plan->location, &plan->bucket, plan->format);
@@ -384,7 +339,7 @@ static int run_backup(struct cli *cli, int argc, char **argv)
 const struct command command_backup = {
     .name = "backup",
     .summary = "save all events of a node; check a backup",
-    .argp = &backup_argp,
-    .operand = OPERAND_DIRECTORY,
+    .task = TASK_COPY,
+    .syntax = &backup_syntax,
     .run = run_backup,
 };

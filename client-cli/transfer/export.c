@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "client-cli/archive/archive.h"
+#include "client-cli/common/command.h"
 #include "client-cli/common/export_marks.h"
-#include "client-cli/common/format_options.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/option_values.h"
@@ -25,18 +25,10 @@
 #include "client-cli/transfer/freshness.h"
 #include "proto/os/file_owner.h"
 
-enum {
-    OPTION_FOLLOW = 0x200,
-    OPTION_EVERY,
-    OPTION_BOOKMARK,
-    OPTION_RESET,
-    OPTION_TAKE_OVER,
-    OPTION_ALLOW_DUPLICATES,
-};
 enum { EVERY_MS_DEFAULT = 60000, EVERY_MS_MIN = 10 };
 
 struct options {
-    struct format_options common;
+    const char *location;
     struct patterns patterns;
     struct archive_export_options archive;
 };
@@ -53,33 +45,12 @@ struct place {
     struct freshness freshness; // of the node that is read
 };
 
-static const struct argp_option option_table[] = {
-    {"namespace", 'n', "PATTERN", 0, "Only events whose namespace matches; repeatable", 0},
-    {"follow", OPTION_FOLLOW, NULL, 0,
-     "Keep adding new events to the archive, also through outages of nodes and of the store", 0},
-    {"every", OPTION_EVERY, "DURATION", 0,
-     "Add a file to the archive this often while there are new events, and after each 64 MiB of "
-     "lines (default: 1m)",
-     0},
-    {"bookmark", OPTION_BOOKMARK, "NAME", 0,
-     "Move this durable subscription to the end of the archive, for `weir retention set "
-     "--done-by' and for alerts. NAME begins with '" ARCHIVE_BOOKMARK_PREFIX "'. Needs -n",
-     0},
-    {"reset", OPTION_RESET, NULL, 0,
-     "Continue an archive that was stopped because it was ahead of a clone of this cluster", 0},
-    {"take-over", OPTION_TAKE_OVER, NULL, 0,
-     "After a restore: stop the old cluster's exports to the archive, and continue it after a mark",
-     0},
-    {"allow-duplicates", OPTION_ALLOW_DUPLICATES, NULL, 0,
-     "With --take-over: accept that the archive has events which the restore has lost, and gets "
-     "them twice if they are stored again",
-     0},
-    {"yes", 'y', NULL, 0, "With --reset or --take-over: do not ask; needed without a terminal", 0},
-    {0},
-};
+static const struct option_group archive_group = {"Archives"};
+static const struct option_group recovery_group = {"After a restore"};
 
-static void check_archive(const struct options *options, struct argp_state *state)
+static void check_archive(void *input, struct option_parser *parser)
 {
+    const struct options *options = input;
     const struct archive_export_options *archive = &options->archive;
     const char *used = archive->follows                      ? "--follow"
                        : archive->every_ms > 0               ? "--every"
@@ -89,107 +60,100 @@ static void check_archive(const struct options *options, struct argp_state *stat
                        : archive->bucket.is_only_writer      ? "--only-writer"
                        : archive->bucket.credentials_command ? "--credentials-command"
                                                              : NULL;
-    if (used && !archive_is_location(options->common.argument)) {
-        argp_error(state,
-                   "%s needs an archive: s3://BUCKET/PREFIX, or a directory with a slash at "
-                   "its end",
-                   used);
+    if (used && !archive_is_location(options->location)) {
+        option_refuse(parser,
+                      "%s needs an archive: s3://BUCKET/PREFIX, or a directory with a slash at "
+                      "its end",
+                      used);
     }
     if (archive->resets && archive->follows) {
-        argp_error(state, "--reset is for a single run: leave out --follow");
+        option_refuse(parser, "--reset is for a single run: leave out --follow");
     }
     if (archive->takes_over && (archive->follows || archive->resets)) {
-        argp_error(state, "--take-over is a step of its own: leave out --follow and --reset");
+        option_refuse(parser, "--take-over is a step of its own: leave out --follow and --reset");
     }
     if (archive->allows_duplicates && !archive->takes_over) {
-        argp_error(state, "--allow-duplicates needs --take-over");
+        option_refuse(parser, "--allow-duplicates needs --take-over");
     }
     if (archive->bookmark && options->patterns.count == 0) {
-        argp_error(state, "--bookmark needs -n: give the pattern of the policy, or '**' for all");
+        option_refuse(parser,
+                      "--bookmark needs -n: give the pattern of the policy, or '**' for all");
     }
 }
 
 // The prefix selects the alert, and keeps a slip from resetting the subscription of a consumer.
-static const char *option_bookmark(const char *name, struct argp_state *state)
+static void check_bookmark(void *input, const char *name, struct option_parser *parser)
 {
     size_t length = strlen(ARCHIVE_BOOKMARK_PREFIX);
     if (strncmp(name, ARCHIVE_BOOKMARK_PREFIX, length) != 0 || !link_name_is_valid(name + length)) {
-        argp_error(state,
-                   "--bookmark: '%s' is not " ARCHIVE_BOOKMARK_PREFIX
-                   "NAME; for NAME " LINK_NAME_RULE,
-                   name);
+        option_refuse(parser,
+                      "--bookmark: '%s' is not " ARCHIVE_BOOKMARK_PREFIX
+                      "NAME; for NAME " LINK_NAME_RULE,
+                      name);
     }
-    return name;
 }
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void set_location(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[1] = options->common.connection;
-        state->child_inputs[2] = &options->archive.bucket;
-        return format_options_parse(key, argument, state);
-    case 'n':
-        patterns_add(&options->patterns, argument, state);
-        return 0;
-    case OPTION_FOLLOW:
-        options->archive.follows = true;
-        return 0;
-    case OPTION_EVERY:
-        options->archive.every_ms = option_duration_ms(argument, EVERY_MS_MIN, "--every", state);
-        return 0;
-    case OPTION_BOOKMARK:
-        options->archive.bookmark = option_bookmark(argument, state);
-        return 0;
-    case OPTION_RESET:
-        options->archive.resets = true;
-        return 0;
-    case OPTION_TAKE_OVER:
-        options->archive.takes_over = true;
-        return 0;
-    case OPTION_ALLOW_DUPLICATES:
-        options->archive.allows_duplicates = true;
-        return 0;
-    case 'y':
-        options->archive.is_sure = true;
-        return 0;
-    case ARGP_KEY_END:
-        check_archive(options, state);
-        return format_options_parse(key, argument, state);
-    default:
-        return format_options_parse(key, argument, state);
-    }
+    struct options *options = input;
+    options->location = text;
 }
 
-static const struct argp_child children[] = {{&connection_options_argp, 0, NULL, 0},
-                                             {&gone_options_argp, 0, NULL, 0},
-                                             {&bucket_writer_argp, 0, NULL, 0},
-                                             {0}};
+static const struct option_row rows[] = {
+    {"namespace", 'n', "PATTERN", NULL, "Only events whose namespace matches; repeatable",
+     AS_PATTERNS(struct options, patterns), .is_usual = true},
+    {"follow", 0, NULL, &archive_group,
+     "Keep adding new events to the archive; it continues through outages of nodes and of the "
+     "store",
+     AS_FLAG(struct options, archive.follows), .is_usual = true},
+    {"every", 0, "DURATION", &archive_group,
+     "Add a file to the archive this often. That happens only while there are new events, and also "
+     "after each 64 MiB of lines (default: 1m)",
+     AS_DURATION(struct options, archive.every_ms, EVERY_MS_MIN, INT32_MAX), .is_usual = true},
+    {"bookmark", 0, "NAME", &archive_group,
+     "Move this durable subscription to the end of the archive, for `weir retention set --done-by' "
+     "and for alerts. NAME begins with '" ARCHIVE_BOOKMARK_PREFIX "'. Needs -n",
+     AS_TEXT(struct options, archive.bookmark), .set = check_bookmark},
+    {"reset", 0, NULL, &recovery_group,
+     "Continue an archive that was stopped because it was ahead of a clone of this cluster",
+     AS_FLAG(struct options, archive.resets)},
+    {"take-over", 0, NULL, &recovery_group,
+     "Stop the old cluster's exports to the archive, and continue it after a mark",
+     AS_FLAG(struct options, archive.takes_over)},
+    {"allow-duplicates", 0, NULL, &recovery_group,
+     "With --take-over: accept that the archive has events which the restore has lost, and gets "
+     "them twice if they are stored again",
+     AS_FLAG(struct options, archive.allows_duplicates)},
+    {"yes", 'y', NULL, &recovery_group,
+     "With --reset or --take-over: do not ask; needed without a terminal",
+     AS_FLAG(struct options, archive.is_sure)},
+    {0},
+};
 
-static const struct argp export_argp = {
-    .options = option_table,
-    .parser = parse,
-    .args_doc = "FILE|-|DIRECTORY/|s3://BUCKET/PREFIX",
-    .doc = "Copy the events of a cluster to a file or an archive.\v"
-           "Each event is a line of JSON with its id, time, parent and attributes. If FILE exists, "
-           "the export continues where the last one ended or was interrupted, with the same -n. "
-           "Without -n, it has what the token may read, and continues only with the same rights. "
-           "The positions of links in " LINK_FOLDER
-           " are left out, unless a pattern begins with that folder. "
-           "Exit status 9: the events of the node are exported, but another member cannot be "
-           "reached or is ahead, so newer events may be missing.\n"
-           "\n"
-           "A bucket, or a directory with a slash at its end, gets an archive: compressed exports "
-           "in a folder for each day, for `weir import', `weir consume --archive' and SQL engines. "
-           "It has each event once, also if several exports write to it at the same time.\n"
-           "\n"
-           "Examples:\n"
-           "  weir export events.json\n"
-           "  weir export orders.json -n '/orders/**'\n"
-           "  weir export - | zstd > events.json.zst\n"
-           "  weir export s3://acme/clicks --follow -n '/clicks/**' --bookmark export.clicks",
-    .children = children,
+static const struct syntax export_syntax = {
+    .options = {rows, check_archive},
+    .uses = {{&gone_option_set},
+             {&bucket_writer_option_set, offsetof(struct options, archive.bucket)}},
+    .operand = set_location,
+    .missing = "file: FILE, or - for standard output",
+    .surplus = "; to choose namespaces use -n",
+    .complete = COMPLETE_FILE,
+    .usage = "FILE|-|DIRECTORY/|s3://BUCKET/PREFIX",
+    .description = "Copy the events of a cluster to a file or an archive.",
+    .notes =
+        "Each event is a line of JSON with its id, time, parent and attributes. If FILE exists, "
+        "the export continues where the last one ended or was interrupted, with the same -n. "
+        "Without -n, it has what the token may read, and continues only with the same rights. The "
+        "positions of links in " LINK_FOLDER
+        " are left out, unless a pattern begins with that folder. Exit status 9: the events of the "
+        "node are exported, but another member cannot be reached or is ahead, so newer events may "
+        "be missing.\n\n"
+        "A bucket, or a directory with a slash at its end, gets an archive: compressed exports in "
+        "a folder for each day, for `weir import', `weir consume --archive' and SQL engines. It "
+        "has each event once, also if several exports write to it at the same time.",
+    .examples = {"weir export events.json", "weir export orders.json -n '/orders/**'",
+                 "weir export - | zstd > events.json.zst",
+                 "weir export s3://acme/clicks --follow -n '/clicks/**' --bookmark export.clicks"},
 };
 
 static int say_errno(const char *what, const char *path)
@@ -428,14 +392,14 @@ static int export_events(const struct cli *cli, const struct options *options, s
 {
     uint64_t events = 0;
     uint64_t printed = 0;
-    bool is_file = strcmp(options->common.argument, "-") != 0;
+    bool is_file = strcmp(options->location, "-") != 0;
     for (size_t i = 0; i < options->patterns.count; i++) {
         if (export_mark_append(&place->patterns, EXPORT_MARK_PATTERN, options->patterns.texts[i])) {
             cli_say("%s", err_text(ERR_MEMORY));
             return STATUS_FAILURE;
         }
     }
-    int status = is_file ? open_file(options->common.argument, place) : 0;
+    int status = is_file ? open_file(options->location, place) : 0;
     status = status != 0 ? status : begin_export(cli, place, &events);
     if (status != 0) {
         return status;
@@ -460,7 +424,7 @@ static int export_events(const struct cli *cli, const struct options *options, s
         .context = place,
     };
     status = consumer_run(&place->freshness.cli, &consume);
-    if (is_file && sync_file(options->common.argument, place) != 0) {
+    if (is_file && sync_file(options->location, place) != 0) {
         status = STATUS_FAILURE;
     }
     if (status == 0) {
@@ -476,7 +440,7 @@ static int export_events(const struct cli *cli, const struct options *options, s
 static int export_to_archive(const struct cli *cli, struct options *options, struct place *place)
 {
     struct archive_export_options *archive = &options->archive;
-    archive->location = options->common.argument;
+    archive->location = options->location;
     archive->patterns = &options->patterns;
     archive->skips_links = !names_link_folder(&options->patterns);
     archive->every_ms = archive->every_ms > 0 ? archive->every_ms : EVERY_MS_DEFAULT;
@@ -486,14 +450,11 @@ static int export_to_archive(const struct cli *cli, struct options *options, str
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.common = {.connection = &cli->connection,
-                                         .missing = "file: FILE, or - for standard output",
-                                         .only = "; to choose namespaces use -n"}};
+    struct options options = {0};
     struct place place = {0};
-    argp_parse(&export_argp, argc, argv, 0, NULL, &options);
-    int status = archive_is_location(options.common.argument)
-                     ? export_to_archive(cli, &options, &place)
-                     : export_events(cli, &options, &place);
+    command_parse(&command_export, cli, argc, argv, &options);
+    int status = archive_is_location(options.location) ? export_to_archive(cli, &options, &place)
+                                                       : export_events(cli, &options, &place);
     free(place.cursor);
     buffer_deinit(&place.patterns);
     buffer_deinit(&place.reads);
@@ -503,7 +464,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_export = {
     .name = "export",
     .summary = "copy events to a file, or to an archive in a bucket",
-    .argp = &export_argp,
-    .operand = OPERAND_FILE,
+    .task = TASK_COPY,
+    .syntax = &export_syntax,
     .run = run,
 };

@@ -7,8 +7,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "client-cli/common/command.h"
 #include "client-cli/common/export_marks.h"
-#include "client-cli/common/format_options.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/produce/produce_input.h"
 #include "client-cli/transfer/archive_import.h"
 #include "client-cli/transfer/import_data.h"
@@ -17,18 +18,13 @@
 #include "client-cli/transfer/import_undo.h"
 
 enum {
-    OPTION_DATA_DIR = 0x200,
-    OPTION_FORCE,
-    OPTION_RENUMBER,
-    OPTION_WITH_REMOVED,
-    OPTION_ALLOW_DUPLICATES,
     LINE_BYTES_MAX = 65536, // of the first
     IN_FLIGHT_MAX = 4096,
     START_TIMEOUT_MS = 60000,
 };
 
 struct options {
-    struct format_options common;
+    const char *location;
     char *data_dir; // of a new node; NULL: into a cluster
     bool is_forced;
     bool renumbers;
@@ -51,88 +47,70 @@ struct import {
     struct import_undo undo;
 };
 
-static const struct argp_option option_table[] = {
-    {"data-dir", OPTION_DATA_DIR, "DIR", 0,
-     "Make the data directory of a new node, in which events keep their ids and times. It must be "
-     "empty or missing. Numbered events are refused: restore a backup instead",
-     0},
-    {"force", OPTION_FORCE, NULL, 0,
-     "Import although a member cannot be reached, or the token may not read all namespaces. Events "
-     "that are there but cannot be seen are stored again. Also import an archive in which files "
-     "are missing",
-     0},
-    {"renumber", OPTION_RENUMBER, NULL, 0,
-     "Give numbered events the next numbers of their namespaces, in the same order. Use it for "
-     "namespaces with gaps, and in every later import of them",
-     0},
-    {"with-removed", OPTION_WITH_REMOVED, NULL, 0,
-     "Also store the events that were imported earlier and have been removed from this cluster", 0},
-    {"allow-duplicates", OPTION_ALLOW_DUPLICATES, NULL, 0,
-     "Bring removed events back although a link or an archive of this cluster then gets them "
-     "twice. "
-     "Also store the events that a link with --bare seems to have brought",
-     0},
-    {0},
-};
-
-static error_t parse(int key, char *argument, struct argp_state *state)
+static void set_location(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    switch (key) {
-    case ARGP_KEY_INIT:
-        state->child_inputs[1] = &options->bucket;
-        return format_options_parse(key, argument, state);
-    case OPTION_DATA_DIR:
-        options->data_dir = argument;
-        return 0;
-    case OPTION_FORCE:
-        options->is_forced = true;
-        return 0;
-    case OPTION_RENUMBER:
-        options->renumbers = true;
-        return 0;
-    case OPTION_WITH_REMOVED:
-        options->includes_removed = true;
-        return 0;
-    case OPTION_ALLOW_DUPLICATES:
-        options->allows_duplicates = true;
-        return 0;
-    case ARGP_KEY_END:
-        if (options->data_dir && options->renumbers) {
-            argp_error(state, "--renumber needs a running cluster: leave out --data-dir");
-        }
-        return format_options_parse(key, argument, state);
-    default:
-        return format_options_parse(key, argument, state);
+    struct options *options = input;
+    options->location = text;
+}
+
+static void set_data_dir(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->data_dir = (char *)text; // a part of argv
+}
+
+static void check_options(void *input, struct option_parser *parser)
+{
+    struct options *options = input;
+    if (options->data_dir && options->renumbers) {
+        option_refuse(parser, "--renumber needs a running cluster: leave out --data-dir");
     }
 }
 
-static const struct argp_child children[] = {
-    {&connection_options_argp, 0, NULL, 0}, {&bucket_reader_argp, 0, NULL, 0}, {0}};
+static const struct option_row rows[] = {
+    {"data-dir", 0, "DIR", NULL,
+     "Make the data directory of a new node. Events keep their ids and times there. DIR must be "
+     "empty or missing. Numbered events are refused: restore a backup instead",
+     .set = set_data_dir, .complete = COMPLETE_DIRECTORY, .is_usual = true},
+    {"force", 0, NULL, NULL,
+     "Import although a member cannot be reached, or the token may not read all namespaces. Events "
+     "that are there but cannot be seen are stored again. Also import an archive in which files "
+     "are missing",
+     AS_FLAG(struct options, is_forced)},
+    {"renumber", 0, NULL, NULL,
+     "Give numbered events new numbers. They get the next numbers of their namespaces, in the same "
+     "order. Use it for namespaces with gaps, and in every later import of them",
+     AS_FLAG(struct options, renumbers), .is_usual = true},
+    {"with-removed", 0, NULL, NULL,
+     "Also store the events that were imported earlier and have been removed from this cluster",
+     AS_FLAG(struct options, includes_removed)},
+    {"allow-duplicates", 0, NULL, NULL,
+     "Bring removed events back although a link or an archive of this cluster then gets them "
+     "twice. Also store the events that a link with --bare seems to have brought",
+     AS_FLAG(struct options, allows_duplicates)},
+    {0},
+};
 
-static const struct argp import_argp = {
-    .options = option_table,
-    .parser = parse,
-    .args_doc = "FILE|-|DIRECTORY|s3://BUCKET/PREFIX",
-    .doc =
-        "Store the events of another cluster, from a file or an archive that `weir export' has "
-        "written.\v"
-        "Events get new ids and times, also as parents. The attributes original-cluster, "
-        "original-id and original-time keep the old ones. Events that the cluster has already, "
-        "from an import, link or restore, are not stored again, so the same command continues an "
-        "import that was interrupted. Expired events are skipped, and so are those that the "
-        "cluster has removed since an earlier import. Exit status 8: events were skipped "
-        "because the cluster "
-        "may have them; 9: a member that did not answer may have copies too. Numbered events "
-        "keep their numbers, which needs a majority; 10: a namespace is at another version; see "
-        "--renumber.\n"
-        "\n"
-        "Examples:\n"
-        "  weir import events.json\n"
-        "  zstd -dc events.json.zst | weir import -\n"
-        "  weir import s3://acme/clicks\n"
-        "  weir import events.json --data-dir /tmp/trial",
-    .children = children,
+static const struct syntax import_syntax = {
+    .options = {rows, check_options},
+    .uses = {{&bucket_reader_option_set, offsetof(struct options, bucket)}},
+    .operand = set_location,
+    .missing = "file: FILE, or - for standard input",
+    .surplus = "; import one file at a time",
+    .complete = COMPLETE_FILE,
+    .usage = "FILE|-|DIRECTORY|s3://BUCKET/PREFIX",
+    .description = "Store the events of another cluster, from a file or an archive that `weir "
+                   "export' has written.",
+    .notes = "Events get new ids and times, also as parents. The attributes original-cluster, "
+             "original-id and original-time keep the old ones. Events that the cluster has "
+             "already, from an import, link or restore, are not stored again, so the same command "
+             "continues an import that was interrupted. Expired events are skipped, and so are "
+             "those that the cluster has removed since an earlier import. Exit status 8: events "
+             "were skipped because the cluster may have them; 9: a member that did not answer may "
+             "have copies too. Numbered events keep their numbers, which needs a majority; 10: a "
+             "namespace is at another version; see --renumber.",
+    .examples = {"weir import events.json", "zstd -dc events.json.zst | weir import -",
+                 "weir import s3://acme/clicks", "weir import events.json --data-dir /tmp/trial"},
 };
 
 // Reads up to the first line, which says where the events are from.
@@ -428,12 +406,10 @@ static bool is_archive(const char *path)
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.common = {.connection = &cli->connection,
-                                         .missing = "file: FILE, or - for standard input",
-                                         .only = "; import one file at a time"}};
-    argp_parse(&import_argp, argc, argv, 0, NULL, &options);
+    struct options options = {0};
+    command_parse(&command_import, cli, argc, argv, &options);
     struct import import = {.cli = cli,
-                            .path = options.common.argument,
+                            .path = options.location,
                             .renumbers = options.renumbers,
                             .copies.allows_duplicates = options.allows_duplicates,
                             .copies.stores_removed = options.includes_removed};
@@ -459,7 +435,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_import = {
     .name = "import",
     .summary = "store events that were exported from another cluster",
-    .argp = &import_argp,
-    .operand = OPERAND_FILE,
+    .task = TASK_COPY,
+    .syntax = &import_syntax,
     .run = run,
 };

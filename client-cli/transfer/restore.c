@@ -14,16 +14,14 @@
 #include <unistd.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/command.h"
 #include "client-cli/common/environment.h"
-#include "client-cli/common/format_options.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/transfer/backup_position.h"
 #include "proto/text/moment.h"
 
-enum { OPTION_DATA_DIR = 0x200, OPTION_JOIN, OPTION_UNTIL, OPTION_SHORT_USAGE };
-
 struct options {
-    struct format_options common;
+    const char *location;
     char *data_dir;
     bool joins;
     const char *until;   // as it was given; NULL: the last point
@@ -32,74 +30,65 @@ struct options {
     struct bucket_options bucket;
 };
 
-static const struct argp_option option_table[] = {
-    {"data-dir", OPTION_DATA_DIR, "DIR", 0,
-     "the new data directory, which must be empty or missing", 0},
-    {"join", OPTION_JOIN, NULL, 0,
-     "make a new member of the cluster that the backup is from, and not a new cluster", 0},
-    {"until", OPTION_UNTIL, "TIME", 0,
-     "restore the last point up to this time, and undo everything later: 10m (ago), '2026-11-21 "
-     "10:00' (local time) or 2026-11-21T10:00:00Z",
-     0},
-    {"u", OPTION_SHORT_USAGE, NULL, OPTION_HIDDEN, NULL, 0}, // short for --usage in 0.2.0
-    {0},
-};
-
-static error_t parse_option(int key, char *argument, struct argp_state *state)
+static void set_location(void *input, const char *text, struct option_parser *parser)
 {
-    struct options *options = state->input;
-    switch (key) {
-    case OPTION_DATA_DIR:
-        options->data_dir = argument;
-        return 0;
-    case OPTION_JOIN:
-        options->joins = true;
-        return 0;
-    case OPTION_UNTIL:
-        options->until_ms = moment_of_option(argument, "--until", state);
-        options->until = argument;
-        options->is_until_exact = strchr(argument, ':') && strchr(argument, '.');
-        return 0;
-    case OPTION_SHORT_USAGE:
-        argp_state_help(state, state->out_stream, ARGP_HELP_USAGE | ARGP_HELP_EXIT_OK);
-        return 0;
-    case ARGP_KEY_INIT:
-        state->child_inputs[1] = &options->bucket;
-        return format_options_parse(key, argument, state);
-    case ARGP_KEY_END:
-        if (options->joins && options->until) {
-            argp_error(state, "--until cannot be used with --join: the other members would send "
+    struct options *options = input;
+    options->location = text;
+}
+
+static void set_data_dir(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->data_dir = (char *)text; // a part of argv
+}
+
+static void set_until(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->until = text;
+    options->is_until_exact = strchr(text, ':') && strchr(text, '.');
+}
+
+static void check_options(void *input, struct option_parser *parser)
+{
+    struct options *options = input;
+    if (options->joins && options->until) {
+        option_refuse(parser, "--until cannot be used with --join: the other members would send "
                               "everything later again, also the removals");
-        }
-        if (options->common.argument && !options->data_dir) {
-            argp_error(state, "missing new data directory: --data-dir DIR");
-        }
-        return 0;
-    default:
-        return format_options_parse(key, argument, state);
+    }
+    if (!options->data_dir) {
+        option_refuse(parser, "missing new data directory: --data-dir DIR");
     }
 }
 
-static const struct argp_child children[] = {
-    {&connection_options_argp, 0, NULL, 0},
-    {&bucket_reader_argp, 0, NULL, 0},
+static const struct option_row rows[] = {
+    {"data-dir", 0, "DIR", NULL, "The new data directory; it must be empty or missing",
+     .set = set_data_dir, .complete = COMPLETE_DIRECTORY, .is_usual = true},
+    {"join", 0, NULL, NULL,
+     "Make a new member of the backup's cluster; without this, the node begins a new cluster",
+     AS_FLAG(struct options, joins), .is_usual = true},
+    {"until", 0, "TIME", NULL,
+     "Restore the last point up to this time. Everything later is undone. TIME is 10m (ago), "
+     "'2026-11-21 10:00' (local time) or 2026-11-21T10:00:00Z",
+     AS_MOMENT(struct options, until_ms), .set = set_until, .is_usual = true},
     {0},
 };
 
-static const struct argp restore_argp = {
-    .options = option_table,
-    .parser = parse_option,
-    .args_doc = "LOCATION --data-dir DIR",
-    .doc =
-        "Make the data directory of a new node from a backup.\v"
-        "LOCATION is a directory or s3://BUCKET/PREFIX. Run this on the machine of the new node, "
-        "as root or as the node's user, then start the node.\n\n"
-        "Examples:\n"
-        "  weir backup --verify /backup/weir\n"
-        "  weir restore /backup/weir --data-dir /var/lib/weir/weir-data\n"
-        "  weir restore /backup/weir --data-dir /tmp/trial\n"
-        "  weir restore s3://acme/weir --until '2026-11-21 09:00' --data-dir new",
-    .children = children,
+static const struct syntax restore_syntax = {
+    .options = {rows, check_options},
+    .uses = {{&bucket_reader_option_set, offsetof(struct options, bucket)}},
+    .operand = set_location,
+    .missing = "directory of the backup",
+    .surplus = ": restore takes one backup",
+    .complete = COMPLETE_DIRECTORY,
+    .usage = "LOCATION --data-dir DIR",
+    .description = "Make the data directory of a new node from a backup.",
+    .notes = "LOCATION is a directory or s3://BUCKET/PREFIX. Run this on the machine of the new "
+             "node, as root or as the node's user, then start the node.",
+    .examples = {"weir backup --verify /backup/weir",
+                 "weir restore /backup/weir --data-dir /var/lib/weir/weir-data",
+                 "weir restore /backup/weir --data-dir /tmp/trial",
+                 "weir restore s3://acme/weir --until '2026-11-21 09:00' --data-dir new"},
 };
 
 // --- The server --------------------------------------------------------------------------------
@@ -281,7 +270,7 @@ static int restore_files(const struct cli *cli, const struct options *options)
     struct backup_dir dir;
     struct source source = {.dir = &dir};
     struct reason reason = {0};
-    int err = backup_dir_open_to_read(&dir, options->common.argument, &reason);
+    int err = backup_dir_open_to_read(&dir, options->location, &reason);
     err = err ? err : backup_dir_read_complete(&dir, &source.list, &reason);
     int status = cli_status(err);
     if (err) {
@@ -377,7 +366,7 @@ static int restore_objects(const struct cli *cli, const struct options *options)
     if (options->until) {
         warn_of_time(options);
     }
-    int err = bucket_open(cli, options->common.argument, &options->bucket, &source.bucket, &reason);
+    int err = bucket_open(cli, options->location, &options->bucket, &source.bucket, &reason);
     err =
         err ? err
             : backup_point_find(source.bucket, until_ms, options->is_until_exact, &found, &reason);
@@ -397,23 +386,21 @@ static int restore_objects(const struct cli *cli, const struct options *options)
 
 int restore_backup(const struct cli *cli, char *path, char *data_dir)
 {
-    return restore_files(cli, &(struct options){.common.argument = path, .data_dir = data_dir});
+    return restore_files(cli, &(struct options){.location = path, .data_dir = data_dir});
 }
 
 static int run_restore(struct cli *cli, int argc, char **argv)
 {
-    struct options options = {.common = {.connection = &cli->connection,
-                                         .missing = "directory of the backup",
-                                         .only = ": restore takes one backup"}};
-    argp_parse(&restore_argp, argc, argv, 0, NULL, &options);
-    return backup_has_objects(options.common.argument) ? restore_objects(cli, &options)
-                                                       : restore_files(cli, &options);
+    struct options options = {0};
+    command_parse(&command_restore, cli, argc, argv, &options);
+    return backup_has_objects(options.location) ? restore_objects(cli, &options)
+                                                : restore_files(cli, &options);
 }
 
 const struct command command_restore = {
     .name = "restore",
     .summary = "make the data of a new node from a backup",
-    .argp = &restore_argp,
-    .operand = OPERAND_DIRECTORY,
+    .task = TASK_COPY,
+    .syntax = &restore_syntax,
     .run = run_restore,
 };

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "client-cli/bucket/bucket.h"
+#include "client-cli/common/option_parser.h"
 #include "client-cli/common/whole_file.h"
 #include "proto/base/hmac.h"
 
@@ -104,6 +105,19 @@ static int run_step(struct bucket *bucket, char ***words_io, struct buffer *data
     return 0;
 }
 
+struct arguments {
+    struct bucket_options bucket;
+    int operands_count; // argp moves them to the end
+};
+
+static void count_operand(void *input, const char *text, struct option_parser *parser)
+{
+    ((struct arguments *)input)->operands_count++;
+}
+
+static const struct syntax syntax = {
+    .uses = {{&bucket_writer_option_set}}, .operand = count_operand, .is_offline = true};
+
 int main(int argc, char **argv)
 {
     struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
@@ -112,9 +126,10 @@ int main(int argc, char **argv)
         return STATUS_FAILURE;
     }
     struct cli cli = {.signal = &signal_received, .wake_fd = wake_ends[0]};
-    struct bucket_options options = {0};
-    int first;
-    argp_parse(&bucket_writer_argp, argc, argv, 0, &first, &options);
+    struct arguments arguments = {0};
+    command_parse(&(struct command){.syntax = &syntax}, &cli, argc, argv, &arguments);
+    struct bucket_options options = arguments.bucket;
+    int first = argc - arguments.operands_count;
     for (int i = first + 1; i < argc; i++) {
         options.writes |= strcmp(argv[i], "put") == 0 || strcmp(argv[i], "delete") == 0;
         options.follows |= strcmp(argv[i], "follow") == 0;

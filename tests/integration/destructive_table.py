@@ -259,6 +259,7 @@ ROWS = EVENTS + SETTINGS + POSITIONS + COPIES + LINKS + MEMBERS + REPAIRS
 HARMLESS = {
     "only reads": """
         weir get, weir last, weir trace, weir namespaces, weir status, weir ping, weir help,
+        weir version,
         weir followers, weir top,
         weir completion, weir blob get, weir subscriptions list, weir subscriptions show,
         weir retention list, weir cluster status, weir cluster verify, weir access list,

@@ -21,6 +21,7 @@ integration_tests = {
   'bucket_roles': 180,
   'cli': 180,
   'cli_backlog': 120,
+  'cli_help': 120,
   'cli_manners': 120,
   'cli_subscriptions': 180,
   'cli_usage': 60,
@@ -139,6 +140,7 @@ integration_tests = {
   'redis_reads': 180,
   'redis_writes': 120,
   'refusals': 60,
+  'released_options': 400,
   'released_removals': 120,
   'released_sites': 240,
   'released_tests': 900,
@@ -189,7 +191,8 @@ integration_tests = {
 }
 # All files run with the address sanitizer too, except those about packaging and the manual's site,
 # and those whose released programs and tests cannot work with a sanitized build.
-unsanitized = ['install', 'packages', 'release', 'released_library', 'released_tests', 'site']
+unsanitized = ['install', 'packages', 'release', 'released_library', 'released_options',
+               'released_tests', 'site']
 # These also run with the thread sanitizer.
 threaded = ['bad_input', 'blobs', 'boundary', 'crowding', 'examples', 'follower_reports', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'links', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'replication', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'tls', 'transactions', 'transactions_json', 'trimming']
 # These run in a plain `tests/run`, with only the packages of `deploy/install-deps --quick-tests`.

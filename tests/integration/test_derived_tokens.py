@@ -112,8 +112,8 @@ def the_command_needs_no_node_and_refuses_what_cannot_work(_folder):
     lifetime_ms = int.from_bytes(body[25:33]) - int.from_bytes(body[17:25])
     expect_equal(lifetime_ms, 600_000, "the default lifetime")
     for maker, options, word in (
-        (MAKER, ("--admin",), "only the rights"),
-        (MAKER, ("--delegate",), "only the rights"),
+        (MAKER, ("--admin",), "cannot be used with derive, only with add or change"),
+        (MAKER, ("--delegate",), "cannot be used with derive, only with add or change"),
         (MAKER, ("--expires", "never"), "within 7 days"),
         (MAKER, ("--expires", "8d"), "within 7 days"),
         (MAKER, ("--produce", "/a/*"), "whole subtree"),

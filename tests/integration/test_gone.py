@@ -108,8 +108,11 @@ def the_error_has_a_cursor_that_skips_only_removed_events(folder):
     remove(server, server.produce("/a", *"123")[1])
     error = ask(server, "GET", f"/events/a?from={cursor}", status=410).json()
     expect_equal("`cursor`, as `from`, skips only" in error["detail"], True, error["detail"])
-    refused = server.weir("consume", "--from", error["cursor"], status=2).stderr
-    expect_equal("works only over HTTP" in refused, True, refused)
+    # Removals are accounted for one filter, and -n is a pattern like ?namespace.
+    skip = ask(server, "GET", f"/events?namespace=/a&from={cursor}", status=410).json()["cursor"]
+    start = ("-n", "/a", "--from", skip)
+    resumed = server.weir("consume", *start, "--on-gone", "fail", "-o", "raw")
+    expect_equal(resumed.stdout, "1\n3\n", "the command line continues there too")
     rest = lines_of(server, f"/events/a?from={error['cursor']}")
     expect_equal([line.get("data") for line in rest], ["1", "3", None], "events after the notice")
     server.produce("/a", "new")

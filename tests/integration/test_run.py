@@ -529,7 +529,7 @@ def wrong_options_are_usage_errors(folder):
         (("serve", "--trust", "key"), "missing NAME"),
         (("serve", "--trust", "key", "a", "a"), "named twice"),
         (("serve", "--trust", "key", "../a"), "not a program's name"),
-        (("serve", "--trust", "key", "a", "--on", "/a"), "--on is not an option of serve"),
+        (("serve", "--trust", "key", "a", "--on", "/a"), "--on cannot be used with serve"),
         (("remove", "job"), "missing --sign-key"),
         (("add", "job", "--sign-key", "key"), "missing FILE"),
         ((*add, "--reply"), "--reply needs --on"),

@@ -22,7 +22,8 @@ LINES_MAX = {
     "storage": (900, 1500),
 }
 SLACK = 200  # a circle this much smaller than its limit lowers the limit
-LIBRARY_CALLBACKS = {"parser"}  # argp calls it; command.c only passes that call on
+# argp calls back into a command; command_parse.c only passes those calls on.
+LIBRARY_CALLBACKS = {"set", "operand"}
 
 Calls = dict[str, dict[str, set[str]]]  # caller -> called file -> functions
 
@@ -43,7 +44,9 @@ class Source:
         own = {name for _, name in definitions}
         self.public = {name for static, name in definitions if not static}
         self.called = set(CALL.findall(text)) - own  # a static function hides another file's
-        self.members_called = set(MEMBER_CALL.findall(text)) - LIBRARY_CALLBACKS
+        self.members_called = set(MEMBER_CALL.findall(text))
+        if "argp_parse" in self.called:
+            self.members_called -= LIBRARY_CALLBACKS
         self.registered = {pair for pair in REGISTERED.findall(text) if pair[1] in own}
         self.passed = {
             (taker_of(text, match.start()), match[1])

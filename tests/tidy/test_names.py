@@ -14,7 +14,7 @@ FOLDERS = (*SERVER, "client/", "client-cli/")
 # The session's and the group's: neither sees the other.
 DEFINED_TWICE = {"consumer"}
 # Static functions whose name is a single word, such as `take`. Lower it whenever you can.
-ONE_WORD_MAX = 330
+ONE_WORD_MAX = 310
 SLACK = 20  # so many fewer lower the limit
 
 STRUCT = re.compile(r"^struct (\w+)\s*\{", re.MULTILINE)

@@ -1,8 +1,8 @@
 // Checks that abbreviations of long options that a released version took keep their meaning.
 //
 // argp takes any unambiguous prefix, so a new option can break a script that abbreviates an old
-// one. If a test fails for that reason, add the abbreviation to the old option's table, with the
-// same key and OPTION_HIDDEN. When a version is released, add its new options to the lists.
+// one. If a test fails for that reason, add the abbreviation to the old option's `aliases`, or in
+// the server as a hidden option. When a version is released, add its new options to the lists.
 #pragma once
 
 #include <argp.h>

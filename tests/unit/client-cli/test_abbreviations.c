@@ -1,13 +1,14 @@
 // Abbreviations of options that weir 0.2.0 took, recorded from that program.
 
 #include "client-cli/common/command.h"
+#include "client-cli/common/option_list.h"
 #include "tests/unit/abbreviations.h"
 
 static const char BEFORE_THE_COMMAND[] =
     "c|a he|lp ho|st i|nsecure po|rt q|uiet s|ocket tl|s to|ken-file u|sage verb|ose vers|ion";
 
 // Left out on purpose: consume --to, which was taken for --token-file.
-// consume --u is an option of its own that prints the usage: test_latest.py runs it.
+// consume --u is an alias of --usage: test_latest.py runs it.
 // So is restore --u: test_backup_points.py runs it.
 static const struct {
     const struct command *command;
@@ -78,13 +79,24 @@ static const struct {
     {&command_help, "h|elp u|sage v|ersion"},
 };
 
+static unsigned count_broken(const char *name, const struct syntax *syntax, const char *recorded)
+{
+    struct option_list list;
+    struct argp_option table[ARGP_OPTIONS_MAX];
+    option_list_init(&list, syntax);
+    while (list.count > 0 && list.entries[list.count - 1].use.set == &help_option_set) {
+        list.count--; // the checker has its own rows for these
+    }
+    option_list_to_argp(&list, table);
+    return abbreviations_count_broken(name, &(struct argp){.options = table}, recorded);
+}
+
 START_TEST(released_abbreviations_keep_their_meaning)
 {
-    unsigned broken =
-        abbreviations_count_broken("weir", &connection_options_argp, BEFORE_THE_COMMAND);
+    unsigned broken = count_broken("weir", &(struct syntax){0}, BEFORE_THE_COMMAND);
     for (size_t i = 0; i < sizeof COMMANDS / sizeof *COMMANDS; i++) {
         const struct command *command = COMMANDS[i].command;
-        broken += abbreviations_count_broken(command->name, command->argp, COMMANDS[i].recorded);
+        broken += count_broken(command->name, command->syntax, COMMANDS[i].recorded);
     }
     ck_assert_msg(broken == 0, "add hidden aliases: see tests/unit/abbreviations.h");
 }

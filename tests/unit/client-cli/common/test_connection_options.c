@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "client-cli/common/command.h"
 #include "client-cli/common/connection_options.h"
 #include "tests/unit/check_main.h"
 
@@ -18,20 +19,10 @@ static void setup(void)
     }
 }
 
-static error_t take_nothing(int key, char *argument, struct argp_state *state)
-{
-    (void)argument;
-    if (key == ARGP_KEY_INIT) {
-        state->child_inputs[0] = state->input;
-    }
-    return key == ARGP_KEY_INIT ? 0 : ARGP_ERR_UNKNOWN;
-}
-
 // `words` end with NULL. What an earlier call took stays: as before and behind a subcommand.
 static void parse(const char *const *words)
 {
-    static const struct argp_child children[] = {{&connection_options_argp, 0, NULL, 0}, {0}};
-    static const struct argp argp = {.parser = take_nothing, .children = children};
+    static const struct syntax syntax = {0};
     static char name[] = "weir";
     char *arguments[16] = {name};
     int count = 1;
@@ -39,7 +30,9 @@ static void parse(const char *const *words)
         arguments[count] = (char *)words[count - 1];
         count++;
     }
-    ck_assert_int_eq(argp_parse(&argp, count, arguments, 0, NULL, &options), 0);
+    struct cli cli = {.connection = options};
+    command_parse(&(struct command){.syntax = &syntax}, &cli, count, arguments, &cli);
+    options = cli.connection;
     connection_options_addresses(&options, &addresses);
 }
 

@@ -1,0 +1,31 @@
+// The state of a command line that is being read, as the functions in a command's tables see it.
+#pragma once
+
+#include "client-cli/common/http_cursors.h"
+#include "client-cli/common/option_list.h"
+#include "proto/base/err.h"
+
+enum { OPTION_LABEL_SIZE = 32 };
+
+struct option_parser {
+    struct cli *cli;
+    struct argp_state *state;
+    const char *label; // of the current option, such as "--limit"; valid until the parse ends
+    int action;        // -1: none
+    const char *action_name;
+    size_t operands_count; // before the current one, without the action
+    struct http_cursors http_cursors;
+    struct option_list list;
+    const char *values[OPTIONS_MAX]; // the last of each entry; "" for a flag, NULL if not given
+    char labels[OPTIONS_MAX][OPTION_LABEL_SIZE];
+};
+
+// Ends the program with a usage error.
+_Noreturn void option_refuse(const struct option_parser *parser, const char *format, ...)
+    PRINTF_LIKE(2, 3);
+
+// The last value of the option with this name: "" for a flag, and NULL if it was not given.
+const char *option_value(const struct option_parser *parser, const char *name);
+
+// The label of an option of this group that was given, or NULL.
+const char *option_given(const struct option_parser *parser, const struct option_group *group);
