@@ -35,7 +35,7 @@ static const struct option_group limits_group = {"LIMITS", FOR(WEIR_RETENTION_SE
 static const struct action actions[] = {
     [WEIR_RETENTION_LIST] = {"list", "", "list the policies"},
     [WEIR_RETENTION_SET] = {"set", "PATTERN LIMITS [--dry-run]",
-                            "limit the namespaces that match; replaces this pattern's policy"},
+                            "set or replace a policy; events beyond its limits go for good"},
     [WEIR_RETENTION_DELETE] = {"delete", "PATTERN",
                                "delete this pattern's policy; removed events do not come back"},
     {0},

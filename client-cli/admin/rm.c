@@ -338,7 +338,7 @@ static int run_rm(struct cli *cli, int argc, char **argv)
 
 const struct command command_rm = {
     .name = "rm",
-    .summary = "remove an event, or the events of a namespace",
+    .summary = "remove an event, or the events of a namespace, for good",
     .task = TASK_OPERATE,
     .syntax = &rm_syntax,
     .run = run_rm,
