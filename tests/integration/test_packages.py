@@ -180,5 +180,19 @@ def only_nodes_with_a_disk_in_the_private_directory_keep_their_dynamic_user(fold
         expect_equal(sorted(re.findall(r"weir-server(.*)\.service", found)), expected, line)
 
 
+@test
+def a_node_that_writes_elsewhere_keeps_the_user_that_owns_those_files(folder: str) -> None:
+    os.makedirs(folder + "/var/lib")
+    lines = {"a": "ReadWritePaths=/srv/a", "b": "BindPaths = /srv/b", "c": "#ReadWritePaths=/srv/c"}
+    for name, line in lines.items():
+        os.symlink(f"private/weir-{name}", f"{folder}/var/lib/weir-{name}")
+        unit = f"{folder}/etc/systemd/system/weir-server@{name}.service.d"
+        os.makedirs(unit)
+        with open(unit + "/override.conf", "w", encoding="utf-8") as file:
+            print("[Service]", line, sep="\n", file=file)
+        call(os.path.join(ROOT, "deploy/systemd/keep-dynamic-users"), folder, "/etc/weir")
+        expect_equal(os.path.exists(unit + "/00-dynamic-user.conf"), name != "c", line)
+
+
 if __name__ == "__main__":
     main()
