@@ -19,6 +19,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+enum { NOBODY = 65534 }; // owns the files that root writes over NFS
+
 static const struct file_owner SELF = {0};
 
 // Follows only root's links, because another user can point a link anywhere. False: no such file.
@@ -46,11 +48,14 @@ static struct file_owner owner_of_parent(const char *path)
     return find_owner(dirname(copy), &owner) ? owner : SELF;
 }
 
-static bool is_roots_work(int directory, const char *name, const char *key_file)
+static bool is_roots_work(int directory, const char *name, uid_t user, const char *key_file)
 {
     struct stat status;
     if (name[0] == '.' || strcmp(name, "lost+found") == 0 ||
-        fstatat(directory, name, &status, AT_SYMLINK_NOFOLLOW) != 0 || status.st_uid != 0) {
+        fstatat(directory, name, &status, AT_SYMLINK_NOFOLLOW) != 0) {
+        return false;
+    }
+    if (status.st_uid != 0 && (status.st_uid != NOBODY || user == NOBODY)) {
         return false;
     }
     return S_ISDIR(status.st_mode) || (key_file != NULL && strcmp(name, key_file) == 0);
@@ -67,7 +72,7 @@ static bool is_used_by_root(const char *path, uid_t user, const char *key_file)
     // The user's link to a directory of root does not count.
     if (fstat(dirfd(directory), &status) == 0 && status.st_uid == user) {
         for (const struct dirent *entry; !is_used && (entry = readdir(directory)) != NULL;) {
-            is_used = is_roots_work(dirfd(directory), entry->d_name, key_file);
+            is_used = is_roots_work(dirfd(directory), entry->d_name, user, key_file);
         }
     }
     closedir(directory);

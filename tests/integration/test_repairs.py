@@ -7,7 +7,7 @@ import signal
 from pathlib import Path
 
 from data_files import files
-from weir_test import READY, SERVER, Process, Server, Skip, expect, expect_equal, main, test
+from weir_test import READY, ROOT, SERVER, Process, Server, Skip, expect, expect_equal, main, test
 
 OWNER = (1234, 4321)
 
@@ -85,6 +85,19 @@ def a_unit_names_its_own_command_and_passes_the_flag(folder: str) -> None:
 
 
 @test
+def an_interrupted_start_leaves_no_flag_for_a_later_one(folder: str) -> None:
+    stubs = """
+        id() { echo 0; }
+        systemctl() { case $1 in show) echo "$file" ;; start) touch started; kill $$ ;; esac; }
+    """
+    script = Path(ROOT, "deploy/systemd/start-once").read_text(encoding="utf-8")
+    script = stubs + script.replace("/run/", "./")
+    process = Process(["sh", "-c", script, "sh", "weir-server", "--accept-loss"], cwd=folder)
+    expect(process.wait() != 0, "it succeeds")
+    expect_equal(os.listdir(folder), ["started"], "files")
+
+
+@test
 def a_server_of_root_leaves_only_files_of_the_owner_even_if_it_is_killed(folder: str) -> None:
     home = service_directory(folder, "home")
     socket = Path(folder, "socket")
@@ -125,6 +138,18 @@ def root_goes_on_where_it_has_written_as_root_before(folder: str) -> None:
         for directory in filter(Path.is_dir, (home, *home.iterdir())):
             os.chown(directory, *OWNER)
     expect_equal(owners_below(home / "data"), {(0, 0)}, "owners")
+
+
+@test
+def root_goes_on_where_nfs_has_given_its_files_to_nobody(folder: str) -> None:
+    home = service_directory(folder, "home")
+    server = Server(folder)
+    for _ in range(2):
+        server.produce("/a", "x")
+        for command in writing_commands(home):
+            server.weir(*command)
+        for path in home.glob("*/**/*"):
+            os.chown(path, 65534, 65534)
 
 
 @test
