@@ -283,6 +283,20 @@ static void write_zsh_options(FILE *out, const struct command *command)
     }
 }
 
+// Writes the cases for the word that follows an action.
+static void write_zsh_operands(FILE *out, const struct command *command)
+{
+    for (const struct action *action = command->syntax->actions; action && action->name; action++) {
+        const struct option_row operand = {.complete = action->complete};
+        if (names_of(&operand)) {
+            fprintf(out, "    '%s %s') _weir_%s; return ;;\n", command->name, action->name,
+                    names_of(&operand));
+        } else if (is_file(&operand)) {
+            fprintf(out, "    '%s %s') _files; return ;;\n", command->name, action->name);
+        }
+    }
+}
+
 static void write_zsh(FILE *out, const struct cli *cli)
 {
     fputs("#compdef weir\n"
@@ -312,8 +326,12 @@ static void write_zsh(FILE *out, const struct cli *cli)
     fputs(") command=\"${words[i]}\"; break ;;\n"
           "        esac\n"
           "    done\n"
-          "    case \"$command\" in\n",
+          "    [[ $PREFIX == -* ]] || case \"$command ${words[CURRENT-1]}\" in\n",
           out);
+    for (size_t i = 0; cli->commands[i]; i++) {
+        write_zsh_operands(out, cli->commands[i]);
+    }
+    fputs("    esac\n    case \"$command\" in\n", out);
     for (size_t i = 0; cli->commands[i]; i++) {
         fprintf(out, "    %s) _arguments", cli->commands[i]->name);
         write_zsh_options(out, cli->commands[i]);
@@ -321,7 +339,7 @@ static void write_zsh(FILE *out, const struct cli *cli)
             fprintf(out, " \\\n        '*:%s' ;;\n", files_of(cli->commands[i]));
             continue;
         }
-        fprintf(out, " \\\n        '*:argument:(%s ", cli->commands[i]->name);
+        fputs(" \\\n        '*:argument:(", out);
         write_arguments(out, cli, cli->commands[i]);
         fputs(")' ;;\n", out);
     }
@@ -349,8 +367,7 @@ static void write_fish_option(FILE *out, const char *condition, const struct opt
     if (option->choices) {
         fprintf(out, " -x -a '%s'", choices_join(option->choices, " ", " ").text);
     } else if (option->argument && names_of(option)) {
-        fprintf(out, " -x -a '(weir completion %s -- (commandline -ct) 2> /dev/null)'",
-                names_of(option));
+        fprintf(out, " -x -a '(__weir_names %s)'", names_of(option));
     } else if (option->argument) {
         fputs(is_file(option) ? " -r -F" : " -x", out);
     }
@@ -361,10 +378,57 @@ static void write_fish_option(FILE *out, const char *condition, const struct opt
     fputs("'\n", out);
 }
 
+// fish's own conditions take the value of -H for the command, and `link run' for `run'.
+static void write_fish_functions(FILE *out, const struct cli *cli)
+{
+    fputs("function __weir_names\n"
+          "    set -l node\n"
+          "    set -l words (commandline -opc)\n"
+          "    while set -q words[1]\n"
+          "        switch $words[1]\n"
+          "            case -H --host -p --port --socket --ca --token-file\n"
+          "                set -a node $words[1..2]\n"
+          "            case --tls --insecure\n"
+          "                set -a node $words[1]\n"
+          "        end\n"
+          "        set -e words[1]\n"
+          "    end\n"
+          "    set -l prefix (commandline -ct | string replace -r -- '^--[a-z-]+=' '')\n"
+          "    weir $node completion $argv -- $prefix 2> /dev/null\n"
+          "end\n"
+          "function __weir_command_is\n"
+          "    set -l found (commandline -opc | string match -r -- '^(?:",
+          out);
+    write_commands(out, cli, "|");
+    fputs(")$')\n"
+          "    test \"$found[1]\" = \"$argv\"\n"
+          "end\n",
+          out);
+}
+
+static void write_fish_operands(FILE *out, const struct command *command)
+{
+    for (const struct action *action = command->syntax->actions; action && action->name; action++) {
+        const struct option_row operand = {.complete = action->complete};
+        if (operand.complete == COMPLETE_NONE) {
+            continue;
+        }
+        fprintf(out,
+                "complete -c weir -n '__weir_command_is %s; and __fish_seen_subcommand_from %s'",
+                command->name, action->name);
+        if (names_of(&operand)) {
+            fprintf(out, " -a '(__weir_names %s)'\n", names_of(&operand));
+        } else {
+            fputs(" -F\n", out);
+        }
+    }
+}
+
 static void write_fish(FILE *out, const struct cli *cli)
 {
     struct option_list list;
     fputs("# fish completion for weir\ncomplete -c weir -f\n", out);
+    write_fish_functions(out, cli);
     list_offered(&list, cli->program);
     for (size_t i = 0; i < list.count; i++) {
         const struct option_row *option = list.entries[i].row;
@@ -373,14 +437,15 @@ static void write_fish(FILE *out, const struct cli *cli)
     for (size_t i = 0; cli->commands[i]; i++) {
         const struct command *command = cli->commands[i];
         char condition[96];
-        fprintf(out, "complete -c weir -n __fish_use_subcommand -a %s -d '%s'\n", command->name,
+        fprintf(out, "complete -c weir -n __weir_command_is -a %s -d '%s'\n", command->name,
                 command->summary);
-        snprintf(condition, sizeof condition, "-n '__fish_seen_subcommand_from %s'", command->name);
+        snprintf(condition, sizeof condition, "-n '__weir_command_is %s'", command->name);
         if (command->syntax->actions || command == &command_help) {
             fprintf(out, "complete -c weir %s -a '", condition);
             write_arguments(out, cli, command);
             fputs("'\n", out);
         }
+        write_fish_operands(out, command);
         if (files_of(command)) {
             fprintf(out, "complete -c weir %s -F\n", condition);
         }

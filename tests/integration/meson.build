@@ -29,6 +29,7 @@ integration_tests = {
   'cluster': 180,
   'cluster_cli': 60,
   'command_line_page': 60,
+  'completions': 60,
   'consistency': 120,
   'console': 300,
   'containers': 120,
