@@ -144,6 +144,16 @@ def a_foreign_pattern_gets_a_hint_unless_it_matches(folder: str) -> None:
     expect_equal(archive.stderr.count("use **"), 1, archive.stderr)
 
 
+@test
+def links_and_policies_get_the_hint_at_once(folder: str) -> None:
+    server, other = Server(folder), second_server(folder)
+    for pattern, count in (("/a/#", 1), ("/a/**", 0)):
+        policy = server.weir("retention", "set", pattern, "--age", "1d", "--yes")
+        expect_equal(policy.stderr.count("use **"), count, pattern)
+    link = ("link", "run", "l", "--remote", f"127.0.0.1:{other.port}", "--send", "/a/#")
+    await_remark(server.weir_start(*link), "use **")
+
+
 def http_cursor(server: Server) -> str:
     return ask(server, "GET", "/events/a", None, {"Accept": "application/json"}).json()["cursor"]
 

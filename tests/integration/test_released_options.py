@@ -13,6 +13,10 @@ VERSION = "c074c96"
 USAGE = 2
 WORDS = "none json raw stable manual fail skip return any end now /a a=b a/b 1.1 @1.1 1h 1"
 VALUES = {"DURATION": "0s 1ms 25d 50d", "AGE": "0s 1ms 50d now", "N": "0 1", "FILE": "", "DIR": ""}
+VALUES |= dict.fromkeys(("FILE|-", "CMD", "DATA", "LOCATION", "BYTES", "EVENTS", "S"), "0 1")
+VALUES |= dict.fromkeys(("NAME", "NAMES", "NS", "PATTERN", "PREFIX", "KEY=VALUE"), "/a a=b 1")
+VALUES |= dict.fromkeys(("ID", "CURSOR", "ID|CURSOR"), "end 1.1 @1.1")
+VALUES |= {"FORMAT": "json raw", "ORDER": "stable", "TIME": "now 1h 1"}
 REMOTE = "l --remote {} --send /a"
 # A valid line for each action.
 ACTIONS = {
@@ -63,11 +67,14 @@ class Parsers:
         return ended.stderr if ended.returncode == USAGE and "--usage" in ended.stderr else ""
 
     def compare(self, words: list[str]) -> Iterator[str]:
-        old, new = self.refusal(self.old, words), self.refusal(CLI, words)
+        old = self.refusal(self.old, words)
+        if "ambiguous" in old:
+            return
+        new = self.refusal(CLI, words)
         if " ".join(words) in NEW_LINES:
             old = ""
         has_bounds = "not a number from" in old
-        if "ambiguous" not in old and (old != new if has_bounds else bool(old) != bool(new)):
+        if old != new if has_bounds else bool(old) != bool(new):
             yield f"{' '.join(words)}: {old[:100]!r}, but now {new[:100]!r}"
 
 
