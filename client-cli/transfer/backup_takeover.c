@@ -88,7 +88,7 @@ static int claim_generation(struct follower *follower, uint64_t generation,
         follower->served = source->cluster;
         cli_remark(follower->cli,
                    "taken over with generation %" PRIu64 ". The old cluster's last one is held "
-                   "until --delete-generation, unless weir 1.0.0 continues this backup",
+                   "until you delete it with --delete-generation",
                    generation);
         backup_stop_clear(follower->bucket);
     }

@@ -83,7 +83,8 @@ def a_backup_stops_the_old_follower_and_holds_its_last_generation(folder: str) -
     follower.stderr.wait_line("following", LIMIT)
     new.produce("/s/1", "b")
     for _ in range(2):
-        new.weir("backup", backup, *TAKE)
+        taken = new.weir("backup", backup, *TAKE)
+        expect("weir 1.0.0" not in taken.stderr, "an old version is named", taken)
         expect_equal(holds(backup), {1: False, 2: True, 3: False})
     expect_equal(follower.wait(LIMIT), FAILED, "the old follower's status")
     follower.stderr.wait_line("has taken .* over")
