@@ -107,6 +107,13 @@ const char *bucket_location(const struct bucket *bucket)
     return bucket->location;
 }
 
+void bucket_forget_reporter(struct bucket *bucket)
+{
+    if (bucket) {
+        bucket->options.reporter = NULL;
+    }
+}
+
 void bucket_set_progress(struct bucket *bucket, struct progress *progress)
 {
     bucket->progress = progress;

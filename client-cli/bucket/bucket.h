@@ -59,6 +59,9 @@ const char *bucket_location(const struct bucket *bucket);
 // The line of progress to clear before the bucket reports an outage. NULL: none.
 void bucket_set_progress(struct bucket *bucket, struct progress *progress);
 
+// Call it before the reporter of the options is closed. Accepts NULL.
+void bucket_forget_reporter(struct bucket *bucket);
+
 // Says the reason, unless a signal caused the error. Returns the exit status.
 int bucket_failed(const struct cli *cli, int err, const struct reason *reason);
 

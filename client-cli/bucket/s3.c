@@ -21,6 +21,7 @@
 enum {
     ATTEMPTS_DEFAULT = 9,
     ATTEMPTS_QUIET = 3,
+    QUIET_MS_MAX = 20000, // so a store that hangs is reported after one attempt
     SILENCE_DEFAULT_MS = 30000,
     SETTING_MAX = 86400000,
     BACKOFF_FIRST_MS = 100,
@@ -208,6 +209,7 @@ static int run_request(struct bucket *bucket, const struct s3_request *request, 
     struct s3 *s3 = bucket->state;
     struct reason why = {0};
     struct instant reminder = {0};
+    struct instant quiet_until = instant_add(clock_now(), duration_ms(QUIET_MS_MAX));
     bool may_renew =
         (bucket->options.credentials_command || s3->role.kind != ROLE_NONE) && s3->has_answered;
     for (uint32_t attempt = 1;; attempt++) {
@@ -239,7 +241,8 @@ static int run_request(struct bucket *bucket, const struct s3_request *request, 
             return reason_set(reason, outcome, "%s; gave up: check %s, and run the command again",
                               why.text, suspects_of(s3));
         }
-        if (attempt >= ATTEMPTS_QUIET && instant_reached(reminder, clock_now())) {
+        bool is_outage = attempt >= ATTEMPTS_QUIET || instant_reached(quiet_until, clock_now());
+        if (is_outage && instant_reached(reminder, clock_now())) {
             clear_progress(bucket);
             cli_say("%s; trying again", why.text);
             reporter_set_failure(bucket->options.reporter, why.text);

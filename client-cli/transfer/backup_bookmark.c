@@ -249,6 +249,11 @@ void backup_bookmark_close(struct backup_bookmark *bookmark)
     free(bookmark);
 }
 
+struct reporter *backup_bookmark_reporter(const struct backup_bookmark *bookmark)
+{
+    return bookmark ? bookmark->reporter : NULL;
+}
+
 // Without memory, the bookmark waits for the next point.
 static void set_cursor(struct backup_bookmark *bookmark, const char *cursor)
 {

@@ -13,6 +13,9 @@ struct backup_bookmark *backup_bookmark_open(const struct cli *cli, const struct
 // Unless a signal has stopped the backup, it reports the last error of this thread.
 void backup_bookmark_close(struct backup_bookmark *bookmark);
 
+// Valid until the bookmark is closed; may be NULL.
+struct reporter *backup_bookmark_reporter(const struct backup_bookmark *bookmark);
+
 // The node behind `weir` belongs to the backup's cluster, so the bookmark may be created there.
 // A directory gets its id through `bucket`.
 void backup_bookmark_note_node(struct backup_bookmark *bookmark, const struct weir *weir,

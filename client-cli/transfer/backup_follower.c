@@ -262,7 +262,9 @@ static int prepare_chains(struct follower *follower)
     bool must_read = false;
     int err = is_outdated(follower, &must_read, &reason);
     if (!err && !follower->bucket) {
-        err = bucket_open(follower->cli, plan->location, &plan->bucket, &follower->bucket, &reason);
+        struct bucket_options options = plan->bucket;
+        options.reporter = backup_bookmark_reporter(follower->bookmark);
+        err = bucket_open(follower->cli, plan->location, &options, &follower->bucket, &reason);
     }
     if (!err && must_read) {
         err = read_location(follower, &reason);

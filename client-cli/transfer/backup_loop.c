@@ -152,6 +152,7 @@ int backup_follow(const struct cli *cli, const struct backup_plan *plan)
     backup_node_init(&follower.node, &own, plan->follows);
     follower.bookmark = backup_bookmark_open(cli, plan);
     int status = plan->follows ? add_without_end(&follower) : add_once(&follower);
+    bucket_forget_reporter(follower.bucket);
     backup_bookmark_close(follower.bookmark); // so that no move follows the last point
     follower.bookmark = NULL;
     if (plan->follows && *cli->signal && follower.current.head.point != 0) {

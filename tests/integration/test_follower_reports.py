@@ -150,6 +150,21 @@ def a_backup_says_why_its_store_refuses_and_keeps_its_lag(folder):
 
 
 @test
+def a_backup_is_stuck_while_its_store_hangs(folder):
+    node = Server(folder, *IMPATIENT)
+    with S3Server() as s3:
+        env = s3.env(WEIR_S3_TIMEOUT_MS="500", AWS_MAX_ATTEMPTS="1000")
+        backups.follow(node, s3.url("weir"), env=env)
+        wait_row(node, "backup", "ok")
+        s3.inject("hang", times=None)
+        node.produce("/in/a", "1")
+        reason = wait_row(node, "backup", "stuck")["reason"]
+        expect(s3.url("weir") in reason, "another reason", reason)
+        s3.heal()
+        wait_row(node, "backup", "ok", lag_events=0, reason=None)
+
+
+@test
 def a_backup_that_is_refused_at_its_next_start_leaves_the_reason(folder):
     node, unit = Server(folder), Unit(f"@{folder}")
     with S3Server() as s3:
