@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/gone_notices.h"
@@ -384,7 +385,8 @@ static enum step on_disconnected(struct consumer *consumer,
         consumer->is_lost = true;
         consumer->losses = (struct losses){0};
     } else if (consumer->is_lost && losses_is_news(&consumer->losses, connection)) {
-        cli_remark(consumer->cli, "%s", connection->text);
+        cli_remark(consumer->cli, "%s",
+                   ancestry_explain(consumer->cli, connection->text, ANCESTRY_RESTART).text);
     }
     return STEP_ON;
 }
@@ -598,8 +600,12 @@ static enum step on_error(struct consumer *consumer, int err)
     enum step step = flush(consumer);
     if (step == STEP_ON) {
         progress_clear(&consumer->progress);
-        step = done(consumer, cli_failed(consumer->weir, err));
-        if (err == WEIR_ERR_FOREIGN) {
+        const struct explanation failure = ancestry_explain(
+            consumer->cli, weir_reason_text(consumer->weir),
+            consumer->file.path ? ANCESTRY_RESTART " with the same cursor file" : ANCESTRY_RESTART);
+        cli_say("%s", failure.text);
+        step = done(consumer, cli_status(err));
+        if (err == WEIR_ERR_FOREIGN && !failure.is_restored) {
             say_cluster(&consumer->file);
         }
     }

@@ -184,7 +184,7 @@ static int pause_at_node(struct exporter *exporter)
         }
     }
     if (outcome < 0) {
-        return archive_fail(&exporter->archive, outcome, "%s", weir_reason_text(exporter->weir));
+        return exporter_fail_with_client(exporter, outcome);
     }
     return *exporter->cli->signal ? ERR_CLOSED : 0;
 }
@@ -361,7 +361,8 @@ static int export_events(struct exporter *exporter)
     if (outcome == FINISHED || exporter->exported > 0) {
         cli_remark(exporter->cli, "%" PRIu64 "%s event%s exported%s", exporter->exported,
                    continues ? " new" : "", exporter->exported == 1 ? "" : "s",
-                   outcome == FINISHED ? "" : "; the same command continues");
+                   outcome == FINISHED || outcome == ERR_FOREIGN ? ""
+                                                                 : "; the same command continues");
     }
     if (outcome == FINISHED && is_new && exporter->exported == 0 && exporter->patterns.length > 0) {
         cli_remark(exporter->cli,

@@ -16,12 +16,14 @@ from released import Programs
 from weir_test import (
     CLI,
     ENVIRONMENT,
+    SERVER,
     SLOWNESS,
     Output,
     Server,
     expect,
     expect_equal,
     main,
+    run_weir,
     slow_test,
     test,
 )
@@ -128,6 +130,21 @@ def top_prints_one_page_for_a_monitor_or_the_nodes_user(folder: str) -> None:
         expect("1 stalled" in page and "\n  no route\n" in page and "\x1b" not in page, page)
     refused = server.weir("top", env={"WEIR_TOKEN": reader}, status=1)
     expect("monitor" in refused.stderr, "no remedy", refused)
+
+
+@test
+def top_says_that_the_cluster_was_restored(folder: str) -> None:
+    old, new = (Member(os.path.join(folder, name)) for name in ("old", "new"))
+    old.start_with().produce("/a", "1")
+    old.weir("backup", f"{folder}/backup", "--socket", f"{old.data}/socket")
+    path = {"PATH": os.path.dirname(SERVER) + ":" + os.environ["PATH"]}
+    run_weir("restore", f"{folder}/backup", "--data-dir", new.data, env=path, seconds=60)
+    with contextlib.closing(Top(old)) as top:
+        top.wait_for(r" 1 +up ")
+        old.kill()
+        new.port = old.port
+        new.start_with()
+        top.wait_for(r"(?s)was restored.*restart\s+this\s+command")
 
 
 @test

@@ -135,6 +135,45 @@ def a_running_consumer_does_not_cross(folder: str) -> None:
     expect_equal((running.wait(60), running.stdout.lines()), (FAILURE, ["saved", "lost"]))
 
 
+def last_words(folder: str, case: Disaster, successor: Member) -> dict[str, str]:
+    """Returns what running commands say when the successor takes the old node's port."""
+    old, jobs = case.old, ("-n", "/a", "--from", "beginning", "--subscription")
+    running = {
+        "consume": old.weir_start("consume", "--tail", "--cursor-file", str(case.covered_file)),
+        "group": old.weir_start("consume", "--tail", *jobs, "group"),
+        "exec": old.weir_start("exec", *jobs, "exec", "--", "echo", "done"),
+    }
+    export = old.weir_start("export", f"{folder}/archive/", "--follow", "--every", "1s")
+    for command in running.values():
+        command.stdout.wait_count(1)
+    wait_until(lambda: any(Path(folder, "archive").glob("*/*.gz")), "archived events")
+    running["export"] = export
+    old.kill()
+    successor.port = old.port
+    go_live(successor)
+    for name, command in running.items():
+        expect_equal(command.wait(60), FAILURE, name)
+    return {name: "\n".join(command.stderr.lines()) for name, command in running.items()}
+
+
+@test
+def running_commands_say_that_the_cluster_was_restored(folder: str) -> None:
+    case = Disaster(folder)
+    said = last_words(folder, case, case.new)
+    for name, text in said.items():
+        remedy = "--take-over" if name == "export" else "restart this command"
+        expect("was restored" in text and remedy in text, f"{name} lacks cause or remedy", text)
+        for advice in "check the addresses", "delete the file", "same command continues":
+            expect(advice not in text, f"{name} gives wrong advice", text)
+    expect_equal(consume(case.new, case.covered_file, *CONTINUE).lines[-1], "new")
+
+
+@test
+def running_commands_do_not_call_an_unrelated_cluster_restored(folder: str) -> None:
+    for name, text in last_words(folder, Disaster(folder), Member(f"{folder}/other")).items():
+        expect("check the addresses" in text and "was restored" not in text, name, text)
+
+
 @test
 def an_http_cursor_goes_on_if_it_is_covered_or_the_loss_is_accepted(folder: str) -> None:
     case = Disaster(folder)
