@@ -41,7 +41,7 @@ static bool may_use(struct weir *weir, const struct uuid *cluster)
                   ? reason_set(&reason, ERR_CLOSED, "this node has not joined cluster %s yet", own)
                   : reason_set(&reason, ERR_FOREIGN,
                                "this node belongs to another cluster, %s, not to %s; check the "
-                               "addresses",
+                               "addresses, or restart the client if the cluster was restored",
                                other, own);
     weir_drop(weir, err, reason.text);
     return false;

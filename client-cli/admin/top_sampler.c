@@ -13,7 +13,6 @@
 #include "client-cli/admin/follower_list.h"
 #include "client-cli/admin/screen.h"
 #include "client-cli/common/administrator.h"
-#include "client-cli/common/ancestry.h"
 #include "client-cli/common/cell.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/status_text.h"
@@ -113,9 +112,7 @@ static int connect_to(const struct top_sampler *sampler, const char *address,
     if (outcome == 0) {
         connection_options_follow_token(connection, *weir_out);
     }
-    return outcome < 0 ? reason_set(reason, outcome, "%s",
-                                    ancestry_explain(sampler->cli, why.text, ANCESTRY_RESTART).text)
-                       : outcome;
+    return outcome < 0 ? reason_set(reason, outcome, "%s", why.text) : outcome;
 }
 
 // Waits for a request, whose call has returned `err` and the ticket.

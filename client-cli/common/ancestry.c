@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "client-cli/common/clock.h"
-#include "proto/base/message.h"
 #include "proto/text/opaque_cursor.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, PATIENCE_MS = 10000, PAUSE_MS = 100 };
@@ -152,47 +151,4 @@ int ancestry_ask(const struct cli *cli, const char *cluster, struct ancestry *ou
             return cli_status_of_signal(cli);
         }
     }
-}
-
-static bool is_restored_at(const struct cli *cli, const char *address, const char *cluster)
-{
-    struct instant deadline = instant_add(clock_now(), duration_ms(PATIENCE_MS));
-    struct pollfd wake = {.fd = cli->wake_fd, .events = POLLIN};
-    enum ancestry_kind kind;
-    do {
-        struct ancestry ancestry = {0};
-        struct survey survey = {.cluster = cluster, .best = &ancestry};
-        kind = ask_node(cli, address, &survey) == 0 ? ancestry.kind : ANCESTRY_FOREIGN;
-        ancestry_deinit(&ancestry);
-    } while (kind == ANCESTRY_NOT_YET && !instant_reached(deadline, clock_now()) &&
-             poll(&wake, 1, PAUSE_MS) == 0);
-    return kind == ANCESTRY_ANCESTOR || kind == ANCESTRY_UNTOLD;
-}
-
-// Only the text tells which node libweir has refused, and which cluster it wanted.
-struct explanation ancestry_explain(const struct cli *cli, const char *failure, const char *remedy)
-{
-    static const char REFUSAL[] = ": this node belongs to another cluster, ";
-    struct explanation explanation = {0};
-    char address[CONNECTION_ADDRESS_SIZE];
-    char wanted[WEIR_UUID_TEXT_SIZE];
-    const char *refusal = strstr(failure, REFUSAL);
-    if (refusal && sscanf(refusal + strlen(REFUSAL), "%*36s, not to %36s", wanted) == 1) {
-        snprintf(address, sizeof address, "%.*s", (int)(refusal - failure), failure);
-        explanation.is_restored = is_restored_at(cli, address, wanted);
-    }
-    if (explanation.is_restored) {
-        message_format(explanation.text, sizeof explanation.text,
-                       "%s was restored from a backup, and is now another cluster. To use it, %s",
-                       address, remedy);
-    } else {
-        message_format(explanation.text, sizeof explanation.text, "%s", failure);
-    }
-    return explanation;
-}
-
-int ancestry_failed(const struct cli *cli, const struct weir *weir, int err)
-{
-    cli_say("%s", ancestry_explain(cli, weir_reason_text(weir), ANCESTRY_RESTART).text);
-    return cli_status(err);
 }

@@ -27,17 +27,3 @@ struct ancestry {
 int ancestry_ask(const struct cli *cli, const char *cluster, struct ancestry *out) MUST_CHECK;
 
 void ancestry_deinit(struct ancestry *ancestry);
-
-#define ANCESTRY_RESTART "restart this command"
-
-struct explanation {
-    bool is_restored;
-    char text[2 * REASON_LENGTH_MAX];
-};
-
-// Returns libweir's text of a failure. But if that refuses a node whose cluster was restored from
-// the client's, it says so instead, with the remedy. Asking that node may take some seconds.
-struct explanation ancestry_explain(const struct cli *cli, const char *failure, const char *remedy);
-
-// Like cli_failed, for a command that reconnects and so may meet a restored cluster.
-int ancestry_failed(const struct cli *cli, const struct weir *weir, int err);

@@ -14,7 +14,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/gone_notices.h"
@@ -385,8 +384,7 @@ static enum step on_disconnected(struct consumer *consumer,
         consumer->is_lost = true;
         consumer->losses = (struct losses){0};
     } else if (consumer->is_lost && losses_is_news(&consumer->losses, connection)) {
-        cli_remark(consumer->cli, "%s",
-                   ancestry_explain(consumer->cli, connection->text, ANCESTRY_RESTART).text);
+        cli_remark(consumer->cli, "%s", connection->text);
     }
     return STEP_ON;
 }
@@ -589,8 +587,8 @@ static enum step on_notice(struct consumer *consumer, const struct weir_notice *
 static void say_cluster(const struct cursor_file *file)
 {
     if (file->cluster[0]) {
-        cli_say("the cursor in %s belongs to cluster %s; to start over in another cluster, delete "
-                "the file",
+        cli_say("the cursor in %s belongs to cluster %s, and stays valid after a restore; to start "
+                "over in an unrelated cluster, delete the file",
                 file->path, file->cluster);
     }
 }
@@ -600,12 +598,8 @@ static enum step on_error(struct consumer *consumer, int err)
     enum step step = flush(consumer);
     if (step == STEP_ON) {
         progress_clear(&consumer->progress);
-        const struct explanation failure = ancestry_explain(
-            consumer->cli, weir_reason_text(consumer->weir),
-            consumer->file.path ? ANCESTRY_RESTART " with the same cursor file" : ANCESTRY_RESTART);
-        cli_say("%s", failure.text);
-        step = done(consumer, cli_status(err));
-        if (err == WEIR_ERR_FOREIGN && !failure.is_restored) {
+        step = done(consumer, cli_failed(consumer->weir, err));
+        if (err == WEIR_ERR_FOREIGN) {
             say_cluster(&consumer->file);
         }
     }

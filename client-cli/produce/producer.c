@@ -11,7 +11,6 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
 #include "client-cli/produce/produced_text.h"
@@ -294,7 +293,7 @@ static int on_error(struct producer *producer, int err)
 {
     (void)!flush(producer);
     progress_clear(&producer->progress);
-    int status = ancestry_failed(producer->cli, producer->weir, err);
+    int status = cli_failed(producer->weir, err);
     say_unknown(producer->unknown);
     uint64_t left = weir_pending(producer->weir);
     if (left > 0) {
@@ -387,9 +386,7 @@ static void on_connection(struct producer *producer, const struct weir_notice *n
     }
     if (is_lost == producer->is_lost) {
         if (is_lost && losses_is_news(&producer->losses, notice->connection)) {
-            cli_say(
-                "%s",
-                ancestry_explain(producer->cli, notice->connection->text, ANCESTRY_RESTART).text);
+            cli_say("%s", notice->connection->text);
         }
         return;
     }

@@ -11,7 +11,6 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-#include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/losses.h"
 #include "client-cli/common/views.h"
@@ -104,9 +103,7 @@ static int handle_notice(struct serve *serve, const struct weir_notice *notice)
         cli_say("cannot record the state of a program: %s", notice->produced->text);
     } else if (notice->kind == WEIR_NOTICE_DISCONNECTED &&
                losses_is_news(&serve->losses, notice->connection)) {
-        cli_remark(
-            serve->host.cli, "%s; connecting again",
-            ancestry_explain(serve->host.cli, notice->connection->text, ANCESTRY_RESTART).text);
+        cli_remark(serve->host.cli, "%s; connecting again", notice->connection->text);
         serve->is_disconnected = true;
     } else if (notice->kind == WEIR_NOTICE_CONNECTED && serve->is_disconnected) {
         cli_remark(serve->host.cli, "connected again");
@@ -134,7 +131,7 @@ static int serve_turn(struct serve *serve)
     const struct weir_notice *notice;
     int outcome = weir_wait_next(serve->host.weir, clock_timeout_ms(next), &notice);
     if (outcome < 0) {
-        return ancestry_failed(serve->host.cli, serve->host.weir, outcome);
+        return cli_failed(serve->host.weir, outcome);
     }
     return outcome == 0 ? handle_notice(serve, notice) : 0;
 }

@@ -21,7 +21,6 @@
 #include <unistd.h>
 
 #include "client-cli/common/ambiguous_id.h"
-#include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/subscriptions/backlog.h"
@@ -89,7 +88,7 @@ static void acknowledge(struct exec *exec, const struct acknowledgement *what)
     }
     int outcome = group_member_acknowledge(&exec->member, what);
     if (outcome < 0 && outcome != WEIR_ERR_NOT_FOUND) {
-        finish(exec, ancestry_failed(exec->cli, exec->member.weir, outcome));
+        finish(exec, cli_failed(exec->member.weir, outcome));
     }
 }
 
@@ -615,7 +614,7 @@ static void turn(struct exec *exec)
     if (outcome == WEIR_WOKEN) {
         on_woken(exec);
     } else if (outcome < 0) {
-        finish(exec, ancestry_failed(exec->cli, exec->member.weir, outcome));
+        finish(exec, cli_failed(exec->member.weir, outcome));
         exec->member.has_ended = true; // there is nobody to tell any more
     }
     if (outcome != 0) {

@@ -12,7 +12,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/line_source.h"
 #include "client-cli/common/pattern_hint.h"
@@ -72,7 +71,7 @@ static int acknowledge(struct group_consumer *consumer, const struct acknowledge
     }
     return outcome >= 0 || outcome == WEIR_ERR_NOT_FOUND
                ? 0
-               : done(status_out, ancestry_failed(consumer->cli, consumer->member.weir, outcome));
+               : done(status_out, cli_failed(consumer->member.weir, outcome));
 }
 
 // Of standard output, who has gone.
@@ -342,9 +341,7 @@ static int rest(struct group_consumer *consumer, const struct weir_notice **noti
         *notice_out = NULL;
         return on_woken(consumer, status_out);
     }
-    return outcome != 0
-               ? done(status_out, ancestry_failed(consumer->cli, consumer->member.weir, outcome))
-               : 0;
+    return outcome != 0 ? done(status_out, cli_failed(consumer->member.weir, outcome)) : 0;
 }
 
 static int follow(struct group_consumer *consumer)
@@ -357,7 +354,7 @@ static int follow(struct group_consumer *consumer)
         if (outcome == WEIR_NOTHING) {
             step = rest(consumer, &notice, &status);
         } else if (outcome != 0) {
-            step = done(&status, ancestry_failed(consumer->cli, consumer->member.weir, outcome));
+            step = done(&status, cli_failed(consumer->member.weir, outcome));
         }
         if (step == 0 && notice) {
             step = on_notice(consumer, notice, &status);

@@ -9,7 +9,6 @@
 #include <poll.h>
 #include <string.h>
 
-#include "client-cli/common/ancestry.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/subscriptions/definition_found.h"
 
@@ -126,8 +125,7 @@ static void on_disconnected(struct group_member *member, const struct weir_conne
         member->is_lost = true;
         member->losses = (struct losses){0};
     } else if (losses_is_news(&member->losses, connection)) {
-        cli_remark(member->cli, "%s",
-                   ancestry_explain(member->cli, connection->text, ANCESTRY_RESTART).text);
+        cli_remark(member->cli, "%s", connection->text);
     }
 }
 
@@ -364,7 +362,7 @@ void group_member_leave(struct group_member *member)
         is_over = outcome != 0 || member->has_ended;
     }
     if (outcome < 0) {
-        (void)ancestry_failed(member->cli, member->weir, outcome);
+        (void)cli_failed(member->weir, outcome);
     } else if (outcome == WEIR_LATE && has_pending(member)) {
         cli_say(
             "the last acknowledgements were not confirmed: their events may be delivered again");

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/link_name.h"
@@ -20,17 +19,9 @@
 
 enum { PIECE_BYTES = 64 * 1024 };
 
-static struct explanation explain(const struct exporter *exporter, const char *failure)
+static int fail_with_client(struct exporter *exporter, int err)
 {
-    return ancestry_explain(
-        exporter->cli, failure,
-        "run this export once with --take-over and without --follow, and then as before");
-}
-
-int exporter_fail_with_client(struct exporter *exporter, int err)
-{
-    return archive_fail(&exporter->archive, err, "%s",
-                        explain(exporter, weir_reason_text(exporter->weir)).text);
+    return archive_fail(&exporter->archive, err, "%s", weir_reason_text(exporter->weir));
 }
 
 static uint32_t current_day(void)
@@ -471,7 +462,7 @@ void exporter_on_disconnected(struct exporter *exporter, const struct weir_conne
         exporter->is_lost = true;
         exporter->losses = (struct losses){0};
     } else if (losses_is_news(&exporter->losses, connection)) {
-        cli_remark(exporter->cli, "%s", explain(exporter, connection->text).text);
+        cli_remark(exporter->cli, "%s", connection->text);
     }
 }
 
@@ -510,7 +501,7 @@ int exporter_follow_node(struct exporter *exporter)
     exporter->has_caught_up = false;
     int outcome = weir_subscribe(exporter->weir, &options, &exporter->subscription);
     if (outcome != 0) {
-        return exporter_fail_with_client(exporter, outcome);
+        return fail_with_client(exporter, outcome);
     }
     while (outcome == 0) {
         const struct weir_notice *notice;
@@ -522,7 +513,7 @@ int exporter_follow_node(struct exporter *exporter)
             return ERR_CLOSED;
         }
         if (outcome < 0) {
-            return exporter_fail_with_client(exporter, outcome);
+            return fail_with_client(exporter, outcome);
         }
         outcome = outcome == 0 ? on_notice(exporter, notice) : 0;
         struct instant now = clock_now();

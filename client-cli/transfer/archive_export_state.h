@@ -89,6 +89,3 @@ int exporter_follow_node(struct exporter *exporter) MUST_CHECK;
 
 // Says why the connection was lost, or does not come back.
 void exporter_on_disconnected(struct exporter *exporter, const struct weir_connection *connection);
-
-// Says why the client has failed, and returns `err`.
-int exporter_fail_with_client(struct exporter *exporter, int err);

@@ -184,7 +184,7 @@ static int pause_at_node(struct exporter *exporter)
         }
     }
     if (outcome < 0) {
-        return exporter_fail_with_client(exporter, outcome);
+        return archive_fail(&exporter->archive, outcome, "%s", weir_reason_text(exporter->weir));
     }
     return *exporter->cli->signal ? ERR_CLOSED : 0;
 }

@@ -133,7 +133,7 @@ def top_prints_one_page_for_a_monitor_or_the_nodes_user(folder: str) -> None:
 
 
 @test
-def top_says_that_the_cluster_was_restored(folder: str) -> None:
+def top_says_what_to_do_after_a_restore(folder: str) -> None:
     old, new = (Member(os.path.join(folder, name)) for name in ("old", "new"))
     old.start_with().produce("/a", "1")
     old.weir("backup", f"{folder}/backup", "--socket", f"{old.data}/socket")
@@ -144,7 +144,7 @@ def top_says_that_the_cluster_was_restored(folder: str) -> None:
         old.kill()
         new.port = old.port
         new.start_with()
-        top.wait_for(r"(?s)was restored.*restart\s+this\s+command")
+        top.wait_for(r"(?s)restart\s+the\s+client.*restored")
 
 
 @test

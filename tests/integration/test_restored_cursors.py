@@ -135,7 +135,7 @@ def a_running_consumer_does_not_cross(folder: str) -> None:
     expect_equal((running.wait(60), running.stdout.lines()), (FAILURE, ["saved", "lost"]))
 
 
-def last_words(folder: str, case: Disaster, successor: Member) -> dict[str, str]:
+def last_words(folder: str, case: Disaster) -> dict[str, str]:
     """Returns what running commands say when the successor takes the old node's port."""
     old, jobs = case.old, ("-n", "/a", "--from", "beginning", "--subscription")
     running = {
@@ -149,29 +149,24 @@ def last_words(folder: str, case: Disaster, successor: Member) -> dict[str, str]
     wait_until(lambda: any(Path(folder, "archive").glob("*/*.gz")), "archived events")
     running["export"] = export
     old.kill()
-    successor.port = old.port
-    go_live(successor)
+    case.new.port = old.port
+    go_live(case.new)
     for name, command in running.items():
         expect_equal(command.wait(60), FAILURE, name)
     return {name: "\n".join(command.stderr.lines()) for name, command in running.items()}
 
 
 @test
-def running_commands_say_that_the_cluster_was_restored(folder: str) -> None:
+def running_commands_say_what_to_do_after_a_restore(folder: str) -> None:
     case = Disaster(folder)
-    said = last_words(folder, case, case.new)
+    said = last_words(folder, case)
     for name, text in said.items():
-        remedy = "--take-over" if name == "export" else "restart this command"
-        expect("was restored" in text and remedy in text, f"{name} lacks cause or remedy", text)
-        for advice in "check the addresses", "delete the file", "same command continues":
-            expect(advice not in text, f"{name} gives wrong advice", text)
+        expect("restart the client if the cluster was restored" in text, name, text)
+    expect("same command continues" not in said["export"], "wrong advice", said["export"])
+    restarted = case.new.weir("export", f"{folder}/archive/", status=FAILURE)
+    expect("--take-over" in restarted.stderr, "no remedy", restarted)
+    expect("stays valid after a restore" in said["consume"], "wrong advice", said["consume"])
     expect_equal(consume(case.new, case.covered_file, *CONTINUE).lines[-1], "new")
-
-
-@test
-def running_commands_do_not_call_an_unrelated_cluster_restored(folder: str) -> None:
-    for name, text in last_words(folder, Disaster(folder), Member(f"{folder}/other")).items():
-        expect("check the addresses" in text and "was restored" not in text, name, text)
 
 
 @test
