@@ -1574,7 +1574,7 @@ components:
       properties:
         events: *integer
         bytes: *integer
-        at_least: {type: boolean, description: Counting stopped early.}
+        at_least: {type: boolean, description: Counting stopped early or the node lags.}
         unreached: {type: array, items: *integer, description: Members without the removal.}
         dry_run: {type: boolean}
         now: {type: boolean}
