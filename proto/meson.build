@@ -2,6 +2,7 @@ base_sources = files(
   'base/base64.c',
   'base/bytes.c',
   'base/compress.c',
+  'base/edit_distance.c',
   'base/ed25519.c',
   'base/err.c',
   'base/hash.c',

@@ -5,10 +5,12 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "client-cli/common/text_decoder.h"
 #include "client-cli/common/views.h"
 #include "client/weir.h"
+#include "proto/base/edit_distance.h"
 #include "proto/text/moment.h"
 #include "proto/text/opaque_cursor.h"
 #include "proto/text/parse.h"
@@ -147,12 +149,54 @@ void patterns_add(struct patterns *patterns, const char *pattern, struct option_
     patterns->texts[patterns->count++] = option_pattern(pattern, parser);
 }
 
+// Returns the command that was probably meant, or NULL.
+static const char *guess_command(const char *text, const struct command *const *commands)
+{
+    static const struct {
+        const char *word;
+        const char *command;
+    } synonyms[] = {
+        {"pub", "produce"},
+        {"publish", "produce"},
+        {"send", "produce"},
+        {"read", "consume"},
+        {"tail", "consume --follow"},
+        {"sub", "consume --follow"},
+        {"subscribe", "consume --follow"},
+        {"ls", "namespaces"},
+        {"list", "namespaces"},
+        {"topics", "namespaces"},
+    };
+    for (size_t i = 0; i < sizeof synonyms / sizeof synonyms[0]; i++) {
+        if (strcmp(text, synonyms[i].word) == 0) {
+            return synonyms[i].command;
+        }
+    }
+    const char *best = NULL;
+    size_t length = strlen(text);
+    unsigned limit = length < 6 ? 2 : 3;
+    for (; *commands; commands++) {
+        const char *name = (*commands)->name;
+        bool is_prefix = length >= 3 && strncmp(name, text, length) == 0;
+        unsigned distance = is_prefix ? 0 : edit_distance(text, name);
+        if (distance < limit) {
+            limit = distance;
+            best = name;
+        }
+    }
+    return best;
+}
+
 const struct command *option_command(const char *text, struct option_parser *parser)
 {
     for (const struct command *const *command = parser->cli->commands; *command; command++) {
         if (strcmp((*command)->name, text) == 0) {
             return *command;
         }
+    }
+    const char *guess = guess_command(text, parser->cli->commands);
+    if (guess) {
+        option_refuse(parser, "'%s' is not a weir command; did you mean `weir %s'?", text, guess);
     }
     option_refuse(parser, "'%s' is not a weir command; `weir help' lists them", text);
 }
@@ -165,6 +209,19 @@ int option_action(const struct action *actions, const char *text, struct option_
                       actions_join(actions, 0, " or ").text);
     }
     return index;
+}
+
+const char *option_destination(const char *text, const char *advice, struct option_parser *parser)
+{
+    static const char *const verbs[] = {"verify", "check",   "list",   "ls",  "show",
+                                        "status", "restore", "create", "help"};
+    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+        if (strcmp(text, verbs[i]) == 0 && access(text, F_OK) != 0) {
+            option_refuse(parser, "'%s' is not an action: %s. If you mean a path, write ./%s", text,
+                          advice, text);
+        }
+    }
+    return text;
 }
 
 bool option_is_cursor(const char *text)
@@ -259,7 +316,13 @@ void option_store(const struct option_row *row, void *input, const char *text,
     }
 }
 
+static void refuse_json(void *input, const char *text, struct option_parser *parser)
+{
+    option_refuse(parser, "there is no option --json; did you mean -o json?");
+}
+
 static const struct option_row report_rows[] = {
+    {"json", 0, NULL, NULL, NULL, .set = refuse_json},
     {"output", 'o', "FORMAT", NULL, "human, or json with one object per line (default: human)",
      VALUE_FORMAT, .size = sizeof(enum format), .choices = report_formats, .is_usual = true},
     {0},
@@ -290,6 +353,7 @@ static void apply_data_form(void *input, struct option_parser *parser)
 static const struct option_choice data_forms[] = {{"text"}, {"json"}, {0}};
 
 static const struct option_row event_rows[] = {
+    {"json", 0, NULL, NULL, NULL, .set = refuse_json},
     {"output", 'o', "FORMAT", NULL,
      "human, json, raw or data; json is one object per line, raw is the data and a newline, and "
      "data is the data byte for byte (default: human)",

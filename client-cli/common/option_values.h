@@ -46,6 +46,10 @@ const struct command *option_command(const char *text, struct option_parser *par
 // The index of the action with this name.
 int option_action(const struct action *actions, const char *text, struct option_parser *parser);
 
+// Returns `text` as a path to write to. A verb such as "verify" is refused with `advice`, unless
+// that path exists.
+const char *option_destination(const char *text, const char *advice, struct option_parser *parser);
+
 // Whether the text is meant as a cursor, of the command line or of HTTP.
 bool option_is_cursor(const char *text);
 

@@ -38,3 +38,15 @@ void pattern_hint(const struct cli *cli, const char *const *patterns, size_t cou
         }
     }
 }
+
+const char *pattern_hint_suffix(const char *pattern, bool is_whole)
+{
+    if (pattern[strspn(pattern, "0123456789")] == '\0') {
+        return ": -n takes a namespace; for a number of events use `weir last N'";
+    }
+    if (!strchr("/*", pattern[0])) {
+        return ": most names begin with '/'";
+    }
+    bool is_name = !strpbrk(pattern, "*?[") && !hint_for(pattern);
+    return is_whole && is_name ? ": for the namespaces below it, end the pattern with /**" : "";
+}

@@ -17,6 +17,7 @@
 #include "proto/base/limits.h"
 #include "proto/model/event_id.h"
 #include "proto/model/glob.h"
+#include "proto/text/parse.h"
 
 enum { ATTRIBUTES_MATCHED_MAX = 16 };    // what libweir takes
 enum { ALL_MARKS_HEARTBEAT_MS = 15000 }; // as over HTTP
@@ -347,6 +348,11 @@ static void refuse_to(void *input, const char *text, struct option_parser *parse
 
 static void refuse_operand(void *input, const char *text, struct option_parser *parser)
 {
+    uint64_t count;
+    if (parse_number(text, 1, INT64_MAX, &count)) {
+        option_refuse(parser, "unexpected argument '%s'; for the last events use --last %s", text,
+                      text);
+    }
     option_refuse(parser, "unexpected argument '%s'; to choose namespaces use -n '%s'", text, text);
 }
 
@@ -379,7 +385,7 @@ static const struct option_row rows[] = {
     {"namespace", 'n', "PATTERN", NULL, "Only events whose namespace matches; repeatable",
      AS_PATTERNS(struct options, patterns), .is_usual = true},
     {"tail", 't', NULL, NULL, "The same as --follow", .set = set_tail},
-    {"follow", 0, NULL, NULL, "Keep waiting for new events; do not stop at the end",
+    {"follow", 'f', NULL, NULL, "Keep waiting for new events; do not stop at the end",
      .set = set_tail, .is_usual = true},
     {"latest", 0, NULL, NULL,
      "Only the newest event of each namespace. That is the one with the highest ID; with --tail, "

@@ -516,7 +516,7 @@ static void say_nothing_printed(const struct consumer *consumer)
     } else if (subscribe->patterns_count == 1) {
         cli_remark(consumer->cli, "no events%s in namespaces that match '%s'%s",
                    is_whole ? "" : " from there on", subscribe->patterns[0],
-                   strchr("/*", subscribe->patterns[0][0]) ? "" : ": most names begin with '/'");
+                   pattern_hint_suffix(subscribe->patterns[0], is_whole));
     } else {
         cli_remark(consumer->cli, "no events%s%s", is_whole ? "" : " from there on",
                    subscribe->patterns_count > 0 ? " match" : "");

@@ -26,8 +26,9 @@ static const struct syntax get_syntax = {
     .surplus = ": get takes one id",
     .usage = "ID",
     .description = "Print one event.",
-    .examples = {"weir get 1.1", "weir get 1.1 -o json", "weir get 1-1 --output data > photo.jpg",
-                 "weir -p 3001 get 1.1 --after @1.1"},
+    .examples = {"weir get 1042.1", "weir get 1042.1 -o json",
+                 "weir get 1042-1 --output data > photo.jpg",
+                 "weir -p 3001 get 1042.1 --after @1042.1"},
 };
 
 static int print_found(const struct options *options, struct output *output,

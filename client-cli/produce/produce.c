@@ -210,7 +210,7 @@ static const struct option_row rows[] = {
 static const struct syntax produce_syntax = {
     .options = {rows, check_together},
     .uses = {{&after_option_set, offsetof(struct options, after)}},
-    .surplus = "; for data use -d",
+    .surplus = ": use -n for the namespace, -d for the data",
     .description = "Store events and print their ids, each as soon as it is durable.",
     .notes = "If the connection is lost, --lines and --json reconnect and continue. Events that "
              "were not acknowledged are sent again: a few may be stored twice, but none are lost. "
@@ -221,7 +221,7 @@ static const struct syntax produce_syntax = {
     .examples = {"weir produce -n /food/breakfast/eggs -d 'I made some eggs'",
                  "weir produce -n /photos --file egg.jpg",
                  "tail -F access.log | weir produce -n /web/access --lines - --quiet",
-                 "weir produce -n /food/lunch/salad -P 1.1 --attr type=green",
+                 "weir produce -n /food/lunch/salad -P 1042.1 --attr type=green",
                  "weir produce -n /orders -d 'two eggs' --replicas 2 --timeout 2s",
                  "weir produce -n /logins/9 -d x --ttl 1h",
                  "weir produce -n /accounts/7 -d +100 -d -30 --expect 1",

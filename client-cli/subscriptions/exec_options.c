@@ -131,7 +131,7 @@ const struct syntax exec_syntax = {
         "The data is passed on as it is: if it does not end with a newline, `read' in a shell "
         "returns 1 although it has read it. Use `read -r line || [ -n \"$line\" ]'.",
     .examples = {"weir exec --subscription mail -n '/orders/**' -- ./send-mail",
-                 "weir exec --subscription thumbs -j 8 --timeout 1m -- ./thumbnail",
+                 "weir exec --subscription thumbs -n /photos -j 8 --timeout 1m -- ./thumbnail",
                  "weir exec --subscription upper -n /upper --reply -- tr a-z A-Z",
                  "weir exec --subscription mail --stop-when-empty -- ./send-mail   # from cron"},
 };

@@ -85,7 +85,8 @@ static void check_options(void *input, struct option_parser *parser)
 static void set_location(void *input, const char *text, struct option_parser *parser)
 {
     struct options *options = input;
-    options->location = text;
+    options->location = option_destination(
+        text, "use `weir backup [--verify|--list] LOCATION' or `weir restore'", parser);
 }
 
 static void set_renew(void *input, const char *text, struct option_parser *parser)

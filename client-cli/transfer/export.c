@@ -96,7 +96,11 @@ static void check_bookmark(void *input, const char *name, struct option_parser *
 static void set_location(void *input, const char *text, struct option_parser *parser)
 {
     struct options *options = input;
-    options->location = text;
+    options->location =
+        option_destination(text,
+                           "use `weir export FILE' to write, `weir consume --archive LOCATION' to "
+                           "read an archive, or `weir followers' to list archives",
+                           parser);
 }
 
 static const struct option_row rows[] = {

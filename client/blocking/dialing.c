@@ -137,6 +137,9 @@ int dialing_begin(struct dialing *dialing, const char *address, int *fd_out, str
     if (parts.host[0] == '/' || parts.host[0] == '.') {
         return begin_unix(dialing, parts.host, fd_out, reason);
     }
+    if (strstr(parts.host, "://")) {
+        return reason_set(reason, ERR_CONNECT, "%s is a URL: give only HOST:PORT", parts.host);
+    }
     int failure = look_up_now(&parts, AI_NUMERICHOST, &dialing->found);
     if (failure == EAI_NONAME) {
         if (look_up_begin(&dialing->look_ups, &parts, &dialing->look_up) == 0) {

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/base/edit_distance.h"
 #include "server/config/config.h"
 #include "server/config/memory_budget.h"
 
@@ -155,32 +156,6 @@ void config_print(const struct config *config, const struct machine *machine, FI
         config->max_memory_mb * MIB,
         config->recent_cache_mb == CONFIG_AUTO ? UINT64_MAX : config->recent_cache_mb * MIB);
     memory_budget_print(&budget, out);
-}
-
-// Insertions, deletions and replacements between two short words.
-static unsigned edit_distance(const char *a, const char *b)
-{
-    enum { WORD_MAX = 40 };
-    unsigned row[WORD_MAX + 1];
-    size_t a_length = strlen(a);
-    size_t b_length = strlen(b);
-    if (a_length > WORD_MAX || b_length > WORD_MAX) {
-        return WORD_MAX;
-    }
-    for (unsigned j = 0; j <= b_length; j++) {
-        row[j] = j;
-    }
-    for (unsigned i = 1; i <= a_length; i++) {
-        unsigned diagonal = row[0];
-        row[0] = i;
-        for (unsigned j = 1; j <= b_length; j++) {
-            unsigned replaced = diagonal + (a[i - 1] == b[j - 1] ? 0 : 1);
-            unsigned shifted = (row[j] < row[j - 1] ? row[j] : row[j - 1]) + 1;
-            diagonal = row[j];
-            row[j] = replaced < shifted ? replaced : shifted;
-        }
-    }
-    return row[b_length];
 }
 
 const char *config_key_similar(const char *name)

@@ -101,7 +101,7 @@ def the_first_examples_work_at_a_node(folder: str) -> None:
     env["PATH"] = os.path.dirname(os.path.abspath(CLI)) + ":" + os.environ["PATH"]
     Path(folder, "video.mp4").write_text("film", encoding="utf-8")
     for page in (
-        "produce,consume,get,last,namespaces,transact,blob put,subscriptions create,"
+        "produce,consume,last,namespaces,transact,blob put,subscriptions create,"
         "subscriptions list,subscriptions reset,subscriptions retry,subscriptions replay,status,"
         "followers,ping,cluster status,cluster verify,retention list,export,access add,"
         "access change,access list,access remove,help,version,completion"
@@ -111,6 +111,19 @@ def the_first_examples_work_at_a_node(folder: str) -> None:
             ["bash", "-c", line], cwd=folder, env=env, input=b"", capture_output=True, timeout=60
         )
         expect(ended.returncode == 0, line, ended.stderr)
+
+
+@test
+def a_verb_is_a_destination_only_if_it_exists(folder: str) -> None:
+    env = {**ENVIRONMENT, **Server(folder).client_env(None)}
+    for command, verb in ("backup", "verify"), ("backup", "ls"), ("export", "list"):
+        for path, status in (verb, USAGE), (f"./{verb}", 0), (verb, 0):
+            ended = subprocess.run(
+                [CLI, command, path], cwd=folder, env=env, capture_output=True, timeout=60
+            )
+            expect_equal(ended.returncode, status, f"{command} {path}")
+            expect_equal(Path(folder, verb).exists(), status == 0, "whether it has written")
+            expect(status == 0 or f"./{verb}".encode() in ended.stderr, "no remedy", ended.stderr)
 
 
 @test

@@ -215,8 +215,8 @@ def nothing_found_is_said_on_a_terminal(folder):
     server = Server(folder)
     server.produce("/food", "x")
     for words, said in (
-        ("last -n 3", "no events in namespaces that match '3': most names begin with '/'"),
-        ("last -n /fod", "no events in namespaces that match '/fod'"),
+        ("last -n 3", "no events in namespaces that match '3': -n takes a namespace"),
+        ("last -n /fod", "no events in namespaces that match '/fod': for the namespaces below it"),
         ("consume -n food", "match 'food': most names begin with '/'"),
         ("consume -n /food --from end", "no events from there on in namespaces that match '/food'"),
         ("consume --from end", "no events from there on"),

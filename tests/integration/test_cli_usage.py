@@ -21,6 +21,28 @@ def refused(arguments, word, env=None):
 
 
 @test
+def a_wrong_guess_gets_the_right_spelling(_):
+    for line, hint in (
+        ("stauts", "`weir status'"),
+        ("help subscription", "`weir subscriptions'"),
+        ("pub", "`weir produce'"),
+        ("tail", "`weir consume --follow'"),
+        ("nonsense", "`weir help' lists them"),
+        ("produce /a hi", "-n for the namespace"),
+        ("consume --tail 2", "--last 2"),
+        ("consume -f --until 2.1", "never stops"),
+        ("consume --json", "-o json"),
+        ("status --json", "-o json"),
+        ("subscriptions list --json", "-o json"),
+    ):
+        refused(line.split(), hint)
+    url = "http://127.0.0.1:" + NOWHERE["WEIR_PORT"]
+    for words, env in (("-H", url), NOWHERE), ((), {"WEIR_HOST": url}):
+        result = run_weir("status", *words, env=env, status=NO_CONNECTION)
+        expect("is a URL" in result.stderr, "the cause", result)
+
+
+@test
 def options_that_contradict_each_other_are_named(_):
     for arguments, word in (
         (("consume", "-s", "1.1", "--from", "end"), "--from"),
