@@ -186,17 +186,6 @@ static bool takes_from_reader(const struct trial *trial, uint32_t removal)
     return false;
 }
 
-// Both histories of a forked strand use the same ids, so other nodes cannot tell which one is
-// meant.
-static bool reaches_by_branch(const struct stream *stream, const struct known_removal *known)
-{
-    uint16_t actor = known->branch_actor;
-    const struct history_strand *strand = history_strand(&stream->world->history, actor);
-    uint64_t passed = version_vector_get(&stream->place.passed, actor);
-    return actor != 0 && (!strand->is_retired || passed < strand->seal) &&
-           last_counter(known, actor) > passed;
-}
-
 // Whether the span includes the end of a sealed series, and the position goes on in another one.
 static bool crosses_seal(struct history *history, const struct position *position,
                          struct done_range span)
@@ -328,8 +317,7 @@ static bool is_cause(const struct trial *trial, uint32_t removal)
         return false;
     }
     if (!trial->is_maybe) {
-        return takes_from_reader(trial, removal) ||
-               ((trial->allowed & ALLOWANCE(BRANCH)) && reaches_by_branch(stream, known));
+        return takes_from_reader(trial, removal);
     }
     return (trial->allowed & allowances_of_removal(stream, known)) ||
            ((trial->allowed & ALLOWANCE(RANGE_SKIPPED)) && known->had_doubts) ||
