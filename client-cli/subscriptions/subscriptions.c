@@ -174,24 +174,24 @@ static int status_of_flush(const struct cli *cli, int outcome)
 
 static int print_row(struct output *output, const struct options *options,
                      const struct weir_subscription_row *row, const struct weir_result *result,
-                     const struct follower_numbers *follower)
+                     const char *parked)
 {
     bool is_list = options->action == ACTION_LIST;
     if (options->format == FORMAT_JSON) {
         return subscriptions_print_json(output, row, is_list ? NULL : result);
     }
-    return is_list ? subscriptions_print_line(output, row, follower)
+    return is_list ? subscriptions_print_line(output, row, parked)
                    : subscriptions_print_whole(output, row, result);
 }
 
-// Prints the rows of a result. `follower` is for a line of the list. 0 or ERR_*, after saying so.
+// Prints the rows of a result. `parked` is for a line of the list. 0 or ERR_*, after saying so.
 static int print_rows(const struct options *options, struct output *output,
-                      const struct weir_result *result, const struct follower_numbers *follower)
+                      const struct weir_result *result, const char *parked)
 {
     const struct weir_subscription_row *row;
     int outcome;
     while ((outcome = weir_result_subscription(result, &row)) == 0) {
-        int err = print_row(output, options, row, result, follower);
+        int err = print_row(output, options, row, result, parked);
         if (err != 0) {
             cli_say("%s", err_text(err));
             return err;
@@ -257,17 +257,16 @@ static int ask_for_some(struct weir *weir, enum format format, struct bytes *nam
     return count;
 }
 
-// A node of version 1.0.0 cannot tell these numbers.
-static struct follower_numbers wait_for_follower(struct weir *weir, uint64_t ticket)
+// The jobs that are parked now. A node of version 1.0.0 cannot tell.
+static struct cell wait_for_parked(struct weir *weir, uint64_t ticket)
 {
     const struct weir_result *result;
     const struct weir_follower *row;
     if (ticket == 0 || weir_wait_result(weir, ticket, -1, &result) != 0 || result->err != 0 ||
         weir_result_follower(result, &row) != 0) {
-        return (struct follower_numbers){cell_of_count(CELL_UNKNOWN, false), WEIR_FOLLOWER_UNKNOWN};
+        return cell_of_count(CELL_UNKNOWN, false);
     }
-    return (struct follower_numbers){cell_of_count(row->parked, row->is_parked_partial),
-                                     row->lag_ms};
+    return cell_of_count(row->parked, row->is_parked_partial);
 }
 
 // -1: go on.
@@ -275,7 +274,7 @@ static int list_one(const struct cli *cli, const struct options *options, struct
                     struct row_tickets tickets, struct output *output)
 {
     const struct weir_result *result = NULL;
-    const struct follower_numbers follower = wait_for_follower(weir, tickets.follower);
+    const struct cell parked = wait_for_parked(weir, tickets.follower);
     int outcome = weir_wait_result(weir, tickets.subscription, -1, &result);
     if (outcome == WEIR_WOKEN) {
         return cli_status_of_signal(cli);
@@ -290,7 +289,7 @@ static int list_one(const struct cli *cli, const struct options *options, struct
         cli_say("%s", result->text);
         return cli_status(result->err);
     }
-    int err = print_rows(options, output, result, &follower);
+    int err = print_rows(options, output, result, parked.text);
     return err != 0 ? cli_status(err) : status_of_flush(cli, output_flush(output));
 }
 

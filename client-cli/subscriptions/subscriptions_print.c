@@ -52,20 +52,18 @@ int subscriptions_print_head(struct output *output)
 }
 
 int subscriptions_print_line(struct output *output, const struct weir_subscription_row *row,
-                             const struct follower_numbers *follower)
+                             const char *parked)
 {
     int err = row->is_lag_unknown ? output_text(output, "%12s ", "unknown")
                                   : output_text(output, "%12" PRIu64 " ", row->lag_events);
-    uint64_t lag_ms = row->is_coordinated && !row->is_lag_unknown ? row->lag_ms : follower->lag_ms;
-    char lag[32] = "-";
-    if (lag_ms != WEIR_FOLLOWER_UNKNOWN) {
-        snprintf(lag, sizeof lag, "%" PRIu64 ".%03u s", lag_ms / 1000, (unsigned)(lag_ms % 1000));
-    }
     if (err == 0 && row->is_coordinated) {
-        err = output_text(output, "%14s %9" PRIu32 " %9" PRIu64 " %9s  ", lag, row->consumers,
-                          row->in_flight, follower->parked.text);
+        char lag[32];
+        snprintf(lag, sizeof lag, "%" PRIu64 ".%03u s", row->lag_ms / 1000,
+                 (unsigned)(row->lag_ms % 1000));
+        err = output_text(output, "%14s %9" PRIu32 " %9" PRIu64 " %9s  ",
+                          row->is_lag_unknown ? "-" : lag, row->consumers, row->in_flight, parked);
     } else if (err == 0) {
-        err = output_text(output, "%14s %9s %9s %9s  ", lag, "-", "-", follower->parked.text);
+        err = output_text(output, "%14s %9s %9s %9s  ", "-", "-", "-", parked);
     }
     err = err != 0 ? err : status_append_plain(&output->buffer, row->name);
     return err != 0 ? err : output_text(output, "\n");

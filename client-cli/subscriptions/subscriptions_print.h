@@ -1,20 +1,13 @@
 // What `weir subscriptions` prints: rows for people, and as JSON.
 #pragma once
 
-#include "client-cli/common/cell.h"
 #include "client-cli/common/output.h"
 #include "client/weir.h"
-
-// What a line of the table takes from the subscription's row in `weir followers`.
-struct follower_numbers {
-    struct cell parked;
-    uint64_t lag_ms; // or WEIR_FOLLOWER_UNKNOWN
-};
 
 // The head of the table, and a line of it. ERR_MEMORY, ERR_INVALID: what the node sent is no text.
 int subscriptions_print_head(struct output *output) MUST_CHECK;
 int subscriptions_print_line(struct output *output, const struct weir_subscription_row *row,
-                             const struct follower_numbers *follower) MUST_CHECK;
+                             const char *parked) MUST_CHECK;
 
 // All that is known of one, for people, with the consumers that the result has. The same errors,
 // and ERR_CORRUPT.

@@ -394,8 +394,8 @@ def subscriptions_are_listed_and_shown(folder):
     expect_equal(show(server, "two")["lag_events"], 1, "the lag of what nobody coordinates")
     table = server.weir("subscriptions", "list").lines
     expect_equal([line.split()[-1] for line in table], ["NAME", "one", "two"])
-    expect_equal(table[2].split()[2], "s", "the unit of the age of what nobody coordinates")
-    expect_equal(rows[1]["lag_ms"], None, "JSON has only the age that a coordinator knows")
+    expect_equal(table[2].split()[1], "-", "lag in time of what nobody coordinates")
+    expect_equal(rows[1]["lag_ms"], None, "the same in JSON")
     row = show(server, "two")
     expect_equal(row["lag_ms"], None, "the same where it is shown")
     expect_equal(row["patterns"], ["/a/*"], "patterns")
