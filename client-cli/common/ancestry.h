@@ -4,7 +4,7 @@
 
 #include "client-cli/common/command.h"
 
-// What the given cluster is to the nodes' cluster. Of several nodes' answers, the highest counts.
+// How the given cluster is related to the nodes' cluster. The highest of several answers counts.
 enum ancestry_kind {
     ANCESTRY_FOREIGN,
     ANCESTRY_NOT_YET, // the node is still starting or catching up

@@ -60,7 +60,7 @@ int follower_hear_report(struct durable *durable, struct bytes reason, bool has_
                          uint32_t behind_ms) MUST_CHECK;
 
 // These return the newest note in the log, and the note that should be there. The phase is
-// FOLLOWER_UNHEARD if there is none. The reason is valid until the next event or report.
+// FOLLOWER_UNHEARD without a note. The reason is valid until the next event or report.
 struct follower_note follower_stored_note(const struct durable *durable);
 struct follower_note follower_current_note(const struct durable *durable);
 

@@ -41,7 +41,7 @@ function exactly(value, units = { "": 1 }) {
 }
 
 /**
- * Compares the beginnings of two patterns. It may find an overlap where there is none.
+ * Compares the beginnings of two patterns. It may report an overlap that does not exist.
  * @param {string} a
  * @param {string} b
  */
