@@ -216,3 +216,24 @@ foreach name, seconds : integration_tests
     timeout: seconds,
   )
 endforeach
+
+# The part `languages`. Each name begins with the language whose toolchain the file needs.
+# LANGUAGE_scenarios is test_package_scenarios.py, with the package of that language.
+language_tests = [
+  'go_scenarios',
+  'java_scenarios',
+  'rust_scenarios',
+  'elixir_scenarios',
+]
+foreach name : language_tests
+  test(
+    name,
+    python,
+    args: files('test_@0@.py'.format(name.endswith('_scenarios') ? 'package_scenarios' : name)),
+    env: {'WEIR_BUILD': meson.project_build_root(), 'WEIR_TEST_PACKAGE': name.split('_')[0]},
+    protocol: 'tap',
+    suite: 'languages',
+    depends: [server, weir],
+    timeout: 600,
+  )
+endforeach

@@ -36,6 +36,11 @@ class Job:
     def name(self) -> str:
         return f"{self.part}/{self.test}"
 
+    @property
+    def language(self) -> str | None:
+        """The language whose toolchain the job needs, if any."""
+        return self.test.partition("_")[0] if self.part == "languages" else None
+
 
 @dataclasses.dataclass
 class Result:

@@ -54,6 +54,7 @@ ROTATING = {
     ),
     "tsan": Part("tests again, with the thread sanitizer", TSAN, "threads", patience=10),
     "fuzz": Part("a short run of each fuzzer", ASAN, "fuzz", patience=3),
+    "languages": Part("clients in Go, Java, Rust, Elixir, C# and Ruby", PLAIN, "languages", 3),
 }
 PARTS = {**QUICK, **REGULAR, **ROTATING}
 

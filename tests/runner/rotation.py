@@ -1,4 +1,4 @@
-"""Divides the slow, sanitized and fuzz jobs into shares, of which each run of CI takes one.
+"""Divides the jobs of the rotating parts into shares, of which each run of CI takes one.
 
 The machine remembers whose turn it is. So consecutive runs cover all shares, a share that has
 failed comes again, and a further commit does not change the choice that a developer has tried.
@@ -19,10 +19,14 @@ SHARES = range(1, 7)
 SIMULATOR_SHARE: int = SHARES[0]  # only one share compiles the sanitized simulator
 # That share gets a third as many of the other jobs as each other share.
 SHARES_BY_HASH: list[int] = [SIMULATOR_SHARE, *SHARES[1:], *SHARES[1:], *SHARES[1:]]
+# Only one share installs a language's toolchain and builds its package.
+LANGUAGE_SHARES = {"go": 2, "java": 3, "rust": 4, "elixir": 5, "csharp": 6, "ruby": 6}
 
 
 def share_of(job: Job) -> int:
     """Depends on no other job, so that a new test cannot make an old one miss its turn."""
+    if job.language:
+        return LANGUAGE_SHARES[job.language]
     if job.part == "asan" and "tests/simulation/simulation" in job.targets:
         return SIMULATOR_SHARE
     return SHARES_BY_HASH[hashlib.sha256(job.name.encode()).digest()[0] % len(SHARES_BY_HASH)]

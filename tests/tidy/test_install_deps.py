@@ -46,6 +46,16 @@ CASES = [  # the system, the options, the exit status, a text that is printed, a
         [], 1, " libjansson-dev ", "http",
     ),
     ("the quick tests need no npm", DEBIAN, ["--quick-tests"], 0, "shellcheck", "npm"),
+    (
+        "a toolchain on PATH is taken",
+        {**DEBIAN, "go": "echo go version go1.100.0 linux/amd64", "gofmt": ":"},
+        ["--language", "go"], 0, "", "install",
+    ),
+    (
+        "a toolchain that is too old is not taken",
+        {**DEBIAN, "javac": "echo javac 11.0.2", "mvn": ":"},
+        ["--language", "java"], 0, "default-jdk-headless", "rocksdb",
+    ),
 ]  # fmt: skip
 
 

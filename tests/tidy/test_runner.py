@@ -131,6 +131,11 @@ def the_share_of_the_sanitized_simulator_has_fewer_other_jobs() -> bool:
     return len(counts) == len(rotation.SHARES) - 1 and 2 * beside_simulator < min(counts.values())
 
 
+def the_jobs_of_a_language_are_in_one_share() -> bool:
+    shares = {rotation.share_of(shell(f"go_{n}", ":", "languages")) for n in range(9)}
+    return len(shares) == 1 and set(rotation.LANGUAGE_SHARES.values()) <= set(rotation.SHARES)
+
+
 def consecutive_runs_of_ci_take_each_rotating_job_once():
     jobs = [shell(str(n), ":", "asan") for n in range(9)]
     runs = [run([shell("a", ":"), *jobs], "--ci", "--rotate")[1] for _ in rotation.SHARES]
@@ -164,6 +169,7 @@ if __name__ == "__main__":
         only_ci_fails_for_a_skip,
         ci_may_lack_micromamba_but_not_fail_to_download,
         the_share_of_the_sanitized_simulator_has_fewer_other_jobs,
+        the_jobs_of_a_language_are_in_one_share,
         consecutive_runs_of_ci_take_each_rotating_job_once,
         a_share_stays_until_ci_has_passed_it,
     ):

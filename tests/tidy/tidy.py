@@ -11,7 +11,7 @@ import tempfile
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
-IGNORED_FOLDERS = {".git", "__pycache__", "weir-data", "node_modules"}
+IGNORED_FOLDERS = {".git", "__pycache__", "weir-data", "node_modules", "target", "_build", "obj"}
 
 COMMENT_OR_LITERAL = re.compile(
     r"""//[^\n]* | /\*.*?(?:\*/|\Z) | "(?:\\.|[^"\\\n])*. | '(?:\\.|[^'\\\n])*.""",
