@@ -13,7 +13,8 @@
 
 enum {
     OWNER_DIGITS = 8,
-    NOTE_MARK = 0x80, // in the place of the layout version of checkpoint_tail.h
+    NOTE_MARK = 0x80,        // in the place of the layout version of checkpoint_tail.h
+    NOTE_HEARD_LATER = 0x80, // added to the phase
     NOTE_HEAD_LENGTH = 14,
     ROW_HEAD_LENGTH = 41,
     TEXT_HEAD_LENGTH = 2,
@@ -146,6 +147,7 @@ int follower_note_encode(const struct follower_note *note, struct buffer *out)
 {
     assert(note->phase != FOLLOWER_UNHEARD);
     uint8_t head[NOTE_HEAD_LENGTH] = {NOTE_MARK, (uint8_t)note->phase};
+    head[1] |= note->may_be_heard_later ? NOTE_HEARD_LATER : 0;
     store_be64(head + 2, note->heard_ms);
     store_be32(head + 10, note->behind_ms);
     int err = buffer_append(out, bytes_of(head, sizeof head));
@@ -154,11 +156,15 @@ int follower_note_encode(const struct follower_note *note, struct buffer *out)
 
 bool follower_note_decode(struct bytes tail, struct follower_note *note_out)
 {
-    if (tail.length < NOTE_HEAD_LENGTH || tail.data[0] != NOTE_MARK ||
-        tail.data[1] < FOLLOWER_RUNNING || tail.data[1] > FOLLOWER_SILENT) {
+    if (tail.length < NOTE_HEAD_LENGTH || tail.data[0] != NOTE_MARK) {
         return false;
     }
-    struct follower_note note = {.phase = (enum follower_phase)tail.data[1],
+    int phase = tail.data[1] & ~NOTE_HEARD_LATER;
+    if (phase < FOLLOWER_RUNNING || phase > FOLLOWER_SILENT) {
+        return false;
+    }
+    struct follower_note note = {.phase = (enum follower_phase)phase,
+                                 .may_be_heard_later = tail.data[1] & NOTE_HEARD_LATER,
                                  .heard_ms = load_be64(tail.data + 2),
                                  .behind_ms = load_be32(tail.data + 10)};
     struct bytes rest = bytes_of(tail.data + NOTE_HEAD_LENGTH, tail.length - NOTE_HEAD_LENGTH);

@@ -53,9 +53,10 @@ enum follower_phase {
 // The last news of a bookmark's owner. It is stored as the tail of a checkpoint.
 struct follower_note {
     enum follower_phase phase;
-    uint64_t heard_ms;   // since 1970; 0: unknown
-    struct bytes reason; // why it is stuck; empty if it is not
-    uint32_t behind_ms;  // a longer lag makes it behind; 0: FOLLOWER_BEHIND_MS
+    uint64_t heard_ms;       // since 1970; 0: unknown
+    struct bytes reason;     // why it is stuck; empty if it is not
+    uint32_t behind_ms;      // a longer lag makes it behind; 0: FOLLOWER_BEHIND_MS
+    bool may_be_heard_later; // `heard_ms` is from an earlier note, which reports may have followed
 };
 
 // Copies the text as one line of valid UTF-8, cut between two characters. Returns the copy.

@@ -122,7 +122,7 @@ void follower_note_generation(struct durable *durable)
 static bool has_missed_end(const struct follower_note *note, const struct follower_note *before)
 {
     return note->phase == FOLLOWER_SILENT && before->phase == FOLLOWER_ENDED &&
-           note->heard_ms != 0 && note->heard_ms < before->heard_ms;
+           note->heard_ms < before->heard_ms;
 }
 
 // Returns the id of the note that counts, or the none id.
@@ -182,7 +182,7 @@ struct follower_note follower_current_note(const struct durable *durable)
         note = (struct follower_note){follower->phase, heard_ms, buffer_bytes(&follower->reason),
                                       follower->behind_ms};
     } else if (note.phase == FOLLOWER_RUNNING) {
-        note.heard_ms = 0; // any number of reports may have followed that note
+        note.may_be_heard_later = true;
     }
     if (note.phase == FOLLOWER_RUNNING && is_quiet && has_listened_long_enough(durable)) {
         note.phase = FOLLOWER_SILENT;
@@ -196,7 +196,7 @@ static enum follower_phase describe_bookmark(const struct durable *durable,
     const struct follower_note note = follower_current_note(durable);
     bool is_halted = note.reason.length == 0 && durable->follower.is_halted;
     row->reason = is_halted ? bytes_of_text(TEXT_HALTED) : note.reason;
-    if (note.heard_ms == 0) {
+    if (note.phase == FOLLOWER_UNHEARD || note.may_be_heard_later) {
         return note.phase == FOLLOWER_RUNNING ? FOLLOWER_UNHEARD : note.phase;
     }
     uint64_t now_ms = service_wall_ms(durable->groups->service);

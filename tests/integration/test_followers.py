@@ -336,13 +336,18 @@ def all_members_agree_also_after_the_loss_of_a_coordinator(folder: str) -> None:
         wait_until(lambda: set(column(cluster[3], "state").values()) == {"ok"}, "the new states")
 
 
-@test
-def a_coordinator_that_was_cut_off_learns_of_ends(folder: str) -> None:
+def check_ends_during_a_partition(folder: str, restarts: bool) -> None:
     with Cluster(folder, 2, QUICK) as cluster:
         for name in LINKS:
             create(cluster[1], name)
             report(cluster[1], name)
+        for node in cluster.running():
+            node.produce("/other", "is stored after all earlier notes")
         cluster.wait_equal()
+        if restarts:
+            cluster[2].stop()
+            cluster[2].start()
+            cluster.wait_ready()
         cluster.proxy.part([1], [2])
         cluster[2].produce_lines("/other", ["gives its notes higher ids"] * 1000)
         for name in LINKS:
@@ -352,6 +357,16 @@ def a_coordinator_that_was_cut_off_learns_of_ends(folder: str) -> None:
         cluster.wait_equal()
         for node in cluster.running():
             wait_until(lambda: set(column(node, "state").values()) == {"away"}, "the ends")
+
+
+@test
+def a_coordinator_that_was_cut_off_learns_of_ends(folder: str) -> None:
+    check_ends_during_a_partition(folder, restarts=False)
+
+
+@test
+def a_coordinator_that_has_heard_no_report_learns_of_ends(folder: str) -> None:
+    check_ends_during_a_partition(folder, restarts=True)
 
 
 @test
