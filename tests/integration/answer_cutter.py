@@ -15,6 +15,7 @@ class AnswerCutter:
     def __init__(self, node, budget=None, stalls=False):
         self.node, self.budget, self.stalls = node, budget, stalls
         self.cuts = 0
+        self.is_mute = False  # sets the budget to 0, also for the open connections
         self.refused = None  # a request with these bytes ends its connection
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
@@ -44,6 +45,7 @@ class AnswerCutter:
                 if probing.is_set():
                     client.sendall(piece)
                     continue
+                left = 0 if self.is_mute else left
                 client.sendall(piece[:left])
                 if left is not None and (left := left - len(piece)) < 0:
                     self.cuts += 1

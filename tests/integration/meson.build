@@ -105,6 +105,7 @@ integration_tests = {
   'openapi': 120,
   'operations': 120,
   'package_aggregates': 180,
+  'package_blobs': 180,
   'package_managing': 180,
   'package_processors': 300,
   'package_scenarios': 300,

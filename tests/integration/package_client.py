@@ -3,46 +3,60 @@
 Each package has a program in package_adapters/, which gets the URLs of the nodes as arguments. It
 reads one JSON command per line, {"do": NAME, ...}, and answers with any number of {"item": ...},
 followed by {"ok": ...} or {"error": CLASS, "detail": ...}. A caller's error has the class Mistake.
+
+The tests take Python and JavaScript, or the package that WEIR_TEST_PACKAGE names. The adapters for
+Go, Java, Rust and Elixir have only the commands of test_package_scenarios.py and of the benchmark.
 """
 
 import functools
 import json
 import os
-import pathlib
 import subprocess
 import sys
 
+from toolchains import ADAPTERS, adapter
 from weir_test import SLOWNESS, Process, expect, expect_equal, slow_test, test
 
-ADAPTERS = pathlib.Path(__file__).resolve().parent / "package_adapters"
-PACKAGES = {
+COMPILED = ("go", "java", "rust", "elixir")
+COMMANDS = {
     "python": [sys.executable, "-B", str(ADAPTERS / "adapter.py"), "blocking"],
     "asyncio": [sys.executable, "-B", str(ADAPTERS / "adapter.py"), "asyncio"],
     "javascript": ["node", str(ADAPTERS / "adapter.mjs")],
+    # Only Debian's Python sees Debian's uvloop.
+    "uvloop": ["/usr/bin/python3", "-B", str(ADAPTERS / "adapter.py"), "uvloop"],
 }
-# Only Debian's Python sees Debian's uvloop.
-COMMANDS = PACKAGES | {"uvloop": ["/usr/bin/python3", "-B", str(ADAPTERS / "adapter.py"), "uvloop"]}
+VARIABLES = {
+    "ca": ["ADAPTER_CA", "NODE_EXTRA_CA_CERTS"],
+    "cluster": ["ADAPTER_CLUSTER"],
+    "token": ["WEIR_TOKEN"],
+    "token_file": ["ADAPTER_TOKEN_FILE"],
+}
+CHOSEN = os.environ.get("WEIR_TEST_PACKAGE")
+PACKAGES = [CHOSEN] if CHOSEN else ["python", "asyncio", "javascript"]
 
 
 class Client:
     """A running adapter."""
 
-    def __init__(self, package, *nodes, timeout=30 * SLOWNESS, token=None, cluster=None):
+    def __init__(self, package, *nodes, timeout=30 * SLOWNESS, base="http://127.0.0.1", **options):
+        """The options are cluster, ca, and token or token_file, which a token function reads."""
         self.package = package
-        urls = [f"http://127.0.0.1:{node.port}" for node in nodes]
-        env = {"ADAPTER_TIMEOUT": str(timeout), **({"WEIR_TOKEN": token} if token else {})}
-        env |= {"ADAPTER_CLUSTER": cluster} if cluster else {}
-        self.process = Process([*COMMANDS[package], *urls], env=env, stdin=subprocess.PIPE)
-        self.taken = 0
+        env = {"ADAPTER_TIMEOUT": str(timeout)}
+        for name, value in options.items():
+            env |= dict.fromkeys(VARIABLES[name], str(value)) if value else {}
+        command = [str(adapter(package))] if package in COMPILED else COMMANDS[package]
+        urls = [f"{base}:{node.port}" for node in nodes]
+        self.process = Process([*command, *urls], env=env, stdin=subprocess.PIPE)
+        self.offset = 0  # of the next line in its output
 
     def send(self, do, **arguments):
         self.process.popen.stdin.write(json.dumps({"do": do, **arguments}).encode() + b"\n")
         return self
 
     def line(self):
-        self.process.stdout.wait_count(self.taken + 1, seconds=45)
-        self.taken += 1
-        return json.loads(self.process.stdout.lines()[self.taken - 1])
+        output, begin = self.process.stdout, self.offset
+        self.offset = output.wait(lambda: output.data.find(b"\n", begin) + 1, "a line", 45)
+        return json.loads(output.data[begin : self.offset])
 
     def take(self, kind):
         line = self.line()
@@ -69,10 +83,14 @@ class Client:
 
 def scenario(function):
     """Makes a test for each package. AsyncWeir shares its logic with Weir, so it runs seldom."""
-    for package in COMMANDS:
+    for package in [CHOSEN] if CHOSEN else COMMANDS:
         each = functools.partial(function, package=package)
         each.__name__ = f"{package}_{function.__name__}"
         (slow_test if package in ("asyncio", "uvloop") else test)(each)
+
+
+def subscribe(node, name, *options):
+    node.weir("subscriptions", "create", name, "-n", f"/{name}", *options)
 
 
 def texts(node, namespace):

@@ -1,39 +1,35 @@
 #!/usr/bin/env python3
-"""The same scenarios for the packages in clients/, while nodes die and answers are cut off."""
+"""The same scenarios for every package in clients/, while nodes die and answers are cut off."""
 
 import functools
-import hashlib
 import json
 import os
-import pathlib
-import random
 
 from answer_cutter import AnswerCutter
+from certificates import Authority
 from cluster import Cluster
-from linked_blobs import LINKED_LAYOUTS, expect_one_start, parts_of_a_link, store_layout
-from package_client import PACKAGES, Client, numbers, remove, scenario, texts
-from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, test_seed, wait_until
+from http_requests import ask
+from package_client import CHOSEN, COMPILED, PACKAGES, Client, numbers, remove, scenario
+from package_client import subscribe, texts
+from small_disk import fill_with_file, small_disk
+from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, wait_until
 
-MEBIBYTE = 1024 * 1024
-
-
-def subscribe(node, name, *options):
-    node.weir("subscriptions", "create", name, "-n", f"/{name}", *options)
-
-
-def blob_file(folder, size):
-    seed = test_seed(33)
-    print(f"# seed {seed}")
-    content = random.Random(seed).randbytes(size)
-    path = pathlib.Path(folder, f"blob-{size}")
-    path.write_bytes(content)
-    return str(path), content, "sha256-" + hashlib.sha256(content).hexdigest()
+# The unit of the timeouts that a test waits for. A virtual machine's first request is slow.
+MOMENT = 3 if CHOSEN in ("java", "elixir") else SLOWNESS
 
 
-def expect_blob(client, folder, name, content):
-    path = os.path.join(folder, "fetched")
-    client.ask("get_blob", hash=name, path=path)
-    expect(pathlib.Path(path).read_bytes() == content, "the blob has other bytes")
+def shown(node: Server, name: str) -> dict:
+    return json.loads(node.weir("subscriptions", "show", name, "--output", "json").stdout)
+
+
+def read(client: Client, pattern: str, field: str = "text") -> list:
+    return [event[field] for event in client.send("consume", patterns=[pattern]).items()]
+
+
+def work(client: Client, subscription: str, **options: object) -> list[tuple[str, int]]:
+    """Returns the text and the attempt of each job."""
+    jobs = client.send("work", subscription=subscription, **options).items()
+    return [(job["text"], job["attempt"]) for job in jobs]
 
 
 @test
@@ -89,10 +85,10 @@ def repeats_a_produce_with_a_lost_answer_only_if_that_is_safe(folder, package):
         numbered = Client(package, cutter, node).ask("produce", namespace="/b", data="v", expect=0)
         expect_equal(numbered["number"], 1, "number")
         client = Client(package, cutter, node)
-        client.fails("UnknownOutcome", "produce_batch", namespace="/a", data=["plain", {"b": 1}])
-        client = Client(package, cutter, timeout=1)
+        client.fails("UnknownOutcome", "produce_batch", namespace="/a", data=["plain", "batch"])
+        client = Client(package, cutter, timeout=MOMENT)
         client.fails("UnknownOutcome", "produce", namespace="/a", data="never answered", key="n")
-    expect_equal(sorted(texts(node, "/*")), ["key", "never answered", "plain", "v", '{"b":1}'])
+    expect_equal(sorted(texts(node, "/*")), ["batch", "key", "never answered", "plain", "v"])
 
 
 @scenario
@@ -127,7 +123,7 @@ def resumes_reads_that_are_cut_off_or_stall(folder, package):
         expect_equal([event["text"] for event in rest], numbers(200)[150:])
         expect(cutter.cuts >= 6, "too few answers were cut off", cutter.cuts)
 
-        client = Client(package, staller, node, timeout=3 * SLOWNESS)
+        client = Client(package, staller, node, timeout=3 * MOMENT)
         events = client.send("consume", patterns=["/a"]).items()
         expect_equal(([event["text"] for event in events], staller.cuts), (numbers(200), 1))
 
@@ -138,7 +134,7 @@ def follows_the_latest_events_through_cuts_and_a_stall(folder, package):
     lines = [{"namespace": f"/a/{n}", "data": age} for age in ("old", "new") for n in range(100)]
     node.weir("produce", "--json", "-", stdin="".join(json.dumps(line) + "\n" for line in lines))
     with AnswerCutter(node, 9000) as cutter, AnswerCutter(node, 5000, stalls=True) as staller:
-        client = Client(package, staller, cutter, timeout=2 * SLOWNESS)
+        client = Client(package, staller, cutter, timeout=2 * MOMENT)
         client.send("consume", patterns=["/a/*"], latest=True, follow=True, limit=101)
         events = [client.take("item") for _ in range(100)]
         node.produce("/a/0", "newer")
@@ -155,7 +151,8 @@ def reports_removed_events(folder, package):
     cursor = client.send("consume", patterns=["/a"], limit=1).items()[0]["cursor"]
     remove(node, ids[1])
     detail = client.fails("Gone", "consume", patterns=["/a"], start=cursor)["detail"]
-    expect("on_gone" in detail or "onGone" in detail, "the package's option is not named", detail)
+    if package not in COMPILED:
+        expect("on_gone" in detail or "onGone" in detail, "the option is not named", detail)
     items = client.send("consume", patterns=["/a"], start=cursor, gone=True).items()
     expect_equal([item.get("text", "gone") for item in items], ["gone", "3"])
 
@@ -163,15 +160,15 @@ def reports_removed_events(folder, package):
 @scenario
 def keeps_a_job_for_longer_than_its_lease(folder, package):
     node = Server(folder)
-    subscribe(node, "slow", "--ack-wait", f"{SLOWNESS}s")
+    subscribe(node, "slow", "--ack-wait", f"{MOMENT}s")
     node.produce("/slow", "job")
-    holder = Client(package, node).send("work", subscription="slow", hold=True, idle=0.1)
+    holder = Client(package, node).send("work", subscription="slow", hold=True, stop_after=1)
     expect_equal(holder.take("item")["attempt"], 1, "attempt")
-    rival = Client(package, node).send("work", subscription="slow", idle=2 * SLOWNESS)
+    rival = Client(package, node).send("work", subscription="slow", idle=2 * MOMENT)
     expect_equal(rival.items(), [], "jobs of the second worker")
     expect_equal(holder.send("go on").items(), [], "further jobs")
-    shown = json.loads(node.weir("subscriptions", "show", "slow", "--output", "json").stdout)
-    expect_equal((shown["acknowledged"], shown["redelivered"]), (1, 0), "acknowledged, repeated")
+    counts = shown(node, "slow")
+    expect_equal((counts["acknowledged"], counts["redelivered"]), (1, 0), "acknowledged, repeated")
 
 
 @scenario
@@ -180,121 +177,8 @@ def gets_the_jobs_of_a_lost_answer_again(folder, package):
     subscribe(node, "mail", "--ack-wait", "5m")
     node.produce("/mail", "1", "2")
     with AnswerCutter(node, 400) as cutter:
-        jobs = Client(package, cutter, node).send("work", subscription="mail", idle=0.5).items()
-    expect_equal([(job["text"], job["attempt"]) for job in jobs], [("1", 1), ("2", 1)])
-
-
-@scenario
-def gets_a_reply_although_the_node_restarts(folder, package):
-    node = Server(folder)
-    subscribe(node, "upper")
-    caller = Client(package, node)
-    caller.fails("NoReply", "request", namespace="/nobody", data="hello", timeout=0.2)
-    caller.send("request", namespace="/upper", data="hello", timeout=40)
-    wait_until(lambda: texts(node, "/upper"), "the request")
-    node.kill()
-    node.start()
-    Client(package, node).send("work", subscription="upper", reply=True)
-    expect_equal(caller.take("ok"), "HELLO", "reply")
-    caller.fails("ErrorReply", "request", namespace="/upper", data="fail", timeout=40)
-    for request, reply in zip(node.events("-n", "/upper"), node.events("-n", "/upper/reply")):
-        expect_equal((reply["parent"], reply["attributes"]["correlation"]), (request["id"],) * 2)
-
-
-@scenario
-def stores_a_blob_once_and_repairs_it(folder, package):
-    node = Server(folder)
-    path, content, name = blob_file(folder, 3 * MEBIBYTE + 5)
-    client, rival = Client(package, node), Client(package, node)
-    fetched = os.path.join(folder, "fetched")
-    client.fails("NotFound", "get_blob", hash=name, path=fetched)
-    for each in (client, rival):
-        each.send("put_blob", path=path)
-    expect_equal((client.take("ok"), rival.take("ok")), (name, name), "names")
-    parts = node.events("-n", f"/blobs/{name}")
-    expect_equal(len(parts), 4, "parts")
-    with AnswerCutter(node, 3 * MEBIBYTE // 2) as cutter:
-        expect_blob(Client(package, cutter, node), folder, name, content)
-
-    remove(node, parts[1]["id"])
-    client.fails("BadBlob", "get_blob", hash=name, path=fetched)
-    client.ask("put_blob", path=path)
-    expect_blob(client, folder, name, content)
-
-    path, content, name = blob_file(folder, 0)
-    expect_equal(client.ask("put_blob", path=path), name, "name of the empty blob")
-    expect_blob(client, folder, name, content)
-
-
-@scenario
-def renews_a_blob_under_a_policy(folder, package):
-    node = Server(folder)
-    path, content, name = blob_file(folder, MEBIBYTE + 5)
-    rights = ("--produce", "/blobs/**", "--consume", "/blobs/**")
-    client = Client(package, node, token=node.weir("access", "add", "few", *rights).lines[0])
-    node.weir("blob", "put", path, "--content-type", "video/mp4")
-    for pattern, count in (("/logs/**", 2), ("/blobs/**", 4)):
-        node.weir("retention", "set", pattern, "--age", "1h", "--yes")
-        client.ask("put_blob", path=path)
-        parts = node.events("-n", f"/blobs/{name}")
-        expect_equal(len(parts), count, f"parts under a policy of {pattern}")
-    expect_equal(parts[2]["attributes"]["content-type"], "video/mp4")
-    begun = [f"--attr={each}" for each in (f"size={len(content)}", "offset=0", "start=5")]
-    node.produce(f"/blobs/{name}", "x", options=("--expect", "4", *begun))
-    for part in parts[:2]:
-        remove(node, part["id"])
-        expect_blob(client, folder, name, content)
-
-
-@scenario
-def reads_and_puts_blobs_among_the_parts_of_a_link(folder, package):
-    node = Server(folder)
-    client = Client(package, node)
-    for layout in LINKED_LAYOUTS:
-        content = store_layout(node, layout)
-        expect_blob(client, folder, "sha256-" + hashlib.sha256(content).hexdigest(), content)
-    path, content, name = blob_file(folder, 4 * MEBIBYTE)
-    with parts_of_a_link(node, content):
-        client.ask("put_blob", path=path)
-    expect_one_start(node, content)
-    expect_blob(client, folder, name, content)
-
-
-@scenario
-def continues_an_upload_only_if_its_parts_are_right(folder, package):
-    node = Server(folder)
-    client = Client(package, node)
-    for text, expected in (("abcdef", ["abc", "def"]), ("uvwxyz", ["abc", "uvwxyz"])):
-        path = pathlib.Path(folder, text)
-        path.write_text(text)
-        name = "sha256-" + hashlib.sha256(text.encode()).hexdigest()
-        layout = {"size": "6", "offset": "0", "start": "1"}
-        client.ask("produce", namespace=f"/blobs/{name}", data="abc", expect=0, attributes=layout)
-        client.fails("BadBlob", "get_blob", hash=name, path=os.path.join(folder, "fetched"))
-        client.ask("put_blob", path=str(path))
-        expect_equal(texts(node, f"/blobs/{name}"), expected, "parts")
-        expect_blob(client, folder, name, text.encode())
-
-
-@scenario
-def shares_blobs_and_replies_with_the_command_line(folder, package):
-    node = Server(folder)
-    client = Client(package, node)
-    path, content, name = blob_file(folder, MEBIBYTE + 1)
-    client.ask("put_blob", path=path)
-    expect(node.weir("blob", "get", name, binary=True).stdout == content, "blob get differs")
-    path, content, name = blob_file(folder, MEBIBYTE + 2)
-    node.weir("blob", "put", path)
-    expect_blob(client, folder, name, content)
-
-    for subscription in ("shell", "package"):
-        subscribe(node, subscription)
-    node.weir_start("exec", "--subscription", "shell", "--reply", "--", "tr", "a-z", "A-Z")
-    expect_equal(client.ask("request", namespace="/shell", data="hello", timeout=20), "HELLO")
-    client.send("work", subscription="package", reply=True)
-    request = ("request", "-n", "/package", "--timeout", "15s", "-d")
-    expect_equal(node.weir(*request, "hello").stdout, "HELLO")
-    node.weir(*request, "fail", status=1)
+        jobs = work(Client(package, cutter, node), "mail", stop_after=2)
+    expect_equal(jobs, [("1", 1), ("2", 1)])
 
 
 @scenario
@@ -314,20 +198,6 @@ def update_returns_the_first_result_of_its_key(folder, package):
     remove(node, opened)
     expect_equal(client.ask("withdraw", **asked, key="w1"), repeated, "a repeat after a removal")
     client.fails("Gone", "withdraw", **asked, key="w2")
-
-
-@scenario
-def replies_and_gets_blobs_at_a_node_that_is_cut_off(folder, package):
-    with Cluster(folder, 2) as cluster:
-        node = cluster[1]
-        path, content, name = blob_file(folder, MEBIBYTE + 1)
-        node.weir("blob", "put", path)
-        subscribe(node, "upper")
-        cluster[2].kill()
-        client = Client(package, node, timeout=20 * SLOWNESS)
-        expect_blob(client, folder, name, content)
-        client.send("work", subscription="upper", reply=True, once=False)
-        expect_equal(node.weir("request", "-n", "/upper", "--timeout=15s", "-d", "a").stdout, "A")
 
 
 @scenario
@@ -357,6 +227,177 @@ def has_typed_errors(folder, package):
     client = Client(package, node, token=token)
     expect_equal(client.ask("produce", namespace="/a", data="2", expect=1)["number"], 2, "number")
     client.fails("Denied", "consume", patterns=["/a"], follow=True)
+
+
+@scenario
+def never_repeats_a_plain_produce_wherever_its_answer_is_cut(folder, package):
+    """Some HTTP libraries silently repeat a request that fails on a reused connection."""
+    node = Server(folder)
+    with AnswerCutter(node) as cutter:
+        client = Client(package, cutter)
+        client.ask("produce", namespace="/a", data="1")
+        cutter.is_mute = True
+        client.fails("UnknownOutcome", "produce", namespace="/a", data="2")
+    with AnswerCutter(node, 0) as cutter:
+        client = Client(package, cutter)
+        for count, cutter.budget in enumerate(range(10, 2000, 30), 3):
+            line = client.send("produce", namespace="/a", data=str(count)).line()
+            if line.get("error") != "UnknownOutcome":
+                break
+    expect("ok" in line and count > 6, f"the result with {cutter.budget} bytes is wrong", line)
+    expect_equal(line["ok"]["id"], node.events()[-1]["id"], "the last id")
+    expect_equal(texts(node, "/a"), numbers(count))
+
+
+@scenario
+def stores_nothing_on_a_full_disk_and_goes_on_afterwards(folder, package):
+    with small_disk(folder, 64) as disk:
+        node = Server(disk)
+        client, impatient = Client(package, node), Client(package, node, timeout=2 * MOMENT)
+        client.ask("produce", namespace="/a", data="before")
+        fill_with_file(node, disk)
+        expect_equal(read(client, "/a"), ["before"])
+        client.send("produce", namespace="/a", data="after", key="k")
+        detail = impatient.fails("Unavailable", "produce", namespace="/a", data="no")["detail"]
+        expect("disk" in detail, "the error does not name the cause", detail)
+        os.unlink(os.path.join(disk, "filler"))
+        client.take("ok")
+        expect_equal(texts(node, "/a"), ["before", "after"])
+
+
+@scenario
+def never_uses_a_node_of_a_foreign_cluster(folder, package):
+    own, foreign = (Server(os.path.join(folder, name), start=False) for name in ("own", "foreign"))
+    for node, text in ((own, "1"), (foreign, "foreign")):
+        os.mkdir(node.folder)
+        subscribe(node.start(), "a")
+        node.produce("/a", text)
+    own_id, foreign_id = (ask(n, "GET", "/livez").headers["weir-cluster"] for n in (own, foreign))
+    producer, tail, worker = (Client(package, own, foreign) for _ in range(3))
+    expect_equal(read(producer, "/a"), ["1"])
+    tail.send("consume", patterns=["/a"], follow=True).take("item")
+    expect_equal(work(worker, "a", stop_after=1), [("1", 1)])
+
+    own.stop()
+    producer.send("produce", namespace="/a", data="2", key="2")
+    worker.send("work", subscription="a")
+    stranger = Client(package, foreign, cluster=own_id)
+    refusal = stranger.fails("Unavailable", "produce", namespace="/a", data="stray")
+    expect(foreign_id in refusal["detail"], "the error does not name the cluster", refusal)
+    own.start()
+    producer.take("ok")
+    Client(package, foreign, own, cluster=own_id).ask("produce", namespace="/a", data="3")
+    for client in (tail, worker):
+        expect_equal([client.take("item")["text"] for _ in range(2)], ["2", "3"])
+    expect_equal(texts(foreign, "/a"), ["foreign"], "the events of the foreign cluster")
+
+
+@scenario
+def keeps_odd_names_keys_and_attributes(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    words = ["a b", "a+b", "a%20b", "a&b=c#d?", "../a", "\"a\\'", "a,b;c", "é日本😀", "[*]"]
+    for number, word in enumerate(words):
+        name = f"/odd/{word}"
+        event = {"namespace": name, "data": word, "key": f'"{number}\\ x', "expect": 0}
+        for is_repeat in (False, True):
+            produced = client.ask("produce", **event, attributes={"note": word})
+            expect_equal(produced["repeated"], is_repeat, f"repeated, in {name}")
+        expect_equal(client.ask("increment", namespace=name)["number"], 2, f"number in {name}")
+        client.ask("transact", parts=[{"namespace": name, "events": [word], "expect": 2}])
+        pattern = client.ask("pattern_of", namespace=name)
+        events = client.send("consume", patterns=[pattern]).items()
+        found = [(each["namespace"], each["text"]) for each in events]
+        expect_equal(found, [(name, word), (name, "2"), (name, word)])
+        expect(events[0]["attributes"]["note"] in (word, [word]), "wrong attributes", events[0])
+    stored = [(each["namespace"], each["attributes"]) for each in node.events()[::3]]
+    expect_equal(stored, [(f"/odd/{word}", {"note": word}) for word in words], "stored events")
+    node.produce("/tags", "x", options=("--attr=tag=a", "--attr=tag=b"))
+    expect_equal(read(client, "/tags", "attributes"), [{"tag": ["a", "b"]}])
+
+
+@scenario
+def keeps_every_byte_of_the_data(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    text = ["", "\0\r\n\t\x7f\"\\", "\ufeff\u2028\ufffd", '{ "a": 1.0 }', "null", "é😀" * 100_000]
+    binary = [bytes(range(256)), b"\xed\xa0\x80", b"\xc0\x80", b"a\xc3", b"\xff\xfe" * 500_000]
+    data = [each.hex() for each in (*map(str.encode, text), *binary)]
+    for each in data:
+        client.ask("produce", namespace="/single", hex=each)
+    expect_equal(client.ask("produce_batch", namespace="/batch", hex=data)["count"], len(data))
+    for namespace in ("/single", "/batch"):
+        found = zip(data, read(client, namespace, "hex"), strict=True)
+        expect_equal([sent[:40] for sent, got in found if sent != got], [], f"data in {namespace}")
+        stored = [ask(node, "GET", f"/event/{id}?raw") for id in read(client, namespace, "id")]
+        expect([each.body.hex() for each in stored] == data, f"{namespace} has other bytes")
+
+
+@scenario
+def checks_the_authority_and_the_name_of_a_certificate(folder, package):
+    own, other = (Authority(os.path.join(folder, name), name) for name in ("own", "other"))
+    certificate, key = own.sign("node", "IP:127.0.0.1")
+    node = Server(folder, "--tls-certificate", certificate, "--tls-key", key)
+    client = Client(package, node, base="https://127.0.0.1", ca=own.file)
+    client.ask("produce", namespace="/a", data="1")
+    client.send("consume", patterns=["/a"], follow=True).take("item")
+    for host, ca in (("127.0.0.1", None), ("127.0.0.1", other.file), ("localhost", own.file)):
+        doubter = Client(package, node, base=f"https://{host}", ca=ca)
+        doubter.fails("Unavailable", "produce", namespace="/a", data="untrusted")
+    node.restart().produce("/a", "2")
+    expect_equal(client.take("item")["text"], "2")
+
+
+@scenario
+def stores_a_transaction_once_or_not_at_all(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    client.ask("produce_batch", namespace="/limit", data=["1", "2"], expect=0)
+    parts = [
+        {"namespace": "/a", "events": ["3", "4"], "expect": 0},
+        {"namespace": "/limit", "expect": 1},
+        {"namespace": "/mail", "events": ["5"]},
+    ]
+    conflict = client.fails("VersionConflict", "transact", parts=parts, key="t")
+    expect_equal((conflict["part"], conflict["version"]), (1, 2), "part and version")
+    parts[1]["expect"] = 2
+    first, again = (client.ask("transact", parts=parts, key="t") for _ in range(2))
+    results = [(each["count"], each["version"]) for each in first["parts"]]
+    expect_equal(results, [(2, 2), (0, 2), (1, None)], "counts and versions")
+    expect_equal((first["repeated"], again["repeated"], again["parts"]), (False, True, []))
+    with AnswerCutter(node, 0) as cutter:
+        mail, trim = {"namespace": "/mail", "events": ["6"]}, {"namespace": "/limit", "keep": 1}
+        expect(Client(package, cutter, node).ask("transact", parts=[mail])["repeated"], "no repeat")
+        Client(package, cutter, node).fails("UnknownOutcome", "transact", parts=[trim])
+    expect_equal(texts(node, "/*"), numbers(6)[1:])
+
+
+@scenario
+def returns_unhandled_jobs_when_it_stops(folder, package):
+    node = Server(folder)
+    subscribe(node, "mail", "--ack-wait", "1h", "--attempts", "1")
+    node.produce("/mail", *numbers(5))
+    client = Client(package, node)
+    jobs = work(client, "mail", batch=5, stop_after=2)
+    client.process.kill()
+    jobs += work(Client(package, node), "mail", stop_after=3)
+    expect_equal(sorted(jobs), [(text, 1) for text in numbers(5)], "jobs and attempts")
+    expect_equal(shown(node, "mail")["acknowledged"], 5, "acknowledged")
+
+
+@scenario
+def works_and_tails_through_an_outage_longer_than_its_timeout(folder, package):
+    node = Server(folder)
+    subscribe(node, "a")
+    node.produce("/a", "1")
+    tail, worker = (Client(package, node, timeout=2 * MOMENT) for _ in range(2))
+    tail.send("consume", patterns=["/a"], follow=True).take("item")
+    work(worker, "a", stop_after=1)
+    worker.send("work", subscription="a")
+    node.stop()
+    Client(package, node, timeout=3 * MOMENT).fails("Unavailable", "consume", patterns=["/a"])
+    node.start().produce("/a", "2")
+    expect_equal([client.take("item")["text"] for client in (tail, worker)], ["2", "2"])
 
 
 main()

@@ -2,6 +2,7 @@
 // the URLs of the nodes. Commands, items and results are lines of JSON.
 
 import { createReadStream, createWriteStream } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
 import { pipeline } from "node:stream/promises";
 import {
@@ -14,11 +15,21 @@ const camelCase = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperC
 const keepUndefined = (_, value) => value ?? null;
 const print = (line) => process.stdout.write(JSON.stringify(line, keepUndefined) + "\n");
 const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+const bytesOf = (hex) => Buffer.from(hex, "hex");
+const tokenFile = process.env.ADAPTER_TOKEN_FILE;
 const weir = new Weir(process.argv.slice(2), {
-  token: process.env.WEIR_TOKEN,
+  token: tokenFile ? () => readFile(tokenFile, "utf8") : process.env.WEIR_TOKEN,
   cluster: process.env.ADAPTER_CLUSTER,
   timeout: milliseconds(process.env.ADAPTER_TIMEOUT),
 });
+
+const DURATIONS = [
+  "ack_wait", "age", "expires", "keep", "keep_after_done", "retry_delay", "retry_delay_max",
+];
+
+// Converts the names and units of Python.
+const optionsOf = (options) => Object.fromEntries(Object.entries(options).map(([key, value]) =>
+  [camelCase(key), DURATIONS.includes(key) ? milliseconds(value) : value]));
 
 function withdrawal(balance, amount, raises) {
   if (balance < amount && raises) {
@@ -47,12 +58,12 @@ const account = (snapshots, applied = [], name = undefined) => new Aggregate({
 });
 
 const commands = {
-  async produce({ namespace, data, ...options }) {
+  async produce({ namespace, hex = "", data = bytesOf(hex), ...options }) {
     const { id, number = null, repeated } = await weir.produce(namespace, data, options);
     return { id, number, repeated };
   },
 
-  async produce_batch({ namespace, data, ...options }) {
+  async produce_batch({ namespace, hex, data = hex.map(bytesOf), ...options }) {
     const { id, count } = await weir.produceBatch(namespace, data, options);
     return { id, count };
   },
@@ -60,12 +71,17 @@ const commands = {
   async consume({ patterns, gone, ...options }) {
     const onGone = gone ? () => print({ item: { gone: true } }) : undefined;
     const events = weir.consume(patterns, { ...options, onGone });
-    for await (const { id, namespace, text, cursor } of events) {
-      print({ item: { id, namespace, text, cursor } });
+    for await (const { id, namespace, attributes, data, cursor } of events) {
+      const [text, hex] = ["utf8", "hex"].map((form) => Buffer.from(data).toString(form));
+      print({ item: { id, namespace, attributes, text, hex, cursor } });
     }
   },
 
-  async work({ subscription, batch, idle, hold, reply, once }) {
+  subscribe: ({ name, patterns, ...options }) => weir.subscribe(name, patterns, optionsOf(options)),
+  change: ({ name, ...options }) => weir.setSubscription(name, optionsOf(options)),
+
+  async work({ subscription, batch, idle, hold, reply, once, fail = 0, delay, stop_after }) {
+    let count = 0;
     for await (const job of weir.work(subscription, { batch, idle: milliseconds(idle) })) {
       print({ item: { id: job.id, text: job.text, attempt: job.attempt } });
       if (hold) {
@@ -76,12 +92,31 @@ const commands = {
       } else if (reply) {
         await job.reply(job.text.toUpperCase(), { once });
       }
-      await job.ack().catch((error) => {
+      const failure = { reason: "failed", delay: milliseconds(delay) };
+      await (job.attempt <= fail ? job.nack(failure) : job.ack()).catch((error) => {
         if (!(error instanceof LeaseLost)) {
           throw error;
         }
       });
+      if (++count === stop_after) {
+        break;
+      }
     }
+  },
+
+  async bench_produce({ namespace, batches, count, size }) {
+    const batch = Array(count).fill("x".repeat(size));
+    for (let i = 0; i < batches; i++) {
+      await weir.produceBatch(namespace, batch);
+    }
+  },
+
+  async bench_read({ namespace }) {
+    let size = 0;
+    for await (const { text } of weir.consume(namespace)) {
+      size += text.length;
+    }
+    return size;
   },
 
   async request({ namespace, data, timeout }) {
@@ -174,10 +209,7 @@ const commands = {
 
   // Calls any method, with the names and units of Python. An iterator becomes a list.
   async manage({ method, arguments: given, options }) {
-    const isDuration = (key) => ["age", "keep", "keep_after_done", "expires"].includes(key);
-    const entries = Object.entries(options).map(([key, value]) =>
-      [camelCase(key), isDuration(key) ? milliseconds(value) : value]);
-    const value = await weir[camelCase(method)](...given, Object.fromEntries(entries));
+    const value = await weir[camelCase(method)](...given, optionsOf(options));
     if (!value?.[Symbol.asyncIterator]) {
       return value;
     }

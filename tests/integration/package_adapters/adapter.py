@@ -8,8 +8,10 @@ import contextlib
 import dataclasses
 import inspect
 import json
+import math
 import os
 import pathlib
+import ssl
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[3] / "clients" / "python"))
@@ -36,12 +38,14 @@ async def items(iterable):
             yield item
 
 
-async def produce(client, namespace, data, **options):
+async def produce(client, namespace, data=None, hex=None, **options):
+    data = data if hex is None else bytes.fromhex(hex)
     produced = await result(client.produce(namespace, data, **options))
     return {"id": produced.id, "number": produced.number, "repeated": produced.repeated}
 
 
-async def produce_batch(client, namespace, data, **options):
+async def produce_batch(client, namespace, data=None, hex=None, **options):
+    data = data if hex is None else list(map(bytes.fromhex, hex))
     produced = await result(client.produce_batch(namespace, data, **options))
     return {"id": produced.id, "count": produced.count}
 
@@ -49,20 +53,52 @@ async def produce_batch(client, namespace, data, **options):
 async def consume(client, patterns, gone=False, **options):
     on_gone = (lambda _: say(item={"gone": True})) if gone else None
     async for event in items(client.consume(*patterns, on_gone=on_gone, **options)):
-        say(item={name: getattr(event, name) for name in ("id", "namespace", "text", "cursor")})
+        fields = {key: getattr(event, key) for key in ("id", "namespace", "attributes", "cursor")}
+        say(item=fields | {"text": event.data.decode(errors="replace"), "hex": event.data.hex()})
 
 
-async def work(client, subscription, hold=False, reply=False, once=True, **options):
-    async for job in items(client.work(subscription, **options)):
-        say(item={"id": job.id, "text": job.text, "attempt": job.attempt})
-        if hold:
-            await asyncio.to_thread(sys.stdin.readline)
-        if reply and job.text == "fail":
-            await result(job.reply("refused", error="refused"))
-        elif reply:
-            await result(job.reply(job.text.upper(), once=once))
-        with contextlib.suppress(weir.LeaseLost):
-            await result(job.ack())
+async def subscribe(client, name, patterns, **options):
+    await result(client.subscribe(name, *patterns, **options))
+
+
+async def change(client, name, **options):
+    await result(client.set_subscription(name, **options))
+
+
+async def handle_job(job, hold=False, reply=False, once=True, fail=0, delay=None):
+    """Fails the first `fail` attempts. With `hold`, it waits for a line of input first."""
+    say(item={"id": job.id, "text": job.text, "attempt": job.attempt})
+    if hold:
+        await asyncio.to_thread(sys.stdin.readline)
+    if reply and job.text == "fail":
+        await result(job.reply("refused", error="refused"))
+    elif reply:
+        await result(job.reply(job.text.upper(), once=once))
+    with contextlib.suppress(weir.LeaseLost):
+        await result(job.nack("failed", delay) if job.attempt <= fail else job.ack())
+
+
+async def work(client, subscription, batch=1, idle=None, stop_after=math.inf, **handling):
+    jobs = client.work(subscription, batch=batch, idle=idle)
+    async for job in items(jobs):
+        await handle_job(job, **handling)
+        if (stop_after := stop_after - 1) == 0:
+            await result(jobs.aclose() if hasattr(jobs, "aclose") else jobs.close())
+            break
+
+
+async def bench_produce(client, namespace, batches, count, size):
+    for _ in range(batches):
+        await result(client.produce_batch(namespace, ["x" * size] * count))
+
+
+async def bench_read(client, namespace):
+    if isinstance(client, weir.Weir):
+        return sum(len(event.text) for event in client.consume(namespace))
+    size = 0
+    async for event in client.consume(namespace):
+        size += len(event.text)
+    return size
 
 
 async def request(client, namespace, data, timeout):
@@ -230,9 +266,11 @@ def place_of(error):
 
 
 async def main(kind, *urls):
+    token_file, ca = os.environ.get("ADAPTER_TOKEN_FILE"), os.environ.get("ADAPTER_CA")
     client = (weir.Weir if kind == "blocking" else weir.AsyncWeir)(
         *urls,
-        token=os.environ.get("WEIR_TOKEN"),
+        token=pathlib.Path(token_file).read_text if token_file else os.environ.get("WEIR_TOKEN"),
+        tls=ca and ssl.create_default_context(cafile=ca),
         timeout=float(os.environ["ADAPTER_TIMEOUT"]),
         cluster=os.environ.get("ADAPTER_CLUSTER"),
     )
