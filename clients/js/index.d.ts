@@ -15,7 +15,11 @@ export interface Abortable {
 }
 
 export interface WeirOptions {
-  token?: string;
+  /**
+   * A function is called at the first request, and again when a node refuses its token. If it fails
+   * or takes longer than `timeout`, the call throws a WeirError with that `cause`.
+   */
+  token?: string | (() => string | PromiseLike<string>);
   /** The time for which a call tries the nodes. Default: 30,000. */
   timeout?: number;
   /** The uuid of the only cluster whose nodes it uses. Default: that of the first answer. */

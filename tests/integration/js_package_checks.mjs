@@ -79,6 +79,19 @@ async function blobBytes(name) {
   return new Uint8Array(Buffer.concat(pieces));
 }
 
+// Returns a token function, and `revoke`. A node treats a removed token like an expired one.
+function newIssuer() {
+  const command = ["access", "add", "admin", "--admin", "-q", "--socket", socketPath];
+  const admin = new Weir(url, { token: String(execFileSync(program, command, { stdio: "pipe" })) });
+  const rights = { produce: "/**", consume: "/**", trim: "/**", delegate: true };
+  const issuer = {
+    count: 0,
+    token: async () => (await admin.addToken(`t${++issuer.count}`, rights)).token,
+    revoke: () => admin.removeToken(`t${issuer.count}`),
+  };
+  return issuer;
+}
+
 const checks = {
   async last_reads_again_if_its_event_is_removed_meanwhile() {
     const lines = ['{"mark":"error","type":"urn:weir:gone","detail":"gone"}', '{"mark":"end"}'];
@@ -660,6 +673,72 @@ const checks = {
     assert.deepEqual(await texts(page.consume("/a")), ["1", "2", "1", "2"]);
     status = "foreign";
     await assert.rejects(page.produce("/a", "3"), { name: "Unavailable", type: "wrong_cluster" });
+  },
+
+  async calls_tails_blobs_and_processors_outlast_derived_tokens() {
+    const issuer = newIssuer(), rights = { produce: "/**", read: "/**", trim: "/**" };
+    const token = async () => client.deriveToken(await issuer.token(), rights);
+    const user = new Weir(url, { token, onRetry: assert.fail });
+    for (const count of [1, 2]) {
+      await Promise.all(numbers(8).map((text) => user.produce("/many", text)));
+      assert.equal(issuer.count, count);
+      await issuer.revoke();
+    }
+    assert.equal((await texts(weir.consume("/many"))).length, 16);
+    const tail = user.consume("/a", { follow: true })[Symbol.asyncIterator]();
+    for (const text of numbers(3)) {
+      await weir.produce("/a", text);
+      assert.equal((await tail.next()).value.text, text);
+      await issuer.revoke();
+    }
+    await tail.return();
+    assert.equal(await user.putBlob(pattern(3e6)), nameOf(pattern(3e6)));
+    await issuer.revoke();
+    await user.produce("/large", pattern(1e6));
+    await user.process("/position", "/a", async ({ text }) => {
+      await (text === "1" && issuer.revoke());
+      return [new client.Append("/b", [text])];
+    }, { idle: 200 });
+    assert.deepEqual(await texts(user.consume("/b")), numbers(3));
+  },
+
+  async a_waiting_worker_outlasts_several_tokens() {
+    const issuer = newIssuer();
+    await weir.subscribe("mail", "/mail");
+    const jobs = new Weir(url, { token: issuer.token }).work("mail"), waiting = jobs.next();
+    for (const count of [1, 2]) {
+      for (let isWaiting = false; !isWaiting;) {
+        const hasToken = issuer.count === count;
+        isWaiting = (await weir.subscription("mail")).consumers > 0 && hasToken;
+      }
+      await issuer.revoke();
+    }
+    await weir.produce("/mail", "x");
+    const job = (await waiting).value;
+    await issuer.revoke();
+    await job.ack();
+    await jobs.return();
+    assert.deepEqual([job.text, job.attempt, issuer.count], ["x", 1, 4]);
+  },
+
+  async a_bad_token_or_function_fails_only_the_current_call() {
+    const issuer = newIssuer(), revoked = await issuer.token();
+    await issuer.revoke();
+    const failing = [() => assert.fail("secret"), () => {}, () => "a\nsecret"];
+    const sources = [() => revoked, () => revoked, ...failing, issuer.token];
+    const user = new Weir(url, { token: () => sources.shift()() });
+    await assert.rejects(user.produce("/a"), { name: "Denied", status: 401 });
+    for (const cause of ["AssertionError", "TypeError", "TypeError"]) {
+      await assert.rejects(user.produce("/a"), (error) =>
+        error.name === "WeirError" && error.cause.name === cause && !/secret/.test(error.message));
+    }
+    await assert.rejects(user.tokens().next(), { name: "Denied", status: 403 });
+    assert.deepEqual(await texts(user.consume("/a")), []);
+    const stuck = new Weir(url, { token: () => new Promise(() => {}), timeout: 50 });
+    const stop = new AbortController(), aborted = stuck.get("1.1", { signal: stop.signal });
+    stop.abort();
+    await assert.rejects(aborted, { name: "AbortError" });
+    await assert.rejects(stuck.get("1.1"), /the token function has failed/);
   },
 };
 

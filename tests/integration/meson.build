@@ -128,6 +128,7 @@ integration_tests = {
   'produce': 180,
   'prometheus': 300,
   'python_package': 180,
+  'python_tokens': 120,
   'python_workers': 120,
   'read_only': 120,
   'read_right': 180,

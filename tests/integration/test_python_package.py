@@ -505,7 +505,7 @@ def an_answer_may_be_split_or_cut_off_at_any_byte(folder):
             pass
 
     def body(*pieces):
-        node = Node(BlockingRuntime(), "http://unused.invalid", None, None)
+        node = Node(BlockingRuntime(), "http://unused.invalid", mock.Mock(header=""), None)
         exchange = Exchange(node, Pieces(*pieces), 1)
         run(exchange.start(Request("GET", "/")))
         return run(exchange.read_all())

@@ -1,6 +1,7 @@
 // The nodes of a cluster. Requests go to one node until it fails, and then to the next.
 
 import { binaryString, bytesOfText } from "./bytes.js";
+import { Credentials } from "./credentials.js";
 import { Unavailable, UnknownOutcome, VersionConflict } from "./errors.js";
 import { Exchange, isBadCertificate } from "./exchange.js";
 import { Identity } from "./identity.js";
@@ -115,7 +116,6 @@ export class Nodes {
   hasAnswered = false;
   /** @type {Map<string, {snapshots: any, version: number}>} The last refusal in each namespace. */
   refusedSnapshots = new Map();
-  #token;
   /** @type {Set<string>} */
   #warned = new Set();
 
@@ -131,10 +131,7 @@ export class Nodes {
     this.patience = Math.max(this.timeout / 3, PATIENCE_MIN);
     this.identity = new Identity(this.urls, this.patience, options.cluster);
     this.onRetry = options.onRetry;
-    this.#token = options.token?.trim();
-    if (/[^ -~]/.test(this.#token ?? "")) {
-      throw new TypeError("the token must be a single line of ASCII characters");
-    }
+    this.credentials = new Credentials(options.token, this.timeout);
   }
 
   get url() {
@@ -144,9 +141,10 @@ export class Nodes {
   /** Returns the same nodes for calls that try for ever. */
   withoutTimeout() {
     const { urls, timeout, onRetry } = this;
-    const nodes = new Nodes(urls, { token: this.#token, timeout, onRetry });
+    const nodes = new Nodes(urls, { timeout, onRetry });
     nodes.timeout = Infinity;
     nodes.identity = this.identity;
+    nodes.credentials = this.credentials;
     return nodes;
   }
 
@@ -180,13 +178,10 @@ export class Nodes {
   }
 
   /** @param {Call} call */
-  headers({ type, accept, key } = {}) {
+  headers({ type, accept, key }) {
     const headers = new Headers(type ? { "Content-Type": type } : {});
     if (accept) {
       headers.set("Accept", accept);
-    }
-    if (this.#token) {
-      headers.set("Authorization", `Bearer ${this.#token}`);
     }
     if (key !== undefined) {
       checkText(key, "the key");
@@ -266,10 +261,24 @@ export class Nodes {
     }
   }
 
+  /**
+   * Like the exchange's own `start`, but with the token, and only in the client's cluster.
+   * @param {Exchange} exchange @param {string} target @param {RequestInit} init
+   */
+  start(exchange, target, init = {}) {
+    return this.credentials.use((token) => {
+      const headers = new Headers(init.headers);
+      if (token) {
+        headers.set("Authorization", `Bearer ${token}`);
+      }
+      return this.identity.start(exchange, target, { ...init, headers });
+    }, exchange.signal);
+  }
+
   /** @param {Exchange} exchange @param {string} target @param {RequestInit} init */
   async send(exchange, target, init) {
     try {
-      const status = await this.identity.start(exchange, target, init);
+      const status = await this.start(exchange, target, init);
       const text = await exchange.readAll();
       const json = status === 204 ? undefined : exchange.parse(text);
       this.hasAnswered ||= exchange.url === this.url;

@@ -148,19 +148,21 @@ export class Reader {
     this.#isStarted = true;
     const nodes = this.#nodes;
     const { follow, signal } = this.#options;
-    const headers = nodes.headers();
     const newRetries = () => new Retries(nodes, follow ? Infinity : nodes.timeout, signal);
     this.#retries = newRetries();
     while (this.#left !== 0) {
       const exchange = new Exchange(nodes.url, nodes.patience, signal);
       try {
-        await nodes.identity.start(exchange, this.#nextTarget(), { headers });
+        await nodes.start(exchange, this.#nextTarget());
         return yield* this.#readAnswer(exchange);
       } catch (error) {
         exchange.close();
         if (error instanceof BadRequest && error.restoredCursor && !this.wasAhead) {
           this.#goOnAfterRestore(error);
           continue;
+        }
+        if (nodes.credentials.mayHaveExpired(error) && error.status === undefined) {
+          continue; // the node has ended the stream with an error mark
         }
         this.#retries ??= newRetries();
         await this.#retries.after(error, exchange.url);

@@ -63,6 +63,25 @@ class Leases {
     return this.nodes.call(target, { method: "POST", body: JSON.stringify(options), ...call });
   }
 
+  /**
+   * Waits for jobs, and returns the node's answer.
+   * @param {number} limit @param {number} wait @param {import("./nodes.js").Call} call
+   * @returns {Promise<any>}
+   */
+  async poll(limit, wait, call) {
+    const { credentials, patience } = this.nodes;
+    // A retry with the same `request` gets the jobs of a lost answer, and counts no attempt.
+    const options = { limit, wait: duration(wait), request: await randomKey() };
+    try {
+      return (await this.send("next", options, { ...call, patience: wait + patience })).json;
+    } catch (error) {
+      if (wait > 0 && credentials.mayHaveExpired(error) && error.status === 403) {
+        return this.poll(limit, 0, call); // the wait may have outlasted the new token too
+      }
+      throw error;
+    }
+  }
+
   /** @param {string} action @param {string} lease @param {object} [options] */
   async settle(action, lease, options) {
     this.held.delete(lease);
@@ -186,10 +205,7 @@ async function fetchBatch(leases, { batch = 1, idle = Infinity, signal, onGone }
   try {
     do {
       const wait = Math.max(0, Math.min(POLL_MS, deadline - performance.now()));
-      // A retry with the same `request` gets the jobs of a lost answer, and counts no attempt.
-      const options = { limit: batch, wait: duration(wait), request: await randomKey() };
-      const call = { signal, timeout, patience: wait + leases.nodes.patience };
-      const { json } = await leases.send("next", options, call);
+      const json = await leases.poll(batch, wait, { signal, timeout });
       if (json.gone && onGone) {
         onGone(json.gone);
       } else if (json.gone) {

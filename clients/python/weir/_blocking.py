@@ -123,13 +123,14 @@ class Weir:
 
     A call tries the nodes for about `timeout` seconds. `tls` is for https URLs, and defaults to
     the system's certificates. The client uses only nodes of one cluster: that with the uuid
-    `cluster`, or else the first that answers.
+    `cluster`, or else the first that answers. `token` may be a function, which is
+    called at the first request, and again when a node refuses its token.
     """
 
     def __init__(
         self,
         *urls: str,
-        token: str | None = None,
+        token: str | Callable[[], str] | None = None,
         timeout: Duration = 30,
         tls: ssl.SSLContext | None = None,
         cluster: str | None = None,

@@ -13,6 +13,7 @@ from urllib.parse import quote
 from ._aggregates import Aggregate, Loaded, Loader
 from ._blobs import Download, Upload
 from ._cluster import Attempts, Cluster
+from ._credentials import Credentials, TokenFunction
 from ._errors import ErrorReply, Gone, NoReply, Unavailable
 from ._events import (
     Attributes,
@@ -83,7 +84,8 @@ class AsyncWeir(Managing):
 
     A call tries the nodes for about `timeout` seconds. `tls` is for https URLs, and defaults to
     the system's certificates. The client uses only nodes of one cluster: that with the uuid
-    `cluster`, or else the first that answers.
+    `cluster`, or else the first that answers. `token` may be a function, also async, which is
+    called at the first request, and again when a node refuses its token.
     """
 
     _runtime: Runtime = AsyncioRuntime()
@@ -91,7 +93,7 @@ class AsyncWeir(Managing):
     def __init__(
         self,
         *urls: str,
-        token: str | None = None,
+        token: str | TokenFunction | None = None,
         timeout: Duration = 30,
         tls: ssl.SSLContext | None = None,
         cluster: str | None = None,
@@ -104,7 +106,8 @@ class AsyncWeir(Managing):
             raise TypeError("tls is an SSLContext, such as ssl.create_default_context(cafile=FILE)")
         if not seconds_of(timeout) > 0:
             raise ValueError("the timeout must be above 0")
-        nodes = [Node(self._runtime, url, token, tls) for url in urls]
+        credentials = Credentials(self._runtime, token, seconds_of(timeout))
+        nodes = [Node(self._runtime, url, credentials, tls) for url in urls]
         self._cluster = Cluster(self._runtime, nodes, Identity(nodes, cluster), seconds_of(timeout))
 
     async def __aenter__(self) -> Self:

@@ -32,6 +32,7 @@ class Cluster:
         self.runtime = runtime
         self.nodes = nodes
         self.identity = identity
+        self.credentials = nodes[0].credentials
         self.current = nodes[0]
         self.timeout = timeout
         self._warned: set[str] = set()
@@ -74,6 +75,7 @@ class Attempts:
         self._is_optional = is_optional
         self._timeout = timeout
         self._wait = wait
+        self._denials: set[int | None] = set()  # each of these statuses has had its second attempt
         self.silence = wait + min(SILENCE_SECONDS_MAX, cluster.timeout / 2, timeout / 2)
         self.reset()
 
@@ -91,6 +93,7 @@ class Attempts:
             log.warning("%s has failed: %s", node.url, cause)
         self._failures[node.url] = cause
         self._count += 1
+        self._denials.clear()  # an outage may outlast several tokens
         cluster.leave(node)
         rounds, rest = divmod(self._count, len(cluster.nodes))
         left = self._deadline - time.monotonic()
@@ -158,8 +161,10 @@ class Attempts:
         streams: bool = False,
     ) -> tuple[Exchange, Any]:
         """Adds to `doubts` each failure after which the request may have had its effect."""
-        identity = self._cluster.identity
+        identity, credentials = self._cluster.identity, self._cluster.credentials
+        self._denials.clear()
         while True:
+            token_serial = await credentials.prepare()
             node = self._cluster.current
             try:
                 connection = await identity.connect(node, self.silence)
@@ -174,6 +179,11 @@ class Attempts:
             except OSError as error:
                 failure = error
             except WeirError as error:
+                if error.status == 401:
+                    credentials.discard(token_serial)
+                if credentials.may_have_expired(error) and error.status not in self._denials:
+                    self._denials.add(error.status)
+                    continue
                 if error.status == 501 and not exchange.cluster and HEADER in sent.headers:
                     await self._meet_old_node(node)
                     continue

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from urllib.parse import quote, urlsplit
 
+from ._credentials import Credentials
 from ._runtime import Connection, Runtime
 
 CONNECT_SECONDS_MAX = 3.0
@@ -53,7 +54,7 @@ class Node:
     """The address of a node, and the idle connections to it. Threads may share it."""
 
     def __init__(
-        self, runtime: Runtime, url: str, token: str | None, tls: ssl.SSLContext | None
+        self, runtime: Runtime, url: str, credentials: Credentials, tls: ssl.SSLContext | None
     ) -> None:
         parts = urlsplit(url)
         if parts.username is not None or parts.query:
@@ -63,18 +64,18 @@ class Node:
         if parts.scheme not in ("http", "https") or not parts.hostname or has_bad_port:
             raise ValueError("the URL of a node looks like 'http://localhost:3000'")
         self.url = url
+        self.credentials = credentials
         self._runtime = runtime
         self._tls = (tls or ssl.create_default_context()) if parts.scheme == "https" else None
         self._address = parts.hostname, parts.port or (443 if self._tls else 80)
         self._prefix = parts.path.rstrip("/")
-        self._headers = f"Host: {parts.netloc}\r\n"
-        if token:
-            self._headers += f"Authorization: Bearer {header_value('token', token.strip())}\r\n"
+        self._host = parts.netloc
         self._idle: list[tuple[Connection, float, int]] = []
         self._is_closed = False
 
     def encode(self, request: Request) -> bytes:
-        head = f"{request.method} {self._prefix}{request.target()} HTTP/1.1\r\n{self._headers}"
+        head = f"{request.method} {self._prefix}{request.target()} HTTP/1.1\r\n"
+        head += f"Host: {self._host}\r\n{self.credentials.header}"
         head += "".join(f"{name}: {value}\r\n" for name, value in request.headers.items())
         return f"{head}Content-Length: {len(request.body)}\r\n\r\n".encode() + request.body
 

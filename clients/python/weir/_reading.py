@@ -209,6 +209,8 @@ class AsyncEvents:
             self._disconnect()
             if isinstance(error, Gone):
                 raise
+            if self._cluster.credentials.may_have_expired(error):
+                return True
             if self._left != 0 and not self._is_done and time.monotonic() < self._deadline:
                 await self._attempts.failed(exchange.node, error)
         return True

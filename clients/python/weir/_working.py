@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import quote
 
 from ._cluster import Attempts, Cluster, log
-from ._errors import LeaseLost, WeirError
+from ._errors import Denied, LeaseLost, WeirError
 from ._events import (
     Attributes,
     Duration,
@@ -200,13 +200,22 @@ class Worker:
         body = to_json({name: value for name, value in options.items() if value is not None})
         return Request("POST", f"{subscription_path(self.name)}/{verb}", body=body.encode())
 
-    async def _fetch(self, wait: float) -> None:
+    async def _poll(self, wait: float) -> Any:
         # A repeat with the same `request` returns the same jobs, if the answer was lost.
         request = self._request(
             "next", limit=self._batch, wait=duration_text(wait), request=uuid.uuid4().hex
         )
         timeout = math.inf if self._idle is None else self.cluster.timeout
-        answer = await Attempts(self.cluster, timeout, wait).call(request)
+        try:
+            return await Attempts(self.cluster, timeout, wait).call(request)
+        except Denied as error:
+            may_be_cut = wait > 0 and error.status == 403
+            if not (may_be_cut and self.cluster.credentials.may_have_expired(error)):
+                raise
+        return await self._poll(0)  # the wait may have outlasted the new token too
+
+    async def _fetch(self, wait: float) -> None:
+        answer = await self._poll(wait)
         self._fetched.extend(answer["events"])
         self._held.update(fields["lease"] for fields in answer["events"])
         if self._fetched and answer["ack_wait_ms"] / 1000 != self._ack_wait:
