@@ -24,6 +24,7 @@ static int ask(struct weir *weir, enum subscriptions_request_kind which, enum ch
         struct request_subscriptions *request = &asked->request.subscriptions;
         request->which = which;
         request->mode = mode;
+        request->shows_backoff = !subscriptions_is_change(which);
         asked->is_once = which >= SUBSCRIPTIONS_CREATE && mode != CHANGE_DRY_RUN;
         err = definition_read(definition, &asked->definition, &reason);
         request->start = asked->definition.start;
@@ -105,6 +106,60 @@ int weir_subscriptions_change(struct weir *weir, const struct weir_change *chang
                                                     : CHANGE_COUNTED;
     return ask(weir, KINDS[read.kind], mode, read.name, (struct bytes){0}, read.definition, options,
                ticket_out);
+}
+
+static int read_tuning(const struct weir_tuning *from, struct tuning *tuning, struct reason *reason)
+{
+    struct weir_tuning read = {0};
+    int err = from ? size_read(from, &read, offsetof(struct weir_tuning, reserved), reason) : 0;
+    if (err != 0) {
+        return err;
+    }
+    const struct {
+        uint32_t value;
+        uint32_t zero; // the value that stands for 0
+    } options[TUNING_OPTIONS] = {
+        [TUNING_CONCURRENCY] = {read.concurrency},
+        [TUNING_ATTEMPTS] = {read.attempts, WEIR_ATTEMPTS_FOR_EVER},
+        [TUNING_ACK_WAIT] = {read.ack_wait_ms},
+        [TUNING_RETRY_DELAY] = {read.retry_delay_ms, WEIR_NO_RETRY_DELAY},
+        [TUNING_RETRY_DELAY_MAX] = {read.retry_delay_max_ms},
+    };
+    for (unsigned i = 0; i < TUNING_OPTIONS; i++) {
+        if (options[i].value != 0) {
+            tuning_set(tuning, i, options[i].value == options[i].zero ? 0 : options[i].value);
+        }
+    }
+    return tuning_check(tuning, reason);
+}
+
+static int fill_tuning(struct asked *asked, struct bytes name, const struct weir_tuning *tuning,
+                       struct reason *reason)
+{
+    struct request_subscriptions *request = &asked->request.subscriptions;
+    if (!subscription_name_is_valid(name, reason)) {
+        return ERR_INVALID;
+    }
+    request->which = SUBSCRIPTIONS_TUNE;
+    subscription_definition_init(&request->definition);
+    int err = read_tuning(tuning, &request->tuning, reason);
+    return err ? err : asked_keep(asked, name, &request->name);
+}
+
+int weir_subscriptions_set(struct weir *weir, const char *name, const struct weir_tuning *tuning,
+                           const struct weir_request_options *options, uint64_t *ticket_out)
+{
+    struct reason reason = {0};
+    struct asked *asked = NULL;
+    if (weir->err != 0) {
+        return weir->err;
+    }
+    int err = asked_new(REQUEST_SUBSCRIPTIONS, options, &asked, &reason);
+    if (err == 0) {
+        asked->is_once = true; // a repetition could undo another client's change
+        err = fill_tuning(asked, bytes_of_text(name ? name : ""), tuning, &reason);
+    }
+    return weir_ask(weir, err, asked, ticket_out, &reason);
 }
 
 static_assert(WEIR_PARKED_IDS_MAX == (int)PARKED_IDS_MAX, "the node takes as many");

@@ -615,6 +615,8 @@ paths:
         If it exists, its position stays, and other options get 409. A node that has not yet
         received a new subscription answers 404 for it, also to an ack: repeat the request, or use
         the node that created it.
+        An option that a PATCH has set is not compared. The retry delays are compared only if both
+        the request and the subscription have a retry-delay.
       parameters:
         - $ref: "#/components/parameters/from"
         - $ref: "#/components/parameters/since"
@@ -631,18 +633,33 @@ paths:
             Events with the same key go to one worker at a time. The key is none, namespace, a
             number of components of the namespace, or attribute:NAME.
           schema: {type: string, examples: [namespace]}
-        - name: attempts
+        - &attempts
+          name: attempts
           in: query
           description: Park an event after this many failed attempts.
           schema: {type: integer, minimum: 0}
-        - name: ack-wait
+        - &ack_wait
+          name: ack-wait
           in: query
           description: The duration of a lease.
           schema: {$ref: "#/components/schemas/Duration"}
-        - name: concurrency
+        - &concurrency
+          name: concurrency
           in: query
           description: At most this many consumers get events at once.
           schema: {type: integer, minimum: 1}
+        - &retry_delay
+          name: retry-delay
+          in: query
+          description: >-
+            The pause after an event's first failure, unless the nack has a delay. It doubles with
+            each further failure. A new subscription has none by default.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - &retry_delay_max
+          name: retry-delay-max
+          in: query
+          description: The longest such pause. Until it is set, 5m or retry-delay if that is longer.
+          schema: {$ref: "#/components/schemas/Duration"}
         - name: queue
           in: query
           description: Stop reading when this many events of one key wait.
@@ -671,6 +688,24 @@ paths:
                   - $ref: "#/components/schemas/Subscription"
                   - $ref: "#/components/schemas/Skipped"
         "201": {$ref: "#/components/responses/Subscription"}
+        default: *problem
+    patch:
+      operationId: changeSubscription
+      summary: Change one or more options of a subscription in place
+      description: >-
+        The position, the leases and the attempts so far stay. A shorter ack-wait applies to new
+        leases. Bookmarks and Redis groups get 400.
+      parameters:
+        - *attempts
+        - *ack_wait
+        - *concurrency
+        - *retry_delay
+        - *retry_delay_max
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      requestBody: *options
+      responses:
+        "200": {$ref: "#/components/responses/Subscription"}
         default: *problem
     delete:
       operationId: deleteSubscription
@@ -828,6 +863,7 @@ paths:
                 required: [events]
                 properties:
                   ack_wait_ms: {type: integer}
+                  retry_delay_ms: {type: integer, description: The subscription's; left out if 0.}
                   events: {type: array, items: {$ref: "#/components/schemas/Event"}}
                   gone: {$ref: "#/components/schemas/Gone"}
         default: *problem
@@ -866,8 +902,8 @@ paths:
         - name: delay
           in: query
           description: >-
-            Deliver the events again after this time. The default is at once. Let it grow with the
-            event's attempt.
+            Deliver the events again after this time. The default is the subscription's
+            retry-delay, and 0s means at once.
           schema: {$ref: "#/components/schemas/Duration"}
         - name: reason
           in: query
@@ -1685,6 +1721,8 @@ components:
         concurrency: *integer
         attempts: *integer
         ack_wait_ms: *integer
+        retry_delay_ms: *integer
+        retry_delay_max_ms: *integer
         checkpoint_every: *integer
         checkpoint_after_ms: *integer
         queue: *integer

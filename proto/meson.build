@@ -71,6 +71,7 @@ model_sources = files(
   'model/subscription_event.c',
   'model/subscription_fold.c',
   'model/subscription_row.c',
+  'model/tuning.c',
   'model/token.c',
   'model/transaction.c',
   'model/trimmed.c',

@@ -474,6 +474,8 @@ static const struct syntax consume_syntax = {
              {&bucket_reader_option_set, offsetof(struct options, archive.bucket)},
              {&subscription_option_set, offsetof(struct options, durable)},
              {&sharing_option_set, offsetof(struct options, durable.definition)},
+             {&tuning_option_set, offsetof(struct options, durable.definition)},
+             {&backoff_option_set, offsetof(struct options, durable.definition)},
              {&after_option_set, offsetof(struct options, read.after)},
              {&read_option_set, offsetof(struct options, read)}},
     .operand = refuse_operand,

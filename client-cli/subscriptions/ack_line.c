@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "proto/model/retry_backoff.h"
+
 #include "client-cli/subscriptions/group_consumer.h"
 #include "proto/text/parse.h"
 
@@ -44,6 +46,7 @@ int ack_line_parse(char *line, struct acknowledgement *out, struct weir_reason *
             memcpy(delay, behind, length);
         }
         if (delay[0] && parse_duration_ms(delay, &delay_ms)) {
+            delay_ms = delay_ms > 0 ? delay_ms : NACK_AT_ONCE_MS;
             parsed.delay_ms = delay_ms < UINT32_MAX ? (uint32_t)delay_ms : UINT32_MAX;
             (void)take_word(&rest);
         }

@@ -213,3 +213,48 @@ int change_run(const struct cli *cli, const struct change_options *options)
     weir_free(weir);
     return status;
 }
+
+static int apply_tuning(const struct cli *cli, struct weir *weir,
+                        const struct change_options *options)
+{
+    const struct weir_definition *given = options->change.definition;
+    const struct weir_tuning tuning = {
+        .size = sizeof tuning,
+        .concurrency = given->concurrency,
+        .attempts = given->attempts,
+        .ack_wait_ms = given->ack_wait_ms,
+        .retry_delay_ms = given->retry_delay_ms,
+        .retry_delay_max_ms = given->retry_delay_max_ms,
+    };
+    const struct weir_result *result = NULL;
+    uint64_t ticket = 0;
+    int err =
+        weir_subscriptions_set(weir, options->change.name, &tuning, &options->request, &ticket);
+    int status = await_answer(cli, weir, err, ticket, &result);
+    if (status != 0 || result->err == 0) {
+        return status;
+    }
+    if (result->err == WEIR_ERR_UNSUPPORTED) {
+        cli_say("set needs all nodes to be newer than 1.0.0");
+    }
+    return report_refusal(options->change.name, result);
+}
+
+int change_run_set(const struct cli *cli, const struct change_options *options)
+{
+    struct weir *weir = NULL;
+    int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
+    if (status != 0) {
+        return status;
+    }
+    status = apply_tuning(cli, weir, options);
+    weir_free(weir);
+    if (status != 0 || options->format == FORMAT_JSON) {
+        return status;
+    }
+    struct output output;
+    output_init(&output, cli->signal);
+    status = output_end(&output, output_text(&output, "changed %s\n", options->change.name));
+    output_deinit(&output);
+    return status;
+}

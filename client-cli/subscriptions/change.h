@@ -12,3 +12,6 @@ struct change_options {
 
 // Returns the exit status.
 int change_run(const struct cli *cli, const struct change_options *options);
+
+// The same for `set', which takes only the name and the definition of the change.
+int change_run_set(const struct cli *cli, const struct change_options *options);

@@ -5,6 +5,8 @@
 
 #include <string.h>
 
+#include "proto/model/retry_backoff.h"
+
 #include "proto/base/bytes.h"
 
 struct search {
@@ -130,6 +132,7 @@ static bool is_key_equal(const struct weir_definition *asked, const struct weir_
 const char *definition_difference(const struct weir_definition *asked,
                                   const struct weir_definition *actual)
 {
+    const struct retry_backoff backoff = {actual->retry_delay_ms, actual->retry_delay_max_ms};
     const struct {
         const char *option;
         uint64_t asked; // 0: not asked for
@@ -140,6 +143,9 @@ const char *definition_difference(const struct weir_definition *asked,
         {"--concurrency", asked->concurrency, actual->concurrency},
         {"--attempts", asked->attempts, actual->attempts},
         {"--ack-wait", asked->ack_wait_ms, actual->ack_wait_ms},
+        {"--retry-delay", asked->retry_delay_ms,
+         backoff.delay_ms > 0 ? backoff.delay_ms : WEIR_NO_RETRY_DELAY},
+        {"--retry-delay-max", asked->retry_delay_max_ms, retry_backoff_max_ms(backoff)},
         {"--checkpoint-every", asked->checkpoint_every, actual->checkpoint_every},
         {"--checkpoint-after", asked->checkpoint_after_ms, actual->checkpoint_after_ms},
         {"--queue", asked->queue, actual->queue},

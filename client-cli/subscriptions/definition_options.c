@@ -211,14 +211,6 @@ static const struct option_row sharing_rows[] = {
      "Events with the same key go to one consumer at a time, in order. KEY is namespace, N (the "
      "first N components of the namespace), attribute:NAME, or none (default: none)",
      .set = definition_options_set_key, .choices = group_key_choices},
-    {"attempts", 0, "N", &sharing_group,
-     "Park an event in /$weir/parked/NAME after N failed attempts; 0: never (default: 10)",
-     .set = set_attempts},
-    {"ack-wait", 0, "DURATION", &sharing_group,
-     "Deliver an event again if it is not acknowledged within this time (default: 30s)",
-     AS_DURATION(struct definition_options, definition.ack_wait_ms, 1, UINT32_MAX)},
-    {"concurrency", 0, "N", &sharing_group, "Allow at most N consumers at a time (default: 1024)",
-     AS_NUMBER(struct definition_options, definition.concurrency, 1, CONCURRENCY_MAX)},
     {"queue", 0, "N", &sharing_group, "Read at most N events ahead, over all keys (default: 1000)",
      AS_NUMBER(struct definition_options, definition.queue, 1, UINT32_MAX), .aliases = {"q", "qu"}},
     {"checkpoint-every", 0, "N", &sharing_group,
@@ -235,10 +227,48 @@ static const struct option_row sharing_rows[] = {
 
 const struct option_set sharing_option_set = {sharing_rows};
 
+const struct option_group tuning_group = {
+    "Limits of a subscription, which only `weir subscriptions set' changes later"};
+
+static const struct option_row tuning_rows[] = {
+    {"attempts", 0, "N", &tuning_group,
+     "Park an event in /$weir/parked/NAME after N failed attempts; 0: never (default: 10)",
+     .set = set_attempts},
+    {"ack-wait", 0, "DURATION", &tuning_group,
+     "Deliver an event again if it is not acknowledged within this time (default: 30s)",
+     AS_DURATION(struct definition_options, definition.ack_wait_ms, 1, UINT32_MAX)},
+    {"concurrency", 0, "N", &tuning_group, "Allow at most N consumers at a time (default: 1024)",
+     AS_NUMBER(struct definition_options, definition.concurrency, 1, CONCURRENCY_MAX)},
+    {0},
+};
+
+const struct option_set tuning_option_set = {tuning_rows};
+
+static void mark_no_retry_delay(void *input, const char *text, struct option_parser *parser)
+{
+    struct definition_options *options = input;
+    if (options->definition.retry_delay_ms == 0) {
+        options->definition.retry_delay_ms = WEIR_NO_RETRY_DELAY;
+    }
+}
+
+static const struct option_row backoff_rows[] = {
+    {"retry-delay", 0, "DURATION", &tuning_group,
+     "Wait this long before a failed event comes again, twice as long each time (default: 0s)",
+     AS_DURATION(struct definition_options, definition.retry_delay_ms, 0, INT32_MAX),
+     .set = mark_no_retry_delay},
+    {"retry-delay-max", 0, "DURATION", &tuning_group,
+     "The longest such pause (default: 5m, or --retry-delay if that is longer)",
+     AS_DURATION(struct definition_options, definition.retry_delay_max_ms, 1, INT32_MAX)},
+    {0},
+};
+
+const struct option_set backoff_option_set = {backoff_rows};
+
 bool definition_options_are_given(const struct option_parser *parser)
 {
     return option_given(parser, &start_group) || option_given(parser, &selection_group) ||
-           option_given(parser, &sharing_group);
+           option_given(parser, &sharing_group) || option_given(parser, &tuning_group);
 }
 
 int definition_options_check(const char *name, const struct weir_definition *definition,

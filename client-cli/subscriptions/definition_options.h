@@ -28,9 +28,12 @@ void definition_options_init(struct definition_options *options);
 // These options fill a struct definition_options.
 extern const struct option_set start_option_set; // --from, --from-number, --start-after, --since
 extern const struct option_set selection_option_set; // --namespace, --attr, --order, ...
-extern const struct option_set sharing_option_set;   // --group-key, --concurrency, --attempts, ...
+extern const struct option_set sharing_option_set;   // --group-key, --queue, ...
+extern const struct option_set tuning_option_set;    // --attempts, --ack-wait, --concurrency
+extern const struct option_set backoff_option_set;   // --retry-delay, --retry-delay-max
 
 extern const struct option_group sharing_group;
+extern const struct option_group tuning_group; // of the last two sets
 extern const struct option_choice group_key_choices[];
 
 // The value of --group-key: none, namespace, a number of components, or attribute:KEY. false: it is

@@ -33,11 +33,8 @@
 #include "proto/base/utf8.h"
 
 enum {
-    RETRY_DELAY_DEFAULT_MS = 1000,
-    RETRY_DELAY_MAX_MS = 300000,
+    ASK_AGAIN_MS = 10000,
     ATTEMPTS_DEFAULT = 10,
-    ACK_WAIT_DEFAULT_MS = 30000,
-    ACK_WAIT_BEYOND_TIMEOUT_MS = 10000,
     TAGS_MAX = 64,
     PARKED_TEXT_SIZE = 300, // with the longest name
     EXTENSIONS_PER_ACK_WAIT = 3,
@@ -65,8 +62,10 @@ struct exec {
     enum weir_key key;   // of the subscription
     bool is_key_assumed; // it was not there yet: what the options say
     bool has_attached;
-    uint32_t ack_wait_ms; // of the subscription
-    uint32_t attempts;    // the same
+    uint32_t ack_wait_ms;  // of the subscription
+    uint32_t attempts;     // the same
+    bool has_backoff;      // the same
+    struct instant ask_at; // from then on, a failure makes exec ask whether these have changed
     struct instant extend_at;
     struct instant start_at; // not before: commands could not be started
 };
@@ -90,17 +89,6 @@ static void acknowledge(struct exec *exec, const struct acknowledgement *what)
     if (outcome < 0 && outcome != WEIR_ERR_NOT_FOUND) {
         finish(exec, cli_failed(exec->member.weir, outcome));
     }
-}
-
-static uint32_t retry_delay_ms(const struct exec_options *options, uint32_t attempt)
-{
-    uint64_t max =
-        options->retry_delay_ms > RETRY_DELAY_MAX_MS ? options->retry_delay_ms : RETRY_DELAY_MAX_MS;
-    uint64_t delay_ms = options->retry_delay_ms;
-    for (uint32_t i = 1; i < attempt && delay_ms > 0 && delay_ms < max; i++) {
-        delay_ms *= 2;
-    }
-    return (uint32_t)(delay_ms < max ? delay_ms : max);
 }
 
 // Not every time that an event was handed out counts as a failure. Only the node knows whether this
@@ -135,11 +123,15 @@ static void fail(struct exec *exec, const struct job *job, const char *reason)
         .kind = ACK_NOT,
         .place = job->place,
         .id = job->id,
-        .delay_ms = retry_delay_ms(exec->options, job->attempt),
+        .delay_ms = exec_retry_delay_ms(exec->options, exec->has_backoff, job->attempt),
         .reason = reason,
     };
     say_failed(exec, job, id, reason);
     acknowledge(exec, &what);
+    if (instant_reached(exec->ask_at, clock_now())) {
+        exec->ask_at = instant_add(clock_now(), duration_ms(ASK_AGAIN_MS));
+        generation_ask(&exec->member.generation, exec->member.weir, exec->member.name);
+    }
 }
 
 static bool is_limit_reached(const struct exec *exec)
@@ -398,12 +390,20 @@ static uint32_t events_max(const struct exec_options *options)
     return (uint32_t)(options->in_flight > 0 ? options->in_flight : options->jobs);
 }
 
+static void on_tuning(void *context, const struct weir_definition *definition)
+{
+    struct exec *exec = context;
+    exec->ack_wait_ms = definition->ack_wait_ms;
+    exec->attempts = definition->attempts;
+    exec->has_backoff = definition->retry_delay_ms > 0;
+    exec->extend_at = clock_now();
+}
+
 static void on_definition(void *context, const struct weir_definition *definition)
 {
     struct exec *exec = context;
+    on_tuning(exec, definition);
     exec->key = definition->key;
-    exec->ack_wait_ms = definition->ack_wait_ms;
-    exec->attempts = definition->attempts;
     exec->is_key_assumed = false;
     replier_check(&exec->replier, definition);
 }
@@ -706,12 +706,8 @@ static int status_of_waiting_signal(const struct exec *exec)
 static int attach_and_follow(struct exec *exec)
 {
     const struct exec_options *options = exec->options;
-    struct weir_definition definition = options->definition.definition;
-    if (definition.ack_wait_ms == 0 &&
-        options->timeout_ms + ACK_WAIT_BEYOND_TIMEOUT_MS > ACK_WAIT_DEFAULT_MS) {
-        definition.ack_wait_ms = (uint32_t)options->timeout_ms + ACK_WAIT_BEYOND_TIMEOUT_MS;
-    }
-    exec->ack_wait_ms = definition.ack_wait_ms > 0 ? definition.ack_wait_ms : ACK_WAIT_DEFAULT_MS;
+    const struct weir_definition definition = exec_definition(options);
+    exec->ack_wait_ms = definition.ack_wait_ms;
     exec->attempts = definition.attempts > 0 ? definition.attempts : ATTEMPTS_DEFAULT;
     exec->attach = (struct weir_attach_options){
         .size = sizeof exec->attach,
@@ -728,6 +724,8 @@ static int attach_and_follow(struct exec *exec)
         exec->attach.in_flight = exec->key == WEIR_KEY_NONE ? events_max(options) : 1;
         status = group_member_attach(&exec->member, &exec->attach);
     }
+    exec->member.generation.found = on_tuning;
+    exec->member.generation.context = exec;
     exec->member.is_standby = options->is_standby;
     exec->member.asked = &options->definition.definition;
     if (status == 0 && open_signals(exec->signal_fd) < 0) {
@@ -745,7 +743,7 @@ static int attach_and_follow(struct exec *exec)
 
 static int run(struct cli *cli, int argc, char **argv)
 {
-    struct exec_options options = {.jobs = 1, .retry_delay_ms = RETRY_DELAY_DEFAULT_MS};
+    struct exec_options options = {.jobs = 1, .retry_delay_ms = UINT64_MAX};
     struct weir_reason reason = {0};
     definition_options_init(&options.definition);
     command_parse(&command_exec, cli, argc, argv, &options);

@@ -5,6 +5,13 @@
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
 #include "proto/base/utf8.h"
+#include "proto/model/retry_backoff.h"
+
+enum {
+    RETRY_DELAY_DEFAULT_MS = 1000,
+    ACK_WAIT_DEFAULT_MS = 30000,
+    ACK_WAIT_BEYOND_TIMEOUT_MS = 10000,
+};
 
 enum { TYPE_LENGTH_MAX = 255, IN_FLIGHT_MAX = 16384 };
 
@@ -89,7 +96,7 @@ static const struct option_row rows[] = {
      AS_DURATION(struct exec_options, timeout_ms, 1, INT32_MAX), .is_usual = true},
     {"retry-delay", 0, "DURATION", NULL,
      "Wait this long before trying a failed event again, twice as long each time, up to 5m "
-     "(default: 1s)",
+     "(default: the subscription's retry delay if it has one, else 1s)",
      AS_DURATION(struct exec_options, retry_delay_ms, 0, INT32_MAX), .aliases = {"r", "re"}},
     {"in-flight", 0, "N", NULL, "Take up to N events, running or waiting here (default: as --jobs)",
      AS_NUMBER(struct exec_options, in_flight, 1, IN_FLIGHT_MAX), .aliases = {"i", "in"}},
@@ -112,6 +119,7 @@ const struct syntax exec_syntax = {
     .uses = {{&start_option_set, offsetof(struct exec_options, definition)},
              {&selection_option_set, offsetof(struct exec_options, definition)},
              {&sharing_option_set, offsetof(struct exec_options, definition)},
+             {&tuning_option_set, offsetof(struct exec_options, definition)},
              {&gone_option_set}},
     .operand = set_command,
     .is_in_order = true,
@@ -135,3 +143,24 @@ const struct syntax exec_syntax = {
                  "weir exec --subscription upper -n /upper --reply -- tr a-z A-Z",
                  "weir exec --subscription mail --stop-when-empty -- ./send-mail   # from cron"},
 };
+
+struct weir_definition exec_definition(const struct exec_options *options)
+{
+    struct weir_definition definition = options->definition.definition;
+    uint32_t needed_ms = (uint32_t)options->timeout_ms + ACK_WAIT_BEYOND_TIMEOUT_MS;
+    if (definition.ack_wait_ms == 0) {
+        definition.ack_wait_ms = needed_ms > ACK_WAIT_DEFAULT_MS ? needed_ms : ACK_WAIT_DEFAULT_MS;
+    }
+    return definition;
+}
+
+uint32_t exec_retry_delay_ms(const struct exec_options *options, bool has_backoff, uint32_t attempt)
+{
+    bool is_given = options->retry_delay_ms != UINT64_MAX;
+    if (!is_given && has_backoff) {
+        return 0;
+    }
+    const struct retry_backoff own = {.delay_ms = is_given ? (uint32_t)options->retry_delay_ms
+                                                           : RETRY_DELAY_DEFAULT_MS};
+    return own.delay_ms > 0 ? retry_backoff_ms(own, attempt - 1) : NACK_AT_ONCE_MS;
+}

@@ -12,10 +12,10 @@ struct exec_options {
     const char *subscription;
     bool is_existing; // it is not created
     uint64_t jobs;
-    uint64_t in_flight; // 0: jobs
-    uint64_t limit;     // 0: none
-    uint64_t retry_delay_ms;
-    uint64_t timeout_ms; // 0: none
+    uint64_t in_flight;      // 0: jobs
+    uint64_t limit;          // 0: none
+    uint64_t retry_delay_ms; // UINT64_MAX: not given
+    uint64_t timeout_ms;     // 0: none
     bool stops_when_empty;
     bool is_standby;
     struct reply_options reply;
@@ -24,3 +24,10 @@ struct exec_options {
 
 // Its input is a struct exec_options, whose definition was set up.
 extern const struct syntax exec_syntax;
+
+// Returns the definition for a new subscription. Its ack wait is set, by default above --timeout.
+struct weir_definition exec_definition(const struct exec_options *options);
+
+// Returns the delay for weir_nack. `has_backoff`: the subscription has a retry delay.
+uint32_t exec_retry_delay_ms(const struct exec_options *options, bool has_backoff,
+                             uint32_t attempt);

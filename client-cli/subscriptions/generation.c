@@ -24,7 +24,16 @@ static void take(struct generation *generation, const char *name, const struct w
     generation->ticket = 0;
     if (result->err == 0 && weir_result_subscription(result, &row) == 0) {
         note(generation, name, row->generation);
+        if (generation->found) {
+            generation->found(generation->context, row->definition);
+        }
     }
+}
+
+void generation_ask(struct generation *generation, struct weir *weir, const char *name)
+{
+    generation->is_due = generation->ticket != 0 ||
+                         weir_subscriptions_show(weir, name, NULL, &generation->ticket) != 0;
 }
 
 void generation_notice(struct generation *generation, struct weir *weir, const char *name,
@@ -37,7 +46,7 @@ void generation_notice(struct generation *generation, struct weir *weir, const c
     } else if (notice->kind == WEIR_NOTICE_RESULT && notice->result->ticket == generation->ticket) {
         take(generation, name, notice->result);
     }
-    if (generation->is_due && generation->ticket == 0) {
-        generation->is_due = weir_subscriptions_show(weir, name, NULL, &generation->ticket) != 0;
+    if (generation->is_due) {
+        generation_ask(generation, weir, name);
     }
 }

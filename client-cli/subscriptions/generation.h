@@ -8,9 +8,15 @@ struct generation {
     struct weir_id id; // of the subscription that it is attached to; zeros: not yet
     uint64_t ticket;   // of the question which one holds now; 0: none is open
     bool is_due;       // it is to be asked
+    // If not NULL, gets the definition of each answer, whose options may have been changed.
+    void (*found)(void *context, const struct weir_definition *definition);
+    void *context;
 };
 
 // Takes every notice of a client whose attachments are all to the subscription `name`, and says it
 // when it happens.
 void generation_notice(struct generation *generation, struct weir *weir, const char *name,
                        const struct weir_notice *notice);
+
+// Asks for the subscription now, or after the answer that is awaited.
+void generation_ask(struct generation *generation, struct weir *weir, const char *name);

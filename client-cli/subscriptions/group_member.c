@@ -107,6 +107,9 @@ static void on_attached(struct group_member *member, const struct weir_attached 
     } else if (member->is_lost) {
         cli_remark(cli, "connected again, continuing with subscription \"%s\"", member->name);
     }
+    if (member->generation.found && (member->is_lost || member->is_standing_by)) {
+        generation_ask(&member->generation, member->weir, member->name);
+    }
     if (member->is_standing_by) {
         cli_remark(cli, "taking over in subscription \"%s\"", member->name);
         member->is_standing_by = false;

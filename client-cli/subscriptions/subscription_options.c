@@ -15,6 +15,7 @@ static void check_together(void *input, struct option_parser *parser)
 {
     const struct subscription_options *options = input;
     const char *shared = option_given(parser, &sharing_group);
+    shared = shared ? shared : option_given(parser, &tuning_group);
     const char *used = shared ? shared : option_given(parser, &durable_group);
     if (!options->name && used) {
         option_refuse(parser, "%s needs --subscription", used);

@@ -24,6 +24,7 @@ enum action_kind {
     ACTION_LIST,
     ACTION_SHOW,
     ACTION_CREATE,
+    ACTION_SET,
     ACTION_RESET,
     ACTION_REPLAY,
     ACTION_DELETE,
@@ -50,6 +51,11 @@ static const struct action actions[] = {
     [ACTION_CREATE] =
         {"create", "NAME", "create a subscription",
          "`consume --subscription' and `exec' create their subscription by themselves."},
+    [ACTION_SET] = {"set", "NAME OPTION...",
+                    "change attempts, ack wait, concurrency or retry delay",
+                    "set changes only the given options. The position, the consumers and the "
+                    "attempts so far stay.",
+                    .complete = COMPLETE_SUBSCRIPTION},
     [ACTION_RESET] = {"reset", "NAME --from WHERE|--since TIME",
                       "move a subscription and its consumers to another start",
                       "reset asks first if a policy would remove the jobs that it skips.",
@@ -86,7 +92,7 @@ static bool is_about_parked(const struct options *options)
 static bool is_change(const struct options *options)
 {
     return options->action == ACTION_CREATE || options->action == ACTION_RESET ||
-           options->action == ACTION_DELETE;
+           options->action == ACTION_DELETE || options->action == ACTION_SET;
 }
 
 static void add_id(struct options *options, const char *text, struct option_parser *parser)
@@ -120,6 +126,10 @@ static void check_together(void *input, struct option_parser *parser)
     if (options->action != ACTION_LIST && !options->name) {
         option_refuse(parser, "%s: missing name of the subscription", parser->action_name);
     }
+    if (options->action == ACTION_SET && !option_given(parser, &tuning_group)) {
+        option_refuse(parser, "set: missing option: --attempts, --ack-wait, --concurrency, "
+                              "--retry-delay or --retry-delay-max");
+    }
     if (options->action == ACTION_RESET && !definition->start) {
         option_refuse(parser,
                       "reset: missing new start: --from, --from-number, --start-after or --since");
@@ -151,13 +161,18 @@ static const struct syntax subscriptions_syntax = {
               .actions = FOR(ACTION_CREATE)},
              {&sharing_option_set, offsetof(struct options, definition),
               .actions = FOR(ACTION_CREATE)},
+             {&tuning_option_set, offsetof(struct options, definition),
+              .actions = FOR(ACTION_CREATE) | FOR(ACTION_SET)},
+             {&backoff_option_set, offsetof(struct options, definition),
+              .actions = FOR(ACTION_CREATE) | FOR(ACTION_SET)},
              {&after_option_set, offsetof(struct options, after)}},
     .actions = actions,
     .operand = set_word,
     .description = "Manage durable subscriptions, whose position the cluster keeps.",
     .examples = {"weir subscriptions list",
-                 "weir subscriptions create mail -n '/orders/**' --group-key 2 --attempts 5",
+                 "weir subscriptions create mail -n '/orders/**' --group-key 2 --retry-delay 1s",
                  "weir subscriptions show mail -o json | jq .lag_events",
+                 "weir subscriptions set mail --attempts 5 --retry-delay 10s",
                  "weir subscriptions reset mail --since 1h", "weir subscriptions retry mail",
                  "weir subscriptions retry mail 1042.1", "weir subscriptions discard mail",
                  "weir subscriptions replay mail --dry-run", "weir subscriptions delete mail"},
@@ -460,7 +475,7 @@ static int run_change(const struct cli *cli, const struct options *options)
         .format = options->format,
         .is_sure = options->is_sure,
     };
-    return change_run(cli, &change);
+    return options->action == ACTION_SET ? change_run_set(cli, &change) : change_run(cli, &change);
 }
 
 static int make_sure(const struct cli *cli, const struct options *options)
@@ -518,6 +533,7 @@ static int run(struct cli *cli, int argc, char **argv)
     struct output output;
     output_init(&output, cli->signal);
     status = options.action == ACTION_LIST ? list(cli, &options, weir, &output)
+
                                            : show_one(cli, &options, weir, &output);
     output_deinit(&output);
     weir_free(weir);

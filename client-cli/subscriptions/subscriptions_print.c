@@ -69,6 +69,19 @@ int subscriptions_print_line(struct output *output, const struct weir_subscripti
     return err != 0 ? err : output_text(output, "\n");
 }
 
+static int print_backoff(struct output *output, const struct weir_definition *definition)
+{
+    const struct retry_backoff backoff = {definition->retry_delay_ms,
+                                          definition->retry_delay_max_ms};
+    if (backoff.delay_ms == 0) {
+        return 0;
+    }
+    int err = output_text(output, "\n  retry delay  ");
+    err = err != 0 ? err : seconds(output, backoff.delay_ms);
+    err = err != 0 ? err : output_text(output, ", doubling up to ");
+    return err != 0 ? err : seconds(output, retry_backoff_max_ms(backoff));
+}
+
 static int print_key(struct output *output, const struct weir_definition *definition)
 {
     switch (definition->key) {
@@ -115,6 +128,7 @@ static int print_definition(struct output *output, const struct weir_subscriptio
     }
     err = err != 0 ? err : output_text(output, "\n  ack wait     ");
     err = err != 0 ? err : seconds(output, definition->ack_wait_ms);
+    err = err != 0 ? err : print_backoff(output, definition);
     if (definition->is_transient) {
         err = err != 0 ? err : output_text(output, "\n  checkpoints  none: transient");
     } else {
@@ -249,6 +263,7 @@ static void convert_definition(const struct weir_definition *from,
         .checkpoint_every = from->checkpoint_every,
         .checkpoint_after_ms = from->checkpoint_after_ms,
         .queue = from->queue,
+        .backoff = {from->retry_delay_ms, from->retry_delay_max_ms},
     };
     assert(to->entries_count <= PATTERNS_MAX && to->attributes_count <= ATTRIBUTE_MATCHES_MAX);
     for (size_t i = 0; i < to->entries_count; i++) {

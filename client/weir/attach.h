@@ -37,8 +37,9 @@ enum weir_key {
 };
 
 #define WEIR_ATTEMPTS_FOR_EVER UINT32_MAX
+#define WEIR_NO_RETRY_DELAY UINT32_MAX
 
-// The settings of a durable subscription, fixed when it is created.
+// The settings of a durable subscription. weir_subscriptions_set can change some of them later.
 struct weir_definition {
     size_t size;
     const char *const *patterns; // as for weir_subscribe
@@ -68,6 +69,10 @@ struct weir_definition {
     // WEIR_START_NUMBER: start at this number of the subscription's only namespace, at most its
     // version + 1. Plain events that follow it there are delivered too.
     uint64_t start_number;
+    // The pause after an event's first failure, which doubles with each further one. 0 or
+    // WEIR_NO_RETRY_DELAY: none. Both members need nodes that are newer than 1.0.0.
+    uint32_t retry_delay_ms;
+    uint32_t retry_delay_max_ms; // 0: 5 minutes, or retry_delay_ms if that is longer
 };
 
 enum weir_ack_mode {
@@ -189,6 +194,7 @@ WEIR_API int weir_ack_up_to(struct weir *weir, uint64_t attachment,
 // (may be NULL; the first 200 bytes are kept) is stored with the event if it is parked. The refusal
 // is not repeated if the connection is lost: the event is then delivered again at once. Outcomes as
 // for weir_ack.
+// The delay 0 stands for the subscription's retry delay, if it has one; 1 always means at once.
 WEIR_API int weir_nack(struct weir *weir, uint64_t attachment, struct weir_id id, uint32_t delay_ms,
                        const char *reason) WEIR_MUST_CHECK;
 
@@ -224,6 +230,27 @@ WEIR_API int weir_subscriptions_reset(struct weir *weir, const char *name,
                                       const struct weir_definition *start,
                                       const struct weir_request_options *options,
                                       uint64_t *ticket_out) WEIR_MUST_CHECK;
+
+// New values, as in struct weir_definition. A member that is 0 stays as it is.
+struct weir_tuning {
+    size_t size;
+    uint32_t concurrency;
+    uint32_t attempts;
+    uint32_t ack_wait_ms;
+    uint32_t retry_delay_ms;
+    uint32_t retry_delay_max_ms;
+    uint32_t reserved; // 0
+};
+
+// Changes a subscription in place: its position, its consumers and the attempts of its events stay.
+// An attached program keeps a longer ack wait until its next WEIR_NOTICE_ATTACHED or
+// WEIR_MARK_MOVED. Returns WEIR_ERR_INVALID if no value is given. The result is WEIR_ERR_NOT_FOUND
+// if the subscription does not exist, and WEIR_ERR_INVALID for a bookmark or a Redis group. All
+// members must be newer than 1.0.0.
+WEIR_API int weir_subscriptions_set(struct weir *weir, const char *name,
+                                    const struct weir_tuning *tuning,
+                                    const struct weir_request_options *options,
+                                    uint64_t *ticket_out) WEIR_MUST_CHECK;
 
 // Deletes a subscription and its position. Attached programs get WEIR_END_DELETED.
 WEIR_API int weir_subscriptions_delete(struct weir *weir, const char *name,

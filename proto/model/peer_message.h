@@ -61,6 +61,7 @@ enum peer_ability {
     PEER_KNOWS_SAFEGUARDS = 1 << 11,   // keep-after-done and the right to read; version_gate.c
     PEER_TELLS_POLICIES = 1 << 12,     // sends and takes POLICIES; of each link alone
     PEER_KNOWS_FOLLOWERS = 1 << 13,    // answers a forwarded FOLLOWER or REPORT; likewise
+    PEER_KNOWS_TUNING = 1 << 14,       // and the backoff of subscriptions; version_gate.c
 };
 #define PEER_ABILITIES ((uint32_t)(PEER_READS_CHUNK_1 | PEER_READS_LZ4 | PEER_COORDINATES))
 #define PEER_READS_ALL_FORMATS ((uint32_t)(PEER_READS_FORMAT_2 | PEER_READS_FORMAT_3))

@@ -250,6 +250,7 @@ struct reply_taken {
     struct event_id generation;
     uint64_t holder;
     uint32_t ack_wait_ms;    // the time until the first of these leases ends
+    uint32_t retry_delay_ms; // of the subscription; not on the wire
     struct bytes attempts;   // for each slice 4 bytes, big-endian: the attempt of its events
     struct gone_notice gone; // the names are empty if there is no notice
     struct bytes slices;     // a session's item has them in its block, which is NULL without events

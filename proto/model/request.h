@@ -12,6 +12,7 @@
 #include "proto/model/pending.h"
 #include "proto/model/policy.h"
 #include "proto/model/subscription_definition.h"
+#include "proto/model/tuning.h"
 #include "proto/model/version_vector.h"
 
 enum request_kind {
@@ -262,7 +263,7 @@ struct request_ack {
 struct request_nack {
     uint64_t attachment;
     struct bytes ranges;
-    uint32_t delay_ms;   // then they come again
+    uint32_t delay_ms;   // then they come again; see NACK_AT_ONCE_MS
     struct bytes reason; // goes with an event that is parked; any length, cut
 };
 
@@ -337,11 +338,13 @@ enum subscriptions_request_kind {
     SUBSCRIPTIONS_DELETE = 4,   // name
     SUBSCRIPTIONS_FOLLOWER = 5, // name; the reply has a follower row (follower.h)
     SUBSCRIPTIONS_REPORT = 6,   // name, reason, has_ended; the same reply
+    SUBSCRIPTIONS_TUNE = 7,     // name, tuning
 };
 
 static inline bool subscriptions_is_change(enum subscriptions_request_kind which)
 {
-    return which >= SUBSCRIPTIONS_CREATE && which <= SUBSCRIPTIONS_DELETE;
+    return (which >= SUBSCRIPTIONS_CREATE && which <= SUBSCRIPTIONS_DELETE) ||
+           which == SUBSCRIPTIONS_TUNE;
 }
 
 // How a creation, reset or deletion treats the jobs that it gives up (skipped_jobs.h).
@@ -367,6 +370,8 @@ struct request_subscriptions {
     struct subscription_definition definition; // to be checked
     struct bytes reason;                       // REPORT: why the follower is stuck, or empty
     bool has_ended;                            // REPORT
+    struct tuning tuning;                      // TUNE; to be checked
+    bool shows_backoff;                        // LIST, SHOW: the asker can decode it
     // Not on the wire. LIST has only the names GROUP@KEY with a key in this range, in their order.
     // Their rows have no cursor and no counts.
     bool is_by_key;

@@ -8,10 +8,12 @@ enum {
     FIXED_LENGTH = 44, // what stands before the texts
     ENTRY_HEAD_LENGTH = 3,
     MATCH_HEAD_LENGTH = 5,
+    BACKOFF_LENGTH = 8,
     FLAG_STABLE_ORDER = 1 << 0,
     FLAG_TRANSIENT = 1 << 1,
     FLAG_NUMBERED = 1 << 2,
-    FLAGS_KNOWN = FLAG_STABLE_ORDER | FLAG_TRANSIENT | FLAG_NUMBERED,
+    FLAG_BACKOFF = 1 << 3,
+    FLAGS_KNOWN = FLAG_STABLE_ORDER | FLAG_TRANSIENT | FLAG_NUMBERED | FLAG_BACKOFF,
     DEFAULT_ATTEMPTS = 10,
     DEFAULT_ACK_WAIT_MS = 30000,
     DEFAULT_CHECKPOINT_EVERY = 1000,
@@ -129,7 +131,9 @@ bool subscription_definition_equal(const struct subscription_definition *a,
            bytes_equal(a->key_attribute, b->key_attribute) && a->concurrency == b->concurrency &&
            a->attempts == b->attempts && a->ack_wait_ms == b->ack_wait_ms &&
            a->checkpoint_every == b->checkpoint_every &&
-           a->checkpoint_after_ms == b->checkpoint_after_ms && a->queue == b->queue;
+           a->checkpoint_after_ms == b->checkpoint_after_ms && a->queue == b->queue &&
+           a->backoff.delay_ms == b->backoff.delay_ms &&
+           retry_backoff_max_ms(a->backoff) == retry_backoff_max_ms(b->backoff);
 }
 
 // --- Bytes -------------------------------------------------------------------------------------
@@ -144,14 +148,15 @@ static size_t encoded_length(const struct subscription_definition *definition)
         const struct attribute_match *match = &definition->attributes[i];
         length += MATCH_HEAD_LENGTH + match->name.length + match->value.length;
     }
-    return length;
+    return length + (retry_backoff_is_set(definition->backoff) ? BACKOFF_LENGTH : 0U);
 }
 
 static void store_fixed(uint8_t *at, const struct subscription_definition *definition)
 {
     unsigned flags = (definition->is_stable_order ? FLAG_STABLE_ORDER : 0U) |
                      (definition->is_transient ? FLAG_TRANSIENT : 0U) |
-                     (definition->is_numbered ? FLAG_NUMBERED : 0U);
+                     (definition->is_numbered ? FLAG_NUMBERED : 0U) |
+                     (retry_backoff_is_set(definition->backoff) ? FLAG_BACKOFF : 0U);
     store_be16(at, (uint16_t)flags);
     at[2] = (uint8_t)definition->key;
     at[3] = (uint8_t)definition->key_components;
@@ -198,6 +203,10 @@ int subscription_definition_encode(const struct subscription_definition *definit
         at[0] = (uint8_t)match->name.length;
         store_be32(at + 1, (uint32_t)match->value.length);
         at = store_text(store_text(at + MATCH_HEAD_LENGTH, match->name), match->value);
+    }
+    if (retry_backoff_is_set(definition->backoff)) {
+        store_be32(at, definition->backoff.delay_ms);
+        store_be32(at + 4, definition->backoff.max_ms);
     }
     out->length += length;
     return 0;
@@ -266,6 +275,16 @@ static bool take_attributes(struct bytes *rest, struct subscription_definition *
     return true;
 }
 
+static bool take_backoff(struct bytes *rest, struct retry_backoff *backoff)
+{
+    struct bytes taken;
+    if (!take(rest, BACKOFF_LENGTH, &taken)) {
+        return false;
+    }
+    *backoff = (struct retry_backoff){load_be32(taken.data), load_be32(taken.data + 4)};
+    return retry_backoff_is_set(*backoff);
+}
+
 int subscription_definition_decode(struct bytes *rest,
                                    struct subscription_definition *definition_out)
 {
@@ -274,6 +293,7 @@ int subscription_definition_decode(struct bytes *rest,
     if (!take_fixed(&left, &definition) || definition.entries_count > PATTERNS_MAX ||
         definition.attributes_count > ATTRIBUTE_MATCHES_MAX || !take_entries(&left, &definition) ||
         !take_attributes(&left, &definition) ||
+        ((load_be16(rest->data) & FLAG_BACKOFF) && !take_backoff(&left, &definition.backoff)) ||
         subscription_definition_check(&definition, NULL) != 0) {
         return ERR_INVALID;
     }

@@ -7,6 +7,7 @@
 #include "proto/base/limits.h"
 #include "proto/model/attribute_match.h"
 #include "proto/model/filter.h"
+#include "proto/model/retry_backoff.h"
 
 // By what events are kept in order: all with one key go to one consumer at a time.
 enum group_key_kind {
@@ -37,6 +38,7 @@ struct subscription_definition {
     uint32_t checkpoint_every;    // acknowledgements; at least 1
     uint32_t checkpoint_after_ms; // at least 1
     uint32_t queue;               // events that wait in the group; at least 1
+    struct retry_backoff backoff; // version 1.0.0 cannot decode a definition that sets it
 };
 
 // Every default of docs/subscriptions.md; everything.

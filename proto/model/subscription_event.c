@@ -12,6 +12,7 @@ enum {
     LAYOUT_VERSION = 1,
     HEAD_LENGTH = 2, // version, kind
     FIELD_HEAD_LENGTH = 4,
+    EXTENSION_LENGTH = 8 + EVENT_ID_KEY_LENGTH, // the backoff and the origin
 };
 
 // --- To bytes ----------------------------------------------------------------------------------
@@ -24,11 +25,34 @@ static int append_field(struct bytes field, struct buffer *out)
     return err ? err : buffer_append(out, field);
 }
 
+static int append_extension(const struct subscription_event *event, struct buffer *out)
+{
+    uint8_t extension[EXTENSION_LENGTH];
+    store_be32(extension, event->definition.backoff.delay_ms);
+    store_be32(extension + 4, event->definition.backoff.max_ms);
+    event_id_encode_key(event->origin, extension + 8);
+    return append_field(bytes_of(extension, sizeof extension), out);
+}
+
+// The backoff is kept out of the definition, so that version 1.0.0 still sees the subscription.
 static int append_made(const struct subscription_event *event, struct buffer *out)
 {
-    int err = subscription_definition_encode(&event->definition, out);
+    struct subscription_definition definition = event->definition;
+    bool is_extended = retry_backoff_is_set(definition.backoff) || !event_id_is_none(event->origin);
+    definition.backoff = (struct retry_backoff){0};
+    int err = subscription_definition_encode(&definition, out);
     err = err ? err : append_field(event->start, out);
-    return err || event->accounted.length == 0 ? err : append_field(event->accounted, out);
+    if (err == 0 && (is_extended || event->accounted.length > 0)) {
+        err = append_field(event->accounted, out);
+    }
+    return err || !is_extended ? err : append_extension(event, out);
+}
+
+static int append_tuning(const struct tuning *tuning, struct buffer *out)
+{
+    uint8_t encoded[TUNING_LENGTH];
+    tuning_encode(tuning, encoded);
+    return buffer_append(out, bytes_of(encoded, sizeof encoded));
 }
 
 static int append_checkpoint(const struct subscription_event *event, struct buffer *out)
@@ -52,6 +76,9 @@ int subscription_event_encode(const struct subscription_event *event, struct buf
         break;
     case SUBSCRIPTION_CHECKPOINT:
         err = err ? err : append_checkpoint(event, out);
+        break;
+    case SUBSCRIPTION_TUNED:
+        err = err ? err : append_tuning(&event->tuning, out);
         break;
     case SUBSCRIPTION_DELETED:
         break;
@@ -89,6 +116,12 @@ static bool take_start(struct bytes *rest, struct subscription_event *event)
     if (take_field(rest, &accounted) && accounted_is_well_formed(accounted)) {
         event->accounted = accounted;
     }
+    struct bytes extension;
+    if (take_field(rest, &extension) && extension.length >= EXTENSION_LENGTH) {
+        event->definition.backoff =
+            (struct retry_backoff){load_be32(extension.data), load_be32(extension.data + 4)};
+        event->origin = event_id_decode_key(extension.data + 8);
+    }
     struct bytes end = event->start;
     return version_vector_skip(&end) == 0 && end.length == 0;
 }
@@ -124,9 +157,15 @@ static bool take_content(struct bytes *rest, struct subscription_event *event)
     case SUBSCRIPTION_CREATED:
     case SUBSCRIPTION_RESET:
         return subscription_definition_decode(rest, &event->definition) == 0 &&
-               take_start(rest, event);
+               !retry_backoff_is_set(event->definition.backoff) && take_start(rest, event);
     case SUBSCRIPTION_CHECKPOINT:
         return take_generation(rest, &event->generation) && take_position(rest, &event->position);
+    case SUBSCRIPTION_TUNED:
+        if (rest->length < TUNING_LENGTH) {
+            return false;
+        }
+        event->tuning = tuning_decode(rest->data);
+        return tuning_check(&event->tuning, NULL) == 0;
     case SUBSCRIPTION_DELETED:
         return true;
     }

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "proto/model/position.h"
-#include "proto/model/subscription_definition.h"
+#include "proto/model/tuning.h"
 
 #define SUBSCRIPTIONS_NAMESPACE "/$weir/subscriptions/"
 #define PARKED_NAMESPACE "/$weir/parked/"
@@ -39,6 +39,7 @@ enum subscription_event_kind {
     SUBSCRIPTION_RESET = 2,
     SUBSCRIPTION_DELETED = 3,
     SUBSCRIPTION_CHECKPOINT = 4,
+    SUBSCRIPTION_TUNED = 5,
 };
 
 struct subscription_event {
@@ -47,6 +48,8 @@ struct subscription_event {
     struct subscription_definition definition; // CREATED, RESET
     struct bytes start;                        // CREATED, RESET: a cursor, encoded
     struct bytes accounted;     // CREATED, RESET: accounted_encode with the filter hash 0, or empty
+    struct event_id origin;     // RESET: see subscription_fold_origin; none from version 1.0.0
+    struct tuning tuning;       // TUNED
     struct event_id generation; // CHECKPOINT
     struct bytes position;      // CHECKPOINT: position_encode
     struct bytes tail;          // CHECKPOINT: all that follows (checkpoint_tail.h)

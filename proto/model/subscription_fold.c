@@ -3,6 +3,9 @@
 // void the one that holds now and leave another; and the last checkpoint of each writer for each
 // generation, also of one whose creation has not come yet. All the rest follows from these, so that
 // the order in which they came is nowhere.
+//
+// Each option keeps its newest tuning regardless of the barrier, so a reset cannot undo a tuning
+// that its node had not seen.
 
 #include "proto/model/subscription_fold.h"
 
@@ -32,6 +35,8 @@ struct subscription_fold {
     struct kept_list creations;   // above the barrier, by id
     struct kept_list checkpoints; // of generations that are not below it
     size_t bytes;                 // of all that is kept
+    struct tuning tuning;
+    struct event_id tuned_by[TUNING_OPTIONS];
 };
 
 enum { LIST_CAPACITY_MIN = 1 };
@@ -224,6 +229,16 @@ static int add_checkpoint(struct subscription_fold *fold, const struct subscript
     return 0;
 }
 
+static void add_tuning(struct subscription_fold *fold, const struct subscription_event *event)
+{
+    for (unsigned i = 0; i < TUNING_OPTIONS; i++) {
+        if (tuning_has(&event->tuning, i) && is_above(event->id, fold->tuned_by[i])) {
+            tuning_set(&fold->tuning, i, event->tuning.values[i]);
+            fold->tuned_by[i] = event->id;
+        }
+    }
+}
+
 int subscription_fold_add(struct subscription_fold *fold, const struct subscription_event *event)
 {
     assert(!event_id_is_none(event->id));
@@ -235,6 +250,9 @@ int subscription_fold_add(struct subscription_fold *fold, const struct subscript
         return add_barrier(fold, event);
     case SUBSCRIPTION_CHECKPOINT:
         return add_checkpoint(fold, event);
+    case SUBSCRIPTION_TUNED:
+        add_tuning(fold, event);
+        break;
     }
     return 0;
 }
@@ -263,6 +281,11 @@ struct event_id subscription_fold_barrier(const struct subscription_fold *fold)
 
 struct event_id subscription_fold_only_deletion(const struct subscription_fold *fold)
 {
+    for (unsigned i = 0; i < TUNING_OPTIONS; i++) {
+        if (is_above(fold->tuned_by[i], fold->barrier)) { // its creation may still arrive
+            return (struct event_id){0};
+        }
+    }
     return made_by(fold) || fold->checkpoints.count > 0 ? (struct event_id){0} : fold->barrier;
 }
 
@@ -270,6 +293,26 @@ static void decode_kept(const struct kept *kept, struct subscription_event *even
 {
     int err = subscription_event_decode(bytes_of(kept->data, kept->length), event_out);
     assert(err == 0); // it was encoded here
+    event_out->id = kept->id;
+}
+
+static struct event_id origin_of(const struct subscription_event *made)
+{
+    return event_id_is_none(made->origin) ? made->id : made->origin;
+}
+
+// A Redis group takes no tuning, not even a late one for an earlier subscription of its name.
+static struct tuning tuning_for(const struct subscription_fold *fold,
+                                const struct subscription_event *made, struct event_id by)
+{
+    struct tuning tuning = {0};
+    for (unsigned i = 0; i < TUNING_OPTIONS && !made->definition.is_numbered; i++) {
+        if (is_above(fold->tuned_by[i], origin_of(made)) &&
+            (event_id_is_none(by) || event_id_compare(by, fold->tuned_by[i]) == 0)) {
+            tuning_set(&tuning, i, fold->tuning.values[i]);
+        }
+    }
+    return tuning;
 }
 
 void subscription_fold_definition(const struct subscription_fold *fold,
@@ -280,6 +323,28 @@ void subscription_fold_definition(const struct subscription_fold *fold,
     struct subscription_event event;
     decode_kept(made, &event);
     *definition_out = event.definition;
+    const struct tuning tuning = tuning_for(fold, &event, (struct event_id){0});
+    tuning_apply(&tuning, definition_out);
+}
+
+struct event_id subscription_fold_origin(const struct subscription_fold *fold)
+{
+    const struct kept *made = made_by(fold);
+    assert(made);
+    struct subscription_event event;
+    decode_kept(made, &event);
+    return origin_of(&event);
+}
+
+struct tuning subscription_fold_tuning(const struct subscription_fold *fold, struct event_id by)
+{
+    const struct kept *made = made_by(fold);
+    if (!made || fold->tuning.given == 0) {
+        return (struct tuning){0};
+    }
+    struct subscription_event event;
+    decode_kept(made, &event);
+    return tuning_for(fold, &event, by);
 }
 
 struct bytes subscription_fold_accounted(const struct subscription_fold *fold)

@@ -26,10 +26,18 @@ struct event_id subscription_fold_barrier(const struct subscription_fold *fold);
 // Returns the id of the DELETED event if the fold keeps nothing else, and otherwise the none id.
 struct event_id subscription_fold_only_deletion(const struct subscription_fold *fold);
 
-// Of the generation; views into the fold until the next add. Only while there is one. (The fold
-// keeps its bytes alone: there are many folds.)
+// Of the generation, with its tunings; views into the fold until the next add. Only while there is
+// one. (The fold keeps its bytes alone: there are many folds.)
 void subscription_fold_definition(const struct subscription_fold *fold,
                                   struct subscription_definition *definition_out);
+
+// Returns the id of the subscription's creation, which each reset hands on. The tunings with higher
+// ids count. There must be a generation.
+struct event_id subscription_fold_origin(const struct subscription_fold *fold);
+
+// Returns the options that the TUNED event `by` decides, or with the none id, that any one decides.
+// The result is empty without a generation.
+struct tuning subscription_fold_tuning(const struct subscription_fold *fold, struct event_id by);
 
 // Returns the generation's `accounted`, under the same conditions.
 struct bytes subscription_fold_accounted(const struct subscription_fold *fold);

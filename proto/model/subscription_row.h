@@ -14,6 +14,9 @@ enum subscription_row_flag {
     SUBSCRIPTION_ROW_AT_OPEN_LIMIT = 1 << 3,
 };
 
+// From this bit on, the flags say which options were changed in place (tuning.h).
+enum { SUBSCRIPTION_ROW_TUNED_SHIFT = 8 };
+
 struct subscription_row {
     struct bytes name;
     struct event_id generation;

@@ -92,6 +92,8 @@ static void write_definition(struct json_writer *to,
     json_write_format(to, ",\"checkpoint_after_ms\":%" PRIu32 ",\"queue\":%" PRIu32,
                       definition->checkpoint_after_ms, definition->queue);
     json_write_format(to, ",\"transient\":%s", truth_text(definition->is_transient));
+    json_write_format(to, ",\"retry_delay_ms\":%" PRIu32 ",\"retry_delay_max_ms\":%" PRIu32,
+                      definition->backoff.delay_ms, retry_backoff_max_ms(definition->backoff));
 }
 
 static void write_number(struct json_writer *to, const char *key, uint64_t number, bool is_known)

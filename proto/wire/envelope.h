@@ -36,6 +36,8 @@ enum subscribe_option {
     OPTION_NUMBERED = 22,
     OPTION_LATEST = 23,
     OPTION_BEFORE = 24,
+    OPTION_RETRY_DELAY_MS = 25,
+    OPTION_RETRY_DELAY_MAX_MS = 26,
 };
 
 enum entry_kind {

@@ -202,6 +202,8 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
     case OPTION_QUEUE:
     case OPTION_TRANSIENT:
     case OPTION_NUMBERED:
+    case OPTION_RETRY_DELAY_MS:
+    case OPTION_RETRY_DELAY_MAX_MS:
         break;
     }
     unknown_option(unpack);
@@ -211,7 +213,7 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
 static bool unpack_option_key(struct unpack *unpack, uint32_t *seen, enum subscribe_option *out)
 {
     uint64_t option = unpack_uint(unpack, UINT64_MAX, "an option's key");
-    if (option < OPTION_FILTER || option > OPTION_BEFORE) {
+    if (option < OPTION_FILTER || option > OPTION_RETRY_DELAY_MAX_MS) {
         unknown_option(unpack); // unless it failed before
     } else if (*seen & 1u << option) {
         unpack_fail(unpack, ERR_INVALID, "an option", "is given twice");
@@ -430,6 +432,12 @@ static bool unpack_definition_option(struct unpack *unpack, enum subscribe_optio
     case OPTION_NUMBERED:
         definition->is_numbered = unpack_bool(unpack, "numbered");
         return true;
+    case OPTION_RETRY_DELAY_MS:
+        definition->backoff.delay_ms = unpack_u32(unpack, "retry delay");
+        return true;
+    case OPTION_RETRY_DELAY_MAX_MS:
+        definition->backoff.max_ms = unpack_u32(unpack, "longest retry delay");
+        return true;
     case OPTION_END:
     case OPTION_LIMIT:
     case OPTION_CREDIT_BYTES:
@@ -556,8 +564,8 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
     uint64_t mode = which / CHANGE_MODE_FACTOR;
     which %= CHANGE_MODE_FACTOR;
-    bool is_change = subscriptions_is_change((enum subscriptions_request_kind)which);
-    if (which > SUBSCRIPTIONS_REPORT || mode > (is_change ? CHANGE_HARMLESS : CHANGE_PLAIN)) {
+    bool has_modes = which >= SUBSCRIPTIONS_CREATE && which <= SUBSCRIPTIONS_DELETE;
+    if (which > SUBSCRIPTIONS_TUNE || mode > (has_modes ? CHANGE_HARMLESS : CHANGE_PLAIN)) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
         return;
     }
@@ -566,7 +574,8 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     subscriptions->after_name = unpack_text(unpack, "the name to start behind");
     subscriptions->mode = (enum change_mode)mode;
     subscriptions->rights = subscriptions->asker = subscriptions->reason = (struct bytes){0};
-    subscriptions->is_by_key = subscriptions->has_ended = false;
+    subscriptions->is_by_key = subscriptions->has_ended = subscriptions->shows_backoff = false;
+    subscriptions->tuning = (struct tuning){0};
     subscriptions->first_key = subscriptions->last_key = (struct bytes){0};
     unpack_durable_options(unpack, NULL, &subscriptions->definition, &subscriptions->start);
 }
@@ -576,6 +585,15 @@ static uint32_t unpack_subscriptions_tail(struct unpack *unpack, uint32_t more,
                                           struct request_subscriptions *subscriptions)
 {
     subscriptions->rights = unpack_bin(unpack, "the client's rights");
+    if (subscriptions->which <= SUBSCRIPTIONS_SHOW && more > 1) {
+        subscriptions->shows_backoff = unpack_bool(unpack, "whether to show the backoff");
+        return 2;
+    }
+    if (subscriptions->which == SUBSCRIPTIONS_TUNE && more > 1) {
+        const uint8_t *tuning = unpack_bin_exact(unpack, TUNING_LENGTH, "tuning");
+        subscriptions->tuning = tuning ? tuning_decode(tuning) : (struct tuning){0};
+        return 2;
+    }
     if (subscriptions->which != SUBSCRIPTIONS_REPORT || more == 1) {
         return 1;
     }

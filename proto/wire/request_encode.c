@@ -412,6 +412,8 @@ static void group_options(struct options *options, const struct subscription_def
     if (option_begins(options, OPTION_NUMBERED, definition->is_numbered)) {
         pack_bool(options->pack, true);
     }
+    number_option(options, OPTION_RETRY_DELAY_MS, definition->backoff.delay_ms, 0);
+    number_option(options, OPTION_RETRY_DELAY_MAX_MS, definition->backoff.max_ms, 0);
 }
 
 static void pack_attach(struct pack *pack, const struct request *request, struct buffer *out)
@@ -445,8 +447,10 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
     const struct request_subscriptions *subscriptions = &request->subscriptions;
     struct options options = {0};
     bool is_report = subscriptions->which == SUBSCRIPTIONS_REPORT;
-    bool has_rights = is_report || subscriptions->rights.length > 0;
-    pack_envelope(pack, request, out, is_report ? 3 : has_rights);
+    bool is_tuning = subscriptions->which == SUBSCRIPTIONS_TUNE;
+    uint32_t after_rights = is_report ? 2 : is_tuning || subscriptions->shows_backoff;
+    bool has_rights = after_rights > 0 || subscriptions->rights.length > 0;
+    pack_envelope(pack, request, out, has_rights + after_rights);
     pack_after(pack, &subscriptions->after);
     pack_uint(pack, subscriptions->mode * CHANGE_MODE_FACTOR + subscriptions->which);
     pack_text(pack, subscriptions->name);
@@ -465,6 +469,12 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
     if (is_report) {
         pack_text(pack, subscriptions->reason);
         pack_bool(pack, subscriptions->has_ended);
+    } else if (is_tuning) {
+        uint8_t tuning[TUNING_LENGTH];
+        tuning_encode(&subscriptions->tuning, tuning);
+        pack_bin(pack, bytes_of(tuning, sizeof tuning));
+    } else if (subscriptions->shows_backoff) {
+        pack_bool(pack, true);
     }
 }
 

@@ -55,6 +55,7 @@ static int add_subscription(struct cluster *cluster, struct bytes space, struct 
         position_deinit(&progress.done);
         event.kind = SUBSCRIPTION_RESET;
         event.definition = progress.definition;
+        event.origin = progress.origin;
         event.start = buffer_bytes(&start);
     }
     if (err == 0 || err == ERR_NOT_FOUND) {
@@ -68,6 +69,21 @@ static int add_subscription(struct cluster *cluster, struct bytes space, struct 
     return err;
 }
 
+static int add_tuning(struct cluster *cluster, struct bytes space, struct tuning tuning)
+{
+    if (tuning.given == 0) {
+        return 0;
+    }
+    const struct subscription_event event = {.kind = SUBSCRIPTION_TUNED, .tuning = tuning};
+    struct buffer data = {0};
+    int err = subscription_event_encode(&event, &data);
+    if (err == 0) {
+        err = add_change(&cluster->lost_changes, space, buffer_bytes(&data));
+    }
+    buffer_deinit(&data);
+    return err;
+}
+
 static int add_if_deciding(void *context, struct bytes space, struct event_id id, struct bytes data)
 {
     struct cluster *cluster = context;
@@ -77,7 +93,7 @@ static int add_if_deciding(void *context, struct bytes space, struct event_id id
         const struct bytes name = bytes_of(space.data + prefix, space.length - prefix);
         return groups_is_decided_by(cluster->groups, name, id)
                    ? add_subscription(cluster, space, name)
-                   : 0;
+                   : add_tuning(cluster, space, groups_tuned_by(cluster->groups, name, id));
     }
     bool is_deciding =
         bytes_equal(space, bytes_of_text(ACCESS_NAMESPACE)) &&

@@ -178,7 +178,7 @@ static void send_hello(struct peer *peer)
                 .abilities = PEER_ABILITIES | PEER_CHECKS_TOKENS | PEER_TELLS_LOST |
                              PEER_READS_ALL_FORMATS | PEER_READS_ACCOUNTED |
                              PEER_JUDGES_TRANSACTIONS | PEER_KNOWS_SAFEGUARDS |
-                             PEER_TELLS_POLICIES | PEER_KNOWS_FOLLOWERS |
+                             PEER_TELLS_POLICIES | PEER_KNOWS_FOLLOWERS | PEER_KNOWS_TUNING |
                              (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
                 .server_version = bytes_of_text("weir " WEIR_VERSION),
                 .cluster_name = bytes_of_text(identity->cluster_name),

@@ -69,9 +69,10 @@ static int append_row(const struct attachments *attachments, const struct group_
         .lag_events = row->open,
         .voids = row->voids,
         .void_last = row->void_last,
+        .flags = row->tuned << SUBSCRIPTION_ROW_TUNED_SHIFT,
     };
     if (row->is_coordinated) {
-        out.flags = SUBSCRIPTION_ROW_COORDINATED;
+        out.flags |= SUBSCRIPTION_ROW_COORDINATED;
         out.flags |= row->is_at_open_limit ? SUBSCRIPTION_ROW_AT_OPEN_LIMIT : 0U;
         out.coordinator = node_actor(attachments->node);
         out.lag_ms = row->lag_ms;
@@ -114,6 +115,9 @@ static void look_up(struct attachments *attachments, struct call *call)
     while (err == 0 && !is_full) {
         struct group_row row = {0};
         err = look_at_next(attachments->groups, request, name, &row);
+        if (!request->shows_backoff) {
+            row.definition.backoff = (struct retry_backoff){0};
+        }
         bool is_hidden = err == 0 && check_rights(attachments, row.name, request->rights,
                                                   &row.definition, &denial);
         if (is_hidden && !is_list) {
@@ -227,6 +231,7 @@ void attachments_serve(struct attachments *attachments, struct call *call)
     case SUBSCRIPTIONS_CREATE:
     case SUBSCRIPTIONS_RESET:
     case SUBSCRIPTIONS_DELETE:
+    case SUBSCRIPTIONS_TUNE:
         change_call_begin(attachments, call);
         return;
     }

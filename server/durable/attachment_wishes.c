@@ -186,3 +186,22 @@ enum wire_error check_consumer(const struct attachments *attachments, struct byt
                "subscriptions show', and run `weir consume -n PATTERN --from POSITION'");
     return WIRE_INVALID_ARGUMENT; // WIRE_DENIED would ask for a token
 }
+
+enum wire_error check_tuning(const struct attachments *attachments, struct bytes name,
+                             const struct tuning *tuning, struct reason *reason)
+{
+    if (tuning_check(tuning, reason)) {
+        return WIRE_INVALID_ARGUMENT;
+    }
+    if (!groups_has(attachments->groups, name)) {
+        return 0; // the later lookup reports that
+    }
+    bool is_redis = durable_is_numbered(durable_find(attachments->groups, name));
+    if (!is_redis && !is_bookmark(attachments, name)) {
+        return 0;
+    }
+    reason_set(reason, 0, "nothing was changed: these options do not apply to %s",
+               is_redis ? "a Redis group, whose workers retry with XAUTOCLAIM"
+                        : "the bookmark of a link or another follower, which has no workers");
+    return WIRE_INVALID_ARGUMENT;
+}

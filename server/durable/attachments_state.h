@@ -177,6 +177,10 @@ enum wire_error check_move(const struct attachments *attachments, struct bytes n
 enum wire_error check_consumer(const struct attachments *attachments, struct bytes name,
                                struct bytes rights, struct reason *reason);
 
+// Refuses an invalid tuning, and any tuning of a bookmark or a Redis group.
+enum wire_error check_tuning(const struct attachments *attachments, struct bytes name,
+                             const struct tuning *tuning, struct reason *reason);
+
 // DENIED unless all that the definition wants may be read.
 enum wire_error check_rights(const struct attachments *attachments, struct bytes name,
                              struct bytes rights, const struct subscription_definition *definition,

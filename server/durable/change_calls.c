@@ -1,5 +1,5 @@
-// A client creates, resets or deletes a subscription. That can give up unfinished jobs, and let a
-// policy remove them, so the answer and the log say how many, and the log names the token.
+// A client creates, tunes, resets or deletes a subscription. That can give up unfinished jobs, and
+// let a policy remove them, so the answer and the log say how many, and the log names the token.
 
 #include <inttypes.h>
 
@@ -77,7 +77,8 @@ static void log_change(const struct call *call, const char *skipped)
 {
     static const char *const VERBS[] = {[SUBSCRIPTIONS_CREATE] = "created",
                                         [SUBSCRIPTIONS_RESET] = "reset",
-                                        [SUBSCRIPTIONS_DELETE] = "deleted"};
+                                        [SUBSCRIPTIONS_DELETE] = "deleted",
+                                        [SUBSCRIPTIONS_TUNE] = "changed"};
     const struct request_subscriptions *request = &call->request.subscriptions;
     const struct node_env *env = &call->attachments->service->env;
     if (request->mode == CHANGE_DRY_RUN || is_bookmark_move(request) ||
@@ -138,6 +139,9 @@ void change_call_begin(struct attachments *attachments, struct call *call)
     if (!wrong) {
         wrong = check_move(attachments, request->name, request->rights, &reason);
     }
+    if (!wrong && request->which == SUBSCRIPTIONS_TUNE) {
+        wrong = check_tuning(attachments, request->name, &request->tuning, &reason);
+    }
     if (wrong) {
         call_refuse(attachments->node, call, wrong, reason.text);
         return;
@@ -149,10 +153,12 @@ void change_call_begin(struct attachments *attachments, struct call *call)
     const struct change_order order = {
         .kind = is_new                                  ? SUBSCRIPTION_CREATED
                 : request->which == SUBSCRIPTIONS_RESET ? SUBSCRIPTION_RESET
+                : request->which == SUBSCRIPTIONS_TUNE  ? SUBSCRIPTION_TUNED
                                                         : SUBSCRIPTION_DELETED,
         .name = request->name,
         .definition = &request->definition,
         .start = &request->start,
+        .tuning = &request->tuning,
         .mode = choose_mode(attachments, request),
         .skipped = &call->skipped,
     };

@@ -1,4 +1,4 @@
-// Creates, resets and deletes subscriptions, with one event each, which has the start as a cursor.
+// Creates, tunes, resets and deletes subscriptions, with one event each. A start is a cursor there.
 // A request is answered when its event is durable and the groups have taken it, so that the
 // client's next request finds it. Creations of one name are written one at a time: of several that
 // come together the first counts, and the others find that the subscription exists.
@@ -23,6 +23,8 @@ struct change {
     char name[SUBSCRIPTION_NAME_BYTES_MAX];
     struct subscription_definition definition; // points into `definition_text`
     struct buffer definition_text;             // CREATED, RESET: the event as it will be, decoded
+    struct event_id origin;                    // RESET
+    struct tuning tuning;                      // TUNED
     struct read read; // CREATED, RESET: finds the start; its vector is what lies before it
     uint64_t number;  // the number to start at
     struct number_lookup number_rows;
@@ -65,12 +67,6 @@ static void change_end(struct change *change, int err, const char *text)
     if (!change->is_in_store) {
         change_free(change);
     }
-}
-
-static bool is_there(struct groups *groups, struct bytes name)
-{
-    const struct durable *durable = durable_find(groups, name);
-    return durable && !event_id_is_none(subscription_fold_generation(durable->fold));
 }
 
 // --- Writing it --------------------------------------------------------------------------------
@@ -136,6 +132,8 @@ static int encode_event(struct change *change)
     const struct subscription_event event = {
         .kind = change->kind,
         .definition = change->definition,
+        .origin = change->origin,
+        .tuning = change->tuning,
         .start = buffer_bytes(&start),
         .accounted = buffer_bytes(&accounted),
     };
@@ -153,7 +151,7 @@ static void change_write(struct change *change)
 {
     struct groups *groups = change->groups;
     bool is_new = change->kind == SUBSCRIPTION_CREATED;
-    if (is_new && is_there(groups, change_name(change))) {
+    if (is_new && groups_has(groups, change_name(change))) {
         change_end(change, 0, TEXT_SUBSCRIPTION_EXISTS);
         return;
     }
@@ -241,7 +239,7 @@ static void skipped_counted(void *context, int err, uint64_t events)
         return;
     }
     change->skipped->events = events > change->skipped->removed ? events : change->skipped->removed;
-    if (change->kind != SUBSCRIPTION_CREATED && !is_there(change->groups, change_name(change))) {
+    if (change->kind != SUBSCRIPTION_CREATED && !groups_has(change->groups, change_name(change))) {
         explain_missing(change_name(change), &reason);
         change_end(change, ERR_NOT_FOUND, reason.text);
     } else if (change->mode == CHANGE_DRY_RUN) {
@@ -301,7 +299,7 @@ static void count_and_write(struct change *change)
                                           is_deletion ? NULL : &change->definition, patterns);
     const struct durable *durable = durable_find(change->groups, change_name(change));
     // --done-by removes nothing for a Redis group.
-    if (is_deletion && is_there(change->groups, change_name(change)) &&
+    if (is_deletion && groups_has(change->groups, change_name(change)) &&
         durable_is_numbered(durable)) {
         count = 0;
     }
@@ -486,9 +484,9 @@ static bool is_answered(struct groups *groups, enum subscription_event_kind kind
     bool is_new = kind == SUBSCRIPTION_CREATED;
     const char *refusal = groups_refuse_creation(groups, durable_find(groups, name));
     struct reason reason;
-    if (is_new && is_there(groups, name)) {
+    if (is_new && groups_has(groups, name)) {
         done(context, 0, TEXT_SUBSCRIPTION_EXISTS);
-    } else if (!is_new && !is_there(groups, name)) {
+    } else if (!is_new && !groups_has(groups, name)) {
         explain_missing(name, &reason);
         done(context, ERR_NOT_FOUND, reason.text);
     } else if (refusal) {
@@ -522,12 +520,15 @@ void groups_order_change(struct groups *groups, const struct change_order *order
 {
     const struct subscription_definition *definition = order->definition;
     struct subscription_definition before;
+    struct event_id origin = {0};
     if (is_answered(groups, order->kind, order->name, done, context) ||
         refuse_unknown_actor(groups, order, done, context)) {
         return;
     }
     if (order->kind == SUBSCRIPTION_RESET) {
-        subscription_fold_definition(durable_find(groups, order->name)->fold, &before);
+        const struct subscription_fold *fold = durable_find(groups, order->name)->fold;
+        subscription_fold_definition(fold, &before);
+        origin = subscription_fold_origin(fold);
         definition = &before;
     }
     struct change *change = change_new(groups, order->kind, order->name, definition);
@@ -539,7 +540,11 @@ void groups_order_change(struct groups *groups, const struct change_order *order
     change->skipped = order->skipped ? order->skipped : &change->own_skipped;
     change->done = done;
     change->context = context;
-    if (order->kind == SUBSCRIPTION_DELETED) {
+    change->origin = origin;
+    if (order->kind == SUBSCRIPTION_TUNED) {
+        change->tuning = *order->tuning;
+        change_write(change);
+    } else if (order->kind == SUBSCRIPTION_DELETED) {
         count_and_write(change);
     } else if (order->start->kind == START_AT_NUMBER) {
         find_number(change, order->start->number);

@@ -85,6 +85,7 @@ static int take_definition(struct hosting *hosting, struct subscription_definiti
             subscription_takes_retries(durable_name(hosting->durable), definition, hosting->filter),
         .concurrency = definition->concurrency,
         .ack_wait_ms = definition->ack_wait_ms,
+        .retry_delay_ms = definition->backoff.delay_ms,
         .key = definition->key,
         .key_components = definition->key_components,
         .key_attribute = definition->key_attribute,
@@ -273,7 +274,7 @@ static int rejoin(struct hosting *hosting)
             end_recipient(recipient, 0, 0, "");
         } else if (err == ERR_BUSY) {
             end_recipient(recipient, 0, WIRE_BUSY,
-                          "the subscription was recreated with a lower concurrency, which leaves "
+                          "the subscription now has a lower concurrency, which leaves "
                           "no place for this consumer");
         } else if (err) {
             return err;
@@ -285,6 +286,16 @@ static int rejoin(struct hosting *hosting)
     hosting->idle_since =
         hosting->recipients_count > 0 ? INSTANT_NEVER : hosting->groups->service->now;
     return 0;
+}
+
+static void take_tuning(struct hosting *hosting)
+{
+    struct subscription_definition definition;
+    subscription_fold_definition(hosting->durable->fold, &definition);
+    hosting->definition.concurrency = definition.concurrency;
+    hosting->definition.ack_wait_ms = definition.ack_wait_ms;
+    hosting->definition.retry_delay_ms = definition.backoff.delay_ms;
+    group_tune(hosting->group, &definition, hosting->groups->service->now);
 }
 
 void host_changed(struct hosting *hosting, const struct position *done)
@@ -303,6 +314,8 @@ void host_changed(struct hosting *hosting, const struct position *done)
     } else if (done) {
         reader_note_done(hosting, done);
         err = group_merge(hosting->group, done, hosting->groups->service->now);
+    } else {
+        take_tuning(hosting);
     }
     if (err) {
         host_close(hosting, 0, 0, ""); // without memory: its consumers attach again
@@ -350,7 +363,7 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
     if (err == ERR_BUSY) {
         return reason_set(reason, err,
                           "subscription \"%.*s\" already has its maximum number of consumers (%u): "
-                          "stop one, or recreate the subscription with a higher concurrency",
+                          "stop one, or raise --concurrency with weir subscriptions set",
                           (int)name.length, (const char *)name.data,
                           hosting->definition.concurrency);
     }

@@ -43,3 +43,19 @@ bool durable_is_numbered(const struct durable *durable)
     subscription_fold_definition(durable->fold, &definition);
     return definition.is_numbered;
 }
+
+bool groups_has(struct groups *groups, struct bytes name)
+{
+    const struct durable *durable = durable_find(groups, name);
+    return durable && !event_id_is_none(subscription_fold_generation(durable->fold));
+}
+
+uint32_t groups_retry_delay_ms(struct groups *groups, struct bytes name)
+{
+    if (!groups_has(groups, name)) {
+        return 0;
+    }
+    struct subscription_definition definition;
+    subscription_fold_definition(durable_find(groups, name)->fold, &definition);
+    return definition.backoff.delay_ms;
+}

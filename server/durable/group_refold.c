@@ -36,13 +36,12 @@ void groups_end_refold(struct groups *groups)
         durable->fold = durable->next_fold;
         durable->next_fold = NULL;
         durable_note_deletion(durable);
-        if (event_id_compare(subscription_fold_generation(durable->fold), before) == 0) {
-            continue;
+        if (event_id_compare(subscription_fold_generation(durable->fold), before) != 0) {
+            durable_reset_gone(durable);
+            durable_pin_key(durable);
+            durable_sort_by_prefix(durable);
+            follower_note_generation(durable);
         }
-        durable_reset_gone(durable);
-        durable_pin_key(durable);
-        durable_sort_by_prefix(durable);
-        follower_note_generation(durable);
         if (durable->hosting) {
             host_changed(durable->hosting, NULL);
         }

@@ -292,6 +292,7 @@ int groups_look(struct groups *groups, struct bytes name, bool after, struct gro
     *row_out = (struct group_row){
         .name = durable_name(durable),
         .generation = generation,
+        .tuned = subscription_fold_tuning(durable->fold, (struct event_id){0}).given,
     };
     subscription_fold_definition(durable->fold, &row_out->definition);
     row_out->voids = subscription_fold_void(durable->fold, &row_out->void_last);

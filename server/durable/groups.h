@@ -158,6 +158,7 @@ struct change_order {
     struct bytes name;
     const struct subscription_definition *definition; // CREATED; a reset keeps the definition
     const struct request_start *start;                // CREATED, RESET
+    const struct tuning *tuning;                      // TUNED
     enum change_mode mode;
     struct skipped_jobs *skipped; // NULL, or gets the count unless PLAIN; must stay until `done`
 };
@@ -173,8 +174,11 @@ void groups_change(struct groups *groups, enum subscription_event_kind kind, str
 
 // --- What there is -------------------------------------------------------------------------------
 
+bool groups_has(struct groups *groups, struct bytes name);
+
 struct group_row {
     struct bytes name;
+    uint32_t tuned; // the options that were changed in place, as in struct tuning
     struct event_id generation;
     struct subscription_definition definition;
     struct version_vector cursor; // all events up to it are done; the caller frees it

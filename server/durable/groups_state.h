@@ -208,6 +208,7 @@ struct short_definition {
     bool takes_retries; // see subscription_takes_retries
     uint32_t concurrency;
     uint32_t ack_wait_ms;
+    uint32_t retry_delay_ms;
     enum group_key_kind key;
     uint32_t key_components;
     struct bytes key_attribute;
@@ -389,6 +390,9 @@ static inline struct bytes durable_name(const struct durable *durable)
     return bytes_of(durable->name, durable->name_length);
 }
 
+// Returns 0 if there is no such subscription.
+uint32_t groups_retry_delay_ms(struct groups *groups, struct bytes name);
+
 // The subscription must exist.
 bool durable_is_numbered(const struct durable *durable);
 
@@ -397,7 +401,7 @@ bool durable_is_numbered(const struct durable *durable);
 // Opens the group of a subscription that there is. ERR_MEMORY.
 int host_open(struct durable *durable) MUST_CHECK;
 
-// Decodes the whole definition of the group. It is valid until the generation changes.
+// Decodes the group's definition, without later tunings. It is valid until the generation changes.
 void host_definition(const struct hosting *hosting, struct subscription_definition *definition_out);
 
 static inline uint64_t host_key_hash(const struct hosting *hosting, const struct event *event)
@@ -408,8 +412,8 @@ static inline uint64_t host_key_hash(const struct hosting *hosting, const struct
     return group_key_hash(key, event->name, event->attributes);
 }
 
-// The subscription's state has changed: another generation, or none; or what another coordinator
-// has done: `done`, else NULL.
+// The subscription's state has changed: another generation, or none; a tuning; or what another
+// coordinator has done: `done`, else NULL.
 void host_changed(struct hosting *hosting, const struct position *done);
 
 // A request has come for the group: it reads again, and its idle time starts anew.

@@ -141,6 +141,7 @@ static void finish_take(struct lease_job *job)
         .generation = hosting->generation,
         .holder = job->holder->by_number.low,
         .ack_wait_ms = lease_ms(job->holder),
+        .retry_delay_ms = hosting->definition.retry_delay_ms,
         .attempts = buffer_bytes(&call->rows),
         .gone = call->letter.gone.notice,
     };
@@ -405,7 +406,7 @@ static struct instant wait_for_place(struct lease_job *job)
         reason_set(
             &reason, err,
             "the subscription has its maximum number of consumers (%u), and each worker with "
-            "unfinished events counts: wait longer, or recreate it with a higher concurrency",
+            "unfinished events counts: wait longer, or raise its concurrency",
             hosting->definition.concurrency);
     }
     if (err) {

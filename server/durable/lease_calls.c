@@ -627,12 +627,13 @@ static int copy_settled(struct call *call, struct bytes outcomes)
     return err;
 }
 
-static int copy_taken(struct call *call, const struct reply_taken *taken)
+static int copy_taken(struct groups *groups, struct call *call, const struct reply_taken *taken)
 {
     call->reply.taken = (struct reply_taken){
         .generation = taken->generation,
         .holder = taken->holder,
         .ack_wait_ms = taken->ack_wait_ms,
+        .retry_delay_ms = groups_retry_delay_ms(groups, call->request.take.name),
     };
     if (taken->slices.length > 0 && !call->letter.block) {
         return ERR_MEMORY;
@@ -649,6 +650,28 @@ static int copy_taken(struct call *call, const struct reply_taken *taken)
     return 0;
 }
 
+// A client must see its own change, which may still be on its way to the coordinator.
+static int copy_row(struct call *call, const struct attachments *attachments, struct bytes encoded)
+{
+    const struct request_subscriptions *request = &call->request.subscriptions;
+    const struct durable *durable = durable_find(attachments->groups, request->name);
+    struct bytes rest = encoded;
+    struct subscription_row row;
+    if (request->which != SUBSCRIPTIONS_SHOW || !durable ||
+        atomic_load(&attachments->node->view.may_lack_events) ||
+        subscription_row_next(&rest, &row) != 0 ||
+        event_id_compare(row.generation, subscription_fold_generation(durable->fold)) > 0) {
+        return buffer_append(&call->rows, encoded);
+    }
+    const struct tuning tuning = subscription_fold_tuning(durable->fold, (struct event_id){0});
+    tuning_apply(&tuning, &row.definition);
+    row.flags |= tuning.given << SUBSCRIPTION_ROW_TUNED_SHIFT;
+    if (!request->shows_backoff) {
+        row.definition.backoff = (struct retry_backoff){0};
+    }
+    return subscription_row_append(&call->rows, &row);
+}
+
 // A coordinator counts the lag in its own log, so the count is in doubt if that node is behind.
 static int copy_shown(const struct peer_forwards *peer, struct call *call,
                       const struct reply *reply)
@@ -656,7 +679,7 @@ static int copy_shown(const struct peer_forwards *peer, struct call *call,
     const struct attachments *attachments = peer->attachments;
     struct bytes rest = reply->subscriptions.rows;
     struct subscription_row row;
-    if (buffer_append(&call->rows, rest) ||
+    if (copy_row(call, attachments, rest) ||
         buffer_append(&call->details, reply->subscriptions.consumers) ||
         kept_notice_set(&call->letter.gone, &reply->subscriptions.gone)) {
         return ERR_MEMORY;
@@ -677,7 +700,7 @@ static int copy_answer(const struct peer_forwards *peer, struct call *call,
         return ERR_INVALID;
     }
     if (reply->kind == REPLY_TAKEN) {
-        return copy_taken(call, &reply->taken);
+        return copy_taken(peer->attachments->groups, call, &reply->taken);
     }
     if (reply->kind == REPLY_SETTLED) {
         return copy_settled(call, reply->settled.outcomes);

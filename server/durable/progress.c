@@ -33,6 +33,7 @@ static int find_progress(struct groups *groups, struct bytes name, bool is_live,
     }
     progress_out->generation = subscription_fold_generation(durable->fold);
     subscription_fold_definition(durable->fold, &progress_out->definition);
+    progress_out->origin = subscription_fold_origin(durable->fold);
     progress_out->done = done;
     return 0;
 }
@@ -47,6 +48,12 @@ bool groups_is_decided_by(struct groups *groups, struct bytes name, struct event
     const struct durable *durable = durable_find(groups, name);
     return durable && (event_id_compare(subscription_fold_generation(durable->fold), id) == 0 ||
                        event_id_compare(subscription_fold_barrier(durable->fold), id) == 0);
+}
+
+struct tuning groups_tuned_by(struct groups *groups, struct bytes name, struct event_id id)
+{
+    const struct durable *durable = durable_find(groups, name);
+    return durable ? subscription_fold_tuning(durable->fold, id) : (struct tuning){0};
 }
 
 int groups_live_progress(struct groups *groups, struct bytes name, struct progress *progress_out)

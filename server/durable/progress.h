@@ -2,11 +2,13 @@
 #pragma once
 
 #include "proto/model/subscription_event.h"
+#include "proto/model/tuning.h"
 
 struct groups;
 
 struct progress {
     struct event_id generation;
+    struct event_id origin;                    // see subscription_fold_origin
     struct subscription_definition definition; // views, valid until the next turn
     struct position done;                      // to be freed by the caller
 };
@@ -16,6 +18,9 @@ bool groups_are_folded(const struct groups *groups);
 
 // Whether this event is the subscription's generation, or its newest reset or deletion.
 bool groups_is_decided_by(struct groups *groups, struct bytes name, struct event_id id);
+
+// Returns the options of the subscription that this event decides, if it is a tuning.
+struct tuning groups_tuned_by(struct groups *groups, struct bytes name, struct event_id id);
 
 // Gives the start and the checkpoints in this node's log, united. ERR_NOT_FOUND and ERR_MEMORY
 // leave nothing to free.

@@ -7,6 +7,8 @@
 // A reset or deletion is a barrier: it supersedes the earlier creations, resets and deletions of
 // its name, and their checkpoints. The last deletion of a name stays, because a member that comes
 // back from an old backup still has the creation.
+//
+// A tuning outlives resets. A deletion supersedes it, and so does a tuning of the same options.
 
 #include <stdlib.h>
 
@@ -34,6 +36,7 @@ enum {
 struct newest_id {
     struct hash128 hash;
     struct event_id id; // none in a free slot
+    bool is_deletion;
 };
 
 static void newest_ids_deinit(struct newest_ids *ids)
@@ -84,8 +87,9 @@ static int grow_ids(struct newest_ids *ids)
     return 0;
 }
 
-// `id` must not be older than the id that the hash has. ERR_MEMORY.
-static int note_newest(struct newest_ids *ids, const struct hash128 *hash, struct event_id id)
+// The event must not be older than the id that the hash has. ERR_MEMORY.
+static int note_newest(struct newest_ids *ids, const struct hash128 *hash,
+                       const struct subscription_event *event)
 {
     if (ids->count < IDS_MAX && 2 * ids->count >= ids->slots_count && grow_ids(ids)) {
         return ERR_MEMORY;
@@ -93,7 +97,7 @@ static int note_newest(struct newest_ids *ids, const struct hash128 *hash, struc
     struct newest_id *slot = slot_of(ids, hash);
     bool is_new = event_id_is_none(slot->id);
     if (!is_new || ids->count < IDS_MAX) {
-        *slot = (struct newest_id){*hash, id};
+        *slot = (struct newest_id){*hash, event->id, event->kind == SUBSCRIPTION_DELETED};
         ids->count += is_new;
     }
     return 0;
@@ -140,18 +144,33 @@ static bool is_before_barrier(struct sweep *sweep, struct hash128 name, struct e
            atomic_load(&sweep->stub_holds) == 0;
 }
 
+static bool is_before_deletion(struct sweep *sweep, struct hash128 name, struct event_id id)
+{
+    return is_before_barrier(sweep, name, id) &&
+           slot_of(&sweep->checkpoints.barriers, &name)->is_deletion;
+}
+
+// The key of a name's newest tuning of these options.
+static struct hash128 tunings_hash(struct hash128 name, uint32_t options)
+{
+    return hash_of(name, (struct event_id){0}, (uint16_t)options, false);
+}
+
 static int judge_change(struct sweep *sweep, struct hash128 name,
                         const struct subscription_event *change, struct sweep_targets *targets)
 {
     struct newest_ids *barriers = &sweep->checkpoints.barriers;
-    if (is_before_barrier(sweep, name, change->id)) {
+    bool is_tuning = change->kind == SUBSCRIPTION_TUNED;
+    const struct hash128 key = is_tuning ? tunings_hash(name, change->tuning.given) : name;
+    if (is_before_barrier(sweep, key, change->id) ||
+        (is_tuning && is_before_deletion(sweep, name, change->id))) {
         sweep_targets_add(targets, change->id, true);
         change_copies_drop(sweep->edit.batch, change->id);
     }
     bool is_new_barrier = change->kind != SUBSCRIPTION_CREATED &&
-                          !has_newer(barriers, &name, change->id) &&
+                          !has_newer(barriers, &key, change->id) &&
                           is_held_by_all(sweep, change->id);
-    return is_new_barrier ? note_newest(barriers, &name, change->id) : 0;
+    return is_new_barrier ? note_newest(barriers, &key, change) : 0;
 }
 
 static int judge_checkpoint(struct store *store, struct hash128 name,
@@ -168,7 +187,7 @@ static int judge_checkpoint(struct store *store, struct hash128 name,
         sweep_targets_add(targets, checkpoint->id, true);
         return 0;
     }
-    return note_newest(seen, &hash, checkpoint->id);
+    return note_newest(seen, &hash, checkpoint);
 }
 
 static int judge_event(struct store *store, const struct event *event, struct event_id id,

@@ -275,6 +275,7 @@ HARMLESS = {
         POST /subscriptions/{name}/next, POST /subscriptions/{name}/extend,
         POST /subscriptions/{name}/return, XCLAIM, XAUTOCLAIM""",
     "changes only the state that is shown": "POST /followers/{name}/report",
+    "keeps the position and all jobs": "weir subscriptions set, PATCH /subscriptions/{name}",
     "moves only subscriptions of its own": "weir bench, weir run serve",
     "keeps all tokens, and the other command undoes it": "weir access on, weir access off",
     "concerns only the connection": """

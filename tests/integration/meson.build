@@ -70,6 +70,7 @@ integration_tests = {
   'queue_restarts': 180,
   'real_stores': 600,
   'retry': 240,
+  'tuning': 180,
   'http_replies': 120,
   'http_workers': 180,
   'identity': 240,

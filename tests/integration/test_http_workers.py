@@ -9,31 +9,11 @@ from urllib.parse import quote
 
 from cluster import Cluster
 from http_requests import ask, post
+from http_subscriptions import create, data_of, settle, show, take
 from raw_http import request
 from weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
 
 DOCUMENT = {"Accept": "application/json"}
-
-
-def create(server, name, status=201, headers=None, **options):
-    return ask(server, "PUT", f"/subscriptions/{name}", json.dumps(options), headers, status).json()
-
-
-def show(server, name="s"):
-    return ask(server, "GET", f"/subscriptions/{name}").json()
-
-
-def take(server, query="", headers=None):
-    return post(server, f"/subscriptions/s/next?{query}", b"", headers, 200).json()["events"]
-
-
-def settle(server, action, events, status=200, **options):
-    body = json.dumps({"leases": [event["lease"] for event in events], **options})
-    return post(server, f"/subscriptions/s/{action}", body, status=status).json()
-
-
-def data_of(events):
-    return [event["data"] for event in events]
 
 
 def lines(server, target):

@@ -12,7 +12,7 @@ from http_requests import LINES, Answer, ask
 from weir_test import ROOT, SLOWNESS, Server, expect, expect_equal, main, test, wait_until
 
 SOURCES = os.path.join(ROOT, "server/frontend/http")
-METHODS = ("get", "post", "put", "delete", "head", "options")
+METHODS = ("get", "post", "put", "patch", "delete", "head", "options")
 DOCUMENT = {"Accept": "application/json"}
 TYPES = {
     "object": (dict,),
@@ -289,6 +289,8 @@ def work(call):
     call("POST", "/subscriptions/s/retry")
     call("POST", "/subscriptions/s/discard?id=1.1")
     call("POST", "/subscriptions/s/reset?from=end")
+    call("PUT", "/subscriptions/tuned", status=201)
+    call("PATCH", "/subscriptions/tuned?retry-delay=1s")
     call("PUT", "/subscriptions/link.a", status=201)
     call("POST", "/followers/link.a/report", '{"reason":"cut off","ended":false}')
     call("GET", "/followers")

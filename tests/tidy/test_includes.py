@@ -143,6 +143,7 @@ TABLE = {
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # how far a link has copied
     "client-cli/subscriptions": COPYING_COMMAND
     + ["proto/model/parked_event.h"]  # a replay names its progress as the node does
+    + ["proto/model/retry_backoff.h"]  # exec pauses as the coordinator does
     + ["proto/model/glob.h"],  # exec must not receive its own replies
     "client-cli/run": COMMAND
     + ["client-cli/subscriptions/"]

@@ -24,6 +24,7 @@ static void configure(struct group *group, const struct subscription_definition 
     group->checkpoint_every = definition->checkpoint_every;
     group->queue = definition->queue;
     group->ack_wait = duration_ms(definition->ack_wait_ms);
+    group->backoff = definition->backoff;
     group->checkpoint_after = duration_ms(definition->checkpoint_after_ms);
 }
 
@@ -102,6 +103,33 @@ void group_free(struct group *group)
     pool_deinit(&group->lanes_pool);
     version_vector_deinit(&group->cursor);
     free(group);
+}
+
+static void prolong_ack_wait(struct group *group, struct consumer *consumer, struct instant now)
+{
+    LIST_FOR_EACH(&consumer->in_flight, link)
+    {
+        struct segment *segment = container_of(link, struct segment, list);
+        segment->due.ns += group->ack_wait.ns - consumer->ack_wait.ns;
+        group->is_in_flight_unsorted = true;
+        if (consumer->is_holder && !segment->is_inherited) {
+            segment_note_change(group, segment, now);
+        }
+    }
+    consumer->ack_wait = group->ack_wait;
+}
+
+void group_tune(struct group *group, const struct subscription_definition *definition,
+                struct instant now)
+{
+    assert(group->has_key == (definition->key != GROUP_KEY_NONE));
+    configure(group, definition);
+    for (struct tree_node *node = group->consumers.first; node; node = node->next) {
+        struct consumer *consumer = container_of(node, struct consumer, by_id);
+        if (consumer->ack_wait.ns < group->ack_wait.ns) {
+            prolong_ack_wait(group, consumer, now);
+        }
+    }
 }
 
 bool group_can_shrink(const struct group *group)
@@ -300,32 +328,36 @@ void consumer_spoke(struct group *group, struct consumer *consumer, struct insta
     }
 }
 
-void consumer_went_silent(struct consumer *consumer, struct duration ack_wait, struct instant now)
+void consumer_went_silent(struct consumer *consumer, struct instant now)
 {
     uint32_t doublings = consumer->silences;
     doublings -= consumer->client->is_excused && doublings > 0;
     doublings = doublings < TRIAL_DOUBLINGS_MAX ? doublings : TRIAL_DOUBLINGS_MAX;
     consumer->silences = doublings + 1;
-    consumer->trial_at = instant_add(now, (struct duration){.ns = ack_wait.ns << doublings});
+    consumer->trial_at =
+        instant_add(now, (struct duration){.ns = consumer->ack_wait.ns << doublings});
     consumer->client->is_excused = consumer->client->in_flight > 1;
     consumer->is_silent = true;
 }
 
-static struct duration pause_after(uint32_t failures)
+static struct duration pause_after(const struct group *group, uint32_t failures)
 {
     int64_t pause_ms = IS_PLANTED(PLANTED_NO_PAUSE) ? 1 : PAUSE_FIRST_MS;
     for (uint32_t i = 1; i < failures && pause_ms < PAUSE_MAX_MS; i++) {
         pause_ms *= 2;
     }
-    return duration_ms(pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
+    pause_ms = pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS;
+    bool is_last = group->attempts > 0 && failures >= group->attempts;
+    int64_t backoff_ms = is_last ? 0 : retry_backoff_ms(group->backoff, failures - 1);
+    return duration_ms(pause_ms > backoff_ms ? pause_ms : backoff_ms);
 }
 
 // Whether its client has had time for nothing but this event. One that says what it works on would
 // have said so; and one that has answered others since may have been busy with them.
-static bool was_begun(const struct group *group, const struct segment *segment)
+static bool was_begun(const struct segment *segment)
 {
     const struct group_client *client = segment->consumer->client;
-    bool was_busy = instant_add(client->spoke_at, group->ack_wait).ns > segment->due.ns;
+    bool was_busy = instant_add(client->spoke_at, segment->consumer->ack_wait).ns > segment->due.ns;
     return segment->is_worked || (!client->has_extended && !was_busy);
 }
 
@@ -341,13 +373,12 @@ static bool is_ignored(const struct segment *segment)
 // Whether it can be held against the event that its client was stopped, or died. Not the first
 // time: it comes again alone, and only then we know. Nor if the client had other events, or may
 // never have begun with this one.
-static bool is_failure(const struct group *group, const struct segment *segment,
-                       enum segment_end ended, bool is_passed_over)
+static bool is_failure(const struct segment *segment, enum segment_end ended, bool is_passed_over)
 {
     const struct group_client *client = segment->consumer->client;
     bool is_silent = ended == ENDED_SILENT;
     bool is_alone =
-        client->in_flight == 1 && !client->is_excused && (!is_silent || was_begun(group, segment));
+        client->in_flight == 1 && !client->is_excused && (!is_silent || was_begun(segment));
     return (segment->is_suspect &&
             (is_alone || is_passed_over || (is_silent && is_ignored(segment)))) ||
            IS_PLANTED(PLANTED_COMPANY_COUNTS);
@@ -356,12 +387,12 @@ static bool is_failure(const struct group *group, const struct segment *segment,
 struct ending consumer_ending(const struct group *group, const struct segment *segment,
                               enum segment_end ended, bool is_passed_over, struct instant now)
 {
-    bool counts = is_failure(group, segment, ended, is_passed_over);
+    bool counts = is_failure(segment, ended, is_passed_over);
     return (struct ending){
         .ended = ended,
         .is_failure = counts,
         .is_suspect = !IS_PLANTED(PLANTED_SUSPECTS_TOGETHER),
-        .due = counts ? instant_add(now, pause_after(segment->failures + 1)) : now,
+        .due = counts ? instant_add(now, pause_after(group, segment->failures + 1)) : now,
     };
 }
 
@@ -380,6 +411,7 @@ int group_join(struct group *group, const struct group_consumer *joining, struct
         return ERR_MEMORY;
     }
     consumer->id = joining->id;
+    consumer->ack_wait = group->ack_wait;
     consumer->in_flight_max = joining->is_passive ? 0 : joining->in_flight_max;
     consumer->is_passive = joining->is_passive;
     consumer->is_holder = joining->is_holder;

@@ -25,6 +25,12 @@ struct group_config {
 int group_new(const struct group_config *config, struct group **group_out) MUST_CHECK;
 void group_free(struct group *group);
 
+// Takes the options that can change in place (tuning.h). All consumers stay. A longer ack wait
+// applies at once, also to the events in flight. A shorter one applies only to later consumers,
+// because the present ones time their extensions by the old value.
+void group_tune(struct group *group, const struct subscription_definition *definition,
+                struct instant now);
+
 // A group keeps the memory of finished events for later ones, until group_shrink frees it.
 bool group_can_shrink(const struct group *group);
 void group_shrink(struct group *group);
@@ -150,6 +156,7 @@ enum group_ack_result group_ack_up_to(struct group *group, consumer_id id, struc
 // What is in flight at this consumer comes again after the delay. NOT_IN_FLIGHT: nothing in the
 // range is. `reason` is kept for parking (GROUP_REASON_BYTES_MAX, cut). It looks at everything in
 // the range that is not done, whoever has it: the driver refuses messages whose ranges overlap.
+// The delay 0 stands for the subscription's backoff; see also NACK_AT_ONCE_MS.
 enum group_ack_result group_nack(struct group *group, consumer_id id,
                                  const struct done_range *range, struct duration delay,
                                  struct bytes reason, struct instant now);

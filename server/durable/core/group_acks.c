@@ -170,6 +170,15 @@ static struct group_reason *keep_reason(struct group *group, struct bytes text, 
     return reason;
 }
 
+static struct duration nack_pause(const struct group *group, const struct segment *segment,
+                                  struct duration delay)
+{
+    if (delay.ns == 0) {
+        return duration_ms(retry_backoff_ms(group->backoff, segment->failures));
+    }
+    return delay.ns == duration_ms(NACK_AT_ONCE_MS).ns ? duration_ms(0) : delay;
+}
+
 enum group_ack_result group_nack(struct group *group, consumer_id id,
                                  const struct done_range *range, struct duration delay,
                                  struct bytes text, struct instant now)
@@ -204,7 +213,7 @@ enum group_ack_result group_nack(struct group *group, consumer_id id,
                 .ended = ENDED_REFUSED,
                 .is_failure = !IS_PLANTED(PLANTED_REFUSAL_FREE),
                 .reason = reason,
-                .due = instant_add(now, delay),
+                .due = instant_add(now, nack_pause(group, segment, delay)),
             };
             segment_again(group, segment, &ending, now);
             result = GROUP_ACKED;
@@ -216,12 +225,11 @@ enum group_ack_result group_nack(struct group *group, consumer_id id,
 
 static void wait_again(struct group *group, struct segment *segment, struct instant now)
 {
-    segment->due = instant_add(now, group->ack_wait);
     if (segment->consumer->is_holder) {
         segment_note_change(group, segment, now);
     }
     list_remove(&segment->by_time);
-    list_append(&group->in_flight, &segment->by_time);
+    due_await(group, segment, now);
 }
 
 void group_sending(struct group *group, consumer_id id, struct instant now)

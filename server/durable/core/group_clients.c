@@ -135,7 +135,7 @@ void client_was_given(struct group *group, struct consumer *consumer, const stru
     list_append(&group->clients_by_turn, &client->by_turn);
     if (suspect) {
         // So long that a client which collects events does not let it go silent.
-        struct duration most = {.ns = group->ack_wait.ns / 2};
+        struct duration most = {.ns = consumer->ack_wait.ns / 2};
         client->is_alone = true;
         client->alone_at = now;
         limit_alone(group, client, alone_until(client, suspect, duration_ms(ALONE_MS), most));
@@ -149,7 +149,7 @@ void client_works(struct group *group, struct group_client *client, const struct
 {
     if (client->is_alone) {
         struct duration most = duration_ms(WORKS_ALONE_MAX_MS);
-        limit_alone(group, client, alone_until(client, segment, group->ack_wait, most));
+        limit_alone(group, client, alone_until(client, segment, segment->consumer->ack_wait, most));
     }
 }
 

@@ -1,5 +1,4 @@
-// What time brings: silence, the end of a delay, parking, checkpoints. Everything in flight waits
-// equally long, so the order in which it was handed out is the order in which it is due.
+// What time brings: silence, the end of a delay, parking, checkpoints.
 
 #include "proto/base/planted.h"
 #include "server/durable/core/group_state.h"
@@ -39,6 +38,18 @@ static void sort_in_flight(struct group *group)
     group->is_in_flight_unsorted = false;
 }
 
+// The place is the end of the list, unless the ack wait was shortened.
+void due_await(struct group *group, struct segment *segment, struct instant now)
+{
+    struct list_node *next = &group->in_flight;
+    segment->due = instant_add(now, segment->consumer->ack_wait);
+    while (!group->is_in_flight_unsorted && next->previous != &group->in_flight &&
+           container_of(next->previous, struct segment, by_time)->due.ns > segment->due.ns) {
+        next = next->previous;
+    }
+    list_insert_before(next, &segment->by_time);
+}
+
 void due_look(struct group *group, struct instant now)
 {
     struct segment *segment;
@@ -54,7 +65,7 @@ void due_look(struct group *group, struct instant now)
         bool is_passed_over = segment->turn < consumer->answered; // it answers, but not this
         struct ending ending = consumer_ending(group, segment, ENDED_SILENT, is_passed_over, now);
         if (!is_passed_over && !IS_PLANTED(PLANTED_SILENT_GETS_MORE)) {
-            consumer_went_silent(consumer, group->ack_wait, now);
+            consumer_went_silent(consumer, now);
         }
         segment_again(group, segment, &ending, now);
     }

@@ -278,13 +278,12 @@ void segment_hand_out(struct group *group, struct segment *segment, struct consu
     segment->consumer = consumer;
     segment->attempts++;
     segment->turn = group->turn;
-    segment->due = instant_add(now, group->ack_wait);
     segment->is_worked = segment->is_claimed = false;
     if (consumer->is_holder || segment->is_recorded) {
         segment_note_change(group, segment, now);
     }
     list_append(&consumer->in_flight, &segment->list);
-    list_append(&group->in_flight, &segment->by_time);
+    due_await(group, segment, now);
     report_change(group, consumer);
     consumer->in_flight_count += (uint32_t)segment->count;
     consumer->client->in_flight += segment->count;
@@ -406,10 +405,10 @@ static void restore_lease(struct group *group, struct segment *segment, struct c
                           struct instant due)
 {
     const struct instant records_due = group->records_due;
-    segment_hand_out(group, segment, holder, (struct instant){.ns = due.ns - group->ack_wait.ns});
+    group->is_in_flight_unsorted = true;
+    segment_hand_out(group, segment, holder, (struct instant){.ns = due.ns - holder->ack_wait.ns});
     segment->is_claimed = true;
     group->records_due = records_due;
-    group->is_in_flight_unsorted = true;
     consumer_changed(group, holder);
     if (holder->is_passive &&
         event_number_compare(segment_number(segment), group->last_moved) > 0) {

@@ -44,10 +44,12 @@ static bool needs_record(const struct group *group, const struct segment *segmen
         segment->state == SEGMENT_DELAYED) {
         return true;
     }
-    struct instant since = {.ns = segment->due.ns - group->ack_wait.ns};
-    return is_leased(segment) &&
-           (group->is_paused || segment->is_worked ||
-            instant_reached(instant_add(since, duration_ms(RECORD_AFTER_MS)), now));
+    if (!is_leased(segment)) {
+        return false;
+    }
+    struct instant since = {.ns = segment->due.ns - segment->consumer->ack_wait.ns};
+    return group->is_paused || segment->is_worked ||
+           instant_reached(instant_add(since, duration_ms(RECORD_AFTER_MS)), now);
 }
 
 // The event of an attached consumer is recorded as one that may be delivered again at once.

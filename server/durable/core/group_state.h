@@ -162,6 +162,7 @@ struct consumer {
     consumer_id id;
     uint64_t turn; // when it got something last: the lower, the longer it has waited
     int64_t credit;
+    struct duration ack_wait; // the group's longest since the consumer joined
     uint32_t in_flight_max;
     uint32_t in_flight_count; // events
     uint32_t worked_count;    // of them, those that it says it works on
@@ -189,6 +190,7 @@ struct group {
     uint32_t checkpoint_every;
     uint32_t queue;
     struct duration ack_wait;
+    struct retry_backoff backoff;
     struct duration checkpoint_after;
 
     struct version_vector cursor; // the reader's: what is covered and in no segment is done
@@ -228,7 +230,7 @@ struct group {
 
     uint64_t first_waiting; // events that wait for the first time
     uint64_t first_waiting_bytes;
-    struct list_node in_flight; // segments, by when they were handed out
+    struct list_node in_flight; // segments, by when they are due
     struct tree delayed;        // segments, by when they are due
     struct list_node to_park;
     uint32_t parkings;           // that are being written
@@ -403,7 +405,7 @@ void consumer_place(struct group *group, struct consumer *consumer); // in the t
 // It has acknowledged or refused something: it is not silent any more. NULL: nothing.
 void consumer_spoke(struct group *group, struct consumer *consumer, struct instant now);
 // It has let an event go silent, which it still has.
-void consumer_went_silent(struct consumer *consumer, struct duration ack_wait, struct instant now);
+void consumer_went_silent(struct consumer *consumer, struct instant now);
 // What ends now without a word from its consumer. `is_passed_over`: who has answered later events.
 struct ending consumer_ending(const struct group *group, const struct segment *segment,
                               enum segment_end ended, bool is_passed_over, struct instant now);
@@ -441,6 +443,9 @@ void records_free(struct group *group);
 
 // Divides a segment that is to be handed out or parked. False: not now, for want of memory.
 bool due_divide(struct group *group, struct segment *segment, uint64_t count, struct instant now);
+
+// Starts the ack wait of a segment that has a consumer, and puts it into group.in_flight.
+void due_await(struct group *group, struct segment *segment, struct instant now);
 
 // So many events are done by what consumers said, or parked.
 void due_done(struct group *group, uint64_t count, struct instant now);

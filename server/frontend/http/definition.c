@@ -60,6 +60,39 @@ static int read_group_key(struct http *http, struct http_target *target,
     return 0;
 }
 
+typedef int number_reader(struct http *http, struct http_target *target, const char *name,
+                          uint64_t min, uint64_t max, uint64_t *value);
+
+int http_tuning_read(struct http *http, struct http_target *target, struct tuning *tuning_out)
+{
+    static const struct {
+        const char *name;
+        uint32_t min;
+        uint32_t max;
+        number_reader *read;
+    } options[TUNING_OPTIONS] = {
+        [TUNING_CONCURRENCY] = {"concurrency", 1, GROUP_CONSUMERS_MAX, http_number_read},
+        [TUNING_ATTEMPTS] = {"attempts", 0, INT32_MAX, http_number_read},
+        [TUNING_ACK_WAIT] = {"ack-wait", 1, UINT32_MAX, http_duration_read},
+        [TUNING_RETRY_DELAY] = {"retry-delay", 0, INT32_MAX, http_duration_read},
+        [TUNING_RETRY_DELAY_MAX] = {"retry-delay-max", 1, INT32_MAX, http_duration_read},
+    };
+    struct tuning tuning = {0};
+    for (unsigned i = 0; i < TUNING_OPTIONS; i++) {
+        uint64_t value = UINT64_MAX;
+        int err =
+            options[i].read(http, target, options[i].name, options[i].min, options[i].max, &value);
+        if (err != 0) {
+            return err;
+        }
+        if (value != UINT64_MAX) {
+            tuning_set(&tuning, i, (uint32_t)value);
+        }
+    }
+    *tuning_out = tuning;
+    return 0;
+}
+
 static int read_sharing(struct http *http, struct http_target *target,
                         struct subscription_definition *definition)
 {
@@ -68,15 +101,11 @@ static int read_sharing(struct http *http, struct http_target *target,
         uint32_t *value;
         uint32_t min;
         uint32_t max;
-        int (*read)(struct http *, struct http_target *, const char *, uint64_t, uint64_t,
-                    uint64_t *);
+        number_reader *read;
     } options[] = {
-        {"attempts", &definition->attempts, 0, INT32_MAX, http_number_read},
-        {"concurrency", &definition->concurrency, 1, GROUP_CONSUMERS_MAX, http_number_read},
         {"queue", &definition->queue, 1, UINT32_MAX, http_number_read},
         {"checkpoint-every", &definition->checkpoint_every, 1, UINT32_MAX, http_number_read},
         {"checkpoint-after", &definition->checkpoint_after_ms, 1, UINT32_MAX, http_duration_read},
-        {"ack-wait", &definition->ack_wait_ms, 1, UINT32_MAX, http_duration_read},
     };
     for (size_t i = 0; i < sizeof options / sizeof options[0]; i++) {
         uint64_t value = *options[i].value;
@@ -95,15 +124,20 @@ int http_definition_read(struct http *http, struct http_target *target,
                          struct subscription_definition *definition_out)
 {
     struct request_subscribe wanted = {0};
+    struct tuning tuning = {0};
     struct reason reason;
     subscription_definition_init(definition_out);
     int err = http_read_selection(http, target, &wanted);
+    if (err == 0) {
+        err = http_tuning_read(http, target, &tuning);
+    }
     if (err == 0) {
         err = read_sharing(http, target, definition_out);
     }
     if (err != 0) {
         return err;
     }
+    tuning_apply(&tuning, definition_out);
     static_assert(sizeof wanted.entries == sizeof definition_out->entries, "both hold as many");
     memcpy(definition_out->entries, wanted.entries, sizeof wanted.entries);
     memcpy(definition_out->attributes, wanted.attributes, sizeof wanted.attributes);

@@ -16,3 +16,7 @@ int http_start_read(struct http *http, struct http_target *target,
 // The views point into the target.
 int http_definition_read(struct http *http, struct http_target *target,
                          struct subscription_definition *definition_out) MUST_CHECK;
+
+// Reads the options that can change in place. The result may be empty.
+int http_tuning_read(struct http *http, struct http_target *target,
+                     struct tuning *tuning_out) MUST_CHECK;

@@ -195,7 +195,7 @@ static int judge_page(struct http *http, struct http_request *request)
 static int answer_preflight(struct http *http)
 {
     http_add_header(http, "Access-Control-Allow-Methods",
-                    bytes_of_text("GET, HEAD, POST, PUT, DELETE"));
+                    bytes_of_text("GET, HEAD, POST, PUT, PATCH, DELETE"));
     http_add_header(http, "Access-Control-Allow-Headers", bytes_of_text("Authorization, *"));
     http_add_header(http, "Access-Control-Max-Age", bytes_of_text("7200"));
     http_answer(http, 204, NULL, bytes_of(NULL, 0));
@@ -467,6 +467,7 @@ static int refuse_conditions(struct http *http, const struct http_request *reque
         return 0; // 404 and 405 take precedence
     }
     const char *change = head->verb == HTTP_VERB_POST || head->verb == HTTP_VERB_PUT ? "stored"
+                         : head->verb == HTTP_VERB_PATCH                             ? "changed"
                          : head->verb == HTTP_VERB_DELETE                            ? "removed"
                                                                                      : NULL;
     for (unsigned i = 0; i < head->headers_count; i++) {

@@ -112,7 +112,7 @@ struct http {
 // Everything that is answered; the table is in routes.c.
 const struct http_route *http_route_find(enum http_verb verb, struct bytes path,
                                          struct bytes *rest_out);
-enum { HTTP_VERBS_SIZE = 32 };
+enum { HTTP_VERBS_SIZE = 40 };
 // Writes the path's allowed methods, such as "GET, HEAD". Returns false if no route has the path.
 bool http_route_verbs(struct bytes path, char verbs_out[HTTP_VERBS_SIZE]);
 

@@ -119,6 +119,9 @@ void http_next_take(struct http *http, struct session_item *item)
         return;
     }
     leasing->slices = bytes_of(item->block->data + item->offset, item->length);
+    if (taken->retry_delay_ms != 0) {
+        json_write_format(&to, "\"retry_delay_ms\":%u,", (unsigned)taken->retry_delay_ms);
+    }
     json_write_format(&to, "\"ack_wait_ms\":%u,\"events\":[", (unsigned)taken->ack_wait_ms);
     to.err = to.err != 0 ? to.err : buffer_append(&leasing->attempts, taken->attempts);
     http_piece_end(http, &to);

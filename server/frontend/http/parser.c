@@ -299,6 +299,7 @@ static enum http_verb verb_of(const parser_t *parser)
            : parser->method == HTTP_POST    ? HTTP_VERB_POST
            : parser->method == HTTP_DELETE  ? HTTP_VERB_DELETE
            : parser->method == HTTP_PUT     ? HTTP_VERB_PUT
+           : parser->method == HTTP_PATCH   ? HTTP_VERB_PATCH
            : parser->method == HTTP_OPTIONS ? HTTP_VERB_OPTIONS
                                             : HTTP_VERB_OTHER;
 }

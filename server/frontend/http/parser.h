@@ -19,6 +19,7 @@ enum http_verb {
     HTTP_VERB_OPTIONS,
     HTTP_VERB_DELETE,
     HTTP_VERB_PUT,
+    HTTP_VERB_PATCH,
 };
 
 struct http_header {

@@ -29,6 +29,8 @@ static const struct http_route routes[] = {
      http_subscriptions_end, .suffix = ""},
     {"/subscriptions/", HTTP_VERB_PUT, http_subscription_create, http_subscriptions_take, NULL,
      http_subscriptions_end, .suffix = ""},
+    {"/subscriptions/", HTTP_VERB_PATCH, http_subscription_tune, http_subscriptions_take, NULL,
+     http_subscriptions_end, .suffix = ""},
     {"/subscriptions/", HTTP_VERB_DELETE, http_subscription_delete, http_subscriptions_take, NULL,
      http_subscriptions_end, .suffix = ""},
     {"/subscriptions/", HTTP_VERB_POST, http_subscription_reset, http_subscriptions_take, NULL,
@@ -110,6 +112,7 @@ bool http_route_verbs(struct bytes path, char verbs_out[HTTP_VERBS_SIZE])
     } verbs[] = {{HTTP_VERB_GET, "GET, HEAD"},
                  {HTTP_VERB_POST, "POST"},
                  {HTTP_VERB_PUT, "PUT"},
+                 {HTTP_VERB_PATCH, "PATCH"},
                  {HTTP_VERB_DELETE, "DELETE"}};
     struct bytes rest;
     int length = 0;

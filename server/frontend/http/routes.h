@@ -37,6 +37,7 @@ void http_erase_take(struct http *http, struct session_item *item);
 int http_subscriptions_list(struct http *http, struct http_request *request);
 int http_subscription_show(struct http *http, struct http_request *request);
 int http_subscription_create(struct http *http, struct http_request *request);
+int http_subscription_tune(struct http *http, struct http_request *request);
 int http_subscription_reset(struct http *http, struct http_request *request);
 int http_subscription_delete(struct http *http, struct http_request *request);
 void http_subscriptions_take(struct http *http, struct session_item *item);

@@ -54,10 +54,12 @@ static int read_refusal(struct http *http, struct http_target *target,
                         struct request_settle *settle)
 {
     const struct http_parameter *reason = http_parameter_find(target, "reason");
-    uint64_t delay_ms = 0;
+    uint64_t delay_ms = UINT64_MAX;
     int err = http_duration_read(http, target, "delay", 0, UINT32_MAX, &delay_ms);
     settle->reason = reason != NULL ? reason->value : bytes_of(NULL, 0);
-    settle->delay_ms = (uint32_t)delay_ms;
+    if (delay_ms != UINT64_MAX) {
+        settle->delay_ms = delay_ms > 0 ? (uint32_t)delay_ms : NACK_AT_ONCE_MS;
+    }
     return err;
 }
 

@@ -1,5 +1,5 @@
-// /subscriptions and /subscriptions/NAME: lists, shows, creates, resets and deletes durable
-// subscriptions. A creation and a reset are answered with what a GET would show next.
+// /subscriptions and /subscriptions/NAME: lists, shows, creates, tunes, resets and deletes durable
+// subscriptions. A creation, a tuning and a reset are answered with what a GET would show next.
 
 #include "server/frontend/http/subscriptions.h"
 
@@ -76,6 +76,12 @@ static int read_change(struct http *http, struct http_request *asked,
                     : subscription_definition_encode(&change->definition, &managing->definition);
 }
 
+static int read_tuning(struct http *http, struct http_request *asked, struct tuning *tuning_out)
+{
+    int err = http_strict_body_read(http, asked);
+    return err != 0 ? err : http_tuning_read(http, &asked->target, tuning_out);
+}
+
 int http_after_name_read(struct http *http, struct http_target *target,
                          struct bytes *after_name_out)
 {
@@ -120,10 +126,13 @@ static int ask_about(struct http *http, struct http_request *asked,
         return err; // an answer has freed `managing`
     }
     about->name = http_name_bytes(&managing->name);
+    about->shows_backoff = !subscriptions_is_change(which);
     if (which == SUBSCRIPTIONS_CREATE || which == SUBSCRIPTIONS_RESET) {
         err = read_change(http, asked, about, &text);
+    } else if (which == SUBSCRIPTIONS_TUNE) {
+        err = read_tuning(http, asked, &about->tuning);
     }
-    if (err == 0 && which >= SUBSCRIPTIONS_CREATE) {
+    if (err == 0 && which >= SUBSCRIPTIONS_CREATE && which <= SUBSCRIPTIONS_DELETE) {
         bool is_dry_run = false;
         err = http_strict_flag_read(http, &asked->target, "dry-run", &is_dry_run);
         about->mode = is_dry_run ? CHANGE_DRY_RUN : CHANGE_COUNTED;
@@ -161,6 +170,11 @@ int http_subscription_show(struct http *http, struct http_request *request)
 int http_subscription_create(struct http *http, struct http_request *request)
 {
     return ask_about(http, request, SUBSCRIPTIONS_CREATE);
+}
+
+int http_subscription_tune(struct http *http, struct http_request *request)
+{
+    return ask_about(http, request, SUBSCRIPTIONS_TUNE);
 }
 
 int http_subscription_reset(struct http *http, struct http_request *request)
@@ -220,6 +234,7 @@ static void take_page(struct http *http, const struct reply *reply)
         .kind = REQUEST_SUBSCRIPTIONS,
         .id = http->request_id,
         .subscriptions = {.which = SUBSCRIPTIONS_LIST,
+                          .shows_backoff = true,
                           .after_name = http_name_bytes(&managing->name)},
     };
     if (to.err != 0) {
@@ -248,12 +263,22 @@ static void answer_dry_run(struct http *http)
     http_end(http);
 }
 
+// An application repeats its PUT at each start. That must still succeed after an operator has
+// changed an option, and if only one of the two sides has a backoff.
 static bool has_definition(const struct managing *managing, const struct subscription_row *row)
 {
     struct subscription_definition wanted;
     struct bytes encoded = buffer_bytes(&managing->definition);
-    return subscription_definition_decode(&encoded, &wanted) == 0 &&
-           subscription_definition_equal(&wanted, &row->definition);
+    if (subscription_definition_decode(&encoded, &wanted) != 0) {
+        return false;
+    }
+    if (wanted.backoff.delay_ms == 0 || row->definition.backoff.delay_ms == 0) {
+        wanted.backoff = row->definition.backoff;
+    }
+    const struct tuning tuned =
+        tuning_of(&row->definition, row->flags >> SUBSCRIPTION_ROW_TUNED_SHIFT);
+    tuning_apply(&tuned, &wanted);
+    return subscription_definition_equal(&wanted, &row->definition);
 }
 
 static void take_shown(struct http *http, const struct reply *reply)
@@ -269,7 +294,8 @@ static void take_shown(struct http *http, const struct reply *reply)
     if (managing->has_existed && !has_definition(managing, &row)) {
         http_answer_problem(http, &OTHER_OPTIONS,
                             "a subscription of that name exists with other options: GET shows "
-                            "them. Use the same, or delete it first");
+                            "them. Use the same or another name. PATCH changes attempts, ack_wait, "
+                            "concurrency and the retry delays");
         return;
     }
     bool is_new = managing->asked == SUBSCRIPTIONS_CREATE && !managing->has_existed;
@@ -313,6 +339,7 @@ static void show_change(struct http *http, const struct reply *reply)
         .id = http->request_id,
         .subscriptions = {.after = {.cursor = reply->cursor, .timeout_ms = HTTP_OWN_CHANGE_WAIT_MS},
                           .which = SUBSCRIPTIONS_SHOW,
+                          .shows_backoff = true,
                           .name = http_name_bytes(&managing->name)},
     };
     managing->has_existed = reply->kind == REPLY_ERROR;
