@@ -17,6 +17,7 @@ class AnswerCutter:
         self.cuts = 0
         self.is_mute = False  # sets the budget to 0, also for the open connections
         self.refused = None  # a request with these bytes ends its connection
+        self.cuts_next = False  # the next answer, on any connection, is cut off before it begins
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -46,6 +47,8 @@ class AnswerCutter:
                     client.sendall(piece)
                     continue
                 left = 0 if self.is_mute else left
+                if self.cuts_next:
+                    self.cuts_next, left = False, 0
                 client.sendall(piece[:left])
                 if left is not None and (left := left - len(piece)) < 0:
                     self.cuts += 1

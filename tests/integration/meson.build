@@ -224,6 +224,8 @@ endforeach
 # LANGUAGE_scenarios is test_package_scenarios.py, with the package of that language.
 language_tests = [
   'go_scenarios',
+  'go_redis',
+  'java_redis',
   'java_scenarios',
   'rust_scenarios',
   'elixir_scenarios',
