@@ -226,6 +226,7 @@ language_tests = [
   'go_scenarios',
   'go_redis',
   'java_redis',
+  'java_package',
   'java_scenarios',
   'rust_scenarios',
   'elixir_scenarios',

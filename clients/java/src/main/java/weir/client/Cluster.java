@@ -1,0 +1,100 @@
+package weir.client;
+
+import static java.lang.System.Logger.Level.WARNING;
+
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.net.http.HttpClient;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicReference;
+
+/** The state that a client's calls share. All requests go to the current node until it fails. */
+final class Cluster {
+  static final System.Logger LOG = System.getLogger("weir.client");
+  private static final int WARNINGS_REMEMBERED = 1000;
+
+  final List<String> nodes;
+  final Tokens tokens;
+  final Identity identity;
+  final long timeoutMillis;
+  final Set<EventReader> readers = ConcurrentHashMap.newKeySet();
+  final Set<Worker> workers = ConcurrentHashMap.newKeySet();
+  private final Set<String> warnings = ConcurrentHashMap.newKeySet();
+  private final AtomicReference<String> current;
+  private volatile HttpClient http;
+  private volatile boolean closing;
+
+  Cluster(
+      HttpClient http, List<String> nodes, Tokens tokens, Identity identity, long timeoutMillis) {
+    this.http = http;
+    this.nodes = nodes;
+    this.tokens = tokens;
+    this.identity = identity;
+    this.timeoutMillis = timeoutMillis;
+    current = new AtomicReference<>(nodes.get(0));
+  }
+
+  static long nowMillis() {
+    return System.nanoTime() / 1_000_000;
+  }
+
+  HttpClient http() {
+    HttpClient open = http;
+    if (open == null) {
+      throw new IllegalStateException("the client is closed");
+    }
+    return open;
+  }
+
+  String current() {
+    return current.get();
+  }
+
+  void leave(String node) {
+    current.compareAndSet(node, nodes.get((nodes.indexOf(node) + 1) % nodes.size()));
+  }
+
+  /** Sends a request that is safe to repeat. */
+  ObjectNode call(Request request) {
+    return call(request, timeoutMillis);
+  }
+
+  ObjectNode call(Request request, long millis) {
+    return new Attempts(this, millis, 0, new Cancellation()).call(request);
+  }
+
+  void warnOnce(String warning) {
+    if (warnings.size() >= WARNINGS_REMEMBERED) {
+      warnings.clear();
+    }
+    if (warnings.add(warning)) {
+      LOG.log(WARNING, warning);
+    }
+  }
+
+  /** Unregisters a worker that has ended. */
+  void release(Worker worker) {
+    workers.remove(worker);
+    finishClosing();
+  }
+
+  void close() {
+    closing = true;
+    workers.forEach(Worker::stop);
+    workers.forEach(Worker::close);
+    finishClosing();
+  }
+
+  boolean isClosing() {
+    return closing;
+  }
+
+  /** If a handler closes the client, its worker still needs it to settle the jobs. */
+  private void finishClosing() {
+    if (closing && workers.isEmpty()) {
+      readers.forEach(EventReader::close);
+      http = null; // in Java 17, only the garbage collector can close an HttpClient
+    }
+  }
+}

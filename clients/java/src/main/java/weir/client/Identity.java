@@ -1,0 +1,78 @@
+package weir.client;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.io.IOException;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicReference;
+
+/**
+ * Keeps a client in its own cluster, also if another cluster takes over one of its addresses.
+ *
+ * <p>A node names its cluster in each answer, and refuses a request that names another. Versions up
+ * to 1.0.0 refuse the header itself. HttpClient does not tell when it opens a new connection, so
+ * their status is compared before each request.
+ */
+final class Identity {
+  static final class WrongClusterException extends IOException {
+    private static final long serialVersionUID = 1;
+
+    WrongClusterException(String message) {
+      super(message);
+    }
+  }
+
+  private final AtomicReference<String> uuid;
+  private final Set<String> oldNodes = ConcurrentHashMap.newKeySet();
+
+  Identity(String uuid) {
+    this.uuid = new AtomicReference<>(uuid);
+  }
+
+  /** Returns the cluster's uuid, or null while it is unknown. */
+  String uuid() {
+    return uuid.get();
+  }
+
+  boolean isOld(String node) {
+    return oldNodes.contains(node);
+  }
+
+  void noteHead(Exchange answer) throws WrongClusterException {
+    int status = answer.status();
+    String found = answer.cluster().orElse(null);
+    if (found == null) {
+      if (status < 300 || status == 501) {
+        oldNodes.add(answer.node);
+      }
+      return;
+    }
+    oldNodes.remove(answer.node);
+    // A refused token may mean a foreign node.
+    if (!found.equals("none") && status != 401 && status != 403 && status != 421) {
+      adopt(found);
+    }
+  }
+
+  void noteStatus(Exchange answer) throws IOException {
+    noteHead(answer);
+    byte[] body = answer.document();
+    if (answer.status() >= 500) {
+      throw new IOException("cannot learn the node's cluster: status " + answer.status());
+    }
+    JsonNode status = answer.status() == 200 ? Json.parse(body) : Json.object();
+    String found = status.at("/cluster/uuid").textValue();
+    // An empty node may still join another cluster.
+    if (found != null && (uuid() != null || status.path("events").asLong(1) != 0)) {
+      adopt(found);
+    }
+  }
+
+  private void adopt(String found) throws WrongClusterException {
+    uuid.compareAndSet(null, found);
+    if (!found.equals(uuid())) {
+      throw new WrongClusterException(
+          "this node belongs to cluster %s, not to %s; check the addresses".formatted(found, uuid));
+    }
+  }
+}

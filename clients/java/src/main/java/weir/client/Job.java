@@ -1,0 +1,127 @@
+package weir.client;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.time.Duration;
+import java.util.List;
+import java.util.UUID;
+
+/** An event that a worker holds while its handler runs. Only its first ack or nack counts. */
+public final class Job {
+  private static final int REASON_BYTES_MAX = 200;
+
+  private final Cluster cluster;
+  private final Leases leases;
+  private final Event event;
+  private final String lease;
+  private final int attempt;
+  private Runnable verdict;
+  private boolean settled;
+
+  Job(Cluster cluster, Leases leases, JsonNode fields) {
+    this.cluster = cluster;
+    this.leases = leases;
+    event = new Event(Line.of(fields));
+    lease = fields.path("lease").asText();
+    attempt = fields.path("attempt").asInt();
+  }
+
+  /** Returns the event to handle. */
+  public Event event() {
+    return event;
+  }
+
+  /** Returns the number of this attempt, from 1. */
+  public int attempt() {
+    return attempt;
+  }
+
+  /** Returns false once the job is settled, or the worker has learned that its lease is lost. */
+  public boolean isHeld() {
+    return leases.holds(lease);
+  }
+
+  /**
+   * Marks the job as done, as returning from the handler does.
+   *
+   * @throws LeaseLostException if the job is, or will be, delivered again
+   */
+  public void ack() {
+    settle("ack", Parameters.NONE);
+  }
+
+  /** Fails the job. It comes again after the subscription's delay, or is parked with the reason. */
+  public void nack(String reason) {
+    fail(reason, Parameters.NONE);
+  }
+
+  /** Fails the job, with a delay of its own. Zero means at once. */
+  public void nack(String reason, Duration delay) {
+    fail(reason, Parameters.NONE.with("delay", delay));
+  }
+
+  /**
+   * Stores a child of the job's event in {@code NAMESPACE/reply}, or in the reply's own namespace.
+   * The attribute {@code error} marks it as a failure.
+   *
+   * <p>Only the first reply is stored, even if the job is delivered again. That needs a majority of
+   * the nodes.
+   */
+  public Produced reply(NewEvent reply) {
+    String own = event.namespace();
+    List<byte[]> correlation = event.attributeBytes("correlation");
+    boolean isReply =
+        own.endsWith("/reply") && event.parent().isPresent() && !correlation.isEmpty();
+    if (reply.namespace().map(own::equals).orElse(isReply)) {
+      throw new IllegalStateException(
+          "the subscription would answer its own replies in "
+              + own
+              + ": narrow its patterns, or reply elsewhere");
+    }
+    NewEvent child = reply.withParent(event.id());
+    if (!child.hasAttribute("correlation")) {
+      child =
+          child.withAttribute(
+              "correlation",
+              correlation.isEmpty() ? event.id().getBytes(UTF_8) : correlation.get(0));
+    }
+    String key = "reply-" + leases.subscription + "-" + event.id();
+    if (!Request.fitsHeader(key)) {
+      key = UUID.nameUUIDFromBytes(key.getBytes(UTF_8)).toString();
+    }
+    return new Producer(cluster)
+        .produce(
+            reply.namespace().orElse(own + "/reply"),
+            List.of(child),
+            ProduceOptions.defaults().key(key));
+  }
+
+  /** A node refuses a reason that is too long, contains NUL, or is not UTF-8. */
+  static String shorten(String reason) {
+    byte[] bytes = String.valueOf(reason).replace('\0', '?').getBytes(UTF_8);
+    int end = Math.min(bytes.length, REASON_BYTES_MAX);
+    while (end < bytes.length && (bytes[end] & 0xc0) == 0x80) {
+      end--;
+    }
+    return new String(bytes, 0, end, UTF_8);
+  }
+
+  private void fail(String reason, Parameters options) {
+    try {
+      settle("nack", options.with("reason", shorten(reason)));
+    } catch (LeaseLostException ignored) {
+      // The job was meant to come again anyway.
+    }
+  }
+
+  private synchronized void settle(String verb, Parameters options) {
+    if (verdict == null) {
+      verdict = () -> leases.settle(verb, lease, options);
+    }
+    if (!settled) { // after an exception, the next call repeats the first verdict
+      verdict.run();
+      settled = true;
+    }
+  }
+}

@@ -1,0 +1,97 @@
+package weir.client;
+
+import static java.util.Objects.requireNonNull;
+
+import com.fasterxml.jackson.core.JsonGenerator;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/** An event to store. It is immutable: each {@code with} method returns a changed copy. */
+public final class NewEvent {
+  private final Object data; // a String or a byte[]
+  private final Parameters fields;
+  private final Map<String, List<?>> attributes;
+
+  private NewEvent(Object data, Parameters fields, Map<String, List<?>> attributes) {
+    this.data = requireNonNull(data);
+    this.fields = fields;
+    this.attributes = attributes;
+  }
+
+  /** Returns an event with this text, in UTF-8. */
+  public static NewEvent text(String text) {
+    return new NewEvent(text, Parameters.NONE, Map.of());
+  }
+
+  /** Returns an event with a copy of these bytes. */
+  public static NewEvent bytes(byte[] data) {
+    return new NewEvent(data.clone(), Parameters.NONE, Map.of());
+  }
+
+  /** Returns an event with this value as JSON, written with Jackson's defaults. */
+  public static NewEvent json(Object value) {
+    return text(Json.encode(value));
+  }
+
+  /** Adds an attribute. A key may be repeated. */
+  public NewEvent withAttribute(String key, String value) {
+    return adding(key, value);
+  }
+
+  /** Adds an attribute with a binary value. */
+  public NewEvent withAttribute(String key, byte[] value) {
+    return adding(key, Map.of("base64", value.clone()));
+  }
+
+  /** Names the event that has caused this event. */
+  public NewEvent withParent(String id) {
+    return new NewEvent(data, fields.with("parent", id), attributes);
+  }
+
+  /** Lets the event expire after this time. */
+  public NewEvent withTtl(Duration ttl) {
+    return new NewEvent(data, fields.with("ttl_ms", ttl.toMillis()), attributes);
+  }
+
+  /** Sends the event to another namespace than the rest of its batch, which must be plain. */
+  public NewEvent withNamespace(String namespace) {
+    return new NewEvent(data, fields.with("namespace", namespace), attributes);
+  }
+
+  boolean hasAttribute(String key) {
+    return attributes.containsKey(key);
+  }
+
+  Optional<String> namespace() {
+    return Optional.ofNullable((String) fields.values().get("namespace"));
+  }
+
+  void write(JsonGenerator out) throws IOException {
+    out.writeStartObject();
+    if (data instanceof byte[] bytes) {
+      out.writeBinaryField("data_base64", bytes);
+    } else {
+      out.writeStringField("data", (String) data);
+    }
+    for (var field : fields.values().entrySet()) {
+      out.writeObjectField(field.getKey(), field.getValue());
+    }
+    if (!attributes.isEmpty()) {
+      out.writeObjectField("attributes", attributes);
+    }
+    out.writeEndObject();
+  }
+
+  private NewEvent adding(String key, Object value) {
+    var values = new ArrayList<Object>(attributes.getOrDefault(requireNonNull(key), List.of()));
+    values.add(requireNonNull(value));
+    var copy = new LinkedHashMap<>(attributes);
+    copy.put(key, values);
+    return new NewEvent(data, fields, copy);
+  }
+}

@@ -1,0 +1,34 @@
+package weir.client;
+
+import static java.util.Objects.requireNonNull;
+
+/** The options of a produce. They are immutable: each method returns a changed copy. */
+public final class ProduceOptions {
+  final Parameters query;
+  final String key;
+
+  ProduceOptions(Parameters query, String key) {
+    this.query = query;
+    this.key = key;
+  }
+
+  /** Returns the options for plain events, which need only one node. */
+  public static ProduceOptions defaults() {
+    return new ProduceOptions(Parameters.NONE, null);
+  }
+
+  /** Stores the events once for this namespace and key: up to 255 printable ASCII characters. */
+  public ProduceOptions key(String key) {
+    return new ProduceOptions(query, requireNonNull(key));
+  }
+
+  /** Numbers the events, and stores them only if the namespace has this version. */
+  public ProduceOptions expect(Expect expect) {
+    return new ProduceOptions(query.with("expect", expect), key);
+  }
+
+  /** Waits until this many nodes have the events, or throws {@link NotReplicatedException}. */
+  public ProduceOptions replicas(int count) {
+    return new ProduceOptions(query.with("replicas", count), key);
+  }
+}

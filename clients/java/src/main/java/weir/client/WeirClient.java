@@ -1,0 +1,143 @@
+package weir.client;
+
+import static java.util.Objects.requireNonNull;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CancellationException;
+import java.util.function.Function;
+
+/**
+ * A client for the nodes of one cluster. Make one, and share it between threads.
+ *
+ * <p>Calls block, and try the nodes in turn until the timeout. An interrupt ends a call with a
+ * {@link CancellationException}, or with an {@link UnknownOutcomeException} if a write was sent.
+ * The thread stays interrupted.
+ */
+public final class WeirClient implements AutoCloseable {
+  private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
+
+  private final Cluster cluster;
+  private final Producer producer;
+
+  WeirClient(Cluster cluster) {
+    this.cluster = cluster;
+    producer = new Producer(cluster);
+  }
+
+  /** Returns a builder for the nodes at these URLs, such as {@code http://localhost:3000}. */
+  public static WeirClientBuilder builder(String... urls) {
+    return new WeirClientBuilder(urls);
+  }
+
+  /** Returns the pattern that matches only this namespace. */
+  public static String patternOf(String namespace) {
+    return namespace.replaceAll("[*?\\[\\\\]", "\\\\$0");
+  }
+
+  /** Stores plain events, all or none. A lost answer is an {@link UnknownOutcomeException}. */
+  public Produced produce(String namespace, NewEvent... events) {
+    return produce(namespace, List.of(events));
+  }
+
+  /** Stores plain events, all or none. A lost answer is an {@link UnknownOutcomeException}. */
+  public Produced produce(String namespace, List<NewEvent> events) {
+    return produce(namespace, ProduceOptions.defaults(), events);
+  }
+
+  /** Stores events, like {@link #produce(String, ProduceOptions, List)}. */
+  public Produced produce(String namespace, ProduceOptions options, NewEvent... events) {
+    return produce(namespace, options, List.of(events));
+  }
+
+  /**
+   * Stores all events or none. With a key or an expected version, they are sent again until a node
+   * answers, and are stored once.
+   *
+   * @throws VersionConflictException if the namespace has another version
+   * @throws UnavailableException if no node has taken the events
+   * @throws UnknownOutcomeException if the events may have been stored
+   */
+  public Produced produce(String namespace, ProduceOptions options, List<NewEvent> events) {
+    return producer.produce(namespace, events, options);
+  }
+
+  /** Calls {@link #update(String, UpdateOptions, Function)} with the default options. */
+  public Optional<Produced> update(String namespace, Function<List<Event>, List<NewEvent>> decide) {
+    return update(namespace, UpdateOptions.defaults(), decide);
+  }
+
+  /**
+   * Appends the events that {@code decide} returns for the namespace's numbered events. If another
+   * client appends first, {@code decide} is called again, with those events too.
+   *
+   * @return the result, which is empty if {@code decide} returns no events
+   * @throws GoneException if the history is incomplete
+   */
+  public Optional<Produced> update(
+      String namespace, UpdateOptions options, Function<List<Event>, List<NewEvent>> decide) {
+    return new Update(cluster, namespace, options).run(decide);
+  }
+
+  /** Stores all parts once, or none. {@link WeirException#part} names a part that is at fault. */
+  public Committed transact(List<Part> parts) {
+    return producer.transact(parts, null);
+  }
+
+  /** Stores a transaction once for this key, which counts in the namespace of its first event. */
+  public Committed transact(String key, List<Part> parts) {
+    return producer.transact(parts, requireNonNull(key));
+  }
+
+  /** Reads the stored events of the namespaces that match a pattern. */
+  public EventReader read(String... patterns) {
+    return read(ReadOptions.matching(patterns));
+  }
+
+  /** Returns a reader, which sends its request when the iteration begins. */
+  public EventReader read(ReadOptions options) {
+    var reader = new EventReader(cluster, options);
+    cluster.readers.add(reader);
+    return reader;
+  }
+
+  /**
+   * Creates a durable subscription, unless it exists. Its retry delay is one second by default, if
+   * all nodes are newer than 1.0.0.
+   *
+   * @throws ConflictException if it exists with other options
+   */
+  public void subscribe(String name, SubscriptionOptions options) {
+    if (!options.body.hasAny("retry_delay")) {
+      try {
+        cluster.call(
+            Request.toSubscription("PUT", name, "", options.body.with("retry_delay", RETRY_DELAY)));
+        return;
+      } catch (WeirException e) {
+        boolean isUnknown = e.status() == 400 && e.getMessage().matches(".*retry[-_]delay.*");
+        if (!isUnknown && !e.type().equals("needs_upgrade")) {
+          throw e;
+        }
+        cluster.warnOnce(name + " gets no retry delay: " + e.getMessage());
+      }
+    }
+    cluster.call(Request.toSubscription("PUT", name, "", options.body));
+  }
+
+  /** Changes the given options of a subscription. Its position, leases and attempts stay. */
+  public void changeSubscription(String name, DeliveryOptions changes) {
+    cluster.call(Request.toSubscription("PATCH", name, "", changes.body));
+  }
+
+  /** Returns a builder for workers of this subscription. */
+  public Worker.Builder worker(String subscription) {
+    return new Worker.Builder(cluster, subscription);
+  }
+
+  /** Closes the workers, which finish their current jobs, and the readers. Later calls fail. */
+  @Override
+  public void close() {
+    cluster.close();
+  }
+}

@@ -1,0 +1,122 @@
+package weir.client;
+
+import static java.util.Objects.requireNonNull;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.net.URI;
+import java.net.URISyntaxException;
+import java.net.http.HttpClient;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.CertificateFactory;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.List;
+import java.util.UUID;
+import java.util.function.Supplier;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManagerFactory;
+
+/** The settings of a {@link WeirClient}. */
+public final class WeirClientBuilder {
+  private static final long CONNECT_MILLIS_MAX = 5000;
+
+  private final List<String> nodes;
+  private Supplier<String> token = () -> null;
+  private long timeoutMillis = 30_000;
+  private SSLContext tls;
+  private String cluster;
+
+  WeirClientBuilder(String... urls) {
+    if (urls.length == 0) {
+      throw new IllegalArgumentException("pass the URL of at least one node");
+    }
+    nodes = Arrays.stream(urls).map(WeirClientBuilder::checkUrl).distinct().toList();
+  }
+
+  /** Sends this token. Null means no token. */
+  public WeirClientBuilder token(String secret) {
+    return token(() -> secret);
+  }
+
+  /**
+   * Gets the token from the supplier at first use, and again when a node refuses it. An exception
+   * of the supplier ends the call that needed the token.
+   */
+  public WeirClientBuilder token(Supplier<String> supplier) {
+    token = requireNonNull(supplier);
+    return this;
+  }
+
+  /** Sets for about how long a call tries the nodes. The default is 30 seconds. */
+  public WeirClientBuilder timeout(Duration timeout) {
+    if (timeout.toMillis() <= 0) {
+      throw new IllegalArgumentException("the timeout must be at least a millisecond");
+    }
+    timeoutMillis = Math.min(timeout.toMillis(), Attempts.FOREVER);
+    return this;
+  }
+
+  /** Uses only nodes of this cluster. By default, the first node that answers decides. */
+  public WeirClientBuilder cluster(UUID uuid) {
+    cluster = uuid.toString();
+    return this;
+  }
+
+  /** Uses this context for https URLs, instead of the JVM's default. */
+  public WeirClientBuilder sslContext(SSLContext context) {
+    tls = requireNonNull(context);
+    return this;
+  }
+
+  /** Trusts only the certificates in this PEM file. */
+  public WeirClientBuilder trustedCertificates(Path file) throws IOException {
+    try (InputStream in = Files.newInputStream(file)) {
+      var store = KeyStore.getInstance(KeyStore.getDefaultType());
+      store.load(null, null);
+      for (var certificate : CertificateFactory.getInstance("X.509").generateCertificates(in)) {
+        store.setCertificateEntry("ca-" + store.size(), certificate);
+      }
+      if (store.size() == 0) {
+        throw new IOException(file + " has no certificates");
+      }
+      var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+      trust.init(store);
+      var context = SSLContext.getInstance("TLS");
+      context.init(null, trust.getTrustManagers(), null);
+      return sslContext(context);
+    } catch (GeneralSecurityException e) {
+      throw new IOException("cannot read the certificates in " + file, e);
+    }
+  }
+
+  /** Returns the client, without contacting a node. */
+  public WeirClient build() {
+    // Answers are only put into a queue, so a pool of threads would add nothing but delay.
+    var http =
+        HttpClient.newBuilder()
+            .executor(Runnable::run)
+            .version(HttpClient.Version.HTTP_1_1)
+            .connectTimeout(Duration.ofMillis(Math.min(CONNECT_MILLIS_MAX, timeoutMillis / 2 + 1)));
+    if (tls != null) {
+      http.sslContext(tls);
+    }
+    return new WeirClient(
+        new Cluster(http.build(), nodes, new Tokens(token), new Identity(cluster), timeoutMillis));
+  }
+
+  private static String checkUrl(String url) {
+    try {
+      if (url.matches("https?://[^@?#]+") && new URI(url).getHost() != null) {
+        return url.replaceAll("/+$", "");
+      }
+    } catch (URISyntaxException ignored) {
+      // Its message quotes the URL, which may contain a token.
+    }
+    throw new IllegalArgumentException(
+        "a node's URL looks like http://localhost:3000, with no user, query or '_' in its host");
+  }
+}

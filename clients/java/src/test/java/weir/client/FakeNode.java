@@ -1,0 +1,81 @@
+package weir.client;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
+
+/** A listening socket, at which a test plays the node step by step. */
+final class FakeNode implements AutoCloseable {
+  private static final int WAIT_MILLIS = 60_000;
+
+  private final ServerSocket listener = new ServerSocket(0, 8, InetAddress.getByName("127.0.0.1"));
+
+  /** A request, with its head and body as text. */
+  record Call(Socket socket, String text) {
+    /** Begins an answer. Single quotes stand for double quotes. */
+    Call begin(int status, String body) throws IOException {
+      String head =
+          "HTTP/1.1 "
+              + status
+              + " X\r\nWeir-Cluster: a\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n";
+      return write(head + "%x\r\n%s\r\n".formatted(body.length(), body.replace('\'', '"')));
+    }
+
+    void answer(int status, String body) throws IOException {
+      begin(status, body).write("0\r\n\r\n").socket.close();
+    }
+
+    void expectClosed() throws IOException {
+      try (socket) {
+        assertEquals(-1, socket.getInputStream().read());
+      }
+    }
+
+    private Call write(String bytes) throws IOException {
+      socket.getOutputStream().write(bytes.getBytes(UTF_8));
+      return this;
+    }
+  }
+
+  FakeNode() throws IOException {
+    listener.setSoTimeout(WAIT_MILLIS);
+  }
+
+  WeirClientBuilder client() {
+    return WeirClient.builder("http://127.0.0.1:" + listener.getLocalPort());
+  }
+
+  /** Waits for the next request, which must contain all these texts. */
+  Call expect(String... parts) throws IOException {
+    Socket socket = listener.accept();
+    socket.setSoTimeout(WAIT_MILLIS);
+    var in = new BufferedReader(new InputStreamReader(socket.getInputStream(), UTF_8));
+    var text = new StringBuilder();
+    int length = 0;
+    for (String line = in.readLine(); !line.isEmpty(); line = in.readLine()) {
+      text.append(line).append('\n');
+      if (line.startsWith("Content-Length: ")) {
+        length = Integer.parseInt(line.split(" ")[1]);
+      }
+    }
+    for (int i = 0; i < length; i++) {
+      text.append((char) in.read());
+    }
+    for (String part : parts) {
+      assertTrue(text.indexOf(part) >= 0, part + " is not in " + text);
+    }
+    return new Call(socket, text.toString());
+  }
+
+  @Override
+  public void close() throws IOException {
+    listener.close();
+  }
+}

@@ -1,0 +1,83 @@
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.function.Function;
+import weir.client.Event;
+import weir.client.Expect;
+import weir.client.NewEvent;
+import weir.client.Part;
+import weir.client.ProduceOptions;
+import weir.client.Produced;
+import weir.client.ReadOptions;
+import weir.client.SubscriptionOptions;
+import weir.client.UpdateOptions;
+import weir.client.WeirClient;
+
+/** Tries the options that the shared scenarios do not use, at the empty node with this URL. */
+final class OptionChecks {
+  private OptionChecks() {}
+
+  public static void main(String[] urls) {
+    try (WeirClient client = WeirClient.builder(urls).build()) {
+      selectsEvents(client);
+      updatesAfterATrim(client);
+      selectsJobs(client);
+    }
+  }
+
+  private static void selectsEvents(WeirClient client) {
+    Produced first =
+        client.produce("/a", ProduceOptions.defaults().replicas(1), NewEvent.text("1"));
+    Produced rest =
+        client.produce(
+            "/a",
+            NewEvent.text("2").withAttribute("k", "x y"),
+            NewEvent.text("é😀").withParent(first.id()).withNamespace("/b"));
+    var all = ReadOptions.matching().waitFor(rest.cursor());
+    expect(texts(client, all.attribute("k", "x y")), "2");
+    expect(texts(client, all.parent(first.id())), "é😀");
+    expect(texts(client, all.stableOrder()), "1", "2", "é😀");
+    Instant time = client.read("/b").stream().toList().get(0).timestamp();
+    expect(texts(client, ReadOptions.matching("/b").since(time)), "é😀");
+    expect(texts(client, all.since(time.plusMillis(1))));
+  }
+
+  private static void updatesAfterATrim(WeirClient client) {
+    client.produce(
+        "/n", ProduceOptions.defaults().expect(Expect.ANY), NewEvent.text("a"), NewEvent.text("b"));
+    client.transact(List.of(Part.check("/n", Expect.EXISTS), Part.trimBefore("/n", 2)));
+    Function<List<Event>, List<NewEvent>> count = events -> List.of(NewEvent.json(events.size()));
+    var gone = new ArrayList<String>();
+    client.update("/n", UpdateOptions.defaults().fromNumber(2), count);
+    client.update(
+        "/n", UpdateOptions.defaults().onGone(removal -> gone.add(removal.names())), count);
+    expect(gone, "/n");
+    expect(texts(client, ReadOptions.matching("/n").fromNumber(2)), "b", "1", "2");
+  }
+
+  private static void selectsJobs(WeirClient client) {
+    client.subscribe(
+        "s", SubscriptionOptions.matching("/a").from("end").attribute("k", "x y").groupKey("1"));
+    client.produce("/a", NewEvent.text("other"), NewEvent.text("job").withAttribute("k", "x y"));
+    var handled = new ArrayList<String>();
+    client
+        .worker("s")
+        .build(
+            job -> {
+              handled.add(job.event().text());
+              client.close();
+            })
+        .run();
+    expect(handled, "job");
+  }
+
+  private static List<String> texts(WeirClient client, ReadOptions options) {
+    return client.read(options).stream().map(Event::text).toList();
+  }
+
+  private static void expect(List<String> found, String... expected) {
+    if (!found.equals(List.of(expected))) {
+      throw new AssertionError(found + " is not " + List.of(expected));
+    }
+  }
+}
