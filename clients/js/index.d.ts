@@ -212,19 +212,30 @@ export interface RequestOptions extends Abortable {
   timeout?: number;
 }
 
-export interface SubscribeOptions extends Abortable {
+export interface SubscribeOptions extends SubscriptionSettings, Abortable {
   start?: string;
   since?: Date | string;
   attributes?: Attributes;
   order?: "arrival" | "stable";
   /** Events with the same key go to one worker at a time, such as "namespace". */
   groupKey?: string;
+}
+
+/** The options of a subscription that can be changed in place. */
+export interface SubscriptionSettings {
   /** An event is parked after this many failures. */
   attempts?: number;
   /** The length of a lease. The jobs of a dead worker come again after this time. */
   ackWait?: number;
   /** The most workers that may hold events at once. */
   concurrency?: number;
+  /**
+   * A failed job comes again after this time, doubled for each earlier attempt. The default, 0,
+   * leaves the delay to the workers.
+   */
+  retryDelay?: number;
+  /** The doubling ends at this delay. Default: 300,000, or `retryDelay` if that is longer. */
+  retryDelayMax?: number;
 }
 
 export interface WorkOptions {
@@ -239,7 +250,8 @@ export interface WorkOptions {
   signal?: AbortSignal;
   /**
    * A failed job comes again after this time, doubled for each earlier attempt, plus up to a
-   * quarter at random. Default: 1,000.
+   * quarter at random. Default: 1,000. If neither this nor `retryDelayMax` is given, and the
+   * subscription has a backoff, that applies instead.
    */
   retryDelay?: number;
   /** The doubling ends at this delay. Default: 300,000. */
@@ -373,6 +385,8 @@ export interface Subscription {
   concurrency: number;
   attempts: number;
   ackWaitMs: number;
+  retryDelayMs?: number;
+  retryDelayMaxMs?: number;
   checkpointEvery: number;
   checkpointAfterMs: number;
   queue: number;
@@ -605,6 +619,8 @@ export class Weir {
   subscriptions(options?: Abortable): AsyncGenerator<Subscription, void>;
   /** Resolves to a durable subscription with its lag and its consumers. Throws NotFound. */
   subscription(name: string, options?: Abortable): Promise<Subscription>;
+  /** Changes the given options. The position, the leases and the jobs' attempts stay. */
+  setSubscription(name: string, options: SubscriptionSettings & Abortable): Promise<Subscription>;
   /** Moves a durable subscription to a new start. */
   resetSubscription(name: string, options: ResetOptions): Promise<Subscription>;
   /** Yields the tokens by name; with `expired`, also those that have expired. */

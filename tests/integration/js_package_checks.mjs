@@ -740,6 +740,35 @@ const checks = {
     await assert.rejects(aborted, { name: "AbortError" });
     await assert.rejects(stuck.get("1.1"), /the token function has failed/);
   },
+
+  async a_worker_follows_the_backoff_and_ack_wait_of_its_subscription() {
+    await weir.subscribe("s", "/a", { ackWait: 3e6, retryDelay: 1e6, retryDelayMax: 2e6 });
+    await weir.produceBatch("/a", numbers(9));
+    const realFetch = fetch, delays = [], extensions = new EventTarget();
+    globalThis.fetch = (target, init) => {
+      if (target.endsWith("/nack")) {
+        delays.push(JSON.parse(init.body).delay);
+      } else if (target.endsWith("/extend")) {
+        extensions.dispatchEvent(new Event("sent"));
+      }
+      return realFetch(target, init);
+    };
+    const jobs = weir.work("s"), own = weir.work("s", { retryDelay: 0 });
+    await (await jobs.next()).value.nack();
+    await (await jobs.next()).value.nack({ delay: 5e6 });
+    await own.next();
+    await own.return();
+    assert.deepEqual(delays, [undefined, "5000000ms", "0ms"]);
+    const settings = { attempts: 0, concurrency: 7, ackWait: 1500, retryDelay: 0 };
+    const { attempts, concurrency, retryDelayMaxMs } = await weir.setSubscription("s", settings);
+    assert.deepEqual([attempts, concurrency, retryDelayMaxMs], [0, 7, 2e6]);
+    await jobs.next();
+    await once(extensions, "sent");
+    await jobs.return();
+    assert.ok(parseInt(delays[3], 10) >= 1000);
+    await assert.rejects(weir.setSubscription("s", { groupKey: "namespace" }), TypeError);
+    await assert.rejects(weir.setSubscription("none", settings), client.NotFound);
+  },
 };
 
 await checks[check]();

@@ -216,5 +216,42 @@ def at_a_node_without_return_the_lease_ends_by_itself(folder):
     expect_equal(next(client.work("mail", idle=10)).text, "a", "the job")
 
 
+@test
+def the_backoff_of_a_subscription_replaces_only_the_default(folder):
+    _, client = start(folder, *"abcdef", retry_delay=0.001, retry_delay_max=0.002)
+    shown = client.subscription("mail")
+    expect_equal((shown["retry_delay_ms"], shown["retry_delay_max_ms"]), (1, 2))
+    bodies = []
+    with changed_requests(lambda request: bodies.append(json.loads(request.body)) or request):
+        with contextlib.closing(client.work("mail")) as jobs:
+            next(jobs).nack()
+            next(jobs).nack(delay=0)
+            next(jobs)
+            next(jobs)
+    expect_equal([body.get("delay") for body in bodies], [None, "0ms", None, None])
+    for own, seconds in ({"retry_delay": 0}, 0), ({"retry_delay_max": 1}, 1):
+        with recorded_delays() as delays, contextlib.closing(client.work("mail", **own)) as jobs:
+            next(jobs).nack()
+        expect_delays(delays, [seconds])
+
+
+@test
+def a_running_worker_follows_a_changed_subscription(folder):
+    _, client = start(folder, "a", "b", "c", ack_wait=3000, retry_delay=60)
+    with contextlib.closing(client.work("mail")) as jobs:
+        held = next(jobs)
+        shown = client.set_subscription("mail", attempts=0, concurrency=7, retry_delay=0)
+        expect_equal([shown[key] for key in ("attempts", "concurrency")], [0, 7])
+        held.ack()
+        with recorded_delays() as delays:
+            next(jobs).nack()
+        expect_delays(delays, [1])
+        client.set_subscription("mail", ack_wait=timedelta(seconds=2))
+        paths = []
+        with changed_requests(lambda request: paths.append(request.path) or request):
+            next(jobs)
+            wait_until(lambda: "/subscriptions/mail/extend" in paths, "an extension")
+
+
 if __name__ == "__main__":
     main()

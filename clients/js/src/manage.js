@@ -2,7 +2,8 @@
 // index.d.ts describes them.
 
 import {
-  checkOptions, checkText, duration, subscriptionTarget, withParameters,
+  SETTINGS, checkOptions, checkText, duration, settingParameters, subscriptionTarget,
+  withParameters,
 } from "./options.js";
 
 /** @typedef {import("../index.js").Weir} Declared */
@@ -112,6 +113,13 @@ export class Managing {
   async subscription(name, options = {}) {
     checkOptions(options, "signal");
     return converted((await this.#nodes.call(subscriptionTarget(name), options)).json);
+  }
+
+  /** @type {Declared["setSubscription"]} */
+  async setSubscription(name, options) {
+    checkOptions(options, `${SETTINGS} signal`);
+    const target = withParameters(subscriptionTarget(name), settingParameters(options));
+    return this.#change("PATCH", target, { signal: options.signal }, "call again");
   }
 
   /** @type {Declared["resetSubscription"]} */

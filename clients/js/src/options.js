@@ -108,3 +108,15 @@ export function subscriptionTarget(name) {
   checkText(name, "the subscription's name");
   return `/subscriptions/${encodeURIComponent(name)}`;
 }
+
+/** The options of a subscription that can be changed in place. */
+export const SETTINGS = "attempts ackWait concurrency retryDelay retryDelayMax";
+
+/** @param {import("../index.js").SubscriptionSettings} settings */
+export const settingParameters = (settings) => ({
+  attempts: settings.attempts,
+  "ack-wait": duration(settings.ackWait),
+  concurrency: settings.concurrency,
+  "retry-delay": duration(settings.retryDelay),
+  "retry-delay-max": duration(settings.retryDelayMax),
+});

@@ -7,8 +7,8 @@ import { WeirEvent } from "./event.js";
 import { Managing } from "./manage.js";
 import { Nodes, pause } from "./nodes.js";
 import {
-  attributeList, checkOptions, checkText, checkTimeout, duration, namespaceTarget,
-  subscriptionTarget, textList, withParameters,
+  SETTINGS, attributeList, checkOptions, checkText, checkTimeout, namespaceTarget,
+  settingParameters, subscriptionTarget, textList, withParameters,
 } from "./options.js";
 import { unpark } from "./parked.js";
 import { Processor } from "./processor.js";
@@ -144,16 +144,14 @@ export class Weir extends Managing {
 
   /** @type {Declared["subscribe"]} */
   async subscribe(name, patterns, options = {}) {
-    checkOptions(options,
-      "start since attributes order groupKey attempts ackWait concurrency signal");
-    const { since, order, attempts, concurrency, signal } = options;
+    checkOptions(options, `start since attributes order groupKey ${SETTINGS} signal`);
+    const { since, order, signal } = options;
     const target = withParameters(subscriptionTarget(name), {
       namespace: textList(patterns, "a pattern"),
       from: options.start,
       attr: attributeList(options.attributes),
       "group-key": options.groupKey,
-      "ack-wait": duration(options.ackWait),
-      since, order, attempts, concurrency,
+      since, order, ...settingParameters(options),
     });
     await this.#nodes.call(target, { method: "PUT", signal });
   }

@@ -17,7 +17,10 @@ const REASON_BYTES_MAX = 200;
 const JITTER = 0.25;
 const DELAY_MS_MAX = 2e9; // with jitter, this stays below the 49 days that a node takes
 
-/** @typedef {(attempt: number) => number} Backoff Returns the delay after a failed attempt. */
+/**
+ * Returns the delay after a failed attempt, or undefined to let the node decide.
+ * @typedef {(attempt: number) => number | undefined} Backoff
+ */
 
 /** @param {import("../index.js").WorkOptions} options @returns {Backoff} */
 function backoffOf({ retryDelay = 1000, retryDelayMax = 300000 }) {
@@ -226,13 +229,15 @@ async function fetchBatch(leases, { batch = 1, idle = Infinity, signal, onGone }
 /** @param {Nodes} nodes @param {string} name @param {import("../index.js").WorkOptions} options */
 export async function* work(nodes, name, options) {
   checkOptions(options, "batch idle signal onGone retryDelay retryDelayMax");
-  const backoff = backoffOf(options);
+  const ownBackoff = backoffOf(options);
+  const isDefault = options.retryDelay === undefined && options.retryDelayMax === undefined;
   while (true) {
     const leases = new Leases(nodes, name);
     const batch = await fetchBatch(leases, options);
     if (!batch) {
       return;
     }
+    const backoff = isDefault && batch.retry_delay_ms ? () => undefined : ownBackoff;
     /** @type {Job[]} */
     const jobs = batch.events.map((/** @type {any} */ line) => new Job(line, leases, backoff));
     leases.keep(batch.ack_wait_ms);

@@ -16,7 +16,7 @@ from ._processing import Processor
 from ._reading import AsyncEvents, OnGone, OnRestore
 from ._runtime import BlockingRuntime, run
 from ._transacting import Part
-from ._working import RETRY_SECONDS, RETRY_SECONDS_MAX, AsyncJob, Backoff, LeasedEvent, Worker
+from ._working import AsyncJob, Backoff, LeasedEvent, Worker
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -160,6 +160,7 @@ class Weir:
     discard = _blocking(AsyncWeir.discard)
     put_blob = _blocking(AsyncWeir.put_blob)
     subscription = _blocking(AsyncWeir.subscription)
+    set_subscription = _blocking(AsyncWeir.set_subscription)
     reset_subscription = _blocking(AsyncWeir.reset_subscription)
     add_token = _blocking(AsyncWeir.add_token)
     set_token_rights = _blocking(AsyncWeir.set_token_rights)
@@ -233,14 +234,15 @@ class Weir:
         batch: int = 1,
         idle: Duration | None = None,
         on_gone: OnGone | None = None,
-        retry_delay: Duration = RETRY_SECONDS,
-        retry_delay_max: Duration = RETRY_SECONDS_MAX,
+        retry_delay: Duration | None = None,
+        retry_delay_max: Duration | None = None,
     ) -> Generator[Job, None, None]:
         """Iterates over the jobs of a subscription, for ever or until none has come for `idle`.
 
         It fetches up to `batch` jobs at once, and a thread extends their leases. A job counts as
         failed if the loop moves on or ends without its `ack`, except after Ctrl-C. A failed job
         comes again after `retry_delay`, doubled for each earlier attempt up to `retry_delay_max`.
+        If neither is given, the subscription's backoff applies, or else 1 s and 5 minutes.
         """
         backoff = Backoff(retry_delay, retry_delay_max)
         return _generate_jobs(Worker(self._inner._cluster, name, batch, idle, on_gone, backoff))

@@ -40,7 +40,7 @@ from ._reading import AsyncEvents, OnGone, OnRestore
 from ._runtime import AsyncioRuntime, Runtime
 from ._transacting import Committed, Part, transact
 from ._updating import History, append_decided
-from ._working import RETRY_SECONDS, RETRY_SECONDS_MAX, AsyncJob, Backoff, Worker, subscription_path
+from ._working import AsyncJob, Backoff, Worker, subscription_path
 
 LAST_ATTEMPTS_MAX = 8
 PARKED_IDS_PER_REQUEST = 200
@@ -357,15 +357,20 @@ class AsyncWeir(Managing):
         start: str | None = None,
         since: datetime | str | None = None,
         ack_wait: Duration | None = None,
+        retry_delay: Duration | None = None,
+        retry_delay_max: Duration | None = None,
         **options: object,
     ) -> dict[str, Any]:
         """Creates a durable subscription unless it exists, and returns its description.
 
-        Further options are those of `weir subscriptions create`, such as `attempts` and
-        `group_key`. Raises Conflict if the subscription exists with other options.
+        A failed job comes again after `retry_delay`, doubled for each earlier attempt up to
+        `retry_delay_max`. Further options are those of `weir subscriptions create`, such as
+        `attempts` and `group_key`. Raises Conflict if the subscription exists with other options.
         """
         options |= {"namespace": list(patterns) or None, "from": start, "since": time_text(since)}
         options["ack_wait"] = duration_text(ack_wait)
+        options["retry_delay"] = duration_text(retry_delay)
+        options["retry_delay_max"] = duration_text(retry_delay_max)
         body = {
             option: duration_text(value) if isinstance(value, timedelta) else value
             for option, value in options.items()
@@ -412,14 +417,15 @@ class AsyncWeir(Managing):
         batch: int = 1,
         idle: Duration | None = None,
         on_gone: OnGone | None = None,
-        retry_delay: Duration = RETRY_SECONDS,
-        retry_delay_max: Duration = RETRY_SECONDS_MAX,
+        retry_delay: Duration | None = None,
+        retry_delay_max: Duration | None = None,
     ) -> AsyncGenerator[AsyncJob, None]:
         """Iterates over the jobs of a subscription, for ever or until none has come for `idle`.
 
         It fetches up to `batch` jobs at once, and extends their leases. A job counts as failed if
         the loop moves on or ends without its `ack`, unless its task is cancelled. A failed job
         comes again after `retry_delay`, doubled for each earlier attempt up to `retry_delay_max`.
+        If neither is given, the subscription's backoff applies, or else 1 s and 5 minutes.
         """
         backoff = Backoff(retry_delay, retry_delay_max)
         return _generate_jobs(Worker(self._cluster, name, batch, idle, on_gone, backoff))

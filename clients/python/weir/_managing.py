@@ -93,6 +93,8 @@ class Subscription(TypedDict):
     concurrency: int
     attempts: int
     ack_wait_ms: int
+    retry_delay_ms: NotRequired[int]
+    retry_delay_max_ms: NotRequired[int]
     checkpoint_every: int
     checkpoint_after_ms: int
     queue: int
@@ -207,6 +209,30 @@ class Managing:
     async def subscription(self, name: str) -> Subscription:
         """Returns a durable subscription with its lag and its consumers, or raises NotFound."""
         return cast(Subscription, await self._cluster.call(Request("GET", subscription_path(name))))
+
+    async def set_subscription(
+        self,
+        name: str,
+        *,
+        attempts: int | None = None,
+        ack_wait: Duration | None = None,
+        concurrency: int | None = None,
+        retry_delay: Duration | None = None,
+        retry_delay_max: Duration | None = None,
+    ) -> Subscription:
+        """Changes the given options of a durable subscription, and returns it.
+
+        Its position, its leases and the attempts of its jobs stay. Raises NotFound.
+        """
+        options = {
+            "attempts": attempts,
+            "ack-wait": duration_text(ack_wait),
+            "concurrency": concurrency,
+            "retry-delay": duration_text(retry_delay),
+            "retry-delay-max": duration_text(retry_delay_max),
+        }
+        request = Request("PATCH", subscription_path(name), options)
+        return cast(Subscription, await self._change(request, "call again"))
 
     async def reset_subscription(
         self,

@@ -43,9 +43,10 @@ def subscription_path(name: str) -> str:
 class Backoff:
     """The delays before the further attempts at a job that has failed."""
 
-    def __init__(self, first: Duration, most: Duration) -> None:
-        self._first = seconds_of(first)
-        self._most = seconds_of(most)
+    def __init__(self, first: Duration | None, most: Duration | None) -> None:
+        self.is_default = first is None and most is None
+        self._first = RETRY_SECONDS if first is None else seconds_of(first)
+        self._most = RETRY_SECONDS_MAX if most is None else seconds_of(most)
         if not all(0 <= each <= DELAY_SECONDS_MAX for each in (self._first, self._most)):
             raise ValueError(
                 f"retry_delay and retry_delay_max must be 0 to {DELAY_SECONDS_MAX:,.0f} seconds"
@@ -81,11 +82,11 @@ class AsyncJob(LeasedEvent):
     async def nack(self, reason: str | None = None, delay: Duration | None = None) -> None:
         """Marks the job as failed. It comes again after `delay`, or is parked with `reason`.
 
-        Without `delay`, the `retry_delay` of `work` applies, doubled for each earlier attempt.
+        Without `delay`, the backoff of `work` or of the subscription applies.
         """
         lease = self._fields["lease"]
         if delay is None:
-            delay = self._worker.backoff.seconds_after(self.attempt)
+            delay = self._worker.delay_after(self.attempt)
         if reason:  # a node refuses NUL, and text that is not UTF-8
             encoded = reason.replace("\0", "?").encode(errors="replace")
             reason = encoded[:REASON_BYTES_MAX].decode(errors="ignore")
@@ -138,7 +139,8 @@ class Worker:
     ) -> None:
         self.cluster = cluster
         self.name = name
-        self.backoff = backoff
+        self._backoff = backoff
+        self._subscription_has_backoff = False
         self._batch = batch
         self._idle = None if idle is None else seconds_of(idle)
         self._on_gone = on_gone
@@ -184,8 +186,14 @@ class Worker:
         with contextlib.suppress(WeirError):
             await self.cluster.call(self._request(verb, **options), CLOSE_SECONDS)
 
+    def delay_after(self, attempt: int) -> float | None:
+        """Returns the seconds until a failed job comes again, or None to let the node decide."""
+        if self._backoff.is_default and self._subscription_has_backoff:
+            return None
+        return self._backoff.seconds_after(attempt)
+
     def _delay(self) -> str | None:
-        return duration_text(self.backoff.seconds_after(self._attempt))
+        return duration_text(self.delay_after(self._attempt))
 
     async def settle(self, verb: str, leases: Sequence[str | None], **options: object) -> None:
         try:
@@ -216,6 +224,7 @@ class Worker:
 
     async def _fetch(self, wait: float) -> None:
         answer = await self._poll(wait)
+        self._subscription_has_backoff = bool(answer.get("retry_delay_ms"))
         self._fetched.extend(answer["events"])
         self._held.update(fields["lease"] for fields in answer["events"])
         if self._fetched and answer["ack_wait_ms"] / 1000 != self._ack_wait:
