@@ -58,7 +58,7 @@ paths:
         - name: last
           in: query
           description: Start this many events before the end.
-          schema: {type: integer, minimum: 1}
+          schema: {type: integer, minimum: 1, maximum: 65536}
         - name: until
           in: query
           description: End with this event. The id need not exist. Not with follow.
@@ -119,7 +119,7 @@ paths:
             heartbeats, so a quiet answer can time out in the client (300 s in Node.js's fetch).
             After an error the connection ends before the body is complete, which an HTTP/1.0 client
             cannot detect. A blob is checked against its hash, and has a Content-Length in HTTP/1.0.
-            Not with backwards.
+            Not with backwards, cursors or data.
           schema: {type: boolean}
         - name: lastEventId
           in: query
@@ -176,7 +176,7 @@ paths:
         - name: attr
           in: query
           description: Attributes of the events, each as KEY=VALUE.
-          schema: {type: array, items: {type: string, examples: [colour=red]}}
+          schema: {type: array, items: {type: string, pattern: "^[^=]+=", examples: [colour=red]}}
         - name: parent
           in: query
           description: The event that these events follow.
@@ -190,7 +190,7 @@ paths:
         - name: replicas
           in: query
           description: Wait until this many nodes have the events.
-          schema: {type: integer, minimum: 1}
+          schema: {type: integer, minimum: 1, maximum: 16}
         - name: expect
           in: query
           description: |-
@@ -270,7 +270,7 @@ paths:
         - name: Producer-Epoch
           in: header
           description: A number that rises each time the sender starts.
-          schema: {type: integer, minimum: 0}
+          schema: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
         - name: Producer-Seq
           in: header
           description: |-
@@ -286,7 +286,7 @@ paths:
             | a later sequence | 409 `sequence_gap` | `Producer-Expected-Seq`, `Producer-Received-Seq` |
             | a new epoch that does not begin at 0 | 400 `sequence_gap` | the same |
             | an older epoch | 403 `stale_epoch` | `Producer-Epoch`: the current epoch |
-          schema: {type: integer, minimum: 0}
+          schema: {type: integer, format: int64, minimum: 0, maximum: 9007199254740991}
       requestBody: &produce_body
         description: |-
           Without split, a body is the data of one event, with a remark if it looks like a batch.
@@ -470,7 +470,7 @@ paths:
         "200":
           description: The event, or with raw its data, whose type is the attribute content-type.
           headers:
-            Weir-Number: {description: "With raw, the event's number.", schema: {type: integer}}
+            Weir-Number: {description: "With raw, the event's number.", schema: {type: integer, format: int64}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Event"}}
             "*/*": {}
@@ -562,9 +562,9 @@ paths:
                 type: object
                 required: [namespaces, events, bytes]
                 properties:
-                  namespaces: {type: integer}
-                  events: {type: integer}
-                  bytes: {type: integer}
+                  namespaces: {type: integer, format: int64}
+                  events: {type: integer, format: int64}
+                  bytes: {type: integer, format: int64}
                   last_timestamp: {type: string, format: date-time, description: Absent without namespaces.}
                   at_most: {type: boolean, description: The counts are upper bounds.}
         default: *problem
@@ -637,7 +637,7 @@ paths:
           name: attempts
           in: query
           description: Park an event after this many failed attempts.
-          schema: {type: integer, minimum: 0}
+          schema: {type: integer, minimum: 0, maximum: 2147483647}
         - &ack_wait
           name: ack-wait
           in: query
@@ -647,7 +647,7 @@ paths:
           name: concurrency
           in: query
           description: At most this many consumers get events at once.
-          schema: {type: integer, minimum: 1}
+          schema: {type: integer, minimum: 1, maximum: 1024}
         - &retry_delay
           name: retry-delay
           in: query
@@ -663,11 +663,11 @@ paths:
         - name: queue
           in: query
           description: Stop reading when this many events of one key wait.
-          schema: {type: integer, minimum: 1}
+          schema: {type: integer, format: int64, minimum: 1, maximum: 4294967295}
         - name: checkpoint-every
           in: query
           description: Save the position after this many events.
-          schema: {type: integer, minimum: 1}
+          schema: {type: integer, format: int64, minimum: 1, maximum: 4294967295}
         - name: checkpoint-after
           in: query
           description: Save the position after this time.
@@ -721,7 +721,7 @@ paths:
         "204":
           description: The subscription is deleted.
           headers:
-            Weir-Skipped: {description: The unfinished jobs that it had., schema: {type: integer}}
+            Weir-Skipped: {description: The unfinished jobs that it had., schema: {type: integer, format: int64}}
             Weir-Skipped-At-Least: {description: Present if it may have had more., schema: {type: boolean}}
         default: *problem
 
@@ -776,7 +776,7 @@ paths:
           description: The subscription gets the events again.
           content:
             application/json:
-              schema: {type: object, required: [retried], properties: {retried: {type: integer}}}
+              schema: {type: object, required: [retried], properties: {retried: {type: integer, format: int64}}}
         default: *problem
 
   /subscriptions/{name}/discard:
@@ -795,7 +795,7 @@ paths:
               schema:
                 type: object
                 required: [discarded]
-                properties: {discarded: {type: integer}}
+                properties: {discarded: {type: integer, format: int64}}
         default: *problem
 
   /subscriptions/{name}/replay:
@@ -819,7 +819,7 @@ paths:
               schema:
                 type: object
                 required: [replayed, skipped]
-                properties: {replayed: {type: integer}, skipped: {type: integer}}
+                properties: {replayed: {type: integer, format: int64}, skipped: {type: integer, format: int64}}
         default: *problem
 
   /subscriptions/{name}/next:
@@ -862,7 +862,7 @@ paths:
                 type: object
                 required: [events]
                 properties:
-                  ack_wait_ms: {type: integer}
+                  ack_wait_ms: {type: integer, format: int64}
                   retry_delay_ms: {type: integer, description: The subscription's; left out if 0.}
                   events: {type: array, items: {$ref: "#/components/schemas/Event"}}
                   gone: {$ref: "#/components/schemas/Gone"}
@@ -889,7 +889,7 @@ paths:
                 required: [failed, settled]
                 properties:
                   failed: {$ref: "#/components/schemas/FailedLeases"}
-                  settled: {type: integer}
+                  settled: {type: integer, format: int64}
         default: *problem
 
   /subscriptions/{name}/nack:
@@ -1002,10 +1002,9 @@ paths:
         The nodes remove the events after the answer. Unlike `weir retention set`, it does not warn
         about other policies, blobs, programs and links. A dry_run of null is refused.
       parameters:
-        - &policy_pattern
-          name: pattern
+        - name: pattern
           in: query
-          description: The pattern of the policy. It is required.
+          description: The pattern of the policy. It is required, here or in the body.
           schema: {type: string, examples: [/logs/**]}
         - name: age
           in: query
@@ -1014,7 +1013,7 @@ paths:
         - name: events
           in: query
           description: Keep this many events of all matching namespaces together.
-          schema: {type: integer, minimum: 1}
+          schema: {type: integer, format: int64, minimum: 1}
         - name: bytes
           in: query
           description: Keep the newest events up to this uncompressed size.
@@ -1050,7 +1049,8 @@ paths:
     delete:
       operationId: deletePolicy
       summary: Delete the policy of a pattern. It needs an administrator
-      parameters: [*policy_pattern]
+      parameters:
+        - {name: pattern, in: query, required: true, schema: {type: string, examples: [/logs/**]}}
       responses: &change_responses
         "200":
           description: The change is stored.
@@ -1129,7 +1129,7 @@ paths:
           name: expires
           in: query
           description: A duration from now, a time, or never. A new token never expires by default.
-          schema: {type: string, examples: [90d, "2027-01-31T10:00:00Z", never]}
+          schema: {type: string, examples: [90d, "2099-01-31T10:00:00Z", never]}
       requestBody: *options
       responses:
         "201":
@@ -1296,7 +1296,7 @@ components:
       name: namespace
       in: query
       description: Only events whose namespace matches one of these patterns.
-      schema: {type: array, items: {type: string, examples: [/food/**]}}
+      schema: {type: array, maxItems: 64, items: {type: string, examples: [/food/**]}}
     from:
       name: from
       in: query
@@ -1317,12 +1317,12 @@ components:
       description: >-
         Start at this number of one namespace. A read then has only numbered events. To continue,
         ask for the next number, or keep this one and add from=CURSOR.
-      schema: {type: integer, minimum: 1}
+      schema: {type: integer, format: int64, minimum: 1, maximum: 9007199254740991}
     attr:
       name: attr
       in: query
       description: Only events with these attributes, each as KEY=VALUE.
-      schema: {type: array, items: {type: string, examples: [colour=red]}}
+      schema: {type: array, maxItems: 16, items: {type: string, pattern: "^[^=]+=", examples: [colour=red]}}
     not-before:
       name: not-before
       in: query
@@ -1331,13 +1331,14 @@ components:
     order:
       name: order
       in: query
-      description: The stable order is the same for every reader, on every node.
-      schema: {type: string, enum: [arrival, stable], default: arrival}
+      description: >-
+        The default is arrival. The stable order is the same for every reader, on every node.
+      schema: {type: string, enum: [arrival, stable]}
     limit:
       name: limit
       in: query
       description: End after this many items.
-      schema: {type: integer, minimum: 1}
+      schema: {type: integer, format: int64, minimum: 1}
     data:
       name: data
       in: query
@@ -1345,8 +1346,8 @@ components:
         With json, data that is JSON comes as a JSON value instead of a string. Its content type
         does not matter, and it loses its whitespace, so the copy is not exact. These stay strings:
         null, a JSON string with its quotes, and JSON with more than 100 levels or half of a
-        surrogate pair.
-      schema: {type: string, enum: [text, json], default: text}
+        surrogate pair. The default is text. Not with raw.
+      schema: {type: string, enum: [text, json]}
     linearizable:
       name: linearizable
       in: query
@@ -1437,35 +1438,42 @@ components:
   schemas:
     Id: {type: string, pattern: "^[0-9]{25}$", examples: ["0000000000000000000100001"]}
     Cursor: {type: string, pattern: "^c", description: Works on every node of one cluster.}
-    Duration: {type: string, examples: [500ms, 20s, 1h]}
+    Duration: {type: string, pattern: "^([0-9]+(ms|[smhdw]))+$", examples: [500ms, 20s, 1h]}
     Time: {type: string, examples: [10m, yesterday, "2026-11-21T10:00:00Z"]}
+    AttributeValue:
+      description: A string, or an object if the bytes are not UTF-8.
+      anyOf:
+        - {type: string}
+        - {type: object, required: [base64], properties: {base64: {type: string}}}
     Event:
       type: object
       required: [id, namespace, timestamp, parent, attributes]
       properties:
         id: &id {$ref: "#/components/schemas/Id"}
-        namespace: &name
-          description: A string, or an object if the bytes are not UTF-8.
-          anyOf:
-            - {type: string}
-            - {type: object, required: [base64], properties: {base64: {type: string}}}
+        namespace: &name {type: string}
         timestamp: &timestamp {type: string, format: date-time}
-        number: &integer {type: integer}
+        number: &integer {type: integer, format: int64}
         ttl_ms: *integer
         parent: &id_or_null {anyOf: [*id, {type: "null"}]}
-        attributes: {type: [object, "null"], additionalProperties: *name}
+        attributes:
+          description: A repeated attribute has a list of values.
+          type: [object, "null"]
+          additionalProperties:
+            anyOf:
+              - $ref: "#/components/schemas/AttributeValue"
+              - {type: array, items: {$ref: "#/components/schemas/AttributeValue"}}
         data: {description: "A string; with data=json, any JSON value."}
         data_base64: {type: string, description: Replaces data if the bytes are not UTF-8.}
         cursor: &cursor {$ref: "#/components/schemas/Cursor"}
-        attempt: {type: integer, description: Only in leased events.}
+        attempt: {type: integer, format: int64, description: Only in leased events.}
         lease: {type: string, description: Only in leased events.}
     NewEvent:
       description: >-
         One line of the body. Lines that were read from weir are accepted too. Without a namespace,
-        it goes to that of the request.
+        it goes to that of the request. It has data or data_base64, but not both.
       type: object
       properties:
-        namespace: *name
+        namespace: &new_name {type: string, minLength: 1, maxLength: 1024, examples: [/food/eggs]}
         parent: *id_or_null
         attributes:
           type: [object, "null"]
@@ -1478,7 +1486,7 @@ components:
             A string is stored as its text, null as no data, and another value as compact JSON.
             Numbers keep their digits, and members their order.
         data_base64: &string {type: string}
-        ttl_ms: *integer
+        ttl_ms: {type: integer, format: int64, minimum: 1, maximum: 3153600000000}
     Mark:
       description: |-
         A line between events. `weir produce --json` skips marks, but fails at an error.
@@ -1507,6 +1515,7 @@ components:
         maybe: &maybe {type: boolean, description: The node cannot tell whether the reader has lost an event.}
         first_number: &first_number
           type: [integer, "null"]
+          format: int64
           description: The first missing number of a read by number; null if it is not known.
         last_number: *integer
         first_remaining_number: *integer
@@ -1542,7 +1551,7 @@ components:
         id: *id_or_null
         cursor: *cursor
         count: *integer
-        nodes: {type: integer, description: "With replicas, the nodes that have the events."}
+        nodes: {type: integer, format: int64, description: "With replicas, the nodes that have the events."}
         number: *integer
         timestamp: *timestamp
         repeated: {type: boolean, description: An earlier request has stored the events.}
@@ -1556,10 +1565,10 @@ components:
       type: object
       additionalProperties: false
       properties:
-        namespace: *name
+        namespace: *new_name
         expect:
           description: The version that the namespace must have after the earlier parts.
-          anyOf: [{type: integer, minimum: 0}, {type: string, enum: [any, none, exists]}]
+          anyOf: [{type: integer, format: int64, minimum: 0, maximum: 9007199254740991}, {type: string, enum: [any, none, exists]}]
         events:
           description: They must not have id, timestamp or number.
           type: array
@@ -1570,9 +1579,10 @@ components:
           maxProperties: 1
           additionalProperties: false
           properties:
-            keep: {type: integer, minimum: 0, description: Keep this many of the newest events.}
+            keep: {type: integer, format: int64, minimum: 0, description: Keep this many of the newest events.}
             before:
               type: integer
+              format: int64
               minimum: 0
               description: >-
                 Remove the events below this number. A number that looks like a time is refused.
@@ -1582,7 +1592,7 @@ components:
       required: [id, number, repeated, parts, cursor]
       properties:
         id: *id_or_null
-        number: {type: [integer, "null"]}
+        number: {type: [integer, "null"], format: int64}
         timestamp: *timestamp
         repeated: {type: boolean, description: An earlier request has stored the transaction.}
         mixed: *mixed
@@ -1596,10 +1606,10 @@ components:
             required: [id, number, count, version]
             properties:
               id: *id_or_null
-              number: {type: [integer, "null"], description: Of the part's first event.}
+              number: {type: [integer, "null"], format: int64, description: Of the part's first event.}
               count: *integer
-              version: {type: [integer, "null"], description: "With expect, the version after the part."}
-              removed: {type: integer, description: "With trim, the number of removed events."}
+              version: {type: [integer, "null"], format: int64, description: "With expect, the version after the part."}
+              removed: {type: integer, format: int64, description: "With trim, the number of removed events."}
     Removed:
       description: >-
         The members in unreached serve the events until they have applied the removal. The fields
@@ -1635,7 +1645,7 @@ components:
       required: [pattern]
       properties:
         pattern: *name
-        age_ms: &integer_or_null {type: [integer, "null"]}
+        age_ms: &integer_or_null {type: [integer, "null"], format: int64}
         events: *integer_or_null
         bytes: *integer_or_null
         last: *integer_or_null
@@ -1693,11 +1703,11 @@ components:
         kind: {type: string, examples: [worker, link, archive, backup, processor]}
         state: {type: string, examples: [stuck, silent, behind, unknown, away, ok]}
         stalled: *boolean
-        lag_events: {type: [integer, "null"]}
+        lag_events: {type: [integer, "null"], format: int64}
         lag_at_least: *boolean
-        lag_ms: {type: [integer, "null"]}
-        heard_ago_ms: {type: [integer, "null"]}
-        parked: {type: [integer, "null"]}
+        lag_ms: {type: [integer, "null"], format: int64}
+        heard_ago_ms: {type: [integer, "null"], format: int64}
+        parked: {type: [integer, "null"], format: int64}
         parked_at_least: *boolean
         consumers: *integer
         reason: {type: [string, "null"]}
@@ -1714,7 +1724,9 @@ components:
         generation: *id
         patterns: {type: array, items: *name}
         names: {type: array, items: *name}
-        attributes: {type: array, items: {type: object, properties: {key: *name, value: *name}}}
+        attributes:
+          type: array
+          items: {type: object, properties: {key: *string, value: *string, value_base64: *string}}
         not_before: {type: [string, "null"], format: date-time}
         order: {type: string, enum: [arrival, stable]}
         group_key: *string
@@ -1761,7 +1773,7 @@ components:
       required: [events, removed, at_least, text]
       properties:
         events: *integer
-        removed: {type: integer, description: Those of them that a policy may then remove.}
+        removed: {type: integer, format: int64, description: Those of them that a policy may then remove.}
         at_least: {type: boolean, description: There may be more.}
         text: *remark
     FailedLeases:
@@ -1797,8 +1809,8 @@ components:
         namespaces: *integer
         connections: *integer
         subscriptions: *integer
-        memory_bytes: {type: integer, description: The memory of the log's caches and buffers.}
-        resident_bytes: {type: integer, description: The resident memory of the whole process.}
+        memory_bytes: {type: integer, format: int64, description: The memory of the log's caches and buffers.}
+        resident_bytes: {type: integer, format: int64, description: The resident memory of the whole process.}
         disk_used_bytes: *integer
         disk_free_bytes: *integer
         index_behind: *integer
@@ -1857,8 +1869,8 @@ components:
         run: *integer
         held: *integer
         claimed: *integer
-        lag: {type: integer, description: 1 if this node is known to lack events of the member.}
-        lag_ms: {type: [integer, "null"], description: Null if the lag is unknown.}
+        lag: {type: integer, format: int64, description: 1 if this node is known to lack events of the member.}
+        lag_ms: {type: [integer, "null"], format: int64, description: Null if the lag is unknown.}
         alarms:
           description: The member's alarms. Null if it is not connected, or too old to share them.
           type: [array, "null"]
@@ -1878,14 +1890,14 @@ components:
         cursor: *cursor
         restored_cursor: {type: string, description: "With other_cluster after a restore, where to go on."}
         id: {type: [string, "null"], description: "With no_reply, the stored request."}
-        version: {type: integer, description: "With version_conflict, the namespace's version."}
-        part: {type: integer, description: "The index of a transaction's failed part, from 0."}
+        version: {type: integer, format: int64, description: "With version_conflict, the namespace's version."}
+        part: {type: integer, format: int64, description: "The index of a transaction's failed part, from 0."}
         namespace: {type: string, description: The namespace of that part.}
         expectation: {type: string, enum: [too_low, too_high]}
         maybe: *maybe
         first_number: *first_number
         last_number: *integer
-        first_remaining_number: {type: integer, description: "With gone, the first number after the gap."}
+        first_remaining_number: {type: integer, format: int64, description: "With gone, the first number after the gap."}
         failed: {$ref: "#/components/schemas/FailedLeases"}
         settled: *integer
         replayed: *integer

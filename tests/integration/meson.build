@@ -104,6 +104,7 @@ integration_tests = {
   'numbered_reading': 180,
   'numbered_cluster': 180,
   'openapi': 120,
+  'openapi_conformance': 900,
   'operations': 120,
   'package_aggregates': 180,
   'package_blobs': 180,

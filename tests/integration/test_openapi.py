@@ -201,6 +201,26 @@ def every_operation_takes_exactly_the_described_parameters(folder):
     expect_no_faults(faults)
 
 
+@test
+def the_declared_defaults_go_with_every_flag(folder):
+    """Generated clients send all of them with each request."""
+    server = Server(folder)
+    stored = ask(server, "POST", "/events/a?expect=any", "x", status=201).json()
+    faults = []
+    for (method, path), operation in read_operations(server).items():
+        schemas = parameters_in("query", operation)
+        defaults = {name: each["default"] for name, each in schemas.items() if "default" in each}
+        flags = [name for name, each in schemas.items() if each["type"] == "boolean"]
+        for flag in {"", *flags} - {"follow"} if defaults else ():
+            target = path.format(path="a", id=stored["id"], name="mail")
+            query = {flag: "true"} if flag else {}
+            without = send(server, method, f"{target}?{urlencode(query)}")
+            answer = send(server, method, f"{target}?{urlencode(defaults | query)}")
+            if answer.status == 400 and without.status != 400:
+                faults.append(f"a default of {method} {path} is refused: {answer.body}")
+    expect_no_faults(faults)
+
+
 class CheckedClient:
     """Sends requests, and compares each answer with the description of its operation."""
 
@@ -248,6 +268,7 @@ class CheckedClient:
 def produce_and_read(call):
     first = call("POST", "/events/a?attr=k=v&ttl=1h", "text", status=201).json()
     call("POST", f"/events/a?parent={first['id']}&replicas=1&attr=k=%FF", b"\xff", status=201)
+    call("POST", "/events/a?attr=twice=1&attr=twice=%FF", status=201)
     call("POST", "/events?namespace=relative", '{"data":{"n":1}}\n{}\n', LINES, 201)
     call("POST", "/events/a?split=lines", "1\n2\n", status=201)
     call("POST", "/events/a?split=array", "[]")
@@ -291,6 +312,7 @@ def work(call):
     call("POST", "/subscriptions/s/reset?from=end")
     call("PUT", "/subscriptions/tuned", status=201)
     call("PATCH", "/subscriptions/tuned?retry-delay=1s")
+    call("PUT", "/subscriptions/binary?attr=k=%FF", status=201)
     call("PUT", "/subscriptions/link.a", status=201)
     call("POST", "/followers/link.a/report", '{"reason":"cut off","ended":false}')
     call("GET", "/followers")
