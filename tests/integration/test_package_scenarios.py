@@ -4,6 +4,8 @@
 import functools
 import json
 import os
+import pathlib
+import time
 
 from answer_cutter import AnswerCutter
 from certificates import Authority
@@ -266,6 +268,45 @@ def stores_nothing_on_a_full_disk_and_goes_on_afterwards(folder, package):
 
 
 @scenario
+def renews_a_token_that_expires_amid_a_tail_and_a_job(folder, package):
+    node = Server(folder)
+    rights = ("--produce", "**", "--consume", "/waiting", "--consume", "/held")
+    old, new = (node.weir("access", "add", name, *rights).lines[0] for name in ("old", "new"))
+    admin = {"WEIR_TOKEN": node.weir("access", "add", "boss", "--admin").lines[0]}
+    for name in ("waiting", "held"):
+        subscribe(node, name, "--ack-wait", "5m")
+        node.produce(f"/{name}", "1")
+    node.weir("access", "on")
+    file = pathlib.Path(folder, "token")
+    file.write_text(old)
+    producer, tail, waiting, holder = (Client(package, node, token_file=file) for _ in range(4))
+    fixed = Client(package, node, token=old)
+    producer.ask("produce", namespace="/held", data="2")
+    for client in (tail, fixed):
+        client.send("consume", patterns=["/waiting"], follow=True)
+    waiting.send("work", subscription="waiting")
+    holder.send("work", subscription="held", hold=True)
+    for client in (tail, fixed, waiting, holder):
+        expect_equal(client.take("item")["text"], "1")
+
+    file.write_text(new)
+    node.weir("access", "change", "old", "--expires", "2s", env=admin)
+    expect_equal(fixed.take("error"), "Denied", "the end of a tail with a fixed token")
+    producer.ask("produce", namespace="/waiting", data="2")
+    for client in (tail, waiting, holder.send("go on")):
+        expect_equal(client.take("item")["text"], "2")
+    producer.fails("Denied", "consume", patterns=["/other"], follow=True)
+
+    file.write_text(old)
+    expect_equal(read(producer, "/waiting"), ["1", "2"], "events, with the remembered token")
+    node.weir("access", "remove", "new", env=admin)
+    for client in (tail, waiting, producer.send("produce", namespace="/a", data="3")):
+        expect_equal(client.take("error"), "Denied", "the result of a renewal that is refused")
+        said = client.process.stdout.text() + client.process.stderr.text()
+        expect(old not in said and new not in said, "a token was printed", said)
+
+
+@scenario
 def never_uses_a_node_of_a_foreign_cluster(folder, package):
     own, foreign = (Server(os.path.join(folder, name), start=False) for name in ("own", "foreign"))
     for node, text in ((own, "1"), (foreign, "foreign")):
@@ -398,6 +439,43 @@ def works_and_tails_through_an_outage_longer_than_its_timeout(folder, package):
     Client(package, node, timeout=3 * MOMENT).fails("Unavailable", "consume", patterns=["/a"])
     node.start().produce("/a", "2")
     expect_equal([client.take("item")["text"] for client in (tail, worker)], ["2", "2"])
+
+
+@scenario
+def leaves_the_backoff_to_the_subscription(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    client.ask("subscribe", name="mail", patterns=["/mail"], retry_delay=3600)
+    node.produce("/mail", "1")
+    expect_equal(work(client, "mail", fail=1, delay=0, stop_after=2), [("1", 1), ("1", 2)])
+    node.produce("/mail", "2")
+    expect_equal(work(client, "mail", fail=1, stop_after=1), [("2", 1)])
+    expect_equal(work(client, "mail", idle=1.5), [], "jobs during the delay")
+
+    client.ask("subscribe", name="quick", patterns=["/quick"], retry_delay=0.2)
+    node.produce("/quick", "3")
+    began = time.monotonic()
+    expect_equal(work(client, "quick", fail=2, stop_after=3), [("3", 1), ("3", 2), ("3", 3)])
+    expect(time.monotonic() - began > 0.5, "the second delay was not doubled")
+
+
+@scenario
+def changes_a_subscription_and_can_still_subscribe(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    definition = {"name": "mail", "patterns": ["/mail"], "attempts": 3}
+    client.ask("subscribe", **definition)
+    if package in COMPILED:
+        expect_equal(shown(node, "mail")["retry_delay_ms"], 1000, "the default delay")
+    client.ask("change", name="mail", attempts=0, ack_wait=90, concurrency=7)
+    client.ask("change", name="mail", retry_delay=0.25, retry_delay_max=60)
+    client.ask("subscribe", **definition)
+    keys = ("attempts", "ack_wait_ms", "concurrency", "retry_delay_ms", "retry_delay_max_ms")
+    expect_equal(list(map(shown(node, "mail").get, keys)), [0, 90_000, 7, 250, 60_000])
+    client.fails("Conflict", "subscribe", name="mail", patterns=["/other"])
+    client.fails("NotFound", "change", name="missing", attempts=1)
+    subscribe(node, "plain")
+    client.ask("subscribe", name="plain", patterns=["/plain"])
 
 
 main()
