@@ -38,6 +38,8 @@ PACKAGES = [CHOSEN] if CHOSEN else ["python", "asyncio", "javascript"]
 class Client:
     """A running adapter."""
 
+    wait_seconds = 45  # for each line
+
     def __init__(self, package, *nodes, timeout=30 * SLOWNESS, base="http://127.0.0.1", **options):
         """The options are cluster, ca, and token or token_file, which a token function reads."""
         self.package = package
@@ -55,7 +57,9 @@ class Client:
 
     def line(self):
         output, begin = self.process.stdout, self.offset
-        self.offset = output.wait(lambda: output.data.find(b"\n", begin) + 1, "a line", 45)
+        self.offset = output.wait(
+            lambda: output.data.find(b"\n", begin) + 1, "a line", self.wait_seconds
+        )
         return json.loads(output.data[begin : self.offset])
 
     def take(self, kind):
