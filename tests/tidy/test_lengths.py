@@ -10,6 +10,7 @@ FILE_LINES_MAX = 800
 LINE_LENGTH_MAX = 100
 
 CODE = (".c", ".h", ".py", ".sh")
+OTHER_CODE = (".cs", ".ex", ".exs", ".go", ".java", ".rb", ".rs")  # their linters judge the lines
 
 
 def functions(text):
@@ -41,13 +42,13 @@ def functions(text):
 def check(root):
     found = []
     scripts = {path for path, _ in tidy.scripts(root)}
-    for path in sorted(scripts | set(tidy.files(root, *CODE))):
+    for path in sorted(scripts | set(tidy.files(root, *CODE, *OTHER_CODE))):
         text = tidy.read(root, path)
         lines = text.split("\n")
         if len(lines) - 1 > FILE_LINES_MAX:
             found.append(f"{path}: {len(lines) - 1} lines, at most {FILE_LINES_MAX}")
         for number, line in enumerate(lines, 1):
-            if len(line) > LINE_LENGTH_MAX:
+            if len(line) > LINE_LENGTH_MAX and not path.endswith(OTHER_CODE):
                 found.append(f"{path}:{number}: {len(line)} columns, at most {LINE_LENGTH_MAX}")
         if path.endswith((".c", ".h")):
             for name, line, length in functions(text):
@@ -67,6 +68,7 @@ BAD = [
     ("one behind a struct", {"a.c": "struct a {\n    int b;\n};\n" + function_of(71)}),
     ("one with braces in literals", {"a.c": "char a = '{';\n" + function_of(71)}),
     ("a file too long", {"a.c": "\n" * (FILE_LINES_MAX + 1)}),
+    ("one in another language", {"a.go": "\n" * (FILE_LINES_MAX + 1)}),
     ("a line too long", {"a.py": "#" * (LINE_LENGTH_MAX + 1) + "\n"}),
 ]
 GOOD = [

@@ -47,7 +47,7 @@ def scripts(root):
         if os.path.islink(full) or not os.path.isfile(full):
             continue
         with open(full, "rb") as file:
-            if file.read(2) == b"#!":
+            if file.read(2) == b"#!" and not path.endswith(".rs"):  # there it is an attribute
                 yield path, file.readline().decode("utf-8", "replace").strip()
 
 
