@@ -45,6 +45,7 @@ nav:
       - When to use weir: when-to-use.md
       - Consistency: consistency.md
       - Migrating: migrating.md
+      - Coming from EventStore: eventstore.md
   - Use:
       - Subscriptions: subscriptions.md
       - Event sourcing: event-sourcing.md

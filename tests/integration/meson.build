@@ -231,6 +231,7 @@ language_tests = [
   'java_scenarios',
   'rust_scenarios',
   'elixir_scenarios',
+  'elixir_package',
 ]
 foreach name : language_tests
   test(

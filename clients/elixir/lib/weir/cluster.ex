@@ -1,0 +1,109 @@
+defmodule Weir.Cluster do
+  @moduledoc false
+  # The state that a client's callers share: the current node, idle connections to it, and the
+  # cluster's uuid. Requests run in the callers, so this process never waits for a node.
+
+  use GenServer
+
+  require Logger
+
+  alias Weir.{Config, HTTP}
+
+  @idle_connections_max 16
+  # Well below the time after which a node closes an idle connection.
+  @idle_ms_max 30_000
+  @warnings_max 1_000
+
+  @spec start_link(Config.t()) :: GenServer.on_start()
+  def start_link(config), do: GenServer.start_link(__MODULE__, config, name: config.name)
+
+  @spec config(Weir.client()) :: Config.t()
+  def config(client), do: GenServer.call(client, :config, :infinity)
+
+  @doc "Returns the current node, the uuid if it is known, and a connection if one is idle."
+  @spec checkout(Weir.client()) :: {URI.t(), String.t() | nil, HTTP.t() | nil}
+  def checkout(client), do: GenServer.call(client, :checkout, :infinity)
+
+  @doc "Keeps the connection for another request, or closes it."
+  @spec checkin(Weir.client(), HTTP.t()) :: :ok
+  def checkin(client, conn) do
+    pid = Process.whereis(client)
+
+    if pid && HTTP.reusable?(conn) && HTTP.give_away(conn, pid) == :ok,
+      do: GenServer.cast(pid, {:checkin, conn}),
+      else: HTTP.close(conn)
+  end
+
+  @doc "Moves on to the next node, unless another caller already has."
+  @spec leave(Weir.client(), URI.t()) :: :ok
+  def leave(client, node), do: GenServer.cast(client, {:leave, node})
+
+  @doc "Sets the cluster's uuid unless it is known, and returns the uuid in force."
+  @spec adopt(Weir.client(), String.t()) :: String.t()
+  def adopt(client, uuid), do: GenServer.call(client, {:adopt, uuid}, :infinity)
+
+  @spec warn_once(Weir.client(), String.t()) :: :ok
+  def warn_once(client, text), do: GenServer.cast(client, {:warn, text})
+
+  @impl true
+  def init(config),
+    do:
+      {:ok,
+       %{
+         config: config,
+         nodes: config.nodes,
+         uuid: config.cluster,
+         idle: [],
+         warned: MapSet.new()
+       }}
+
+  @impl true
+  def handle_call(:config, _from, state), do: {:reply, state.config, state}
+
+  def handle_call(:checkout, {caller, _tag}, state) do
+    {conn, idle} = take_idle(state.idle, caller)
+    {:reply, {hd(state.nodes), state.uuid, conn}, %{state | idle: idle}}
+  end
+
+  def handle_call({:adopt, found}, _from, state) do
+    uuid = state.uuid || found
+    {:reply, uuid, %{state | uuid: uuid}}
+  end
+
+  @impl true
+  def handle_cast({:checkin, conn}, state) do
+    if conn.node == hd(state.nodes) and length(state.idle) < @idle_connections_max do
+      {:noreply, %{state | idle: [{conn, now()} | state.idle]}}
+    else
+      HTTP.close(conn)
+      {:noreply, state}
+    end
+  end
+
+  def handle_cast({:leave, node}, %{nodes: [node | others]} = state) do
+    for {conn, _since} <- state.idle, do: HTTP.close(conn)
+    {:noreply, %{state | nodes: others ++ [node], idle: []}}
+  end
+
+  def handle_cast({:leave, _node}, state), do: {:noreply, state}
+
+  def handle_cast({:warn, text}, %{warned: warned} = state) do
+    if text not in warned, do: Logger.warning("weir: " <> text)
+    warned = if MapSet.size(warned) < @warnings_max, do: warned, else: MapSet.new()
+    {:noreply, %{state | warned: MapSet.put(warned, text)}}
+  end
+
+  defp take_idle([], _caller), do: {nil, []}
+
+  defp take_idle([{conn, since} | idle], caller) do
+    if now() - since < @idle_ms_max and HTTP.reusable?(conn) and
+         HTTP.give_away(conn, caller) == :ok do
+      {conn, idle}
+    else
+      HTTP.close(conn)
+      take_idle(idle, caller)
+    end
+  end
+
+  defp now, do: System.monotonic_time(:millisecond)
+end

@@ -1,0 +1,138 @@
+defmodule Weir.Codec do
+  @moduledoc false
+  # Converts between the package's values and those of the HTTP interface.
+
+  alias Weir.{Event, NewEvent, Removal}
+
+  @spec encode(term()) :: iodata()
+  def encode(term), do: Weir.JSON.library().encode_to_iodata!(term)
+
+  @spec decode(binary()) :: {:ok, map()} | {:error, String.t()}
+  def decode(text) do
+    {:ok, %{} = Weir.JSON.library().decode!(text)}
+  rescue
+    missing in UndefinedFunctionError -> reraise missing, __STACKTRACE__
+    _ -> {:error, "the answer is not a JSON object"}
+  end
+
+  @spec lines(Enumerable.t()) :: binary()
+  def lines(objects),
+    do: for(object <- objects, into: "", do: IO.iodata_to_binary([encode(object), ?\n]))
+
+  @spec duration(non_neg_integer() | nil) :: String.t() | nil
+  def duration(nil), do: nil
+  def duration(ms) when is_integer(ms) and ms >= 0, do: "#{ms}ms"
+  def duration(other), do: raise(ArgumentError, "expected milliseconds, got: #{inspect(other)}")
+
+  @spec time(DateTime.t() | String.t() | nil) :: String.t() | nil
+  def time(%DateTime{} = time),
+    do:
+      time
+      |> DateTime.to_unix(:millisecond)
+      |> DateTime.from_unix!(:millisecond)
+      |> DateTime.to_iso8601()
+
+  def time(text) when is_binary(text) or is_nil(text), do: text
+
+  @spec random_key() :: String.t()
+  def random_key, do: Base.encode16(:crypto.strong_rand_bytes(16), case: :lower)
+
+  @doc "Refuses an empty list, which a node would take for all events."
+  @spec patterns(Weir.patterns()) :: [binary()] | nil
+  def patterns(:all), do: nil
+  def patterns(pattern) when is_binary(pattern), do: [pattern]
+  def patterns([first | _] = patterns) when is_binary(first), do: patterns
+  def patterns(_other), do: raise(ArgumentError, "pass patterns, or :all for all events")
+
+  @spec pattern_of(binary()) :: binary()
+  def pattern_of(namespace), do: String.replace(namespace, ["*", "?", "[", "\\"], &("\\" <> &1))
+
+  @doc "Returns the values of the parameter `attr`."
+  @spec attr(Weir.attributes() | nil) :: [binary()]
+  def attr(attributes) do
+    for {key, values} <- attributes(attributes), value <- values do
+      if key =~ "=", do: raise(ArgumentError, "the attribute key #{inspect(key)} contains \"=\"")
+      key <> "=" <> value
+    end
+  end
+
+  @doc "Returns the JSON object of a new event, whose request has the attributes `shared`."
+  @spec new_event(Weir.event(), Weir.attributes() | nil) :: map()
+  def new_event(%NewEvent{} = event, shared) do
+    all = Map.merge(attributes(shared), attributes(event.attributes))
+    all = if event.type, do: Map.put(all, "type", [to_string(event.type)]), else: all
+
+    %{
+      namespace: event.namespace && name(event.namespace),
+      parent: event.parent,
+      ttl_ms: event.ttl
+    }
+    |> Map.reject(fn {_key, value} -> is_nil(value) end)
+    |> Map.put(
+      :attributes,
+      Map.new(all, fn {key, values} -> {key, Enum.map(values, &name/1)} end)
+    )
+    |> Map.merge(new_event(event.data, nil))
+  end
+
+  def new_event(term, _shared) do
+    data = data(term)
+    if utf8?(data), do: %{data: data}, else: %{data_base64: Base.encode64(data)}
+  end
+
+  @spec data(term()) :: binary()
+  def data(nil), do: ""
+  def data(binary) when is_binary(binary), do: binary
+  def data(term), do: IO.iodata_to_binary(encode(term))
+
+  defp attributes(pairs),
+    do: Map.new(pairs || [], fn {key, value} -> {to_string(key), values(value)} end)
+
+  defp values(list) when is_list(list), do: Enum.flat_map(list, &values/1)
+
+  defp values(value),
+    do: [if(String.Chars.impl_for(value), do: to_string(value), else: data(value))]
+
+  @doc "Wraps bytes that JSON cannot hold. `bytes/1` is the reverse."
+  @spec name(binary()) :: String.t() | map()
+  def name(bytes) when is_binary(bytes),
+    do: if(utf8?(bytes), do: bytes, else: %{base64: Base.encode64(bytes)})
+
+  defp utf8?(bytes), do: is_binary(:unicode.characters_to_binary(bytes))
+
+  @spec bytes(String.t() | map() | list() | nil) :: binary() | [binary()] | nil
+  def bytes(%{"base64" => text}), do: Base.decode64!(text)
+  def bytes(list) when is_list(list), do: Enum.map(list, &bytes/1)
+  def bytes(text), do: text
+
+  @spec event(map()) :: Event.t()
+  def event(fields) do
+    {:ok, timestamp, _offset} = DateTime.from_iso8601(fields["timestamp"])
+    attributes = Map.new(fields["attributes"] || [], fn {key, value} -> {key, bytes(value)} end)
+
+    %Event{
+      id: fields["id"],
+      namespace: bytes(fields["namespace"]),
+      timestamp: timestamp,
+      number: fields["number"],
+      parent: fields["parent"],
+      type: if(is_binary(attributes["type"]), do: attributes["type"]),
+      cursor: fields["cursor"],
+      attempt: fields["attempt"],
+      lease: fields["lease"],
+      attributes: attributes,
+      data: fields["data"] || Base.decode64!(fields["data_base64"] || "")
+    }
+  end
+
+  @spec removal(map()) :: Removal.t()
+  def removal(notice) do
+    %Removal{
+      names: bytes(notice["names"]),
+      lost: notice["lost"] == true,
+      maybe: notice["maybe"] == true,
+      first_number: notice["first_number"],
+      last_number: notice["last_number"]
+    }
+  end
+end

@@ -1,0 +1,135 @@
+defmodule Weir.Exchange do
+  @moduledoc false
+  # One request at the current node, provided that the node belongs to the client's cluster.
+  #
+  # A node names its cluster in each answer, and refuses a request that names another. Versions up
+  # to 1.0.0 refuse the header itself, so each connection to them begins with a look at /status.
+
+  alias Weir.{Cluster, Codec, Config, Error, HTTP, Token}
+
+  # After these errors nothing is stored, and another node or a later attempt may succeed.
+  @refusals for type <- ~w(no_leader busy shutting_down not_member disk_full slow),
+                do: "urn:weir:" <> type
+  @bad_certificate ~w(bad_certificate certificate_expired handshake_failure unknown_ca)a
+
+  @typedoc """
+  An `:error` is final. After `:lost`, the request may have had its effect. After `:refused` it
+  has not, nor after `:hopeless`, which will not pass with time.
+  """
+  @type outcome ::
+          {:ok, pos_integer(), map() | HTTP.t()}
+          | {:error, Error.t()}
+          | {:lost | :refused | :hopeless, term()}
+
+  @doc "With `streams?`, success has the connection instead of the JSON, and the caller reads on."
+  @spec run(Config.t(), Token.t(), HTTP.request(), timeout(), boolean()) :: {URI.t(), outcome()}
+  def run(config, token, request, silence, streams?) do
+    {node, uuid, idle} = Cluster.checkout(config.name)
+
+    call = %{
+      config: config,
+      node: node,
+      uuid: uuid,
+      token: token,
+      silence: silence,
+      streams?: streams?
+    }
+
+    case on_connection(call, idle, &perform(call, &1, request)) do
+      :legacy -> {node, on_connection(call, nil, &perform_legacy(call, &1, request))}
+      outcome -> {node, outcome}
+    end
+  end
+
+  defp on_connection(call, nil, fun) do
+    case HTTP.connect(call.node, call.config.ssl.(), call.silence) do
+      {:ok, conn} ->
+        on_connection(call, conn, fun)
+
+      {:error, {:tls_alert, {alert, _}} = cause} when alert in @bad_certificate ->
+        {:hopeless, cause}
+
+      {:error, {:options, _may_be_secret}} ->
+        {:hopeless, "the :ssl options are invalid"}
+
+      {:error, cause} ->
+        {:refused, cause}
+    end
+  end
+
+  defp on_connection(call, conn, fun) do
+    case fun.(conn) do
+      {:streaming, conn} ->
+        {:ok, conn.status, conn}
+
+      {:answered, conn, body} ->
+        Cluster.checkin(call.config.name, conn)
+        outcome(conn, Codec.decode(body))
+
+      failure ->
+        HTTP.close(conn)
+        failure
+    end
+  end
+
+  defp perform(call, conn, request) do
+    named = if not conn.legacy?, do: call.uuid
+    headers = [{"If-Weir-Cluster", named}, Token.header(call.token) | request.headers]
+
+    with {:ok, conn} <- HTTP.start(conn, %{request | headers: headers}, call.silence),
+         :ok <- check_head(call, named, conn.status, conn.headers["weir-cluster"]),
+         {:ok, body, conn} <- read_body(call, conn) do
+      {:answered, conn, body}
+    else
+      {:error, cause} -> {:lost, cause}
+      other -> other
+    end
+  end
+
+  defp read_body(%{streams?: true}, %{status: 200} = conn), do: {:streaming, conn}
+  defp read_body(call, conn), do: HTTP.read_all(conn, call.silence)
+
+  defp check_head(_call, named, 501, nil) when named != nil, do: :legacy
+
+  # A node that refuses the token may be foreign, so its cluster is not adopted.
+  defp check_head(_call, _named, status, found)
+       when found in [nil, "none"] or status in [401, 403, 421],
+       do: :ok
+
+  defp check_head(call, _named, _status, found) do
+    uuid = call.uuid || Cluster.adopt(call.config.name, found)
+    if found == uuid, do: :ok, else: {:lost, foreign(found, uuid)}
+  end
+
+  defp perform_legacy(%{uuid: uuid} = call, conn, request) do
+    status = HTTP.request("GET", "/status")
+
+    with {:answered, %{status: 200} = conn, body} <-
+           perform(%{call | streams?: false}, %{conn | legacy?: true}, status),
+         {:ok, %{"cluster" => %{"uuid" => ^uuid}}} <- Codec.decode(body) do
+      perform(call, conn, request)
+    else
+      {:ok, %{"cluster" => %{"uuid" => found}}} -> {:hopeless, foreign(found, uuid)}
+      {:answered, conn, _body} = denied when conn.status in [401, 403] -> denied
+      _ -> {:refused, "cannot learn the node's cluster"}
+    end
+  end
+
+  defp foreign(found, uuid),
+    do: "this node belongs to cluster #{found}, not to #{uuid}; check the addresses"
+
+  defp outcome(%{status: status}, {:ok, answer}) when status < 300, do: {:ok, status, answer}
+  defp outcome(%{status: status}, {:error, cause}) when status < 300, do: {:lost, cause}
+  defp outcome(conn, {:error, _not_json}), do: outcome(conn, {:ok, %{}})
+
+  defp outcome(%{status: status}, {:ok, problem}) do
+    error = Error.from_problem(problem, status)
+
+    cond do
+      problem["type"] == "urn:weir:wrong_cluster" -> {:hopeless, error.message}
+      problem["type"] in @refusals -> {:refused, error.message}
+      status < 500 or status == 501 -> {:error, error}
+      true -> {:lost, error.message}
+    end
+  end
+end

@@ -1,0 +1,229 @@
+defmodule Weir.Subscription do
+  @moduledoc false
+  # Sends a subscriber one batch at a time, and extends its leases until all are settled.
+  # Fetching and extending run in tasks, so that this process can stop while the nodes are down.
+
+  use GenServer, restart: :temporary, shutdown: 10_000
+
+  require Logger
+
+  alias Weir.{Codec, Config, Error, Event, Queue}
+
+  @wait_ms 20_000
+  @stop_ms 4_000
+  @token_pause_ms 1_000
+  @extensions_before_warning 8
+
+  # `:fetch` and `:extend` are tasks, `:request` is the id of the unanswered fetch, and `:held` has
+  # the leases that the subscriber has not settled, including those that are `:lost`.
+  defstruct [
+    :queue,
+    :subscriber,
+    :opts,
+    :fetch,
+    :request,
+    :extend,
+    :timer,
+    :ack_wait,
+    held: [],
+    lost: [],
+    extensions: 0,
+    subscribed?: false
+  ]
+
+  @spec supervisor(Config.t()) :: atom()
+  def supervisor(config), do: Module.concat(config.name, __MODULE__)
+
+  @spec start(Queue.t(), pid(), keyword()) :: Weir.result(pid())
+  def start({config, _name} = queue, subscriber, opts) do
+    {own, definition} = Keyword.split(opts, [:batch, :on_gone])
+    own = Map.merge(%{batch: 1, on_gone: nil}, Map.new(own))
+    if own.batch not in 1..1_000, do: raise(ArgumentError, ":batch must be 1 to 1000")
+
+    if own.on_gone && not is_function(own.on_gone, 1),
+      do: raise(ArgumentError, ":on_gone must be a function")
+
+    with :ok <- create(queue, Keyword.pop(definition, :patterns)) do
+      state = %__MODULE__{queue: queue, subscriber: subscriber, opts: own}
+      DynamicSupervisor.start_child(supervisor(config), {__MODULE__, state})
+    end
+  end
+
+  defp create(_queue, {nil, []}), do: :ok
+
+  defp create(_queue, {nil, opts}),
+    do: raise(ArgumentError, "#{inspect(Keyword.keys(opts))} are unknown, or need :patterns")
+
+  defp create(queue, {patterns, opts}), do: Queue.create(queue, patterns, opts)
+
+  @spec start_link(%__MODULE__{}) :: GenServer.on_start()
+  def start_link(state), do: GenServer.start_link(__MODULE__, state)
+
+  @spec queue(pid()) :: Queue.t()
+  def queue(subscription), do: GenServer.call(subscription, :queue, :infinity)
+
+  @doc "Lets go of the event if its lease is lost, and tells whether it was."
+  @spec drop_lost(pid(), Event.t()) :: boolean()
+  def drop_lost(subscription, event),
+    do: GenServer.call(subscription, {:drop_lost, event.lease}, :infinity)
+
+  @spec settle(pid(), :ack | :nack, Event.t() | [Event.t()], keyword()) ::
+          :ok | {:error, Error.t()}
+  def settle(subscription, verb, events, opts) do
+    leases = Enum.map(List.wrap(events), fn %Event{lease: lease} when lease != nil -> lease end)
+    result = Queue.settle(queue(subscription), verb, leases, opts)
+    # After a failure, the leases end by themselves.
+    GenServer.cast(subscription, {:release, leases})
+    result
+  end
+
+  @impl true
+  def init(state) do
+    Process.flag(:trap_exit, true)
+    Process.link(state.subscriber)
+    {:ok, fetch(state)}
+  end
+
+  @impl true
+  def handle_call(:queue, _from, state), do: {:reply, state.queue, state}
+
+  def handle_call({:drop_lost, lease}, _from, state) do
+    if lease in state.lost,
+      do: {:reply, true, release(state, [lease])},
+      else: {:reply, false, state}
+  end
+
+  @impl true
+  def handle_cast({:release, leases}, state), do: {:noreply, release(state, leases)}
+
+  @impl true
+  def handle_info({ref, result}, state) when ref == state.fetch.ref,
+    do: fetched(%{state | fetch: nil}, result)
+
+  def handle_info({ref, result}, state) when ref == state.extend.ref do
+    case result do
+      {:error, %Error{problem: %{"failed" => failed}}} ->
+        {:noreply, schedule(%{state | lost: Enum.map(failed, & &1["lease"]) ++ state.lost})}
+
+      {:error, error} ->
+        warn(state, "could not extend its leases: #{error.message}")
+        {:noreply, schedule(state)}
+
+      :ok ->
+        {:noreply, schedule(state)}
+    end
+  end
+
+  def handle_info({:timeout, timer, :extend}, %{timer: timer} = state) do
+    # A forgotten ack would otherwise stall the subscriber in silence.
+    if state.extensions == @extensions_before_warning,
+      do: warn(state, "still waits for the ack or nack of #{length(state.held)} of its events")
+
+    args = [state.queue, :extend, state.held -- state.lost, [timeout: div(state.ack_wait, 2)]]
+
+    {:noreply,
+     %{state | extend: Task.async(Queue, :settle, args), extensions: state.extensions + 1}}
+  end
+
+  def handle_info(:fetch, state), do: {:noreply, fetch(state)}
+
+  def handle_info({:EXIT, pid, reason}, %{subscriber: pid} = state),
+    do: {:stop, :normal, after_exit(state, reason)}
+
+  def handle_info({:EXIT, task, reason}, state) when is_pid(task) and reason != :normal,
+    do: {:stop, reason, state}
+
+  def handle_info(_late, state), do: {:noreply, state}
+
+  @impl true
+  def terminate(reason, state) do
+    if reason == :normal, do: Process.unlink(state.subscriber)
+    if state.extend, do: Task.shutdown(state.extend, :brutal_kill)
+    # If this fails, the leases end by themselves.
+    Queue.settle(state.queue, :return, state.held ++ cancel_fetch(state), timeout: @stop_ms)
+  end
+
+  defp release(state, leases), do: fetch(%{state | held: state.held -- leases, extensions: 0})
+
+  defp fetch(%{held: [], fetch: nil} = state) do
+    if state.timer, do: Process.cancel_timer(state.timer)
+    id = state.request || Codec.random_key()
+    opts = [timeout: :infinity, wait: if(state.subscribed?, do: @wait_ms)]
+    task = Task.async(Queue, :next, [state.queue, id, state.opts.batch, opts])
+    %{state | fetch: task, request: id, extend: nil, timer: nil, lost: []}
+  end
+
+  defp fetch(state), do: state
+
+  defp fetched(state, {:ok, answer}) do
+    events = Enum.map(answer["events"], &Codec.event/1)
+    if not state.subscribed?, do: send(state.subscriber, {:subscribed, self()})
+    tell_gone(state, answer["gone"])
+    state = %{state | subscribed?: true, request: nil, held: Enum.map(events, & &1.lease)}
+
+    if events == [] do
+      {:noreply, fetch(state)}
+    else
+      send(state.subscriber, {:events, events})
+      {:noreply, schedule(%{state | ack_wait: answer["ack_wait_ms"]})}
+    end
+  end
+
+  # The source of tokens may be down for a while, as a node may.
+  defp fetched(state, {:error, %Error{reason: :no_token} = error}) do
+    warn(state, "is waiting: #{error.message}")
+    Process.send_after(self(), :fetch, @token_pause_ms)
+    {:noreply, state}
+  end
+
+  defp fetched(state, {:error, error}), do: {:stop, error, state}
+
+  defp schedule(state),
+    do: %{
+      state
+      | extend: nil,
+        timer: :erlang.start_timer(div(state.ack_wait, 4), self(), :extend)
+    }
+
+  defp after_exit(state, reason) when reason in [:normal, :shutdown], do: state
+  defp after_exit(state, {:shutdown, _}), do: state
+
+  # The culprit in a batch is unknown. When its leases end, the node delivers each event alone.
+  defp after_exit(state, _crash) do
+    opts = [reason: "the subscriber has crashed", timeout: @stop_ms]
+    if match?([_], state.held), do: Queue.settle(state.queue, :nack, state.held, opts)
+    %{state | held: []}
+  end
+
+  defp cancel_fetch(%{fetch: nil}), do: []
+
+  # An answer may be on its way. Only a repeat of the request reveals its leases.
+  defp cancel_fetch(state) do
+    Task.shutdown(state.fetch, :brutal_kill)
+
+    case Queue.next(state.queue, state.request, state.opts.batch, timeout: @stop_ms) do
+      {:ok, answer} ->
+        tell_gone(state, answer["gone"])
+        Enum.map(answer["events"], & &1["lease"])
+
+      {:error, _error} ->
+        []
+    end
+  end
+
+  defp tell_gone(_state, nil), do: :ok
+
+  defp tell_gone(%{opts: %{on_gone: nil}} = state, notice) do
+    %{maybe: maybe, names: names} = Codec.removal(notice)
+
+    warn(
+      state,
+      "#{if maybe, do: "may have", else: "has"} missed removed events of #{inspect(names)}"
+    )
+  end
+
+  defp tell_gone(state, notice), do: state.opts.on_gone.(Codec.removal(notice))
+
+  defp warn(%{queue: {_config, name}}, text),
+    do: Logger.warning("weir: the subscription #{inspect(name)} #{text}")
+end

@@ -1,0 +1,79 @@
+defmodule Weir.Token do
+  @moduledoc false
+  # Holds a client's token. The token function runs in a task, once for all callers that wait.
+
+  use GenServer
+
+  alias Weir.{Config, Error}
+
+  @typedoc "The reference tells equal tokens apart, and the function keeps the text out of logs."
+  @type t :: {reference(), (() -> String.t())} | nil
+
+  @spec start_link(Config.t()) :: GenServer.on_start()
+  def start_link(config), do: GenServer.start_link(__MODULE__, config, name: name(config))
+
+  @doc "Returns the current token, or a new one if the current one is `refused`."
+  @spec fetch(Config.t(), t()) :: {:ok, t()} | {:error, Error.t()}
+  def fetch(%Config{token: nil}, _refused), do: {:ok, nil}
+  def fetch(config, refused), do: GenServer.call(name(config), {:fetch, refused}, :infinity)
+
+  @spec header(t()) :: {String.t(), String.t() | nil}
+  def header(nil), do: {"Authorization", nil}
+  def header({_ref, text}), do: {"Authorization", "Bearer " <> text.()}
+
+  defp name(config), do: Module.concat(config.name, __MODULE__)
+
+  @impl true
+  def init(config) do
+    Process.flag(:trap_exit, true)
+    {:ok, %{config: config, token: nil, task: nil, waiting: []}}
+  end
+
+  @impl true
+  def handle_call({:fetch, refused}, _from, state) when state.token not in [nil, refused],
+    do: {:reply, {:ok, state.token}, state}
+
+  def handle_call({:fetch, _refused}, from, state) do
+    task = state.task || start_task(state.config)
+    {:noreply, %{state | token: nil, task: task, waiting: [from | state.waiting]}}
+  end
+
+  @impl true
+  def handle_info({ref, {:ok, token}}, state) when ref == state.task.ref,
+    do: answer(%{state | token: token}, {:ok, token})
+
+  def handle_info({ref, failure}, state) when ref == state.task.ref, do: answer(state, failure)
+
+  def handle_info({:DOWN, ref, _, _, _}, state) when ref == state.task.ref,
+    do: answer(state, failure("was killed"))
+
+  def handle_info(_late, state), do: {:noreply, state}
+
+  defp start_task(config) do
+    task = Task.async(fn -> run(config.token) end)
+    Process.send_after(self(), {task.ref, failure("has timed out")}, config.timeout)
+    task
+  end
+
+  defp run(fun) do
+    text = fun.()
+
+    if Config.token?(text),
+      do: {:ok, {make_ref(), fn -> String.trim(text) end}},
+      else: failure("must return the token as a string")
+  catch
+    kind, reason ->
+      # A failed match may quote a token.
+      banner = Exception.format_banner(kind, reason)
+      failure("has failed: " <> String.replace(banner, ~r/weir_[^\s"]{20,}/, "TOKEN"))
+  end
+
+  defp answer(state, result) do
+    Task.shutdown(state.task, :brutal_kill)
+    Enum.each(state.waiting, &GenServer.reply(&1, result))
+    {:noreply, %{state | task: nil, waiting: []}}
+  end
+
+  defp failure(text),
+    do: {:error, %Error{reason: :no_token, message: "the token function " <> text}}
+end

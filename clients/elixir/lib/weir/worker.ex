@@ -1,0 +1,114 @@
+defmodule Weir.Worker do
+  @moduledoc """
+  A process that calls a function for each event of a durable subscription, one at a time.
+
+      {Weir.Worker, client: Shop.Weir, subscription: "mail", patterns: "/mail/**", handler: &mail/1}
+
+  The handler returns `:ok` to acknowledge the event, or `{:reply, data}` to store a reply first.
+  If it returns `{:error, reason}`, raises or exits, the event fails and comes again later.
+  Other options are those of `Weir.subscribe/4`.
+
+  The worker starts even while the nodes are down. When it is stopped, it finishes the current
+  event and gives the others back. Its supervisor waits 30 seconds for that; use
+  `Supervisor.child_spec/2` to change the time, or to give several workers their own ids.
+  """
+
+  use GenServer
+
+  require Logger
+
+  alias Weir.{Error, Event, Subscription}
+
+  @pause_ms 1_000
+
+  @type handler :: (Event.t() -> :ok | {:reply, term()} | {:error, term()})
+  @type option ::
+          {:client, Weir.client()}
+          | {:subscription, String.t()}
+          | {:handler, handler()}
+          | Weir.subscribe_option()
+
+  @doc "Returns the specification of a worker, whose id includes the subscription's name."
+  @spec child_spec([option()]) :: Supervisor.child_spec()
+  def child_spec(opts),
+    do: %{
+      id: {__MODULE__, opts[:subscription]},
+      start: {__MODULE__, :start_link, [opts]},
+      shutdown: 30_000
+    }
+
+  @doc "Starts a worker that is linked to the caller."
+  @spec start_link([option()]) :: GenServer.on_start()
+  def start_link(opts) do
+    {client, opts} = Keyword.pop!(opts, :client)
+    {name, opts} = Keyword.pop!(opts, :subscription)
+    {handler, opts} = Keyword.pop!(opts, :handler)
+    if not is_function(handler, 1), do: raise(ArgumentError, ":handler must take one argument")
+    GenServer.start_link(__MODULE__, %{client: client, name: name, handler: handler, opts: opts})
+  end
+
+  @impl true
+  def init(state) do
+    send(self(), :subscribe)
+    {:ok, Map.put(state, :subscription, nil)}
+  end
+
+  @impl true
+  def handle_info(:subscribe, %{subscription: nil} = state) do
+    case Weir.subscribe(state.client, state.name, self(), state.opts) do
+      {:ok, subscription} ->
+        # Until now there was nothing to finish, so a stop did not have to wait.
+        Process.flag(:trap_exit, true)
+        {:noreply, %{state | subscription: subscription}}
+
+      {:error, error} when error.reason in [:unavailable, :no_token] ->
+        Logger.warning("weir: cannot subscribe to #{inspect(state.name)} yet: #{error.message}")
+        Process.send_after(self(), :subscribe, @pause_ms)
+        {:noreply, state}
+
+      {:error, error} ->
+        {:stop, error, state}
+    end
+  end
+
+  def handle_info({:events, [event | others]}, state) do
+    if not Subscription.drop_lost(state.subscription, event), do: work(state, event)
+    # The rest of the batch queues up after a request to stop.
+    if others != [], do: send(self(), {:events, others})
+    {:noreply, state}
+  end
+
+  def handle_info({:EXIT, pid, reason}, %{subscription: pid} = state),
+    do: {:stop, reason, %{state | subscription: nil}}
+
+  def handle_info(_other, state), do: {:noreply, state}
+
+  @impl true
+  def terminate(_reason, state), do: state.subscription && Weir.unsubscribe(state.subscription)
+
+  defp work(state, event) do
+    result =
+      case run(state, event) do
+        :ok -> Weir.ack(state.subscription, event)
+        {:error, reason} -> Weir.nack(state.subscription, event, reason: reason)
+      end
+
+    with {:error, %Error{message: message}} <- result do
+      Logger.warning("weir: #{event.id} of #{inspect(state.name)} may come again: #{message}")
+    end
+  end
+
+  defp run(state, event) do
+    case state.handler.(event) do
+      :ok -> :ok
+      {:reply, data} -> with {:ok, _} <- Weir.reply(state.subscription, event, data), do: :ok
+      {:error, _reason} = error -> error
+      other -> raise "expected :ok, {:reply, data} or {:error, reason}, got: #{inspect(other)}"
+    end
+  catch
+    kind, reason ->
+      report = Exception.format(kind, reason, __STACKTRACE__)
+      Logger.error("weir: #{event.id} of #{inspect(state.name)} has failed\n" <> report)
+      {:error, Exception.format_banner(kind, reason, __STACKTRACE__)}
+  end
+end

@@ -1,0 +1,177 @@
+defmodule Weir.Writer do
+  @moduledoc false
+  # Stores events and transactions. Only a key lets a write be sent twice.
+
+  alias Weir.{Attempts, Cluster, Codec, Committed, Config, Error, HTTP, Produced}
+
+  @replicas_wait_ms 5_000
+  @unreachable_version 2 ** 53 - 1
+
+  @spec produce(Config.t(), binary(), [Weir.event()], keyword()) :: Weir.result(Produced.t())
+  def produce(config, namespace, events, opts) do
+    opts = Keyword.validate!(opts, [:attributes, :parent, :expect, :key, :ttl, :replicas])
+    # Without a key, a second attempt would conflict with the events of the first.
+    key = opts[:key] || (opts[:expect] && Codec.random_key())
+
+    query = [
+      namespace: namespace,
+      attr: Codec.attr(opts[:attributes]),
+      ttl: Codec.duration(opts[:ttl])
+    ]
+
+    query = query ++ Keyword.take(opts, [:parent, :expect, :replicas])
+    request = produce_request(query, events, opts[:attributes], key)
+
+    with {:ok, status, answer} <-
+           write(config, request, key, opts[:replicas] && @replicas_wait_ms) do
+      warn_if_mixed(config, answer, inspect(namespace))
+
+      if status == 202,
+        do: {:error, not_replicated(answer, opts[:replicas])},
+        else: {:ok, produced(answer)}
+    end
+  end
+
+  # Bytes as the whole body need no escapes, which could take a large event over the limit.
+  defp produce_request(query, [data], _attributes, key) when is_binary(data),
+    do: HTTP.request("POST", "/events", query, data, [key_header(key)])
+
+  defp produce_request(query, events, attributes, key),
+    do: request("/events", query, Stream.map(events, &Codec.new_event(&1, attributes)), key)
+
+  @doc """
+  Returns the result of the produce that had this key, or `nil`. The leader checks the key before
+  the version, so this request is a repeat or is refused.
+  """
+  @spec find_key(Config.t(), binary(), String.t() | nil) :: Weir.result(Produced.t() | nil)
+  def find_key(_config, _namespace, nil), do: {:ok, nil}
+
+  def find_key(config, namespace, key) do
+    query = [namespace: namespace, expect: @unreachable_version]
+
+    case Attempts.call(config, request("/events", query, [%{data: ""}], key)) do
+      {:ok, answer} -> {:ok, produced(answer)}
+      {:error, error} when error.reason in [:conflict, :version_conflict] -> {:ok, nil}
+      error -> error
+    end
+  end
+
+  @spec transact(Config.t(), [Weir.part()], keyword()) :: Weir.result(Committed.t())
+  def transact(config, parts, opts) do
+    parts = Enum.map(parts, &part/1)
+    appends? = Enum.any?(parts, &match?(%{events: [_ | _]}, &1))
+    # Trims alone cannot have a key. A second attempt could remove the caller's later events.
+    key = Keyword.validate!(opts, [:key])[:key] || if(appends?, do: Codec.random_key())
+    request = request("/transactions", [], parts, key)
+
+    result =
+      if appends? or Enum.any?(parts, & &1[:trim]),
+        do: write(config, request, key, 0),
+        else: config |> Attempts.new() |> Attempts.run(request) |> elem(0)
+
+    case result do
+      {:ok, _status, answer} ->
+        warn_if_mixed(config, answer, "a namespace of a transaction")
+        {:ok, committed(answer)}
+
+      {:error, %Error{reason: :not_found} = error} ->
+        message = "this node is too old for transactions: upgrade weir on all nodes"
+        {:error, %{error | reason: :needs_upgrade, message: message}}
+
+      error ->
+        error
+    end
+  end
+
+  defp part({:append, namespace, events}) when is_list(events),
+    do: %{namespace: Codec.name(namespace), events: Enum.map(events, &Codec.new_event(&1, nil))}
+
+  defp part({:append, namespace, events, expect: version}) when version != nil,
+    do: Map.put(part({:append, namespace, events}), :expect, version)
+
+  defp part({:check, namespace, version}) when version != nil,
+    do: %{namespace: Codec.name(namespace), expect: version}
+
+  defp part({:trim, namespace, [{bound, count}]}) when bound in [:keep, :before],
+    do: %{namespace: Codec.name(namespace), trim: %{bound => count}}
+
+  defp part(other), do: raise(ArgumentError, "expected a Weir.part(), got: #{inspect(other)}")
+
+  defp request(path, query, objects, key) do
+    headers = [{"Content-Type", "application/x-ndjson"}, key_header(key)]
+    HTTP.request("POST", path, query, Codec.lines(objects), headers)
+  end
+
+  defp key_header(nil), do: {"Idempotency-Key", nil}
+
+  defp key_header(key) do
+    if not is_binary(key) or key =~ ~r/[\x00-\x1f\x7f]/,
+      do: raise(ArgumentError, ":key must be a string without control characters")
+
+    {"Idempotency-Key", ~s("#{String.replace(key, ["\"", "\\"], &("\\" <> &1))}")}
+  end
+
+  defp write(config, request, key, wait) do
+    case config |> Attempts.new(once?: key == nil, wait: wait) |> Attempts.run(request) do
+      # The version is already too high for an earlier attempt that is still on its way.
+      {{:error, %Error{problem: %{"expectation" => "too_low"}}} = conflict, _attempts} ->
+        conflict
+
+      {{:error, error}, %Attempts{doubt?: true}} ->
+        message = doubt(request.path, key) <> ": " <> error.message
+        {:error, %Error{reason: :unknown_outcome, key: key, message: message}}
+
+      {result, _attempts} ->
+        result
+    end
+  end
+
+  defp doubt("/transactions", nil), do: "the trim may have had its effect, or may still have it"
+  defp doubt(_path, nil), do: "the events may have been stored (a :key makes a retry safe)"
+
+  defp doubt(_path, key),
+    do: "the events may have been stored (try again with key: #{inspect(key)})"
+
+  defp warn_if_mixed(config, answer, place) do
+    if answer["mixed"] do
+      text = "plain events were stored in #{place}, which has numbered events. "
+      Cluster.warn_once(config.name, text <> "Weir.update/4 skips them: pass expect: :any")
+    end
+  end
+
+  defp not_replicated(answer, replicas) do
+    message = "the events are stored, but so far on #{answer["nodes"]} of #{replicas} nodes"
+    %Error{reason: :not_replicated, status: 202, message: message, produced: produced(answer)}
+  end
+
+  defp produced(%{"id" => id} = answer) do
+    %Produced{
+      id: id,
+      cursor: answer["cursor"],
+      count: answer["count"] || 1,
+      number: answer["number"],
+      repeated: answer["repeated"] == true
+    }
+  end
+
+  defp committed(%{"id" => id} = answer) do
+    parts =
+      for part <- answer["parts"] || [] do
+        %{
+          id: part["id"],
+          count: part["count"],
+          number: part["number"],
+          version: part["version"],
+          removed: part["removed"] || 0
+        }
+      end
+
+    %Committed{
+      id: id,
+      cursor: answer["cursor"],
+      number: answer["number"],
+      repeated: answer["repeated"],
+      parts: parts
+    }
+  end
+end

@@ -1,0 +1,67 @@
+defmodule Weir.WorkerTest do
+  use ExUnit.Case, async: true
+
+  @moduletag :node
+  @client __MODULE__
+
+  setup do
+    start_supervised!({Weir, name: @client, urls: [System.fetch_env!("WEIR_TEST_URL")]})
+    name = "jobs-#{System.unique_integer([:positive])}"
+    {:ok, _} = Weir.produce_batch(@client, "/" <> name, ~w(a b c))
+    opts = [ack_wait: 600_000, retry_delay: 0, attempts: 2, group_key: :namespace]
+    :ok = Weir.create_subscription(@client, name, "/" <> name, opts)
+    %{name: name}
+  end
+
+  test "a stopped worker finishes its event, and gives the others back", %{name: name} do
+    test = self()
+
+    handler = fn _event ->
+      send(test, :working)
+      # Works until the supervisor has asked for the stop.
+      send(self(), assert_receive({:EXIT, _, :shutdown}))
+      :ok
+    end
+
+    start_supervised!(
+      {Weir.Worker, client: @client, subscription: name, handler: handler, batch: 3}
+    )
+
+    assert_receive :working
+    stop_supervised!({Weir.Worker, name})
+    {:ok, _} = Weir.subscribe(@client, name, self())
+    assert_receive {:events, [%{data: "b", attempt: 1}]}
+  end
+
+  test "each kind of failure parks the event with its reason", %{name: name} do
+    handler = fn
+      %{data: "a"} -> raise "broken"
+      %{data: "b"} -> {:error, <<0, 255, ?x>> <> String.duplicate("é", 200)}
+      %{data: "c"} -> :done
+    end
+
+    start_supervised!({Weir.Worker, client: @client, subscription: name, handler: handler})
+    {:ok, parked} = Weir.read(@client, "/$weir/parked/" <> name, follow: true, limit: 3)
+    reasons = Map.new(parked, &{&1.data, &1.attributes["reason"]})
+    assert reasons["a"] =~ "broken"
+    assert reasons["b"] == "?x" <> String.duplicate("é", 98)
+    assert reasons["c"] =~ "got: :done"
+  end
+
+  for {reason, attempt} <- [normal: 1, shutdown: 1, crash: 2] do
+    test "after a subscriber's exit with #{reason} comes attempt #{attempt}", %{name: name} do
+      subscriber = spawn(fn -> assert_receive({:events, _}) && exit(unquote(reason)) end)
+      {:ok, subscription} = Weir.subscribe(@client, name, subscriber)
+      ref = Process.monitor(subscription)
+      assert_receive {:DOWN, ^ref, _, _, _}
+      {:ok, _} = Weir.subscribe(@client, name, self())
+      assert_receive {:events, [%{data: "a", attempt: unquote(attempt)}]}
+    end
+  end
+
+  test "a worker exits if its subscription does not exist" do
+    Process.flag(:trap_exit, true)
+    {:ok, worker} = Weir.Worker.start_link(client: @client, subscription: "none", handler: & &1)
+    assert_receive {:EXIT, ^worker, %Weir.Error{reason: :not_found}}
+  end
+end

@@ -1,0 +1,176 @@
+defmodule Adapter do
+  @moduledoc "Runs the commands of package_client.py with the Elixir package."
+
+  @client __MODULE__
+  @classes ~w(bad_request denied not_found gone conflict version_conflict lease_lost
+              unavailable unknown_outcome)a
+  @durations ~w(ack_wait retry_delay retry_delay_max idle delay)a
+  @settings ~w(attempts ack_wait concurrency retry_delay retry_delay_max)a
+
+  def main(urls) do
+    {:ok, _} = Application.ensure_all_started(:weir)
+    Logger.configure_backend(:console, device: :standard_error)
+    Process.flag(:trap_exit, true)
+    env = System.get_env()
+    {seconds, ""} = Float.parse(env["ADAPTER_TIMEOUT"])
+    file = env["ADAPTER_TOKEN_FILE"]
+
+    {:ok, _} =
+      Weir.start_link(
+        name: @client,
+        urls: urls,
+        timeout: round(seconds * 1000),
+        token: if(file, do: {File, :read!, [file]}, else: env["WEIR_TOKEN"]),
+        ssl: if(env["ADAPTER_CA"], do: [cacertfile: env["ADAPTER_CA"]], else: []),
+        cluster: env["ADAPTER_CLUSTER"]
+      )
+
+    Enum.each(IO.stream(), &(&1 |> Weir.JSON.decode!() |> arguments() |> answer() |> say()))
+  end
+
+  defp arguments(object) do
+    for {name, value} <- object, value != nil, key = String.to_atom(name), into: %{} do
+      {key, if(key in @durations, do: round(value * 1000), else: value)}
+    end
+  end
+
+  defp answer(command) do
+    case run(command.do, command) do
+      :ok -> %{ok: nil}
+      {:ok, value} -> %{ok: value}
+      {:error, error} -> failure(error)
+    end
+  rescue
+    error in Weir.Error -> failure(error)
+    error in ArgumentError -> %{error: "Mistake", detail: error.message}
+  end
+
+  defp failure(%Weir.Error{reason: reason} = error) do
+    class = if reason in @classes, do: Macro.camelize("#{reason}"), else: "WeirError"
+
+    Map.merge(
+      %{error: class, detail: error.message},
+      Map.take(error, [:version, :part, :namespace])
+    )
+  end
+
+  defp failure(reason), do: %{error: "WeirError", detail: inspect(reason)}
+
+  defp run("produce", args) do
+    data = args[:data] || unhex(args.hex)
+    Weir.produce(@client, args.namespace, data, opts(args, [:key, :expect, :attributes]))
+  end
+
+  defp run("produce_batch", args) do
+    events = args[:data] || Enum.map(args.hex, &unhex/1)
+    Weir.produce_batch(@client, args.namespace, events, opts(args, [:key, :expect]))
+  end
+
+  defp run("consume", args) do
+    own = [from: args[:start], on_gone: if(args[:gone], do: :continue, else: :fail)]
+
+    @client
+    |> Weir.stream(args.patterns, own ++ opts(args, [:follow, :limit, :last, :latest]))
+    |> Enum.each(&say(%{item: item(&1)}))
+  end
+
+  defp run("pattern_of", args), do: {:ok, Weir.pattern_of(args.namespace)}
+  defp run("increment", args), do: Weir.update(@client, args.namespace, &{:ok, [length(&1) + 1]})
+
+  defp run("withdraw", args) do
+    decide = fn events ->
+      cond do
+        Enum.sum(Enum.map(events, &Weir.Event.json!/1)) >= args.amount -> {:ok, [-args.amount]}
+        args[:raises] -> {:error, :not_enough_money}
+        true -> {:ok, []}
+      end
+    end
+
+    with {:ok, %{} = produced} <-
+           Weir.update(@client, args.namespace, decide, opts(args, [:key])),
+         do: {:ok, Map.take(produced, [:number, :repeated])}
+  end
+
+  defp run("transact", args),
+    do: Weir.transact(@client, Enum.map(args.parts, &part(arguments(&1))), opts(args, [:key]))
+
+  defp run("subscribe", args),
+    do: Weir.create_subscription(@client, args.name, args.patterns, opts(args, @settings))
+
+  defp run("change", args),
+    do: Weir.change_subscription(@client, args.name, opts(args, @settings))
+
+  # The task's mailbox takes a batch that arrives during the stop.
+  defp run("work", args), do: Task.await(Task.async(fn -> work(args) end), :infinity)
+
+  defp run("bench_produce", args) do
+    events = List.duplicate(String.duplicate("x", args.size), args.count)
+
+    Enum.each(1..args.batches, fn _ ->
+      {:ok, _} = Weir.produce_batch(@client, args.namespace, events)
+    end)
+  end
+
+  defp run("bench_read", args),
+    do:
+      {:ok, @client |> Weir.stream(args.namespace) |> Enum.reduce(0, &(byte_size(&1.data) + &2))}
+
+  defp work(args) do
+    Process.flag(:trap_exit, true)
+    {:ok, subscription} = Weir.subscribe(@client, args.subscription, self(), opts(args, [:batch]))
+
+    receive do
+      {:subscribed, ^subscription} -> work(subscription, args, [], 0)
+      {:EXIT, ^subscription, error} -> {:error, error}
+    end
+  end
+
+  defp work(subscription, %{stop_after: count}, _jobs, count), do: Weir.unsubscribe(subscription)
+
+  defp work(subscription, args, [], count) do
+    receive do
+      {:events, jobs} -> work(subscription, args, jobs, count)
+      {:EXIT, ^subscription, error} -> {:error, error}
+    after
+      args[:idle] || :infinity -> Weir.unsubscribe(subscription)
+    end
+  end
+
+  defp work(subscription, args, [job | jobs], count) do
+    say(%{item: item(job)})
+    if args[:hold], do: IO.read(:line)
+    if args[:reply], do: {:ok, _} = Weir.reply(subscription, job, String.upcase(job.data))
+
+    result =
+      if job.attempt <= Map.get(args, :fail, 0),
+        do: Weir.nack(subscription, job, [reason: "failed"] ++ opts(args, [:delay])),
+        else: Weir.ack(subscription, job)
+
+    case result do
+      {:error, error} when error.reason != :lease_lost -> result
+      _ -> work(subscription, args, jobs, count + 1)
+    end
+  end
+
+  defp part(%{events: events, expect: version} = part),
+    do: {:append, part.namespace, events, expect: version}
+
+  defp part(%{events: events} = part), do: {:append, part.namespace, events}
+  defp part(%{keep: count} = part), do: {:trim, part.namespace, keep: count}
+  defp part(part), do: {:check, part.namespace, part[:expect]}
+
+  defp item(%Weir.Removal{}), do: %{gone: true}
+
+  defp item(%Weir.Event{data: data} = event) do
+    event
+    |> Map.take([:id, :namespace, :cursor, :attributes, :attempt])
+    |> Map.merge(%{
+      text: if(String.valid?(data), do: data),
+      hex: Base.encode16(data, case: :lower)
+    })
+  end
+
+  defp opts(args, keys), do: args |> Map.take(keys) |> Map.to_list()
+  defp unhex(text), do: Base.decode16!(text, case: :lower)
+  defp say(line), do: IO.puts(IO.iodata_to_binary(Weir.JSON.encode_to_iodata!(line)))
+end
