@@ -229,6 +229,7 @@ language_tests = [
   'java_redis',
   'java_package',
   'java_scenarios',
+  'rust_package',
   'rust_scenarios',
   'elixir_scenarios',
   'elixir_package',

@@ -1,0 +1,179 @@
+//! The client and its options. Its calls are in the modules of their subjects.
+
+use std::collections::HashSet;
+use std::fmt;
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::{FutureExt, TryFutureExt};
+use hyper_util::client::legacy::connect::HttpConnector;
+use rustls::crypto::{CryptoProvider, ring};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, RootCertStore};
+
+use crate::http::{Connector, Node};
+use crate::identity::Identity;
+use crate::token::{Token, bearer};
+use crate::{Error, Result};
+
+const WARNINGS_REMEMBERED: usize = 1000;
+
+/// A client for the nodes of one cluster. Clones are cheap, and share their connections.
+///
+/// It connects at first use, and sends all requests to one node until that node fails.
+#[derive(Clone)]
+pub struct Client(pub(crate) Arc<Cluster>);
+
+pub(crate) struct Cluster {
+    pub nodes: Vec<Arc<Node>>,
+    pub current: AtomicUsize,
+    pub identity: Identity,
+    pub token: Token,
+    pub timeout: Duration,
+    warned: Mutex<HashSet<String>>,
+}
+
+impl Client {
+    /// Makes a client with the default options, for URLs such as `http://localhost:3000`.
+    pub fn new(urls: impl IntoIterator<Item = impl Into<String>>) -> Result<Self> {
+        Self::builder(urls).build()
+    }
+
+    /// Starts to make a client with a token or other options.
+    pub fn builder(urls: impl IntoIterator<Item = impl Into<String>>) -> ClientBuilder {
+        ClientBuilder {
+            urls: urls.into_iter().map(Into::into).collect(),
+            token: Ok(Token::None),
+            identity: Ok(Identity::default()),
+            timeout: Duration::from_secs(30),
+            roots: None,
+        }
+    }
+
+    /// Logs a node's remark on a successful request, unless it was logged recently.
+    pub(crate) fn warn_once(&self, remark: Option<String>) {
+        let Some(remark) = remark else { return };
+        let mut warned = self.0.warned.lock().unwrap();
+        if warned.len() == WARNINGS_REMEMBERED {
+            warned.clear();
+        }
+        if warned.insert(remark.clone()) {
+            tracing::warn!(remark);
+        }
+    }
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let urls: Vec<_> = self.0.nodes.iter().map(|node| &node.url).collect();
+        f.debug_struct("Client").field("urls", &urls).finish_non_exhaustive()
+    }
+}
+
+/// The options of a [`Client`].
+#[must_use]
+pub struct ClientBuilder {
+    urls: Vec<String>,
+    token: Result<Token>,
+    identity: Result<Identity>,
+    timeout: Duration,
+    roots: Option<Vec<u8>>,
+}
+
+impl ClientBuilder {
+    /// Sends this token with each request.
+    pub fn token(mut self, token: impl AsRef<str>) -> Self {
+        self.token = bearer(token.as_ref()).map(Token::Fixed);
+        self
+    }
+
+    /// Gets the token from `function`: at first use, and again when a node refuses the token.
+    ///
+    /// Concurrent requests share one call. If the new token is refused too, the request fails.
+    pub fn token_fn<F, Fut, E>(mut self, function: F) -> Self
+    where
+        F: Fn() -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<String, E>> + Send + 'static,
+        E: Into<Box<dyn std::error::Error + Send + Sync>>,
+    {
+        let function = Box::new(move || function().err_into().boxed());
+        self.token = Ok(Token::Renewable { function, current: None.into() });
+        self
+    }
+
+    /// Sets roughly how long a call tries the nodes. The default is 30 seconds.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Uses only nodes of the cluster with this uuid, instead of the first cluster that answers.
+    pub fn cluster(mut self, uuid: impl AsRef<str>) -> Self {
+        self.identity = Identity::given(uuid.as_ref());
+        self
+    }
+
+    /// Trusts the certificates in this PEM text for `https`, instead of those of the system.
+    pub fn root_certificates(mut self, pem: impl Into<Vec<u8>>) -> Self {
+        self.roots = Some(pem.into());
+        self
+    }
+
+    /// Checks the options, and makes the client.
+    pub fn build(self) -> Result<Client> {
+        if self.urls.is_empty() {
+            return Err(Error::invalid("pass at least one URL, such as http://localhost:3000"));
+        }
+        if self.timeout.is_zero() {
+            return Err(Error::invalid("the timeout must be above 0"));
+        }
+        let connector = self.connector()?;
+        let nodes =
+            self.urls.into_iter().map(|url| Node::new(url, connector.clone()).map(Arc::new));
+        Ok(Client(Arc::new(Cluster {
+            nodes: nodes.collect::<Result<_>>()?,
+            current: 0.into(),
+            identity: self.identity?,
+            token: self.token?,
+            timeout: self.timeout,
+            warned: Mutex::default(),
+        })))
+    }
+
+    fn connector(&self) -> Result<Connector> {
+        let mut roots = RootCertStore::empty();
+        if let Some(pem) = &self.roots {
+            roots.add_parsable_certificates(
+                CertificateDer::pem_slice_iter(pem).map_while(Result::ok),
+            );
+            if roots.is_empty() {
+                return Err(Error::invalid("root_certificates needs the content of a PEM file"));
+            }
+        } else if !self.urls.iter().all(|url| url.starts_with("http:")) {
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        }
+        let tls = ClientConfig::builder_with_provider(crypto_provider())
+            .with_safe_default_protocol_versions()
+            .map_err(|error| Error::invalid("the TLS provider is unusable").caused_by(error))?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        Ok((tcp, tls).into())
+    }
+}
+
+impl fmt::Debug for ClientBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClientBuilder").field("timeout", &self.timeout).finish_non_exhaustive()
+    }
+}
+
+/// Prefers the provider that the application has installed.
+#[allow(deprecated, reason = "ring lacks post-quantum algorithms, but is small and quick to build")]
+fn crypto_provider() -> Arc<CryptoProvider> {
+    CryptoProvider::get_default().cloned().unwrap_or_else(|| ring::default_provider().into())
+}

@@ -1,0 +1,112 @@
+//! Keeps a client in its own cluster, also if another cluster takes over one of its addresses.
+//!
+//! A node names its cluster in each answer, and refuses a request that names another. Versions up
+//! to 1.0.0 refuse the header itself, so the client compares their `/status` for each connection.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use hyper::header::HeaderValue;
+use hyper::{HeaderMap, Method};
+use serde_json::Value;
+
+use crate::http::{Answer, Failure, Node, Request};
+use crate::{Error, Result};
+
+/// The uuid of a client's cluster, once it is known.
+#[derive(Default)]
+pub(crate) struct Identity(OnceLock<HeaderValue>);
+
+impl Identity {
+    pub fn given(uuid: &str) -> Result<Self> {
+        let is_uuid = uuid.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+            && uuid.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit());
+        match HeaderValue::try_from(uuid.to_ascii_lowercase()) {
+            Ok(value) if is_uuid => Ok(Self(value.into())),
+            _ => Err(Error::invalid("cluster is the uuid of a cluster, which weir status shows")),
+        }
+    }
+
+    /// Sends the request so that only a node of this cluster acts on it.
+    pub async fn send(
+        &self,
+        node: &Arc<Node>,
+        request: &Request,
+        headers: &HeaderMap,
+        silence: Duration,
+    ) -> Result<Answer, Failure> {
+        let mut is_old = node.is_old.load(Relaxed);
+        let mut idle = node.take_idle().await;
+        let answer = loop {
+            let mut headers = headers.clone();
+            let named = self.0.get().filter(|_| !is_old);
+            if let Some(uuid) = named {
+                headers.insert("if-weir-cluster", uuid.clone());
+            } else if is_old && idle.is_none() {
+                self.compare_status(node, &headers, silence).await?;
+                idle = node.take_idle().await;
+            }
+            let connection = match idle.take() {
+                Some(connection) => connection,
+                None => node.connect(silence).await?,
+            };
+            let answer = node.send(connection, request, headers, silence).await?;
+            if answer.status != 501 || answer.cluster.is_some() || named.is_none() {
+                break answer;
+            }
+            is_old = true;
+        };
+        if let Some(found) = &answer.cluster {
+            node.is_old.store(false, Relaxed);
+            // A node that refuses the token may be foreign, and 421 has a better text of its own.
+            if found != "none" && ![401, 403, 421].contains(&answer.status) {
+                self.adopt(found).map_err(Failure::Broken)?;
+            }
+        } else if answer.status < 300 && !is_old && self.0.get().is_none() {
+            // The request has succeeded even if this fails, and the next one asks again.
+            let _ = self.compare_status(node, headers, silence).await;
+        }
+        Ok(answer)
+    }
+
+    /// Marks the node as old, unless it is foreign or may still join another cluster.
+    async fn compare_status(
+        &self,
+        node: &Arc<Node>,
+        headers: &HeaderMap,
+        silence: Duration,
+    ) -> Result<(), Failure> {
+        node.is_old.store(false, Relaxed);
+        let asking = async {
+            let request = Request::new(Method::GET, "/status");
+            let connection = node.connect(silence).await?;
+            let mut answer = node.send(connection, &request, headers.clone(), silence).await?;
+            match (answer.bytes().await?, answer.status) {
+                (body, 401 | 500..) => Err(Error::from_answer(Some(answer.status), &body).into()),
+                (body, _) => Ok(serde_json::from_slice(&body).unwrap_or(Value::Null)),
+            }
+        };
+        let status = asking.await.map_err(|failure| match failure {
+            Failure::Broken(cause) => Failure::Refused(cause),
+            other => other,
+        })?;
+        if self.0.get().is_none() && status["events"] == 0 {
+            return Ok(());
+        }
+        if let Some(Ok(found)) = status["cluster"]["uuid"].as_str().map(HeaderValue::from_str) {
+            self.adopt(&found).map_err(Failure::Hopeless)?;
+        }
+        node.is_old.store(true, Relaxed);
+        Ok(())
+    }
+
+    fn adopt(&self, found: &HeaderValue) -> Result<(), String> {
+        let own = self.0.get_or_init(|| found.clone());
+        if own == found {
+            return Ok(());
+        }
+        let (found, own) = (found.as_bytes().escape_ascii(), own.as_bytes().escape_ascii());
+        Err(format!("this node belongs to cluster {found}, not to {own}; check the addresses"))
+    }
+}

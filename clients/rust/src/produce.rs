@@ -1,0 +1,206 @@
+//! Stores events.
+
+use std::time::Duration;
+use std::{fmt, mem};
+
+use futures_util::future::BoxFuture;
+use hyper::Method;
+use serde::{Deserialize, Serialize};
+
+use crate::attempts::{Attempts, unique_key};
+use crate::http::Request;
+use crate::{Attributes, Client, Error, ErrorKind, NewEvent, Result};
+
+/// How long a node waits for the replicas.
+const REPLICAS_WAIT: Duration = Duration::from_secs(5);
+
+/// The version that a namespace must have: the number of its last event. A `u64` converts to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Expect {
+    /// Any version. The events still get numbers.
+    Any,
+    /// Version 0.
+    None,
+    /// Any version but 0.
+    Exists,
+    /// Exactly this version.
+    #[serde(untagged)]
+    Version(u64),
+}
+
+impl From<u64> for Expect {
+    fn from(version: u64) -> Self {
+        Self::Version(version)
+    }
+}
+
+impl fmt::Display for Expect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// The result of a produce.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct Produced {
+    /// The id of the first event.
+    pub id: String,
+    /// A cursor that covers the events, for [`Read::wait_for`](crate::Read::wait_for).
+    pub cursor: String,
+    /// How many events are stored.
+    #[serde(default = "one")]
+    pub count: u64,
+    /// The number of the first event, if a version was expected.
+    pub number: Option<u64>,
+    /// An earlier attempt or call with the same key has stored the events.
+    #[serde(default)]
+    pub repeated: bool,
+    nodes: Option<u32>,
+    remark: Option<String>,
+}
+
+fn one() -> u64 {
+    1
+}
+
+impl Client {
+    /// Stores an event.
+    ///
+    /// With a key or an expected version, it is sent until a node answers, and is stored once.
+    /// Otherwise a lost answer gives [`ErrorKind::UnknownOutcome`].
+    pub fn produce(&self, namespace: impl AsRef<str>, event: impl Into<NewEvent>) -> Produce {
+        self.produce_batch(namespace, [event])
+    }
+
+    /// Stores all events or none, in one request. Otherwise like [`produce`](Self::produce).
+    pub fn produce_batch(
+        &self,
+        namespace: impl AsRef<str>,
+        events: impl IntoIterator<Item = impl Into<NewEvent>>,
+    ) -> Produce {
+        let mut request = Request::new(Method::POST, "/events");
+        request.add("namespace", namespace.as_ref());
+        Produce {
+            client: self.clone(),
+            request,
+            events: events.into_iter().map(Into::into).collect(),
+            attributes: Attributes::default(),
+            key: None,
+            replicas: None,
+            mistake: None,
+        }
+    }
+}
+
+/// A produce and its options. An event's own attributes, parent and time to live take precedence.
+#[derive(Debug)]
+#[must_use = "nothing is stored unless you `.await` it"]
+pub struct Produce {
+    client: Client,
+    request: Request,
+    events: Vec<NewEvent>,
+    attributes: Attributes,
+    key: Option<String>,
+    replicas: Option<u32>,
+    pub(crate) mistake: Option<Error>,
+}
+
+impl Produce {
+    /// Sets an idempotency key: a repeat stores nothing, and gets the first result.
+    pub fn key(mut self, key: impl Into<String>) -> Self {
+        self.key = Some(key.into());
+        self
+    }
+
+    /// Removes the key of a [reply](crate::Job::reply), which then needs no majority of the nodes.
+    pub fn without_key(mut self) -> Self {
+        self.key = None;
+        self
+    }
+
+    /// Numbers the events, and stores them only if the namespace is at this version.
+    pub fn expect_version(mut self, version: impl Into<Expect>) -> Self {
+        self.request.set("expect", version.into());
+        self
+    }
+
+    /// Adds an attribute to each event.
+    pub fn attribute(mut self, key: impl Into<String>, value: impl AsRef<[u8]>) -> Self {
+        self.attributes.append(key.into(), value.as_ref());
+        self
+    }
+
+    /// Names the event that caused these events.
+    pub fn parent(mut self, id: impl AsRef<str>) -> Self {
+        self.request.set("parent", id.as_ref());
+        self
+    }
+
+    /// Lets the events expire after this time.
+    pub fn ttl(mut self, ttl: Duration) -> Self {
+        self.request.set_duration("ttl", ttl);
+        self
+    }
+
+    /// Waits until so many nodes have the events, or fails with [`ErrorKind::NotReplicated`].
+    pub fn replicas(mut self, nodes: u32) -> Self {
+        self.request.set("replicas", nodes);
+        self.replicas = Some(nodes);
+        self
+    }
+
+    fn encode(&mut self) -> Result<()> {
+        match &mut *mem::take(&mut self.events) {
+            [] => return Err(Error::invalid("a batch needs at least one event")),
+            // The data of a single event needs no escaping.
+            [only] if only.namespace.is_none() => {
+                only.attributes.inherit(&self.attributes);
+                self.attributes = mem::take(&mut only.attributes);
+                self.request.set_some("parent", only.parent.take());
+                self.request.set_duration("ttl", only.ttl);
+                self.request.body = mem::take(&mut only.data);
+            }
+            events => {
+                // On the node, an event's attributes replace all attributes of the request.
+                for event in events.iter_mut().filter(|new| new.attributes.iter().next().is_some())
+                {
+                    event.attributes.inherit(&self.attributes);
+                }
+                self.request.set_lines(events);
+            }
+        }
+        self.request.add_attributes(&self.attributes)
+    }
+
+    async fn send(mut self) -> Result<Produced> {
+        if let Some(mistake) = self.mistake {
+            return Err(mistake);
+        }
+        self.encode()?;
+        // Without a key, a repeat would conflict with its own events.
+        let key = self.key.or_else(|| self.request.has_any(&["expect"]).then(unique_key));
+        let mut produced: Produced = Attempts::new(&self.client)
+            .waiting(self.replicas.map_or(Duration::ZERO, |_| REPLICAS_WAIT))
+            .write(self.request, key, "the events may be stored: a key makes a retry safe")
+            .await?;
+        self.client.warn_once(produced.remark.take());
+        match produced.nodes.zip(self.replicas) {
+            Some((nodes, wanted)) if nodes < wanted => Err(Error::new(
+                ErrorKind::NotReplicated(produced),
+                format!("the events are stored, but so far on {nodes} of {wanted} nodes"),
+            )),
+            _ => Ok(produced),
+        }
+    }
+}
+
+impl IntoFuture for Produce {
+    type Output = Result<Produced>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.send())
+    }
+}

@@ -1,0 +1,158 @@
+//! Creates and changes durable subscriptions.
+
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use hyper::Method;
+use serde::{Deserialize, Deserializer};
+
+use crate::attempts::Attempts;
+use crate::http::{Request, escape};
+use crate::{Attributes, Client, Error, ErrorKind, Result, Start};
+
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The settings of a subscription that can be changed later.
+///
+/// `None` means the default in a new subscription, and the current value in a change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct Settings {
+    /// A job is parked after so many failed attempts; 0 means never.
+    pub attempts: Option<u32>,
+    /// The duration of a lease, and thus the time until a dead worker's job comes again.
+    #[serde(rename = "ack_wait_ms", deserialize_with = "from_millis")]
+    pub ack_wait: Option<Duration>,
+    /// At most so many fetches hold jobs at once.
+    pub concurrency: Option<u32>,
+    /// The delay after a job's first failure, which then doubles. The default is one second.
+    /// A cluster with nodes up to 1.0.0 accepts only zero.
+    #[serde(rename = "retry_delay_ms", deserialize_with = "from_millis")]
+    pub retry_delay: Option<Duration>,
+    /// The longest delay after a failure.
+    #[serde(rename = "retry_delay_max_ms", deserialize_with = "from_millis")]
+    pub retry_delay_max: Option<Duration>,
+}
+
+impl Settings {
+    fn apply(&self, request: &mut Request) {
+        request.set_some("attempts", self.attempts);
+        request.set_duration("ack-wait", self.ack_wait);
+        request.set_some("concurrency", self.concurrency);
+        request.set_duration("retry-delay", self.retry_delay);
+        request.set_duration("retry-delay-max", self.retry_delay_max);
+    }
+}
+
+fn from_millis<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+    Ok(Option::deserialize(deserializer)?.map(Duration::from_millis))
+}
+
+/// A durable subscription, as a node has described it.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct Subscription {
+    /// The name.
+    pub name: String,
+    /// The position up to which all jobs are finished.
+    pub cursor: String,
+    /// The current settings, which an operator may have changed.
+    #[serde(flatten)]
+    pub settings: Settings,
+}
+
+pub(crate) fn path_of(name: &str) -> String {
+    format!("/subscriptions/{}", escape(name))
+}
+
+impl Client {
+    /// Creates a durable subscription unless it exists, so a program can call it at each start.
+    ///
+    /// If it exists with other options, the error is [`Conflict`](crate::ErrorKind::Conflict).
+    /// Settings that were changed after its creation are not compared.
+    pub fn subscribe(
+        &self,
+        name: impl AsRef<str>,
+        patterns: impl IntoIterator<Item = impl AsRef<str>>,
+    ) -> Subscribe {
+        let mut request = Request::new(Method::PUT, path_of(name.as_ref()));
+        for pattern in patterns {
+            request.add("namespace", pattern.as_ref());
+        }
+        let (attributes, settings) = Default::default();
+        Subscribe { client: self.clone(), request, attributes, settings }
+    }
+
+    /// Changes a subscription in place. Its position, leases and counts of attempts stay.
+    pub async fn change_subscription(
+        &self,
+        name: impl AsRef<str>,
+        settings: Settings,
+    ) -> Result<Subscription> {
+        let mut request = Request::new(Method::PATCH, path_of(name.as_ref()));
+        settings.apply(&mut request);
+        Attempts::new(self).call(request).await
+    }
+}
+
+/// The options of a new subscription.
+#[derive(Debug)]
+#[must_use = "nothing is created unless you `.await` it"]
+pub struct Subscribe {
+    client: Client,
+    request: Request,
+    attributes: Attributes,
+    settings: Settings,
+}
+
+impl Subscribe {
+    /// Sets the attempts, the delays and the other settings that can be changed later.
+    pub fn settings(mut self, settings: Settings) -> Self {
+        self.settings = settings;
+        self
+    }
+
+    /// Starts there instead of at the beginning.
+    pub fn start(mut self, start: Start) -> Self {
+        start.apply(&mut self.request);
+        self
+    }
+
+    /// Takes only events with this attribute.
+    pub fn attribute(mut self, key: impl Into<String>, value: impl AsRef<[u8]>) -> Self {
+        self.attributes.append(key.into(), value.as_ref());
+        self
+    }
+
+    /// Gives events with the same key to one worker at a time. The key is `none`, `namespace`, a
+    /// number of components of the namespace, or `attribute:NAME`.
+    pub fn group_key(mut self, key: impl AsRef<str>) -> Self {
+        self.request.set("group-key", key.as_ref());
+        self
+    }
+}
+
+impl IntoFuture for Subscribe {
+    type Output = Result<Subscription>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(mut self) -> Self::IntoFuture {
+        Box::pin(async move {
+            // Zero is the node's default, and old nodes refuse the parameter.
+            let delay = self.settings.retry_delay.unwrap_or(RETRY_DELAY);
+            self.settings.retry_delay = (!delay.is_zero()).then_some(delay);
+            self.settings.apply(&mut self.request);
+            self.request.add_attributes(&self.attributes)?;
+            Attempts::new(&self.client).call(self.request).await.map_err(explain_old_node)
+        })
+    }
+}
+
+/// The caller may not know of the default delay, which an old node refuses.
+fn explain_old_node(error: Error) -> Error {
+    if !error.to_string().starts_with("unknown parameter 'retry-delay'") {
+        return error;
+    }
+    let detail = "this node is too old for retry delays: upgrade weir, or set retry_delay to zero";
+    Error::new(ErrorKind::Other, detail).caused_by(error)
+}

@@ -1,0 +1,344 @@
+//! Jobs from a durable subscription.
+
+use std::collections::VecDeque;
+use std::ops::Deref;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use std::{iter, mem};
+
+use futures_util::stream::FusedStream;
+use futures_util::{FutureExt, Stream};
+use serde::Deserialize;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::attempts::{Attempts, unique_key};
+use crate::event::OnGone;
+use crate::http::Request;
+use crate::leases::{CLEANUP_TIME, Leases, Queue};
+use crate::{Client, Error, ErrorKind, Event, Message, NewEvent, Produce, Removal, Result};
+
+const WAIT_MAX: Duration = Duration::from_secs(20);
+const REASON_BYTES_MAX: usize = 200;
+
+impl Client {
+    /// Works on the jobs of a subscription, which it shares with the other workers.
+    pub fn work(&self, subscription: impl Into<String>) -> Work {
+        Work {
+            client: self.clone(),
+            name: subscription.into(),
+            batch: 1,
+            idle: None,
+            on_gone: None,
+        }
+    }
+}
+
+/// The options of a worker.
+#[derive(Debug)]
+#[must_use = "nothing is fetched unless you poll its `jobs`"]
+pub struct Work {
+    client: Client,
+    name: String,
+    batch: u32,
+    idle: Option<Duration>,
+    on_gone: Option<OnGone>,
+}
+
+impl Work {
+    /// Fetches up to so many jobs at once, from 1 (the default) to 1,000.
+    pub fn batch(mut self, jobs: u32) -> Self {
+        self.batch = jobs;
+        self
+    }
+
+    /// Ends when no job has come for this time. Without it, the worker outlasts any outage.
+    pub fn idle(mut self, time: Duration) -> Self {
+        self.idle = Some(time);
+        self
+    }
+
+    /// Takes the notices of jobs that were removed before delivery. By default they are logged.
+    pub fn on_gone(mut self, notify: impl FnMut(Removal) + Send + 'static) -> Self {
+        self.on_gone = Some(OnGone(Box::new(notify)));
+        self
+    }
+
+    /// Returns the stream of jobs.
+    ///
+    /// # Panics
+    ///
+    /// Panics outside a tokio runtime.
+    pub fn jobs(self) -> Jobs {
+        let queue = Queue::new(self.client.clone(), self.name.clone());
+        Jobs { queue, state: State::Empty(self) }
+    }
+
+    /// Runs as a task, so that leases are extended even if the stream is no longer polled.
+    async fn fetch(mut self, queue: Arc<Queue>, mut stream: oneshot::Sender<Result<State>>) {
+        let started = Instant::now();
+        let idle = self.idle.unwrap_or(Duration::MAX);
+        let timeout = self.idle.map_or(Duration::MAX, |_| self.client.0.timeout);
+        let result = loop {
+            // A repeat with the same `request` gets the same jobs, if the answer was lost.
+            let mut request = queue.request("next");
+            request.set("limit", self.batch);
+            request.set("request", unique_key());
+            let mut long_poll = request.clone();
+            let wait = WAIT_MAX.min(idle.saturating_sub(started.elapsed()));
+            long_poll.set_duration("wait", wait);
+            let mut attempts = Attempts::within(&self.client, timeout).waiting(wait);
+            let answer = tokio::select! {
+                answer = attempts.call(long_poll) => answer,
+                // Jobs may be on their way, and only their leases can give them back.
+                () = stream.closed() => {
+                    Attempts::within(&self.client, CLEANUP_TIME).call(request).await
+                }
+            };
+            match answer.map(|fetched| self.accept(&queue, fetched)) {
+                Ok(Some(batch)) => break Ok(State::Yielding(self, batch)),
+                Ok(None) if stream.is_closed() || started.elapsed() >= idle => {
+                    break Ok(State::Done);
+                }
+                Ok(None) => {}
+                Err(error) => break Err(error),
+            }
+        };
+        drop(stream.send(result));
+    }
+
+    fn accept(&mut self, queue: &Arc<Queue>, fetched: Fetched) -> Option<Batch> {
+        let Fetched { events, ack_wait_ms, gone } = fetched;
+        let batch = (!events.is_empty()).then(|| {
+            let held = events.iter().map(|each| each.lease.clone()).collect();
+            let leases = Leases::hold(Arc::clone(queue), held, Duration::from_millis(ack_wait_ms));
+            Batch { events, leases }
+        });
+        match (gone, &mut self.on_gone) {
+            (Some(removal), Some(OnGone(notify))) => notify(removal),
+            (Some(removal), None) => tracing::warn!(self.name, ?removal, "jobs were removed"),
+            (None, _) => {}
+        }
+        batch
+    }
+}
+
+#[derive(Deserialize)]
+struct Fetched {
+    events: VecDeque<LeasedEvent>,
+    #[serde(default)]
+    ack_wait_ms: u64,
+    gone: Option<Removal>,
+}
+
+#[derive(Debug, Deserialize)]
+struct LeasedEvent {
+    lease: String,
+    attempt: u64,
+    #[serde(flatten)]
+    event: Event,
+}
+
+/// The jobs of a fetch that were not yet yielded. Dropping them counts no attempt.
+#[derive(Debug)]
+struct Batch {
+    events: VecDeque<LeasedEvent>,
+    leases: Arc<Leases>,
+}
+
+impl Batch {
+    /// Skips the jobs whose leases are lost, because another worker may have them.
+    fn next_job(&mut self) -> Option<Job> {
+        let LeasedEvent { lease, attempt, event } = iter::from_fn(|| self.events.pop_front())
+            .find(|each| self.leases.holds(&each.lease))?;
+        let message = Message { event, client: self.leases.queue.client.clone() };
+        Some(Job { message, attempt, lease: Some(lease), leases: Arc::clone(&self.leases) })
+    }
+}
+
+impl Drop for Batch {
+    fn drop(&mut self) {
+        if !self.events.is_empty() {
+            let unused = self.events.drain(..).map(|each| each.lease).collect();
+            self.leases.abandon(self.leases.queue.request("return"), unused);
+        }
+    }
+}
+
+/// A [`Stream`] of jobs. It ends after an error, and cancelling `next` loses no job.
+///
+/// Dropping it gives the fetched jobs back in the background. Before the runtime ends, call
+/// [`stop`](Self::stop) instead.
+#[derive(Debug)]
+#[must_use = "streams do nothing unless polled"]
+pub struct Jobs {
+    queue: Arc<Queue>,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    Empty(Work),
+    Fetching(oneshot::Receiver<Result<State>>),
+    Yielding(Work, Batch),
+    Done,
+}
+
+impl Jobs {
+    /// Gives back the jobs that were fetched but not yielded, and waits for running requests.
+    ///
+    /// Jobs that you hold stay yours. If no node answers, the leases end by themselves.
+    pub async fn stop(self) {
+        drop(self.state);
+        self.queue.join().await;
+    }
+}
+
+impl Stream for Jobs {
+    type Item = Result<Job>;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let Self { queue, state } = self.get_mut();
+        loop {
+            *state = match mem::replace(state, State::Done) {
+                State::Empty(work) => {
+                    let (sender, receiver) = oneshot::channel();
+                    queue.spawn(work.fetch(Arc::clone(queue), sender));
+                    State::Fetching(receiver)
+                }
+                State::Fetching(mut receiver) => match receiver.poll_unpin(cx) {
+                    Poll::Ready(next) => next.map_err(|_| task_ended())??,
+                    Poll::Pending => {
+                        *state = State::Fetching(receiver);
+                        return Poll::Pending;
+                    }
+                },
+                State::Yielding(work, mut batch) => match batch.next_job() {
+                    Some(job) => {
+                        *state = State::Yielding(work, batch);
+                        return Poll::Ready(Some(Ok(job)));
+                    }
+                    None => State::Empty(work),
+                },
+                State::Done => return Poll::Ready(None),
+            };
+        }
+    }
+}
+
+impl FusedStream for Jobs {
+    fn is_terminated(&self) -> bool {
+        matches!(self.state, State::Done)
+    }
+}
+
+fn task_ended() -> Error {
+    Error::new(ErrorKind::Other, "a task of the worker has panicked, or its runtime has ended")
+}
+
+/// An event that this worker holds. Its lease is extended for as long as the job exists.
+///
+/// A job that is dropped, as by `?` or a panic, has failed. Once polled, the calls that settle a
+/// job finish even if they are cancelled.
+#[derive(Debug)]
+#[must_use = "a job fails unless you call `ack`"]
+pub struct Job {
+    message: Message,
+    attempt: u64,
+    lease: Option<String>,
+    leases: Arc<Leases>,
+}
+
+impl Job {
+    /// Returns the number of this attempt at the job, from 1.
+    pub fn attempt(&self) -> u64 {
+        self.attempt
+    }
+
+    /// Marks the job as done. After [`ErrorKind::LeaseLost`], it is delivered again.
+    pub async fn ack(self) -> Result<()> {
+        let request = self.leases.queue.request("ack");
+        self.settle(request).await
+    }
+
+    /// Marks the job as failed. It comes again after the subscription's retry delay, or is parked
+    /// with the first 200 bytes of `reason`.
+    pub async fn nack(self, reason: impl AsRef<str>) -> Result<()> {
+        let request = self.failure(reason.as_ref());
+        self.give_up(request).await
+    }
+
+    /// Like [`nack`](Self::nack), with this delay instead of the subscription's.
+    pub async fn nack_with_delay(self, reason: impl AsRef<str>, delay: Duration) -> Result<()> {
+        let mut request = self.failure(reason.as_ref());
+        request.set_duration("delay", delay);
+        self.give_up(request).await
+    }
+
+    /// Gives the job back without counting an attempt.
+    pub async fn release(self) -> Result<()> {
+        let request = self.leases.queue.request("return");
+        self.give_up(request).await
+    }
+
+    /// Stores the reply to a request: in `NAMESPACE/reply`, with the job as its parent.
+    ///
+    /// Only the first reply is stored, even if the job is delivered again. The attribute `error`
+    /// reports a failure to the caller. A reply does not acknowledge the job.
+    pub fn reply(&self, event: impl Into<NewEvent>) -> Produce {
+        let name = &self.leases.queue.name;
+        let correlation = self.attributes.get_all("correlation").next();
+        let mut reply = self
+            .respond(format!("{}/reply", self.namespace), event)
+            .attribute("correlation", correlation.unwrap_or(self.id.as_bytes()))
+            .key(format!("reply-{name}-{}", self.id));
+        if self.namespace.ends_with("/reply") && self.parent.is_some() && correlation.is_some() {
+            reply.mistake = Some(Error::invalid(format!(
+                "the subscription {name:?} gets the replies in {:?}, so it would answer itself \
+                 for ever: narrow its patterns",
+                self.namespace
+            )));
+        }
+        reply
+    }
+
+    fn failure(&self, reason: &str) -> Request {
+        let mut request = self.leases.queue.request("nack");
+        let end = (1..=REASON_BYTES_MAX).rfind(|&end| reason.is_char_boundary(end));
+        request.set_some("reason", end.map(|end| reason[..end].replace('\0', "?")));
+        request
+    }
+
+    async fn give_up(self, request: Request) -> Result<()> {
+        match self.settle(request).await {
+            // The job was meant to come again anyway.
+            Err(error) if *error.kind() == ErrorKind::LeaseLost => Ok(()),
+            result => result,
+        }
+    }
+
+    async fn settle(mut self, request: Request) -> Result<()> {
+        let lease = Vec::from_iter(self.lease.take());
+        let settling = Arc::clone(&self.leases).settle(request, lease, self.client.0.timeout);
+        self.leases.queue.spawn(settling).await.map_err(|_| task_ended())?
+    }
+}
+
+impl Deref for Job {
+    type Target = Message;
+
+    fn deref(&self) -> &Message {
+        &self.message
+    }
+}
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        if let Some(lease) = self.lease.take() {
+            tracing::warn!(id = self.id, "a job has failed: it was dropped without ack or nack");
+            self.leases.abandon(self.failure("the job was not acknowledged"), vec![lease]);
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Tests of the public interface. Failing clusters are the subject of the shared scenarios.
+
+mod live;
+mod mock;
+mod scripted;
+
+type Outcome = Result<(), Box<dyn std::error::Error>>;

@@ -1,0 +1,248 @@
+//! Runs the commands of package_client.py with the Rust package. Usage: adapter URL...
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+use std::{env, fs, future, io, iter};
+
+use futures_util::{StreamExt, TryStreamExt};
+use serde_json::{Value, json};
+use weir::{Client, ErrorKind, Event, NewEvent, Part, Settings, Start};
+
+type Failure = Box<dyn std::error::Error>;
+type Outcome = Result<Value, Failure>;
+
+/// Calls a builder's method only if the command has the option.
+trait With: Sized {
+    fn with<T>(self, option: Option<T>, method: impl FnOnce(Self, T) -> Self) -> Self {
+        match option {
+            Some(value) => method(self, value),
+            None => self,
+        }
+    }
+
+    fn when(self, flag: &Value, method: impl FnOnce(Self) -> Self) -> Self {
+        if flag == true { method(self) } else { self }
+    }
+}
+
+impl<T> With for T {}
+
+fn text(value: &Value) -> &str {
+    value.as_str().expect("a string")
+}
+
+fn texts(value: &Value) -> impl Iterator<Item = &str> {
+    value.as_array().expect("a list").iter().map(text)
+}
+
+fn count<T: TryFrom<u64>>(value: &Value) -> Option<T> {
+    value.as_u64()?.try_into().ok()
+}
+
+fn seconds(value: &Value) -> Option<Duration> {
+    value.as_f64().map(Duration::from_secs_f64)
+}
+
+fn from_hex(hex: &str) -> Vec<u8> {
+    (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
+}
+
+fn say(item: Value) {
+    println!("{}", json!({ "item": item }));
+}
+
+fn next_line() -> Option<String> {
+    io::stdin().lines().next().map(Result::unwrap)
+}
+
+async fn produce(client: &Client, command: &Value) -> Outcome {
+    let namespace = text(&command["namespace"]);
+    let mut produce = match (&command["data"], &command["hex"]) {
+        (Value::String(data), _) => client.produce(namespace, data),
+        (_, Value::String(hex)) => client.produce(namespace, from_hex(hex)),
+        (Value::Null, hex) => client.produce_batch(namespace, texts(hex).map(from_hex)),
+        (data, _) => client.produce_batch(namespace, texts(data)),
+    };
+    for (key, value) in command["attributes"].as_object().into_iter().flatten() {
+        produce = produce.attribute(key, text(value));
+    }
+    let weir::Produced { id, number, repeated, count, .. } = produce
+        .with(command["key"].as_str(), weir::Produce::key)
+        .with(command["expect"].as_u64(), weir::Produce::expect_version)
+        .await?;
+    Ok(json!({"id": id, "number": number, "repeated": repeated, "count": count}))
+}
+
+async fn consume(client: &Client, command: &Value) -> Outcome {
+    let mut events = client
+        .read(texts(&command["patterns"]))
+        .when(&command["follow"], weir::Read::follow)
+        .when(&command["latest"], weir::Read::latest)
+        .when(&command["gone"], |read| read.on_gone(|_| say(json!({"gone": true}))))
+        .with(command["start"].as_str(), |read, cursor| read.start(Start::Cursor(cursor.into())))
+        .with(count(&command["limit"]), weir::Read::limit)
+        .with(count(&command["last"]), weir::Read::last)
+        .await?;
+    while let Some(event) = events.try_next().await? {
+        let mut attributes = BTreeMap::<_, Vec<_>>::new();
+        for (key, value) in event.attributes.iter() {
+            attributes.entry(key).or_default().push(String::from_utf8_lossy(value));
+        }
+        say(json!({
+            "id": event.id,
+            "namespace": event.namespace,
+            "text": event.text().ok(),
+            "hex": event.data.iter().map(|byte| format!("{byte:02x}")).collect::<String>(),
+            "cursor": event.cursor,
+            "attributes": attributes,
+        }));
+    }
+    Ok(Value::Null)
+}
+
+async fn update(client: &Client, command: &Value) -> Outcome {
+    let decide = |history: &[Event]| -> Result<_, Failure> {
+        let Some(amount) = command["amount"].as_i64() else {
+            return Ok(vec![NewEvent::json(&(history.len() + 1))?]);
+        };
+        if history.iter().map(Event::json::<i64>).sum::<Result<i64, _>>()? >= amount {
+            Ok(vec![NewEvent::json(&-amount)?])
+        } else if command["raises"] == true {
+            Err("not enough money".into())
+        } else {
+            Ok(vec![])
+        }
+    };
+    let update = client.update(text(&command["namespace"]));
+    let produced = update.with(command["key"].as_str(), weir::Update::key).decide(decide).await?;
+    Ok(produced.map(|first| json!({"number": first.number, "repeated": first.repeated})).into())
+}
+
+fn part_of(part: &Value) -> Part {
+    let (namespace, version) = (text(&part["namespace"]), part["expect"].as_u64());
+    match (part.get("events"), count(&part["keep"])) {
+        (Some(all), _) => Part::append(namespace, texts(all)).with(version, Part::expect_version),
+        (None, Some(keep)) => Part::trim_to_last(namespace, keep),
+        (None, None) => Part::check(namespace, version.expect("a version")),
+    }
+}
+
+async fn transact(client: &Client, command: &Value) -> Outcome {
+    let transact = client.transact(command["parts"].as_array().unwrap().iter().map(part_of));
+    let done = transact.with(command["key"].as_str(), weir::Transact::key).await?;
+    let parts = done.parts.iter().map(|part| json!({"count": part.count, "version": part.version}));
+    Ok(json!({"repeated": done.repeated, "parts": Value::from_iter(parts)}))
+}
+
+async fn subscribe_or_change(client: &Client, command: &Value) -> Outcome {
+    let name = text(&command["name"]);
+    let settings = Settings {
+        attempts: count(&command["attempts"]),
+        ack_wait: seconds(&command["ack_wait"]),
+        concurrency: count(&command["concurrency"]),
+        retry_delay: seconds(&command["retry_delay"]),
+        retry_delay_max: seconds(&command["retry_delay_max"]),
+    };
+    match command.get("patterns") {
+        Some(patterns) => client.subscribe(name, texts(patterns)).settings(settings).await?,
+        None => client.change_subscription(name, settings).await?,
+    };
+    Ok(Value::Null)
+}
+
+async fn work(client: &Client, command: &Value) -> Outcome {
+    let mut jobs = client
+        .work(text(&command["subscription"]))
+        .with(count(&command["batch"]), weir::Work::batch)
+        .with(seconds(&command["idle"]), weir::Work::idle)
+        .jobs()
+        .take(count(&command["stop_after"]).unwrap_or(usize::MAX));
+    while let Some(job) = jobs.try_next().await? {
+        say(json!({"id": job.id, "text": job.text()?, "attempt": job.attempt()}));
+        if command["hold"] == true {
+            tokio::task::spawn_blocking(next_line).await?;
+        }
+        if command["reply"] == true {
+            job.reply(job.text()?.to_uppercase()).await?;
+        }
+        let settled = match seconds(&command["delay"]) {
+            _ if Some(job.attempt()) > count(&command["fail"]) => job.ack().await,
+            Some(delay) => job.nack_with_delay("failed", delay).await,
+            None => job.nack("failed").await,
+        };
+        if let Err(error) = settled
+            && *error.kind() != ErrorKind::LeaseLost
+        {
+            return Err(error.into());
+        }
+    }
+    jobs.into_inner().stop().await;
+    Ok(Value::Null)
+}
+
+async fn bench_produce(client: &Client, command: &Value) -> Outcome {
+    let [batches, events, size] = ["batches", "count", "size"].map(|n| count(&command[n]).unwrap());
+    let data = "x".repeat(size);
+    for _ in 0..batches {
+        client.produce_batch(text(&command["namespace"]), iter::repeat_n(&data, events)).await?;
+    }
+    Ok(Value::Null)
+}
+
+async fn bench_read(client: &Client, command: &Value) -> Outcome {
+    let events = client.read([text(&command["namespace"])]).await?;
+    Ok(events.try_fold(0, async |sum, event| Ok(sum + event.data.len())).await?.into())
+}
+
+async fn run(client: &Client, command: &Value) -> Outcome {
+    match text(&command["do"]) {
+        "produce" | "produce_batch" => produce(client, command).await,
+        "consume" => consume(client, command).await,
+        "pattern_of" => Ok(weir::pattern_of(text(&command["namespace"])).into()),
+        "increment" | "withdraw" => update(client, command).await,
+        "transact" => transact(client, command).await,
+        "subscribe" | "change" => subscribe_or_change(client, command).await,
+        "work" => work(client, command).await,
+        "bench_produce" => bench_produce(client, command).await,
+        "bench_read" => bench_read(client, command).await,
+        other => panic!("there is no command {other}"),
+    }
+}
+
+fn report(failure: &Failure) -> Value {
+    let error = failure.downcast_ref::<weir::Error>();
+    let mut line = json!({"detail": failure.to_string(), "part": error.and_then(|e| e.part())});
+    line["error"] = match error.map(weir::Error::kind) {
+        None | Some(ErrorKind::Other) => "WeirError".into(),
+        Some(ErrorKind::InvalidInput) => "Mistake".into(),
+        Some(ErrorKind::VersionConflict { version }) => {
+            line["version"] = json!(version);
+            "VersionConflict".into()
+        }
+        Some(kind) => format!("{kind:?}").split([' ', '(']).next().into(),
+    };
+    line
+}
+
+// The only thread blocks between commands, so pooled connections go stale unnoticed.
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Failure> {
+    let client = Client::builder(env::args().skip(1))
+        .timeout(Duration::from_secs_f64(env::var("ADAPTER_TIMEOUT")?.parse()?))
+        .with(env::var("WEIR_TOKEN").ok(), weir::ClientBuilder::token)
+        .with(env::var("ADAPTER_CLUSTER").ok(), weir::ClientBuilder::cluster)
+        .with(env::var("ADAPTER_TOKEN_FILE").ok(), |builder, path| {
+            builder.token_fn(move || future::ready(fs::read_to_string(&path)))
+        })
+        .with(env::var("ADAPTER_CA").ok(), |builder, path| {
+            builder.root_certificates(fs::read(path).unwrap())
+        })
+        .build()?;
+    while let Some(line) = next_line() {
+        match run(&client, &serde_json::from_str(&line)?).await {
+            Ok(value) => println!("{}", json!({ "ok": value })),
+            Err(failure) => println!("{}", report(&failure)),
+        }
+    }
+    Ok(())
+}
