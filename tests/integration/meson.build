@@ -224,6 +224,8 @@ endforeach
 # The part `languages`. Each name begins with the language whose toolchain the file needs.
 # LANGUAGE_scenarios is test_package_scenarios.py, with the package of that language.
 language_tests = [
+  'csharp_example',
+  'ruby_example',
   'go_scenarios',
   'go_redis',
   'java_redis',
