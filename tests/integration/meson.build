@@ -226,6 +226,7 @@ endforeach
 language_tests = [
   'csharp_example',
   'ruby_example',
+  'go_package',
   'go_scenarios',
   'go_redis',
   'java_redis',

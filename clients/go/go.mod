@@ -1,0 +1,3 @@
+module weir.invalid/weir
+
+go 1.23

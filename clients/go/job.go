@@ -1,0 +1,82 @@
+package weir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const maxReasonBytes = 200
+
+// A Job is an event that a worker holds under a lease.
+type Job struct {
+	Event
+	Attempt int // from 1
+
+	worker   *worker
+	lease    string
+	released atomic.Bool             // the lease needs neither extension nor return
+	ctx      context.Context         // of the handler
+	cancel   context.CancelCauseFunc // called when the lease is lost
+}
+
+// Reply is [Job.ReplyIn] the job's namespace followed by "/reply", where callers look by default.
+func (j *Job) Reply(ctx context.Context, data []byte, options ...ProduceOption) (Produced, error) {
+	namespace := j.Namespace + "/reply"
+	if strings.HasSuffix(j.Namespace, "/reply") && j.Parent != "" &&
+		j.Attributes.Get("correlation") != "" {
+		return Produced{}, errReplyLoop
+	}
+	return j.ReplyIn(ctx, namespace, data, options...)
+}
+
+var errReplyLoop = invalid("the subscription gets its own replies, so it would answer itself " +
+	"for ever: narrow its patterns, or reply elsewhere")
+
+// ReplyIn stores a child of the job, with its correlation. To report a failure to the caller, add
+// the attribute "error".
+//
+// Only the first reply is stored, even if the job is delivered again. That needs a majority of the
+// nodes; with WithKey(""), one node is enough, and each reply is stored.
+func (j *Job) ReplyIn(
+	ctx context.Context, namespace string, data []byte, options ...ProduceOption,
+) (Produced, error) {
+	if namespace == j.Namespace {
+		return Produced{}, errReplyLoop
+	}
+	return j.worker.client.Produce(ctx, namespace, data, append([]ProduceOption{
+		WithParent(j.ID),
+		WithAttribute("correlation", cmp.Or(j.Attributes.Get("correlation"), j.ID)),
+		WithKey("reply-" + j.worker.config.Subscription + "-" + j.ID),
+	}, options...)...)
+}
+
+// RetryAfter wraps the error of a [Handler], so that the job comes again after this delay instead
+// of the subscription's. A delay of 0 means at once. If err is nil, so is the result.
+func RetryAfter(err error, delay time.Duration) error {
+	if err == nil {
+		return nil
+	}
+	return &retryError{err, max(delay, 0)}
+}
+
+type retryError struct {
+	error
+	delay time.Duration
+}
+
+func (e *retryError) Unwrap() error { return e.error }
+
+// nackParams describes a handler's failure. A node takes only short UTF-8 without NUL.
+func nackParams(failure error) params {
+	reason := strings.ReplaceAll(failure.Error(), "\x00", "?")
+	query := params{"reason": strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "?")}
+	var retry *retryError
+	if errors.As(failure, &retry) {
+		query["delay"] = formatDuration(retry.delay)
+	}
+	return query
+}

@@ -1,0 +1,139 @@
+package weir
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+)
+
+// replicasWait is the time for which a node waits for other nodes' copies.
+const replicasWait = 5 * time.Second
+
+// Produced is the result of storing events.
+type Produced struct {
+	ID       string // of the first event
+	Number   uint64 // of the first event; 0 without an Expectation
+	Count    int
+	Cursor   string // as ReadConfig.WaitFor, it lets a read at any node see the events
+	Repeated bool   // an earlier attempt, or a call with the same key, has stored the events
+}
+
+// A ProduceOption configures [Client.Produce], [Client.ProduceBatch] or [Job.Reply].
+type ProduceOption func(*produceOptions)
+
+type produceOptions struct {
+	key, parent string
+	expect      Expectation
+	attributes  Attributes
+	ttl         time.Duration
+	replicas    int
+}
+
+// WithKey sets an idempotency key: calls with the same key and namespace are stored once, whatever
+// their data. It needs a majority of the nodes. An empty key is no key.
+func WithKey(key string) ProduceOption {
+	return func(o *produceOptions) { o.key = key }
+}
+
+// WithExpect numbers the events, or fails with [ErrVersionConflict] if the expectation does not
+// hold. It needs a majority of the nodes.
+func WithExpect(expect Expectation) ProduceOption {
+	return func(o *produceOptions) { o.expect = expect }
+}
+
+// WithAttribute gives each event an attribute.
+func WithAttribute(name string, values ...string) ProduceOption {
+	return func(o *produceOptions) { o.attributes[name] = values }
+}
+
+// WithParent names the event that the new events follow.
+func WithParent(id string) ProduceOption {
+	return func(o *produceOptions) { o.parent = id }
+}
+
+// WithTTL has the events removed after this time. A token needs the right to trim.
+func WithTTL(ttl time.Duration) ProduceOption {
+	return func(o *produceOptions) { o.ttl = ttl }
+}
+
+// WithReplicas waits until this many nodes have the events, or else returns [ErrNotReplicated].
+// It does not go with a key or an expectation.
+func WithReplicas(count int) ProduceOption {
+	return func(o *produceOptions) { o.replicas = count }
+}
+
+func collect(options []ProduceOption) produceOptions {
+	o := produceOptions{attributes: Attributes{}}
+	for _, option := range options {
+		option(&o)
+	}
+	return o
+}
+
+// Produce stores an event, and returns when it is on disk.
+//
+// With [WithKey] or [WithExpect], it is sent again until a node answers, and is stored once.
+// Otherwise a lost answer is an [ErrUnknownOutcome].
+func (c *Client) Produce(
+	ctx context.Context, namespace string, data []byte, options ...ProduceOption,
+) (Produced, error) {
+	return c.store(ctx, namespace, request{body: bytes.Clone(data)}, collect(options))
+}
+
+// ProduceBatch is like [Client.Produce], and stores all of the events or none.
+func (c *Client) ProduceBatch(
+	ctx context.Context, namespace string, events []NewEvent, options ...ProduceOption,
+) (Produced, error) {
+	if len(events) == 0 {
+		return Produced{}, invalid("a batch needs at least one event")
+	}
+	o := collect(options)
+	body, err := appendEvents(nil, events, o.attributes, '\n')
+	if err != nil {
+		return Produced{}, err
+	}
+	return c.store(ctx, namespace, request{body: body, contentType: jsonLines}, o)
+}
+
+// store completes a request that has only its content, and sends it.
+func (c *Client) store(
+	ctx context.Context, namespace string, r request, o produceOptions,
+) (Produced, error) {
+	attributes, err := o.attributes.pairs()
+	if err != nil {
+		return Produced{}, err
+	}
+	r.method, r.path, r.key = http.MethodPost, "/events", o.key
+	if r.key == "" && o.expect != "" {
+		r.key = randomKey() // otherwise a repeat would conflict with its own events
+	}
+	r.query = params{
+		"namespace": namespace,
+		"attr":      attributes,
+		"parent":    o.parent,
+		"expect":    string(o.expect),
+		"ttl":       o.ttl,
+		"replicas":  o.replicas,
+	}
+	call := c.newCall(c.timeout)
+	if o.replicas > 0 {
+		call.wait = replicasWait
+	}
+	answer := struct {
+		Produced
+		remarks
+		Nodes int
+	}{Produced: Produced{Count: 1}, Nodes: o.replicas}
+	const risk = "the events may have been stored; a key makes a retry safe"
+	if err := call.write(ctx, r, risk, &answer); err != nil {
+		return Produced{}, err
+	}
+	c.report(ctx, answer.remarks, namespace)
+	if answer.Nodes < o.replicas {
+		return answer.Produced, fmt.Errorf("%w: the events are stored, but so far on %d of %d nodes",
+			ErrNotReplicated, answer.Nodes, o.replicas)
+	}
+	return answer.Produced, nil
+}

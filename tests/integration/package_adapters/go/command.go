@@ -1,0 +1,252 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"weir.invalid/weir"
+)
+
+// A command has the arguments of all commands.
+type command struct {
+	client *weir.Client
+
+	Do, Namespace, Key, Start, Name, Subscription string
+	Follow, Latest, Gone, Raises, Hold, Reply     bool
+	Limit, Last, Amount, Batch, Fail              int
+	Batches, Count, Size, Concurrency             int
+
+	Data, Hex, Events, Patterns list
+	Attributes                  map[string]string
+	Expect, Keep                *uint64
+	Parts                       []command
+	Attempts                    *int
+	Idle                        seconds
+	Delay                       *seconds
+
+	StopAfter     int      `json:"stop_after"`
+	AckWait       seconds  `json:"ack_wait"`
+	RetryDelay    *seconds `json:"retry_delay"`
+	RetryDelayMax seconds  `json:"retry_delay_max"`
+}
+
+type seconds float64
+
+func (s seconds) duration() time.Duration {
+	return time.Duration(float64(s) * float64(time.Second))
+}
+
+// A list is one string, or an array of them.
+type list []string
+
+func (l *list) UnmarshalJSON(b []byte) error {
+	if b[0] == '"' {
+		b = fmt.Appendf(nil, "[%s]", b)
+	}
+	return json.Unmarshal(b, (*[]string)(l))
+}
+
+func (c command) run(ctx context.Context) (any, error) {
+	switch c.Do {
+	case "produce":
+		p, err := c.client.Produce(ctx, c.Namespace, c.events()[0].Data, c.options()...)
+		number := orNull(p.Number, p.Number != 0)
+		return object{"id": p.ID, "number": number, "repeated": p.Repeated}, err
+	case "produce_batch":
+		p, err := c.client.ProduceBatch(ctx, c.Namespace, c.events(), c.options()...)
+		return object{"id": p.ID, "count": p.Count}, err
+	case "consume":
+		return nil, c.consume(ctx)
+	case "pattern_of":
+		return weir.QuotePattern(c.Namespace), nil
+	case "increment":
+		p, err := c.client.Update(ctx, weir.UpdateConfig{Namespace: c.Namespace}, increment)
+		return object{"number": p.Number}, err
+	case "withdraw":
+		config := weir.UpdateConfig{Namespace: c.Namespace, Key: c.Key}
+		p, err := c.client.Update(ctx, config, c.withdraw)
+		return orNull(object{"number": p.Number, "repeated": p.Repeated}, p.Count > 0), err
+	case "transact":
+		return c.transact(ctx)
+	case "subscribe":
+		config := weir.SubscriptionConfig{Name: c.Name, Patterns: c.Patterns, Delivery: c.delivery()}
+		return nil, c.client.Subscribe(ctx, config)
+	case "change":
+		return nil, c.client.UpdateSubscription(ctx, c.Name, c.delivery())
+	case "work":
+		return nil, c.work(ctx)
+	case "bench_produce":
+		return nil, c.benchProduce(ctx)
+	case "bench_read":
+		return c.benchRead(ctx)
+	}
+	panic("unknown command " + c.Do)
+}
+
+func orNull(value any, ok bool) any {
+	if !ok {
+		return nil
+	}
+	return value
+}
+
+func (c command) events() (events []weir.NewEvent) {
+	for _, text := range slices.Concat(c.Data, c.Events) {
+		events = append(events, weir.NewEvent{Data: []byte(text)})
+	}
+	for _, digits := range c.Hex {
+		events = append(events, weir.NewEvent{Data: must(hex.DecodeString(digits))})
+	}
+	return events
+}
+
+func (c command) expectation() weir.Expectation {
+	if c.Expect == nil {
+		return ""
+	}
+	return weir.AtVersion(*c.Expect)
+}
+
+func (c command) options() []weir.ProduceOption {
+	options := []weir.ProduceOption{weir.WithKey(c.Key), weir.WithExpect(c.expectation())}
+	for name, value := range c.Attributes {
+		options = append(options, weir.WithAttribute(name, value))
+	}
+	return options
+}
+
+func (c command) delivery() weir.Delivery {
+	d := weir.Delivery{
+		Concurrency:   c.Concurrency,
+		AckWait:       c.AckWait.duration(),
+		RetryDelayMax: c.RetryDelayMax.duration(),
+	}
+	if c.Attempts != nil {
+		d.Attempts = cmp.Or(*c.Attempts, weir.Unlimited)
+	}
+	if c.RetryDelay != nil {
+		d.RetryDelay = cmp.Or(c.RetryDelay.duration(), weir.NoDelay)
+	}
+	return d
+}
+
+func (c command) consume(ctx context.Context) error {
+	config := weir.ReadConfig{
+		Patterns: c.Patterns, Follow: c.Follow, From: c.Start,
+		Limit: c.Limit, Last: c.Last, Latest: c.Latest,
+	}
+	if c.Gone {
+		config.OnGone = func(weir.Removal) { say(object{"item": object{"gone": true}}) }
+	}
+	for e, err := range c.client.Read(ctx, config) {
+		if err != nil {
+			return err
+		}
+		if e.Attributes == nil {
+			e.Attributes = weir.Attributes{}
+		}
+		say(object{"item": object{
+			"id": e.ID, "namespace": e.Namespace, "cursor": e.Cursor, "attributes": e.Attributes,
+			"text": string(e.Data), "hex": hex.EncodeToString(e.Data),
+		}})
+	}
+	return nil
+}
+
+func increment(history []weir.Event) ([]weir.NewEvent, error) {
+	return []weir.NewEvent{{Data: fmt.Append(nil, len(history)+1)}}, nil
+}
+
+func (c command) withdraw(history []weir.Event) ([]weir.NewEvent, error) {
+	balance := 0
+	for _, event := range history {
+		balance += must(strconv.Atoi(string(event.Data)))
+	}
+	if balance >= c.Amount {
+		return []weir.NewEvent{{Data: fmt.Append(nil, -c.Amount)}}, nil
+	}
+	if c.Raises {
+		return nil, errors.New("not enough money")
+	}
+	return nil, nil
+}
+
+func (c command) transact(ctx context.Context) (any, error) {
+	tx := weir.Transaction{Key: c.Key}
+	for _, p := range c.Parts {
+		switch {
+		case p.Events != nil:
+			tx.Parts = append(tx.Parts, weir.Append(p.Namespace, p.expectation(), p.events()...))
+		case p.Keep != nil:
+			tx.Parts = append(tx.Parts, weir.TrimKeep(p.Namespace, *p.Keep))
+		default:
+			tx.Parts = append(tx.Parts, weir.Check(p.Namespace, p.expectation()))
+		}
+	}
+	committed, err := c.client.Transact(ctx, tx)
+	parts := []object{}
+	for i, p := range committed.Parts {
+		version := orNull(p.Version, c.Parts[i].Expect != nil)
+		parts = append(parts, object{"count": p.Count, "version": version})
+	}
+	return object{"repeated": committed.Repeated, "parts": parts}, err
+}
+
+func (c command) work(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	config := weir.WorkConfig{Subscription: c.Subscription, Batch: c.Batch, Idle: c.Idle.duration()}
+	handled := 0
+	return c.client.Work(ctx, config, func(ctx context.Context, job *weir.Job) error {
+		if handled++; handled == c.StopAfter {
+			defer stop()
+		}
+		say(object{"item": object{"id": job.ID, "text": string(job.Data), "attempt": job.Attempt}})
+		if c.Hold {
+			if err := input.Decode(new(any)); err != nil {
+				return err
+			}
+		}
+		if c.Reply {
+			if _, err := job.Reply(ctx, bytes.ToUpper(job.Data)); err != nil {
+				return err
+			}
+		}
+		if job.Attempt > c.Fail {
+			return nil
+		}
+		if c.Delay != nil {
+			return weir.RetryAfter(errors.New("failed"), c.Delay.duration())
+		}
+		return errors.New("failed")
+	})
+}
+
+func (c command) benchProduce(ctx context.Context) error {
+	events := slices.Repeat([]weir.NewEvent{{Data: bytes.Repeat([]byte("x"), c.Size)}}, c.Count)
+	for range c.Batches {
+		if _, err := c.client.ProduceBatch(ctx, c.Namespace, events); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c command) benchRead(ctx context.Context) (size int, err error) {
+	config := weir.ReadConfig{Patterns: []string{weir.QuotePattern(c.Namespace)}}
+	for event, err := range c.client.Read(ctx, config) {
+		if err != nil {
+			return 0, err
+		}
+		size += len(event.Data)
+	}
+	return size, nil
+}
