@@ -18,7 +18,6 @@ import java.util.Optional;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Flow;
-import java.util.concurrent.Future;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicBoolean;
 
@@ -31,6 +30,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class Exchange extends InputStream {
   private static final int PIECES_AHEAD = 16;
   private static final int DOCUMENT_BYTES_MAX = 512 << 20;
+  private static final int WHOLE_BODY_BYTES_MAX = 1 << 20; // each write copies the whole rest
   private static final Object END = new Object();
 
   final String node;
@@ -41,7 +41,7 @@ final class Exchange extends InputStream {
 
   private final CompletableFuture<Flow.Subscription> subscription = new CompletableFuture<>();
   private final AtomicBoolean maySend = new AtomicBoolean(true);
-  private volatile Future<?> response;
+  private volatile CompletableFuture<?> response;
   private volatile boolean complete;
   private HttpResponse.ResponseInfo head;
   private Iterator<ByteBuffer> buffers = Collections.emptyIterator();
@@ -169,7 +169,29 @@ final class Exchange extends InputStream {
     public void subscribe(Flow.Subscriber<? super ByteBuffer> subscriber) {
       // HttpClient fails a request whose body is shorter than announced.
       int length = maySend.getAndSet(false) ? body.length : 0;
-      HttpRequest.BodyPublishers.ofByteArray(body, 0, length).subscribe(subscriber);
+      if (length == 0 || length > WHOLE_BODY_BYTES_MAX) {
+        HttpRequest.BodyPublishers.ofByteArray(body, 0, length).subscribe(subscriber);
+      } else {
+        subscriber.onSubscribe(new WholeBody(body, subscriber, new AtomicBoolean()));
+      }
+    }
+  }
+
+  /** Sends a body in one piece, where {@code ofByteArray} copies and writes 16 KiB at a time. */
+  private record WholeBody(
+      byte[] body, Flow.Subscriber<? super ByteBuffer> subscriber, AtomicBoolean done)
+      implements Flow.Subscription {
+    @Override
+    public void request(long count) {
+      if (!done.getAndSet(true)) {
+        subscriber.onNext(ByteBuffer.wrap(body));
+        subscriber.onComplete();
+      }
+    }
+
+    @Override
+    public void cancel() {
+      done.set(true);
     }
   }
 
@@ -194,6 +216,10 @@ final class Exchange extends InputStream {
     public void onComplete() {
       complete = true;
       arrivals.add(END);
+      if (response != null) {
+        // HttpClient would do this in the common pool, which on two cores starts a new thread.
+        response.complete(null);
+      }
     }
   }
 }

@@ -5,10 +5,10 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import com.fasterxml.jackson.core.JsonFactoryBuilder;
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.StreamReadConstraints;
+import com.fasterxml.jackson.core.util.ByteArrayBuilder;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.util.Base64;
@@ -46,7 +46,7 @@ final class Json {
   }
 
   static <T> byte[] lines(List<? extends T> values, Encoder<T> encoder) {
-    var bytes = new ByteArrayOutputStream();
+    var bytes = new ByteArrayBuilder();
     try (JsonGenerator out = MAPPER.createGenerator(bytes)) {
       for (T value : values) {
         encoder.write(value, out);

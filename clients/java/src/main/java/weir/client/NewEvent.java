@@ -3,6 +3,7 @@ package weir.client;
 import static java.util.Objects.requireNonNull;
 
 import com.fasterxml.jackson.core.JsonGenerator;
+import com.fasterxml.jackson.core.io.SerializedString;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -13,6 +14,8 @@ import java.util.Optional;
 
 /** An event to store. It is immutable: each {@code with} method returns a changed copy. */
 public final class NewEvent {
+  private static final SerializedString DATA = new SerializedString("data");
+
   private final Object data; // a String or a byte[]
   private final Parameters fields;
   private final Map<String, List<?>> attributes;
@@ -76,10 +79,13 @@ public final class NewEvent {
     if (data instanceof byte[] bytes) {
       out.writeBinaryField("data_base64", bytes);
     } else {
-      out.writeStringField("data", (String) data);
+      out.writeFieldName(DATA);
+      out.writeString((String) data);
     }
-    for (var field : fields.values().entrySet()) {
-      out.writeObjectField(field.getKey(), field.getValue());
+    if (fields != Parameters.NONE) {
+      for (var field : fields.values().entrySet()) {
+        out.writeObjectField(field.getKey(), field.getValue());
+      }
     }
     if (!attributes.isEmpty()) {
       out.writeObjectField("attributes", attributes);
