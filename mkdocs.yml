@@ -58,6 +58,10 @@ nav:
           - Overview: packages.md
           - Python: repository/clients/python/README.md
           - JavaScript: repository/clients/js/README.md
+          - Go: repository/clients/go/README.md
+          - Java: repository/clients/java/README.md
+          - Rust: repository/clients/rust/README.md
+          - Elixir: repository/clients/elixir/README.md
   - Operate:
       - Installing: install.md
       - Containers: containers.md
