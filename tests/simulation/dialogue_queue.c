@@ -23,6 +23,7 @@ enum {
     KEEPER_MS = 4000, // for a checkpoint, and some rounds of the keeper
     LONG_WAIT_MS = 3600000,
     LONG_DELAY_MS = 40000, // it outlasts a restart
+    RETRY_MAX_MS = 2500,
 };
 
 // An inherited lease gives way to the ACK or EXTEND of an earlier holder. A restart of one node
@@ -59,6 +60,7 @@ struct queue {
     bool has_key;
     unsigned attempts_max; // 0: leases end
     unsigned ack_wait_ms;
+    unsigned retry_delay_ms;
     unsigned checkpoint_every;
     unsigned checkpoint_after_ms;
     unsigned generation;
@@ -147,6 +149,8 @@ static void create(struct queue *queue)
                    queue->has_key ? "group-key=namespace&" : "");
     text_add(&dialogue->request, "checkpoint-every=%u&checkpoint-after=%ums&",
              queue->checkpoint_every, queue->checkpoint_after_ms);
+    text_add(&dialogue->request, "retry-delay=%ums&retry-delay-max=%ums&", queue->retry_delay_ms,
+             RETRY_MAX_MS);
     add_start(queue);
     dialogue_call(dialogue, 201);
     dialogue_spread(dialogue);
@@ -246,6 +250,28 @@ static void check_saved(struct queue *queue)
                              "is older than the acknowledgement of event %s", job->id);
         }
     }
+}
+
+// Every open job keeps an attempt, and no lease ends. The change must not hide a missing
+// checkpoint.
+static void tune(struct queue *queue)
+{
+    struct dialogue *dialogue = queue->dialogue;
+    unsigned refusals = 0;
+    for (const struct job *job = queue->jobs; job < queue->jobs + queue->jobs_count; job++) {
+        refusals = MAX(refusals, is_open(job) ? job->refusals : 0);
+    }
+    world_pass(dialogue->world, queue->checkpoint_after_ms + 2 * MARGIN_MS);
+    check_saved(queue);
+    queue->attempts_max = refusals + 1 + dialogue_below(dialogue, 3);
+    queue->ack_wait_ms = LONG_WAIT_MS + dialogue_below(dialogue, LONG_WAIT_MS);
+    queue->retry_delay_ms = dialogue_below(dialogue, 1000);
+    dialogue_begin(dialogue, "PATCH /subscriptions/q?attempts=%u&ack-wait=%ums&retry-delay=%ums",
+                   queue->attempts_max, queue->ack_wait_ms, queue->retry_delay_ms);
+    dialogue_call(dialogue, 200);
+    dialogue_require(dialogue, member_number(dialogue->answer, "ack_wait_ms") == queue->ack_wait_ms,
+                     "has the old ack wait");
+    dialogue_spread(dialogue);
 }
 
 // --- Getting events ----------------------------------------------------------------------------
@@ -385,6 +411,7 @@ static bool has_other_owner(const struct queue *queue, const struct job *job, un
 struct settling {
     enum settle_kind which;
     unsigned delay_ms;
+    bool has_delay;
     uint64_t sent_ms;
     const struct ticket *tickets[LIMIT_MAX];
     unsigned count;
@@ -421,7 +448,9 @@ static const char *apply_settle(struct queue *queue, const struct settling *sett
         return "ended";
     }
     if (which == SETTLE_NACK) {
-        refuse(queue, job, settling->sent_ms + settling->delay_ms);
+        unsigned backoff_ms = MIN(queue->retry_delay_ms << MIN(job->refusals, 16), RETRY_MAX_MS);
+        refuse(queue, job,
+               settling->sent_ms + (settling->has_delay ? settling->delay_ms : backoff_ms));
         return "settled";
     }
     job->is_recounted |= job->state == JOB_WAITING || is_at_other;
@@ -465,8 +494,10 @@ static void settle(struct queue *queue)
     unsigned first =
         queue->tickets_count - 1 - dialogue_below(dialogue, MIN(queue->tickets_count, back_max));
     unsigned end = first + 1 + dialogue_below(dialogue, LIMIT_MAX);
-    struct settling settling = {
-        .which = which, .delay_ms = delay_ms, .sent_ms = dialogue_now_ms(dialogue)};
+    struct settling settling = {.which = which,
+                                .delay_ms = delay_ms,
+                                .has_delay = delay_ms > 0 || first % 4 == 0,
+                                .sent_ms = dialogue_now_ms(dialogue)};
     dialogue_begin(dialogue, "POST /subscriptions/q/%s", VERBS[which]);
     for (unsigned i = first; i < MIN(end, queue->tickets_count); i++) {
         const struct ticket *ticket = &queue->tickets[i];
@@ -483,7 +514,7 @@ static void settle(struct queue *queue)
     if (settling.count == 0) {
         return;
     }
-    if (which == SETTLE_NACK) {
+    if (which == SETTLE_NACK && settling.has_delay) {
         text_add(&dialogue->request, "&delay=%ums", delay_ms);
     }
     dialogue_http(dialogue, "", bytes_of(NULL, 0));
@@ -552,12 +583,15 @@ static void restart(struct queue *queue, bool is_planned)
 // Both sides of a partition change the subscription. In the end all nodes must list the same one.
 static void change_on_both_sides(struct dialogue *dialogue)
 {
-    static const char *const CHANGES[] = {"DELETE /subscriptions/q", "PUT /subscriptions/q",
-                                          "POST /subscriptions/q/reset?from=end"};
+    static const char *const CHANGES[] = {
+        "DELETE /subscriptions/q", "PUT /subscriptions/q", "POST /subscriptions/q/reset?from=end",
+        "PATCH /subscriptions/q?concurrency=5", "PATCH /subscriptions/q?concurrency=6&attempts=7"};
+    uint64_t concurrency = 0;
+    uint64_t attempts = 0;
     char first[DIALOGUE_ID_LENGTH] = "";
     dialogue_part_first_machine(dialogue, true);
-    for (unsigned i = 0; i < 5; i++) {
-        dialogue_begin(dialogue, "%s", CHANGES[dialogue_below(dialogue, 3)]);
+    for (unsigned i = 0; i < 8; i++) {
+        dialogue_begin(dialogue, "%s", CHANGES[dialogue_below(dialogue, 5)]);
         dialogue_http(dialogue, "", bytes_of(NULL, 0));
     }
     dialogue_part_first_machine(dialogue, false);
@@ -568,8 +602,14 @@ static void change_on_both_sides(struct dialogue *dialogue)
         struct bytes generation = member_text(dialogue->answer, "generation");
         if (i == 0) {
             snprintf(first, sizeof first, "%s", generation.data);
+            concurrency = member_number(dialogue->answer, "concurrency");
+            attempts = member_number(dialogue->answer, "attempts");
         }
-        dialogue_require(dialogue, bytes_are(generation, first), "differs between the nodes");
+        dialogue_require(dialogue,
+                         bytes_are(generation, first) &&
+                             member_number(dialogue->answer, "concurrency") == concurrency &&
+                             member_number(dialogue->answer, "attempts") == attempts,
+                         "differs between the nodes");
     }
 }
 
@@ -595,6 +635,8 @@ static void take_step(struct queue *queue)
         take_again(queue);
     } else if (kind < 173) {
         remove_finished(queue);
+    } else if (kind < 178 && queue->attempts_max > 0) {
+        tune(queue);
     } else if (kind < 184) {
         world_pass(dialogue->world, dialogue_below(dialogue, SHORT_WAIT_MS));
         check_saved(queue);

@@ -71,10 +71,15 @@ static void change(struct group_operator *operator)
     uint64_t kind = random_below(&operator->random, 100);
     request.subscriptions.which = kind < 60   ? SUBSCRIPTIONS_RESET
                                   : kind < 80 ? SUBSCRIPTIONS_DELETE
+                                  : kind < 93 ? SUBSCRIPTIONS_TUNE
                                               : SUBSCRIPTIONS_SHOW;
     request.subscriptions.name = bytes_of_text(ledger->name);
     if (request.subscriptions.which == SUBSCRIPTIONS_RESET) {
         choose_start(operator, & request.subscriptions.start, &cursor);
+    } else if (request.subscriptions.which == SUBSCRIPTIONS_TUNE) {
+        struct tuning *tuning = &request.subscriptions.tuning;
+        tuning_set(tuning, TUNING_RETRY_DELAY, (uint32_t)between(operator, 0, 500));
+        tuning_set(tuning, TUNING_RETRY_DELAY_MAX, (uint32_t)between(operator, 1, 2000));
     }
     world_trace(ledger->world, "change of a group", ledger->index, kind, operator->client.machine);
     plain_client_send(&operator->client, &request);

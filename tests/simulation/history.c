@@ -62,13 +62,21 @@ const struct history_chunk *history_chunk_of(const struct history_strand *strand
     return &strand->chunks[chunk];
 }
 
+static bool is_barrier_for(const struct history_event *later, const struct history_event *event)
+{
+    if (later->kind == KIND_DELETION) {
+        return true;
+    }
+    return event->kind == KIND_TUNING ? later->tuned == event->tuned : later->kind == KIND_RESET;
+}
+
 static bool has_barrier(const struct history *history, const struct history_event *event)
 {
     for (uint32_t actor = 1; actor < history->strands_count; actor++) {
         const struct history_strand *strand = history->strands[actor];
         for (uint32_t i = 0; strand && i < strand->events_count; i++) {
             const struct history_event *other = &strand->events[i];
-            if (other->kind == KIND_BARRIER && other->subscription == event->subscription &&
+            if (is_barrier_for(other, event) && other->subscription == event->subscription &&
                 event_id_compare(other->generation, event->generation) > 0 &&
                 (!strand->is_sealed || other->counter <= strand->seal)) {
                 return true;
@@ -82,7 +90,8 @@ bool history_may_be_superseded(const struct history *history, const struct histo
                                uint32_t index)
 {
     uint8_t kind = strand->events[index].kind;
-    if (kind == KIND_CREATION || kind == KIND_BARRIER) {
+    if (kind == KIND_CREATION || kind == KIND_RESET || kind == KIND_DELETION ||
+        kind == KIND_TUNING) {
         return has_barrier(history, &strand->events[index]);
     }
     if (kind != KIND_CHECKPOINT && kind != KIND_REMOVAL) {

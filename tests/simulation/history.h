@@ -37,7 +37,9 @@ enum event_kind {
     KIND_CHECKPOINT,
     KIND_PARKED,
     KIND_CREATION, // of a subscription
-    KIND_BARRIER,  // a reset or a deletion
+    KIND_RESET,
+    KIND_DELETION,
+    KIND_TUNING,
 };
 
 struct history_event {
@@ -46,6 +48,7 @@ struct history_event {
     uint16_t place;        // in its produce
     uint8_t name;          // NAME_SYSTEM: the system's
     uint8_t name_at_issue; // stays when the event is lost
+    uint8_t tuned;         // KIND_TUNING: its options
     struct event_id was;   // the id under which it was issued before; actor 0: it was not
     struct event_id now;   // the id under which it is issued again; actor 0: it is not
     uint64_t timestamp_ms;

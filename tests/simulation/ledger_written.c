@@ -129,6 +129,9 @@ static void take_record(struct ledger *ledger, struct event_id id, uint32_t chun
                         id.actor, ledger->name);
         return;
     }
+    if (event.kind == SUBSCRIPTION_TUNED) {
+        return; // it excuses nothing that a consumer sees
+    }
     bool is_checkpoint = event.kind == SUBSCRIPTION_CHECKPOINT;
     struct ledger_records *records = is_checkpoint ? &ledger->checkpoints : &ledger->changes;
     records->items =

@@ -484,7 +484,11 @@ static enum event_kind classify_event(const struct event *event, struct event_id
     if (about.kind == SUBSCRIPTION_CHECKPOINT) {
         return KIND_CHECKPOINT;
     }
-    return about.kind == SUBSCRIPTION_CREATED ? KIND_CREATION : KIND_BARRIER;
+    added->tuned = (uint8_t)about.tuning.given;
+    return about.kind == SUBSCRIPTION_CREATED ? KIND_CREATION
+           : about.kind == SUBSCRIPTION_TUNED ? KIND_TUNING
+           : about.kind == SUBSCRIPTION_RESET ? KIND_RESET
+                                              : KIND_DELETION;
 }
 
 void removal_book_take(struct removal_book *book, const struct machine *writer,

@@ -328,11 +328,51 @@ START_TEST(a_definition_that_is_too_long_changes_nothing)
 }
 END_TEST
 
+START_TEST(each_option_has_its_newest_tuning_since_the_creation)
+{
+    enum { COUNT = 6, ORDERS = 720 };
+    struct subscription_event events[COUNT] = {
+        {SUBSCRIPTION_TUNED, {1, 1}},
+        {SUBSCRIPTION_DELETED, {2, 1}},
+        {SUBSCRIPTION_CREATED, {3, 1}, .start = bytes_of_text("\x80")},
+        {SUBSCRIPTION_TUNED, {4, 1}},
+        {SUBSCRIPTION_TUNED, {4, 2}},
+        {SUBSCRIPTION_RESET, {5, 3}, .start = bytes_of_text("\x80"), .origin = {3, 1}},
+    };
+    struct subscription_definition expected;
+    subscription_definition_init(&expected);
+    expected.backoff.delay_ms = 100;
+    events[2].definition = events[5].definition = expected;
+    expected.concurrency = 2;
+    expected.attempts = 0;
+    tuning_set(&events[0].tuning, TUNING_ACK_WAIT, 1);
+    tuning_set(&events[3].tuning, TUNING_CONCURRENCY, 2);
+    tuning_set(&events[3].tuning, TUNING_ATTEMPTS, 3);
+    tuning_set(&events[4].tuning, TUNING_ATTEMPTS, 0);
+    for (unsigned order = 0; order < ORDERS; order++) {
+        unsigned left[COUNT] = {0, 1, 2, 3, 4, 5};
+        struct subscription_fold *fold;
+        struct subscription_definition folded;
+        ck_assert_int_eq(subscription_fold_new(&fold), 0);
+        for (unsigned count = COUNT, rest = order; count > 0; rest /= count--) {
+            ck_assert_int_eq(subscription_fold_add(fold, &events[left[rest % count]]), 0);
+            left[rest % count] = left[count - 1];
+        }
+        subscription_fold_definition(fold, &folded);
+        ck_assert(subscription_definition_equal(&folded, &expected));
+        ck_assert_uint_eq(subscription_fold_tuning(fold, events[3].id).given,
+                          1 << TUNING_CONCURRENCY);
+        subscription_fold_free(fold);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("subscription_fold");
     suite_add(suite, every_order_amounts_to_what_the_rules_say);
     suite_add(suite, history_takes_no_memory);
     suite_add(suite, a_definition_that_is_too_long_changes_nothing);
+    suite_add(suite, each_option_has_its_newest_tuning_since_the_creation);
     return check_main(suite);
 }

@@ -151,6 +151,8 @@ static void assert_same_subscriptions(const struct request_subscriptions *a,
     assert_same_bytes(a->rights, b->rights);
     assert_same_bytes(a->reason, b->reason);
     ck_assert_int_eq(a->has_ended, b->has_ended);
+    ck_assert_int_eq(a->shows_backoff, b->shows_backoff);
+    ck_assert_mem_eq(&a->tuning, &b->tuning, sizeof a->tuning);
     assert_same_start(&a->start, &b->start);
     ck_assert(subscription_definition_equal(&a->definition, &b->definition));
 }

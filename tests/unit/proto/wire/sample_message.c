@@ -133,9 +133,16 @@ static void sample_subscriptions(struct sample *sample, struct request_subscript
 {
     subscriptions->after = after(sample);
     subscriptions->which =
-        (enum subscriptions_request_kind)random_below(&sample->random, SUBSCRIPTIONS_REPORT + 1);
+        (enum subscriptions_request_kind)random_below(&sample->random, SUBSCRIPTIONS_TUNE + 1);
+    bool is_tuning = subscriptions->which == SUBSCRIPTIONS_TUNE;
+    subscriptions->tuning = (struct tuning){0};
+    if (is_tuning) {
+        tuning_set(&subscriptions->tuning,
+                   (enum tuning_option)random_below(&sample->random, TUNING_OPTIONS), 7);
+    }
+    subscriptions->shows_backoff = subscriptions->which <= SUBSCRIPTIONS_SHOW && toss(sample);
     subscriptions->mode =
-        !subscriptions_is_change(subscriptions->which)
+        is_tuning || !subscriptions_is_change(subscriptions->which)
             ? CHANGE_PLAIN
             : (enum change_mode)random_below(&sample->random, CHANGE_HARMLESS + 1);
     subscriptions->name = bytes_up_to(sample, 256);

@@ -211,6 +211,10 @@ static bool takes_further_elements(struct bytes message)
 {
     struct request request;
     ck_assert_int_eq(request_decode(message, &request, NULL), 0);
+    if (request.kind == REQUEST_SUBSCRIPTIONS &&
+        request.subscriptions.which <= SUBSCRIPTIONS_SHOW) {
+        return request.subscriptions.shows_backoff; // their last element
+    }
     return has_all_elements(message) && !request_is_irreversible(&request);
 }
 
@@ -355,7 +359,7 @@ START_TEST(what_comes_from_a_later_version_is_unsupported)
         "95 0d 07 c0 a161 81 08 c3",       // marks
         "95 0d 07 c0 a161 81 02 92 06 01", // the last N
         "95 0d 07 c0 a161 81 0d 91 04",    // a kind of key
-        "97 10 07 c0 07 a0 a0 80",         // what to do with subscriptions
+        "97 10 07 c0 08 a0 a0 80",         // what to do with subscriptions
         "97 10 07 c0 00 a0 a0 81 05 01",   // a consumer's option
         "97 10 07 c0 00 a0 a0 81 0a c3",   // the same
     };

@@ -142,11 +142,50 @@ START_TEST(changes_stay_during_a_backup)
 }
 END_TEST
 
+static void tune(const char *name, enum tuning_option option, uint32_t value)
+{
+    struct tuning tuning = {0};
+    bool is_done = false;
+    tuning_set(&tuning, option, value);
+    const struct change_order order = {
+        .kind = SUBSCRIPTION_TUNED, .name = bytes_of_text(name), .tuning = &tuning};
+    groups_order_change(groups_at(0), &order, note_done, &is_done);
+    cluster_settle(&cluster);
+    ck_assert(is_done);
+}
+
+START_TEST(a_tuning_stays_until_the_next_one_or_a_deletion)
+{
+    begin(1);
+    change(0, SUBSCRIPTION_CREATED, "gone", 1);
+    tune("gone", TUNING_ATTEMPTS, 1);
+    change(0, SUBSCRIPTION_DELETED, "gone", 1);
+    tune("mail", TUNING_CONCURRENCY, 2);
+    change(0, SUBSCRIPTION_RESET, "mail", 1);
+    for (uint32_t i = 1; i <= MANY; i++) {
+        tune("mail", TUNING_ATTEMPTS, i);
+    }
+    cause_pass(PER_PASS);
+    ck_assert_uint_eq(stored_at(0, SUBSCRIPTIONS_NAMESPACE "mail"), 3);
+    ck_assert_uint_eq(stored_at(0, SUBSCRIPTIONS_NAMESPACE "gone"), 1);
+
+    struct group_row row = {0};
+    cluster_node_close(&cluster, 0);
+    keeper_node_open(0);
+    ck_assert_int_eq(groups_look(groups_at(0), bytes_of_text("mail"), false, &row), 0);
+    ck_assert_uint_eq(row.definition.concurrency, 2);
+    ck_assert_uint_eq(row.definition.attempts, MANY);
+    version_vector_deinit(&row.cursor);
+    keeper_cluster_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/retention/superseded");
     suite_add(suite, only_the_last_reset_or_deletion_stays_and_a_restart_finds_it);
     suite_add(suite, a_reset_supersedes_nothing_until_every_member_holds_it);
     suite_add(suite, changes_stay_during_a_backup);
+    suite_add(suite, a_tuning_stays_until_the_next_one_or_a_deletion);
     return check_main(suite);
 }

@@ -394,6 +394,87 @@ START_TEST(an_event_that_was_claimed_out_of_turn_returns_to_its_place_in_its_key
 }
 END_TEST
 
+static void hand_out_one(void)
+{
+    group_begin(&fixture, "");
+    join(&fixture, 1, 1);
+    offer(&fixture, 1, 1, 1);
+    ck_assert_str_eq(group_does(&fixture), "1<1.1");
+}
+
+static void expect_after(int64_t ms, const char *action)
+{
+    wait_ms(&fixture, ms - 1);
+    ck_assert_str_eq(group_does(&fixture), "");
+    wait_ms(&fixture, 1);
+    ck_assert_ptr_nonnull(strstr(group_does(&fixture), action));
+}
+
+START_TEST(the_backoff_doubles_up_to_its_maximum)
+{
+    static const int64_t PAUSES_MS[] = {100, 200, 350, 350};
+    fixture.definition.backoff = (struct retry_backoff){100, 350};
+    fixture.definition.attempts = 0;
+    hand_out_one();
+    for (size_t i = 0; i < sizeof PAUSES_MS / sizeof *PAUSES_MS; i++) {
+        nack(&fixture, 1, 1, 1, 1, 0, "");
+        expect_after(PAUSES_MS[i], "1<1.1");
+    }
+    nack(&fixture, 1, 1, 1, 1, 20, "");
+    expect_after(20, "1<1.1");
+    nack(&fixture, 1, 1, 1, 1, NACK_AT_ONCE_MS, "");
+    ck_assert_str_eq(group_does(&fixture), "1<1.1#7");
+}
+END_TEST
+
+START_TEST(silence_that_counts_as_a_failure_gets_the_backoff)
+{
+    fixture.definition.backoff.delay_ms = 200000;
+    hand_out_one();
+    expect_after(30000, "1<1.1#2");
+    wait_ms(&fixture, 30000);
+    ck_assert_str_eq(group_does(&fixture), "");
+    expect_after(200000, "1<1.1#3");
+}
+END_TEST
+
+START_TEST(a_longer_ack_wait_applies_to_events_in_flight)
+{
+    hand_out_one();
+    fixture.definition.ack_wait_ms = 50000;
+    group_tune(fixture.group, &fixture.definition, fixture.now);
+    expect_after(50000, "1<1.1#2");
+}
+END_TEST
+
+START_TEST(a_shorter_ack_wait_applies_only_to_later_consumers)
+{
+    uint64_t counted;
+    hand_out_one();
+    fixture.definition.ack_wait_ms = 500;
+    group_tune(fixture.group, &fixture.definition, fixture.now);
+    ck_assert_int_eq(
+        group_extend(fixture.group, 1, &(struct done_range){1, 1, 1}, fixture.now, &counted),
+        GROUP_ACKED);
+    join(&fixture, 2, 1);
+    offer(&fixture, 1, 2, 1);
+    ck_assert_str_eq(group_does(&fixture), "2<1.2");
+    ck_assert_int_eq(group_due_ms(&fixture), 500);
+    ack(&fixture, 2, 1, 2, 2);
+    ck_assert_int_eq(group_due_ms(&fixture), 30000);
+}
+END_TEST
+
+START_TEST(fewer_attempts_park_a_delayed_event_when_it_is_due)
+{
+    hand_out_one();
+    nack(&fixture, 1, 1, 1, 1, 100, "why");
+    fixture.definition.attempts = 1;
+    group_tune(fixture.group, &fixture.definition, fixture.now);
+    expect_after(100, "park:1.1");
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -417,6 +498,11 @@ int main(void)
         what_is_given_back_with_a_delay_comes_after_it,
         what_is_given_back_comes_after_what_is_delayed_of_its_key,
         an_event_that_was_claimed_out_of_turn_returns_to_its_place_in_its_key,
+        the_backoff_doubles_up_to_its_maximum,
+        silence_that_counts_as_a_failure_gets_the_backoff,
+        a_longer_ack_wait_applies_to_events_in_flight,
+        a_shorter_ack_wait_applies_only_to_later_consumers,
+        fewer_attempts_park_a_delayed_event_when_it_is_due,
     };
     Suite *suite = suite_create("group acks");
     for (size_t i = 0; i < sizeof tests / sizeof *tests; i++) {
