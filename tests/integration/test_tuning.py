@@ -165,6 +165,17 @@ def exec_uses_the_retry_delay_of_the_subscription_unless_it_has_its_own(folder: 
     expect_equal(data_of(server.events("-n", "/$weir/parked/s")), ["own", "shared"])
 
 
+@test
+def a_running_exec_learns_of_a_change(folder: str) -> None:
+    server = Server(folder)
+    create(server, "s", namespace="/a", retry_delay="10ms")
+    worker = server.weir_start("exec", "--subscription", "s", "--", "false")
+    wait_until(lambda: show(server)["attached"], "the worker")
+    patch(server, attempts=77)
+    server.produce("/a", "job")
+    worker.stderr.wait_line("attempt .* of 77", 30)
+
+
 @slow_test
 def a_member_of_version_1_0_0_prevents_changes_and_can_still_read_them(folder: str) -> None:
     old = Programs("c074c96")

@@ -189,6 +189,30 @@ static void change_subscription(enum subscriptions_request_kind which, enum star
     change_subscription_at(0, which, start);
 }
 
+START_TEST(a_lost_tuning_holds_on_all_members)
+{
+    struct request request = {
+        .kind = REQUEST_SUBSCRIPTIONS,
+        .subscriptions = {.which = SUBSCRIPTIONS_TUNE, .name = bytes_of_text("s")}};
+    tuning_set(&request.subscriptions.tuning, TUNING_ATTEMPTS, 3);
+    keeper_cluster_open(2);
+    change_subscription(SUBSCRIPTIONS_CREATE, START_END);
+    cluster_pass_ms(&cluster, 1000);
+    cluster_node_close(&cluster, 1);
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert_uint_eq(ask(0, request).error, 0);
+    lose_newest_event(SUBSCRIPTIONS_NAMESPACE "s");
+    for (unsigned i = 0; i < 2; i++) {
+        struct progress progress;
+        ck_assert_int_eq(
+            groups_stored_progress(driver_of(i)->groups, bytes_of_text("s"), &progress), 0);
+        ck_assert_uint_eq(progress.definition.attempts, 3);
+        position_deinit(&progress.done);
+    }
+    keeper_cluster_close();
+}
+END_TEST
+
 // The index chooses a deletion, a reset to the beginning, or a creation after a deletion.
 START_TEST(a_lost_change_of_a_subscription_holds_on_all_members)
 {
@@ -388,5 +412,6 @@ int main(void)
     suite_add(suite, a_full_member_removes_no_jobs_by_an_outdated_position);
     suite_add(suite, one_policy_frees_all_full_members);
     suite_add(suite, a_told_policy_after_a_seal_is_taken_back);
+    suite_add(suite, a_lost_tuning_holds_on_all_members);
     return check_main(suite);
 }
