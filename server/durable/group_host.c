@@ -292,6 +292,10 @@ static void take_tuning(struct hosting *hosting)
 {
     struct subscription_definition definition;
     subscription_fold_definition(hosting->durable->fold, &definition);
+    if (definition.concurrency < hosting->definition.concurrency ||
+        definition.ack_wait_ms < hosting->definition.ack_wait_ms) {
+        holders_unseat_waiting(hosting);
+    }
     hosting->definition.concurrency = definition.concurrency;
     hosting->definition.ack_wait_ms = definition.ack_wait_ms;
     hosting->definition.retry_delay_ms = definition.backoff.delay_ms;

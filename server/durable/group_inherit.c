@@ -62,6 +62,7 @@ static int inherit_run(struct tail_reader *reader, const struct recorded_run *ru
         .failures = run->failures,
         .ending = run->ending,
         .is_retry = run->is_retry,
+        .wait_ms = run->wait_ms,
     };
     if (run->holder_kind != TAIL_NOBODY && left_ms > -LEASE_FORGOTTEN_MS) {
         int64_t grace_ms = lease_grace_ms(hosting);

@@ -714,6 +714,21 @@ struct instant holders_turn(struct hosting *hosting)
     return instant_earlier(due, instant_earlier(lease_jobs_due(hosting), named_due(hosting)));
 }
 
+void holders_unseat_waiting(struct hosting *hosting)
+{
+    lease_jobs_wake(hosting, INSTANT_NEVER);
+    LIST_FOR_EACH(&hosting->jobs, link)
+    {
+        struct lease_job *job = container_of(link, struct lease_job, link);
+        struct holder *holder = job->holder;
+        if (holder && holder->state == HOLDER_WAITING && may_holder_sleep(holder)) {
+            job->holder = NULL;
+            holder->job = NULL;
+            holder_release(holder);
+        }
+    }
+}
+
 // A PENDING that reads its events has been applied already, so it is answered here.
 void holders_refuse_jobs(struct hosting *hosting)
 {

@@ -85,6 +85,9 @@ struct instant holders_turn(struct hosting *hosting);
 // something to do. Call it after the group's deliveries.
 void holders_check(struct hosting *hosting);
 
+// Makes the jobs that still wait for events look for a place again, under the group's new limits.
+void holders_unseat_waiting(struct hosting *hosting);
+
 // Finishes the jobs of a group that is handed over, so that they are made again.
 void holders_refuse_jobs(struct hosting *hosting);
 

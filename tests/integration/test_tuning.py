@@ -3,6 +3,7 @@
 
 import json
 import os
+from concurrent.futures import ThreadPoolExecutor, as_completed
 
 from cluster import Cluster
 from http_requests import ask, post
@@ -46,6 +47,36 @@ def position_leases_and_attempts_survive_a_change(folder: str) -> None:
     settle(server, "nack", again)
     wait_until(lambda: show(server)["parked"] == 1, "the parked job")
     expect_equal(show(server)["in_flight"], 1)
+
+
+@test
+def a_lease_keeps_its_longer_ack_wait_at_the_next_coordinator(folder: str) -> None:
+    server = Server(folder)
+    create(server, "s", namespace="/a", ack_wait="1h")
+    server.produce("/a", "held")
+    held = take(server)
+    patch(server, ack_wait="1ms")
+    server.restart()
+    settle(server, "extend", held)
+    expect_equal(take(server, "wait=200ms"), [])
+    expect_equal(show(server)["in_flight"], 1)
+
+
+@test
+def lower_limits_apply_to_workers_that_already_wait(folder: str) -> None:
+    server = Server(folder)
+    create(server, "s", namespace="/a", ack_wait="2h")
+    with ThreadPoolExecutor(3) as pool:
+        target = "/subscriptions/s/next?wait=30s"
+        polls = [pool.submit(post, server, target, status=200) for _ in range(3)]
+        wait_until(lambda: show(server)["consumers"] == 3, "the waiting workers")
+        patch(server, concurrency=1, ack_wait="1h")
+        server.produce("/a", "1", "2", "3")
+        for poll in as_completed(polls):
+            answer = poll.result().json()
+            expect_equal(show(server)["in_flight"], 1)
+            expect(answer["ack_wait_ms"] <= HOUR_MS, "the earlier ack wait", answer)
+            settle(server, "ack", answer["events"])
 
 
 @test

@@ -338,6 +338,9 @@ struct group_record {
     bool is_altered;    // inherited: it differs from its tail, so it must be written again
     consumer_id holder; // 0: the events are not leased
     struct instant due; // the end of the lease or delay
+    // Inherited: the time that was left when it was recorded. The holder's ack wait becomes at
+    // least as long, because the lease may be older than a tuning.
+    uint32_t wait_ms;
 };
 
 // Visits the records for a checkpoint, which count as written from then on. A result other than 0

@@ -265,6 +265,10 @@ int group_inherit(struct group *group, const struct group_record *run)
 {
     struct group_record record = *run;
     const uint16_t actor = run->first.actor;
+    struct consumer *holder = consumer_find(group, run->holder);
+    if (holder && holder->ack_wait.ns < duration_ms(run->wait_ms).ns) {
+        holder->ack_wait = duration_ms(run->wait_ms);
+    }
     int err = 0;
     record.count = 1;
     for (uint32_t i = 0; i < run->count && err == 0; i++, record.first.counter++) {

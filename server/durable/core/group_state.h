@@ -162,7 +162,7 @@ struct consumer {
     consumer_id id;
     uint64_t turn; // when it got something last: the lower, the longer it has waited
     int64_t credit;
-    struct duration ack_wait; // the group's longest since the consumer joined
+    struct duration ack_wait; // the group's longest since the consumer joined, or an inherited one
     uint32_t in_flight_max;
     uint32_t in_flight_count; // events
     uint32_t worked_count;    // of them, those that it says it works on
