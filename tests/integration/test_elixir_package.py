@@ -96,4 +96,13 @@ def a_self_signed_certificate_must_be_trusted_and_have_the_name(folder: str) -> 
     expect_equal(texts(node, "/a"), ["trusted"])
 
 
+@test
+def a_certificate_for_another_host_is_refused_at_an_ip_address(folder: str) -> None:
+    authority = Authority(f"{folder}/authority")
+    certificate, key = authority.sign("node", "DNS:other.invalid")
+    node = Server(folder, "--tls-certificate", certificate, "--tls-key", key)
+    client = Client("elixir", node, base="https://127.0.0.1", ca=authority.file)
+    client.fails("Unavailable", "produce", namespace="/a", data="untrusted")
+
+
 main()

@@ -205,7 +205,7 @@ defmodule Weir do
   Creates a durable subscription unless it exists. Other options than it has are a `:conflict`.
 
   The options are those of `weir subscriptions create`. `:retry_delay` is one second by default,
-  and doubles with each attempt, up to `:retry_delay_max`.
+  and doubles with each attempt, up to `:retry_delay_max`. Nodes up to 1.0.0 accept only 0.
   """
   @spec create_subscription(client(), String.t(), patterns(), [create_option()]) ::
           :ok | {:error, Error.t()}

@@ -152,6 +152,34 @@ defmodule WeirTest do
     assert error.message =~ ~r/got TOKEN$/
   end
 
+  test "options that are not a keyword list are not quoted" do
+    for opts <- [%{token: "secret"}, [{"token", "secret"}]] do
+      refute assert_raise(ArgumentError, fn -> Weir.child_spec(opts) end).message =~ "secret"
+    end
+  end
+
+  test "a repeated attribute key keeps all its values" do
+    start_client()
+    produce(attributes: [{:tag, "a"}, {:tag, ["b"]}, {"tag", "c"}])
+    assert_receive {:request, _, head}
+    assert head =~ "attr=tag%3Da&attr=tag%3Db&attr=tag%3Dc"
+  end
+
+  for {status, type, detail} <- [
+        {400, "invalid", "unknown parameter 'retry-delay'"},
+        {501, "needs_upgrade", "node 3 is too old"}
+      ] do
+    test "a default retry delay that gets #{status} is an error with a remedy" do
+      start_client()
+      %{ref: ref} = Task.async(Weir, :create_subscription, [@client, "s", "/a"])
+      assert_receive {:request, socket, _}
+      problem = %{type: "urn:weir:" <> unquote(type), detail: unquote(detail)}
+      answer(socket, unquote(status), problem)
+      assert {^ref, {:error, %{reason: :needs_upgrade} = error}} = assert_receive(_)
+      assert error.message =~ problem.detail and error.message =~ "retry_delay: 0"
+    end
+  end
+
   test "a forgotten ack is logged" do
     start_client()
     {:ok, subscription} = Weir.subscribe(@client, "s", self())

@@ -85,8 +85,13 @@ defmodule Weir.Codec do
   def data(binary) when is_binary(binary), do: binary
   def data(term), do: IO.iodata_to_binary(encode(term))
 
-  defp attributes(pairs),
-    do: Map.new(pairs || [], fn {key, value} -> {to_string(key), values(value)} end)
+  @doc "Returns all values of each key, which a keyword list may repeat."
+  @spec attributes(Weir.attributes() | nil) :: %{String.t() => [binary()]}
+  def attributes(pairs) do
+    (pairs || [])
+    |> Enum.group_by(fn {key, _} -> to_string(key) end, fn {_, value} -> value end)
+    |> Map.new(fn {key, all} -> {key, values(all)} end)
+  end
 
   defp values(list) when is_list(list), do: Enum.flat_map(list, &values/1)
 

@@ -11,6 +11,8 @@ defmodule Weir.Config do
 
   @spec new!(keyword()) :: t()
   def new!(opts) do
+    check!(Keyword.keyword?(opts), "the options must be a keyword list")
+
     opts =
       case Keyword.validate(opts, @options) do
         {:ok, opts} -> opts

@@ -2,7 +2,7 @@ defmodule Weir.Queue do
   @moduledoc false
   # The requests that concern a durable subscription. All are safe to repeat.
 
-  alias Weir.{Attempts, Cluster, Codec, Config, Error, Event, HTTP, Writer}
+  alias Weir.{Attempts, Codec, Config, Error, Event, HTTP, Writer}
 
   @changeable ~w(attempts ack_wait concurrency retry_delay retry_delay_max)a
   @fixed ~w(from since from_number attributes order group_key queue
@@ -22,24 +22,27 @@ defmodule Weir.Queue do
       {nil, others} -> create_with_default_delay(queue, others)
       # Nodes up to 1.0.0 behave like that, but refuse the parameter.
       {0, others} -> define(queue, "PUT", others)
-      _ -> define(queue, "PUT", opts)
+      _ -> create_with_delay(queue, opts)
     end
   end
 
-  # The default must not fail the call if the subscription has another delay, or a node is old.
-  defp create_with_default_delay({config, name} = queue, opts) do
-    case define(queue, "PUT", [retry_delay: @retry_delay_ms] ++ opts) do
-      {:error, error} when error.reason == :conflict ->
-        define(queue, "PUT", opts)
+  # The default must not fail the call if the subscription has another delay.
+  defp create_with_default_delay(queue, opts) do
+    with {:error, %Error{reason: :conflict}} <-
+           create_with_delay(queue, [retry_delay: @retry_delay_ms] ++ opts),
+         do: define(queue, "PUT", opts)
+  end
 
-      {:error, error} when error.reason in [:needs_upgrade, :bad_request] ->
-        with :ok <- define(queue, "PUT", opts) do
-          remedy = "upgrade all nodes, then set :retry_delay"
-          Cluster.warn_once(config.name, "#{inspect(name)} retries failures at once: #{remedy}")
-        end
-
-      result ->
-        result
+  # The caller may not know of the default delay, which a cluster with an old node refuses.
+  defp create_with_delay(queue, opts) do
+    with {:error, error} <- define(queue, "PUT", opts) do
+      if error.reason == :needs_upgrade or error.message =~ "unknown parameter 'retry-delay" do
+        remedy = "upgrade weir on all nodes, or pass retry_delay: 0"
+        message = "the cluster is too old for retry delays (#{error.message}): #{remedy}"
+        {:error, %{error | reason: :needs_upgrade, message: message}}
+      else
+        {:error, error}
+      end
     end
   end
 
@@ -112,7 +115,7 @@ defmodule Weir.Queue do
     own = [correlation: correlation || event.id, error: List.wrap(opts[:error])]
 
     Writer.produce(config, opts[:namespace] || event.namespace <> "/reply", [data],
-      attributes: Enum.concat(own, opts[:attributes]),
+      attributes: Map.merge(Codec.attributes(own), Codec.attributes(opts[:attributes])),
       parent: event.id,
       key: if(opts[:once], do: "reply-#{name}-#{event.id}")
     )

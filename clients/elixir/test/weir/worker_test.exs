@@ -59,6 +59,20 @@ defmodule Weir.WorkerTest do
     end
   end
 
+  test "a reply's attributes replace the default ones", %{name: name} do
+    {:ok, subscription} = Weir.subscribe(@client, name, self())
+    assert_receive {:events, [event]}
+    {:ok, _} = Weir.reply(subscription, event, "x", attributes: [correlation: "own"])
+    assert {:ok, [reply]} = Weir.read(@client, "/#{name}/reply")
+    assert reply.attributes["correlation"] == "own"
+  end
+
+  test "a failure may have an empty reason", %{name: name} do
+    {:ok, subscription} = Weir.subscribe(@client, name, self())
+    assert_receive {:events, events}
+    assert Weir.nack(subscription, events, reason: "") == :ok
+  end
+
   test "a worker exits if its subscription does not exist" do
     Process.flag(:trap_exit, true)
     {:ok, worker} = Weir.Worker.start_link(client: @client, subscription: "none", handler: & &1)
