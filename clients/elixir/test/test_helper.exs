@@ -6,7 +6,8 @@ defmodule FakeNode do
   @moduledoc "Sends the test `{:request, socket, head}` and `{:closed, socket}`. The test answers."
 
   def start do
-    {:ok, listener} = :gen_tcp.listen(0, [:binary, active: false, ip: :loopback, backlog: 64])
+    options = [:binary, active: false, ip: :loopback, backlog: 64, buffer: 1_000_000]
+    {:ok, listener} = :gen_tcp.listen(0, options)
     {:ok, port} = :inet.port(listener)
     test = self()
     spawn_link(fn -> accept(listener, test) end)

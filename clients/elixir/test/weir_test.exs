@@ -33,6 +33,15 @@ defmodule WeirTest do
     assert first == second
   end
 
+  test "the upload of a large body does not count as the node's silence" do
+    {:ok, conn} = Weir.HTTP.connect(URI.new!(FakeNode.start()), [], 60_000)
+    request = Weir.HTTP.request("POST", "/events", [], :binary.copy("x", 8_000_000))
+    task = Task.async(Weir.HTTP, :start, [conn, request, 0])
+    assert_receive {:request, socket, _}
+    answer(socket, 201, %{})
+    assert {:ok, %{status: 201}} = await(task)
+  end
+
   test "a killed caller closes its connection" do
     start_client()
     task = produce()

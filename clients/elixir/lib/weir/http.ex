@@ -4,6 +4,8 @@ defmodule Weir.HTTP do
   # `:httpc` would not do: it repeats some requests by itself, which could store events twice.
 
   @connect_timeout 3_000
+  # A large body gets additional time, as if the link had this rate.
+  @upload_bytes_per_ms 250
   @head_bytes_max 65_536
   @body_bytes_max 512 * 1024 * 1024
   @socket_options [mode: :binary, active: false, nodelay: true, buffer: 65_536, linger: {true, 0}]
@@ -78,11 +80,11 @@ defmodule Weir.HTTP do
   def give_away(conn, pid), do: conn.transport.controlling_process(conn.socket, pid)
 
   @doc "Sends a request, and reads the head of the answer. `timeout` limits each silence."
-  @spec start(t(), request(), timeout()) :: {:ok, t()} | failure()
+  @spec start(t(), request(), non_neg_integer()) :: {:ok, t()} | failure()
   def start(conn, request, timeout) do
     # A node that refuses a large body may answer and close before it has all of it.
     _ = conn.transport.send(conn.socket, encode(conn.node, request))
-    read_head(conn, timeout)
+    read_head(conn, timeout + div(IO.iodata_length(request.body), @upload_bytes_per_ms))
   end
 
   defp encode(node, request) do
