@@ -9,6 +9,7 @@ using System.Net;
 using System.Net.Http.Json;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Microsoft.Win32.SafeHandles;
 
 var urls = Environment.GetEnvironmentVariable("WEIR_URLS") ?? "http://localhost:3000";
 var nodes = new Queue<Uri>(urls.Split(',').Select(url => new Uri(url)));
@@ -60,6 +61,12 @@ async Task<int> ProduceAsync(string key, string data)
 // Saves the cursor after it has shown an event, so a crash may repeat that event but skips none.
 async Task<int> TailAsync(string cursorFile)
 {
+    // Console ignores a closed pipe, so the cursor would pass events that nobody has seen.
+    if (!OperatingSystem.IsWindows())
+    {
+        var output = new FileStream(new SafeFileHandle(1, ownsHandle: false), FileAccess.Write);
+        if (!output.CanSeek) Console.SetOut(new StreamWriter(output) { AutoFlush = true });
+    }
     var cursor = File.Exists(cursorFile) ? File.ReadAllText(cursorFile).Trim() : null;
     StreamReader? lines = null;
     while (true)

@@ -2,7 +2,8 @@
 
 import json
 import pathlib
-from collections.abc import Callable
+import sys
+from collections.abc import Callable, Sequence
 
 from answer_cutter import AnswerCutter
 from cluster import Cluster
@@ -80,6 +81,15 @@ def a_tail_resumes_after_cuts_and_restarts_and_reports_removals(folder: str, sta
     expect_failure(start([server], "tail", "missing/cursor"), "missing/cursor")
 
 
+def a_tail_into_a_closed_pipe_ends_and_skips_nothing(folder: str, start: Start) -> None:
+    server = Server(folder)
+    server.produce("/orders", "unseen")
+    script = "import os, sys; os.dup2(os.pipe()[1], 1); os.execvp(sys.argv[1], sys.argv[1:])"
+    unread = start([server], "tail", "cursor", prefix=(sys.executable, "-c", script))
+    expect(unread.wait(60) != 0, "the tail reports success")
+    expect_equal(shown(start([server], "tail", "cursor"), 1), ["unseen"])
+
+
 def a_worker_retries_failed_jobs_and_reports_removals(folder: str, start: Start) -> None:
     server = Server(folder)
     options = json.dumps({"namespace": ["/orders"], "retry_delay": "1s"})
@@ -135,6 +145,7 @@ def add_tests(program: Callable[[], list[str]]) -> None:
         a_produce_with_a_lost_answer_is_unknown_and_stored_once,
         a_refusal_means_not_stored_only_at_the_first_attempt,
         a_tail_resumes_after_cuts_and_restarts_and_reports_removals,
+        a_tail_into_a_closed_pipe_ends_and_skips_nothing,
         a_worker_retries_failed_jobs_and_reports_removals,
         a_worker_goes_on_after_it_has_lost_a_lease,
         all_commands_go_on_when_their_node_is_killed,
@@ -143,9 +154,15 @@ def add_tests(program: Callable[[], list[str]]) -> None:
         def run(folder: str, scenario: Callable[[str, Start], None] = scenario) -> None:
             command = program()
 
-            def start(nodes: list[Server | AnswerCutter], *words: str, **env: str) -> Process:
+            def start(
+                nodes: list[Server | AnswerCutter],
+                *words: str,
+                prefix: Sequence[str] = (),
+                **env: str,
+            ) -> Process:
                 urls = ",".join(f"http://127.0.0.1:{node.port}" for node in nodes)
-                return Process([*command, *words], env={"WEIR_URLS": urls, **env}, cwd=folder)
+                env["WEIR_URLS"] = urls
+                return Process([*command, *words], env=env, cwd=folder, prefix=prefix)
 
             scenario(folder, start)
 
