@@ -125,6 +125,13 @@ impl Error {
         self
     }
 
+    /// Explains the refusal of a feature, and keeps the node's status and code.
+    pub(crate) fn too_old(mut self, purpose: &str, remedy: &str) -> Self {
+        self.0.kind = ErrorKind::Other;
+        self.0.problem.detail = format!("the cluster is too old {purpose} ({self}): {remedy}");
+        self
+    }
+
     pub(crate) fn problem(&self) -> &Problem {
         &self.0.problem
     }

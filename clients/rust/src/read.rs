@@ -52,7 +52,8 @@ impl Start {
 impl Client {
     /// Reads the events whose namespace matches one of the patterns, such as `/orders/**`.
     ///
-    /// To read one namespace whose name you do not control, use [`pattern_of`].
+    /// Without patterns, it reads all events. To read one namespace whose name you do not control,
+    /// use [`pattern_of`].
     pub fn read(&self, patterns: impl IntoIterator<Item = impl AsRef<str>>) -> Read {
         let mut request = Request::new(Method::GET, "/events");
         request.set("cursors", true);

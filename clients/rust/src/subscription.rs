@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::attempts::Attempts;
 use crate::http::{Request, escape};
-use crate::{Attributes, Client, Error, ErrorKind, Result, Start};
+use crate::{Attributes, Client, Error, Result, Start};
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -69,7 +69,8 @@ impl Client {
     /// Creates a durable subscription unless it exists, so a program can call it at each start.
     ///
     /// If it exists with other options, the error is [`Conflict`](crate::ErrorKind::Conflict).
-    /// Settings that were changed after its creation are not compared.
+    /// Settings that were changed after its creation are not compared. Without patterns, it gets
+    /// all events.
     pub fn subscribe(
         &self,
         name: impl AsRef<str>,
@@ -91,7 +92,12 @@ impl Client {
     ) -> Result<Subscription> {
         let mut request = Request::new(Method::PATCH, path_of(name.as_ref()));
         settings.apply(&mut request);
-        Attempts::new(self).call(request).await
+        Attempts::new(self).call(request).await.map_err(|error| match error.status() {
+            Some(405) if error.code().is_some() => {
+                error.too_old("to change a subscription", "upgrade weir on all nodes")
+            }
+            _ => error,
+        })
     }
 }
 
@@ -150,9 +156,10 @@ impl IntoFuture for Subscribe {
 
 /// The caller may not know of the default delay, which an old node refuses.
 fn explain_old_node(error: Error) -> Error {
-    if !error.to_string().starts_with("unknown parameter 'retry-delay'") {
+    if error.code() != Some("needs_upgrade")
+        && !error.to_string().starts_with("unknown parameter 'retry-delay'")
+    {
         return error;
     }
-    let detail = "this node is too old for retry delays: upgrade weir, or set retry_delay to zero";
-    Error::new(ErrorKind::Other, detail).caused_by(error)
+    error.too_old("for retry delays", "upgrade weir on all nodes, or set retry_delay to zero")
 }

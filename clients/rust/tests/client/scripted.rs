@@ -7,7 +7,7 @@ use std::{future, io};
 use futures_util::{FutureExt, StreamExt, TryStreamExt};
 use serde_json::{Value, json};
 use tokio::spawn;
-use weir::{Client, ErrorKind, Event, Start};
+use weir::{Client, ErrorKind, Event, Settings, Start};
 
 use crate::Outcome;
 use crate::mock::Mock;
@@ -171,11 +171,28 @@ async fn a_stop_returns_the_jobs_that_were_on_their_way_and_leaves_no_task() -> 
 }
 
 #[tokio::test]
-async fn a_node_without_retry_delays_gets_advice() -> Outcome {
+async fn a_cluster_without_retry_delays_gets_advice() -> Outcome {
     let (node, builder) = Mock::start().await;
-    let subscribing = spawn(builder.build()?.subscribe("a", ["/a"]).into_future());
-    let refusal = r#"{"type":"urn:weir:invalid","detail":"unknown parameter 'retry-delay'"}"#;
-    node.expect(&["retry-delay=1000ms"]).await.answer(400, refusal).await;
-    assert!(subscribing.await?.unwrap_err().to_string().contains("retry_delay to zero"));
+    let client = builder.build()?;
+    for (status, code, detail) in [
+        (400, "invalid", "unknown parameter 'retry-delay'"),
+        (501, "needs_upgrade", "node 3 is too old"),
+    ] {
+        let subscribing = spawn(client.subscribe("a", ["/a"]).into_future());
+        let refusal = json!({"type": format!("urn:weir:{code}"), "detail": detail}).to_string();
+        node.expect(&["retry-delay=1000ms"]).await.answer(status, &refusal).await;
+        let text = subscribing.await?.unwrap_err().to_string();
+        assert!(text.contains(detail) && text.contains("retry_delay to zero"), "{text}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_node_that_cannot_change_subscriptions_gets_advice() -> Outcome {
+    let (node, builder) = Mock::start().await;
+    let client = builder.build()?;
+    let changing = spawn(async move { client.change_subscription("a", Settings::default()).await });
+    node.expect(&["PATCH"]).await.answer(405, r#"{"type":"urn:weir:method","detail":""}"#).await;
+    assert!(changing.await?.unwrap_err().to_string().contains("upgrade"));
     Ok(())
 }
