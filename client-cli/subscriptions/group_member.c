@@ -11,6 +11,7 @@
 
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/subscriptions/definition_found.h"
+#include "proto/model/tuning_text.h"
 
 enum {
     LEAVE_TIMEOUT_MS = 10000,
@@ -180,6 +181,14 @@ static int stand_by(struct group_member *member)
     return status;
 }
 
+// Scripts rely on a consumer without --standby failing, unless a change has taken its place away.
+static bool may_stand_by(const struct group_member *member, const struct weir_end *end)
+{
+    bool is_surplus =
+        member->is_attached && end->text && strstr(end->text, TEXT_CONCURRENCY_CHANGED);
+    return !member->is_leaving && (member->is_standby || member->is_standing_by || is_surplus);
+}
+
 // False: it goes on with the places that it has.
 static bool on_end(struct group_member *member, uint64_t place, const struct weir_end *end,
                    int *status_out)
@@ -194,7 +203,7 @@ static bool on_end(struct group_member *member, uint64_t place, const struct wei
         member->is_full = true;
         return false;
     }
-    if (is_full && member->is_standby) {
+    if (is_full && may_stand_by(member, end)) {
         *status_out = stand_by(member);
         return *status_out != 0;
     }
@@ -349,7 +358,7 @@ void group_member_leave(struct group_member *member)
     if (!weir || !member->is_attached || member->has_ended || member->is_standing_by) {
         return;
     }
-    member->is_standby = false;
+    member->is_leaving = true;
     wakes_clear(&member->wakes);
     group_member_finish(member);
     int64_t until_ns = weir_clock() + LEAVE_TIMEOUT_MS * INT64_C(1000000);

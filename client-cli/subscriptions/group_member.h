@@ -30,6 +30,7 @@ struct group_member {
     bool is_standing_by; // it has no place for that reason
     bool has_created;    // the subscription
     bool is_full;        // fewer places than it asked for, and that was said
+    bool is_leaving;
     bool has_said_end;
     bool has_ended;     // no place is left
     uint64_t refused;   // acknowledgements that were not counted

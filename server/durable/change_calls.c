@@ -112,6 +112,13 @@ static void change_ended(void *context, int err, const char *text)
         call->reply.subscriptions.rows = buffer_bytes(&call->rows);
         call->reply.subscriptions.text = call_keep_text(call, skipped.text);
     }
+    // The highest id wins, so the members must have this tuning before one of them writes the next.
+    if (request->which == SUBSCRIPTIONS_TUNE) {
+        call->awaited = MEMBERS_HOLD_OURS;
+        if (letter_send(call->attachments->service, &call->letter)) {
+            return;
+        }
+    }
     call_answer(node, call);
 }
 

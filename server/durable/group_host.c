@@ -7,6 +7,7 @@
 
 #include "proto/base/hash.h"
 #include "proto/model/parked_event.h"
+#include "proto/model/tuning_text.h"
 #include "server/durable/groups_state.h"
 #include "server/durable/holders.h"
 
@@ -260,6 +261,18 @@ static void tell(struct recipient *recipient, enum letter_kind kind)
     }
 }
 
+static int explain_full(const struct hosting *hosting, struct reason *reason)
+{
+    const struct bytes name = durable_name(hosting->durable);
+    const struct tuning tuning =
+        subscription_fold_tuning(hosting->durable->fold, (struct event_id){0});
+    return reason_set(reason, ERR_BUSY,
+                      "%ssubscription \"%.*s\" already has its maximum number of consumers (%u): "
+                      "stop one, or raise --concurrency with weir subscriptions set",
+                      tuning_has(&tuning, TUNING_CONCURRENCY) ? TEXT_CONCURRENCY_CHANGED : "",
+                      (int)name.length, (const char *)name.data, hosting->definition.concurrency);
+}
+
 // Those that are more than there may be now are ended. So are those of other nodes, which attach
 // again: what such a node said before, and may have said to another coordinator since, must not
 // count for the new generation. And those with few rights: the new one may want more than they
@@ -273,9 +286,9 @@ static int rejoin(struct hosting *hosting)
         if (recipient->leaves_early) {
             end_recipient(recipient, 0, 0, "");
         } else if (err == ERR_BUSY) {
-            end_recipient(recipient, 0, WIRE_BUSY,
-                          "the subscription now has a lower concurrency, which leaves "
-                          "no place for this consumer");
+            struct reason reason;
+            (void)explain_full(hosting, &reason);
+            end_recipient(recipient, 0, WIRE_BUSY, reason.text);
         } else if (err) {
             return err;
         } else {
@@ -365,11 +378,7 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
     struct hosting *hosting = durable->hosting;
     err = err ? err : join(hosting, recipient);
     if (err == ERR_BUSY) {
-        return reason_set(reason, err,
-                          "subscription \"%.*s\" already has its maximum number of consumers (%u): "
-                          "stop one, or raise --concurrency with weir subscriptions set",
-                          (int)name.length, (const char *)name.data,
-                          hosting->definition.concurrency);
+        return explain_full(hosting, reason);
     }
     if (err) {
         return reason_set(reason, err, "out of memory");

@@ -3,6 +3,7 @@
 
 import json
 import os
+import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
 from cluster import Cluster
@@ -94,6 +95,60 @@ def the_retry_delay_applies_unless_a_failure_has_its_own(folder: str) -> None:
             expect_equal(take(node), [])
             for attempts in range(20, 30):
                 expect_equal(patch(node, attempts=attempts)["attempts"], attempts)
+
+
+@slow_test
+def the_later_of_two_changes_at_connected_nodes_wins(folder: str) -> None:
+    with Cluster(folder, 2) as cluster:
+        create(cluster[1], "s")
+        cluster.wait_equal()
+        for attempts in range(1, 101):
+            node = cluster[1 + attempts % 2]
+            expect_equal(patch(node, attempts=attempts)["attempts"], attempts)
+        began = time.monotonic()
+        cluster[2].freeze()
+        cluster[1].weir("subscriptions", "set", "s", "--attempts", "1")
+        cluster[2].thaw()
+        expect(time.monotonic() - began > 1, "the answer did not wait for the linked member")
+
+
+@test
+def a_lower_retry_delay_shortens_only_the_pauses_of_the_backoff(folder: str) -> None:
+    server = Server(folder)
+    create(server, "s", namespace="/a", ack_wait="1h", retry_delay="1h")
+    server.produce("/a", "own", "shared")
+    settle(server, "nack", take(server))
+    patch(server, retry_delay="30m")
+    shared = take(server, "limit=2")
+    expect_equal(data_of(shared), ["shared"])
+    patch(server, retry_delay="0s")
+    settle(server, "nack", take(server, "wait=10s"), delay="1h")
+    patch(server, retry_delay="1h")
+    settle(server, "nack", shared)
+    patch(server, retry_delay_max="2ms")
+    expect_equal(data_of(take(server, "limit=2&wait=10s")), ["shared"])
+    server.restart()
+    expect_equal(take(server), [])
+    patch(server, retry_delay="0s")
+    expect_equal(take(server), [])
+
+
+@slow_test
+def surplus_consumers_stand_by_after_the_concurrency_was_lowered(folder: str) -> None:
+    server = Server(folder)
+    create(server, "s", namespace="/a")
+    consume = ("consume", "--subscription", "s")
+    workers = []
+    for words in consume, consume, ("exec", "--subscription", "s", "--", "true"):
+        workers.append(server.weir_start(*words))
+        wait_until(lambda: show(server)["consumers"] == len(workers), "the worker")
+    patch(server, concurrency=1)
+    server.weir("subscriptions", "reset", "s", "--from", "end")
+    for worker in workers[1:]:
+        worker.stderr.wait_line("standing by", 90)
+    expect("maximum number" in server.weir(*consume, status=None).stderr, "a new one is refused")
+    patch(server, concurrency=3)
+    wait_until(lambda: show(server)["consumers"] == 3, "the return of the workers")
 
 
 @test

@@ -144,6 +144,7 @@ TABLE = {
     "client-cli/subscriptions": COPYING_COMMAND
     + ["proto/model/parked_event.h"]  # a replay names its progress as the node does
     + ["proto/model/retry_backoff.h"]  # exec pauses as the coordinator does
+    + ["proto/model/tuning_text.h"]  # a surplus consumer stands by
     + ["proto/model/glob.h"],  # exec must not receive its own replies
     "client-cli/run": COMMAND
     + ["client-cli/subscriptions/"]

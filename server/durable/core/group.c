@@ -119,11 +119,49 @@ static void prolong_ack_wait(struct group *group, struct consumer *consumer, str
     consumer->ack_wait = group->ack_wait;
 }
 
+static struct duration pause_after(const struct group *group, uint32_t failures)
+{
+    int64_t pause_ms = IS_PLANTED(PLANTED_NO_PAUSE) ? 1 : PAUSE_FIRST_MS;
+    for (uint32_t i = 1; i < failures && pause_ms < PAUSE_MAX_MS; i++) {
+        pause_ms *= 2;
+    }
+    pause_ms = pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS;
+    bool is_last = group->attempts > 0 && failures >= group->attempts;
+    int64_t backoff_ms = is_last ? 0 : retry_backoff_ms(group->backoff, failures - 1);
+    return duration_ms(pause_ms > backoff_ms ? pause_ms : backoff_ms);
+}
+
+static void shorten_backoffs(struct group *group, struct instant now)
+{
+    for (struct tree_node *node = group->delayed.first; node;) {
+        struct segment *segment = container_of(node, struct segment, place);
+        node = node->next; // the segment may move towards the front
+        if (segment->backoff_from.ns == INSTANT_NEVER.ns) {
+            continue;
+        }
+        struct duration pause =
+            segment->ended == ENDED_REFUSED
+                ? duration_ms(retry_backoff_ms(group->backoff, segment->failures - 1))
+                : pause_after(group, segment->failures);
+        struct instant due = instant_add(segment->backoff_from, pause);
+        if (due.ns < segment->due.ns) {
+            segment_shorten_delay(group, segment, due, now);
+        }
+    }
+    for (struct tree_node *node = group->delayed.first; node; node = node->next) {
+        const struct segment *segment = container_of(node, struct segment, place);
+        if (segment->delay_end.ns > segment->lane->delay_end.ns) {
+            segment->lane->delay_end = segment->delay_end;
+        }
+    }
+}
+
 void group_tune(struct group *group, const struct subscription_definition *definition,
                 struct instant now)
 {
     assert(group->has_key == (definition->key != GROUP_KEY_NONE));
     configure(group, definition);
+    shorten_backoffs(group, now);
     for (struct tree_node *node = group->consumers.first; node; node = node->next) {
         struct consumer *consumer = container_of(node, struct consumer, by_id);
         if (consumer->ack_wait.ns < group->ack_wait.ns) {
@@ -340,18 +378,6 @@ void consumer_went_silent(struct consumer *consumer, struct instant now)
     consumer->is_silent = true;
 }
 
-static struct duration pause_after(const struct group *group, uint32_t failures)
-{
-    int64_t pause_ms = IS_PLANTED(PLANTED_NO_PAUSE) ? 1 : PAUSE_FIRST_MS;
-    for (uint32_t i = 1; i < failures && pause_ms < PAUSE_MAX_MS; i++) {
-        pause_ms *= 2;
-    }
-    pause_ms = pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS;
-    bool is_last = group->attempts > 0 && failures >= group->attempts;
-    int64_t backoff_ms = is_last ? 0 : retry_backoff_ms(group->backoff, failures - 1);
-    return duration_ms(pause_ms > backoff_ms ? pause_ms : backoff_ms);
-}
-
 // Whether its client has had time for nothing but this event. One that says what it works on would
 // have said so; and one that has answered others since may have been busy with them.
 static bool was_begun(const struct segment *segment)
@@ -391,6 +417,7 @@ struct ending consumer_ending(const struct group *group, const struct segment *s
     return (struct ending){
         .ended = ended,
         .is_failure = counts,
+        .is_backoff = true,
         .is_suspect = !IS_PLANTED(PLANTED_SUSPECTS_TOGETHER),
         .due = counts ? instant_add(now, pause_after(group, segment->failures + 1)) : now,
     };

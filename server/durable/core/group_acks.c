@@ -212,6 +212,7 @@ enum group_ack_result group_nack(struct group *group, consumer_id id,
             const struct ending ending = {
                 .ended = ENDED_REFUSED,
                 .is_failure = !IS_PLANTED(PLANTED_REFUSAL_FREE),
+                .is_backoff = delay.ns == 0,
                 .reason = reason,
                 .due = instant_add(now, nack_pause(group, segment, delay)),
             };

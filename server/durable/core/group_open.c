@@ -332,6 +332,19 @@ static void segment_delay(struct group *group, struct segment *segment, struct i
     lane_changed(group, lane);
 }
 
+void segment_shorten_delay(struct group *group, struct segment *segment, struct instant due,
+                           struct instant now)
+{
+    assert(segment->state == SEGMENT_DELAYED && due.ns < segment->due.ns);
+    segment->due = due;
+    tree_remove(&group->delayed, &segment->place);
+    place(&group->delayed, segment, instant_number(due));
+    if (segment->ended == ENDED_REFUSED) {
+        segment->delay_end = segment->lane->delay_end = due;
+    }
+    segment_note_change(group, segment, now);
+}
+
 void segment_park(struct group *group, struct segment *segment)
 {
     segment->state = SEGMENT_TO_PARK;
@@ -387,6 +400,7 @@ void segment_again(struct group *group, struct segment *segment, const struct en
     set_suspect(group, segment, ending->is_suspect);
     segment->has_failed = ending->is_failure || ending->had_failed;
     segment->failures += ending->is_failure;
+    segment->backoff_from = ending->is_backoff && ending->is_failure ? now : INSTANT_NEVER;
     if (segment->is_recorded || segment->failures > 0 || segment->is_suspect ||
         !instant_reached(ending->due, now)) {
         segment_note_change(group, segment, now);
@@ -432,6 +446,7 @@ void segment_restore(struct group *group, struct segment *segment,
     segment->reason = NULL;
     segment->attempts = record->attempts;
     segment->failures = record->failures;
+    segment->backoff_from = INSTANT_NEVER; // a record does not say who chose its delay
     segment->has_failed = (record->ending & TAIL_FAILED) && record->failures > 0;
     segment->ended = record->ending & TAIL_REFUSED  ? ENDED_REFUSED
                      : record->ending & TAIL_SILENT ? ENDED_SILENT

@@ -71,6 +71,7 @@ enum segment_end {
 struct ending {
     enum segment_end ended;
     bool is_failure;             // it counts
+    bool is_backoff;             // the group chose `due`, not the consumer
     bool is_suspect;             // they come again alone
     bool had_failed;             // the end before this one counts, and can still be taken back
     struct group_reason *reason; // a reference that is taken over; NULL: none
@@ -96,6 +97,7 @@ struct segment {
     struct consumer *consumer; // IN_FLIGHT
     struct instant due;        // IN_FLIGHT: when it is silence
     struct instant delay_end;  // of its last nack with a delay; zero: it had none
+    struct instant backoff_from; // DELAYED: INSTANT_NEVER unless this group chose the pause
     struct group_reason *reason; // REFUSED; NULL: none was given
     uint32_t attempts;           // how often it was handed out
     uint32_t failures;           // how often that failed: so often at most as there are attempts
@@ -354,6 +356,10 @@ void segment_done(struct group *group, struct segment *segment);
 // was done elsewhere meanwhile.
 void segment_again(struct group *group, struct segment *segment, const struct ending *ending,
                    struct instant now);
+
+// Ends the pause of a delayed segment earlier. The caller must then raise its lane's `delay_end`.
+void segment_shorten_delay(struct group *group, struct segment *segment, struct instant due,
+                           struct instant now);
 
 // It waits, or is to come again or to be parked: the consumer has it after all.
 void segment_claim(struct group *group, struct segment *segment, struct consumer *consumer,
