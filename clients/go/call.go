@@ -75,7 +75,7 @@ func (c *call) write(ctx context.Context, r request, risk string, result any) er
 	if r.key == "" {
 		c.once, c.silence = true, c.timeout // there is no second attempt to save time for
 	}
-	err := c.do(ctx, r, result)
+	err := c.do(ctx, r, &receipt{result})
 	// An earlier attempt may still be stored, unless the version is already too high for it.
 	if err == nil || !c.inDoubt || refusalOf(err).versionPassed {
 		return err
@@ -84,6 +84,17 @@ func (c *call) write(ctx context.Context, r request, risk string, result any) er
 		risk = fmt.Sprintf("the events may have been stored; try again with the key %q", r.key)
 	}
 	return &UnknownOutcomeError{Key: r.key, Cause: err, risk: risk, contextErr: ctx.Err()}
+}
+
+// A receipt decodes the answer to a write, so that another service's JSON is not a success.
+type receipt struct{ result any }
+
+func (r *receipt) UnmarshalJSON(b []byte) error {
+	var proof struct{ ID, Cursor string }
+	if json.Unmarshal(b, &proof) != nil || (proof.ID == "" && proof.Cursor == "") {
+		return errNotWeir
+	}
+	return json.Unmarshal(b, r.result)
 }
 
 // send tries the nodes until accept, which must close the exchange, takes a successful answer.

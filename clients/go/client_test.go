@@ -273,3 +273,24 @@ func TestTooFewReplicasComeWithTheResult(t *testing.T) {
 	is(t, err, weir.ErrNotReplicated)
 	equal(t, produced.ID, "1")
 }
+
+func TestAnswerWithoutAnIDIsNoSuccess(t *testing.T) {
+	client := connect(t, weir.Config{}, answer(`{"ok":true}`))
+	_, err := client.Produce(background, "/a", nil)
+	is(t, err, weir.ErrUnknownOutcome)
+}
+
+func TestOldClusterNamesTheRemedy(t *testing.T) {
+	oldNode := func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprint(w, `{"type":"urn:weir:bad_request","detail":"unknown parameter 'retry-delay'"}`)
+	}
+	client := connect(t, weir.Config{},
+		inTurn(oldNode, refuse(501, "needs_upgrade"), refuse(400, "bad_request"), refuse(405, "method")))
+	for _, isOld := range []bool{true, true, false} {
+		err := client.Subscribe(background, weir.SubscriptionConfig{Name: "s"})
+		equal(t, strings.Contains(fmt.Sprint(err), "NoDelay"), isOld)
+	}
+	err := client.UpdateSubscription(background, "s", weir.Delivery{Attempts: 1})
+	equal(t, strings.Contains(fmt.Sprint(err), "upgrade"), true)
+}

@@ -76,6 +76,36 @@ func TestLiveOptions(t *testing.T) {
 	}
 }
 
+func TestLiveCursorAheadOfABackup(t *testing.T) {
+	config := weir.ReadConfig{From: os.Getenv("WEIR_TEST_LOST_CURSOR"), Follow: true, Limit: 1}
+	if config.From == "" {
+		t.Skip("WEIR_TEST_LOST_CURSOR is not set")
+	}
+	client, _ := live(t)
+	_, err := client.Produce(background, "/restored", []byte("new"))
+	is(t, err, nil)
+	var refusal *weir.APIError
+	for _, err := range client.Read(background, config) {
+		is(t, err, weir.ErrBadRequest)
+		errors.As(err, &refusal)
+	}
+	config.From = refusal.RestoredCursor
+	equal(t, joined(read(t, client, "/restored", config)), "new")
+}
+
+func TestLiveTransactionOfOnlyATrim(t *testing.T) {
+	client, name := live(t)
+	_, err := client.ProduceBatch(background, "/"+name, batch("a", "b"),
+		weir.WithExpect(weir.NoEvents))
+	is(t, err, nil)
+	trim := weir.Transaction{Parts: []weir.Part{weir.TrimKeep("/"+name, 1)}}
+	for _, removed := range []uint64{1, 0} {
+		committed, err := client.Transact(background, trim)
+		is(t, err, nil)
+		equal(t, committed.Parts[0].Removed, removed)
+	}
+}
+
 func TestLiveLargeBodies(t *testing.T) {
 	client, name := live(t)
 	zeros := string(make([]byte, 1<<20))

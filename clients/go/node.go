@@ -26,6 +26,7 @@ const (
 
 var (
 	errSilent  = errors.New("timed out")
+	errNotWeir = errors.New("the answer is not from weir: check the URL or proxy")
 	errTooLong = errors.New("the answer is too long to be from weir")
 )
 

@@ -197,7 +197,7 @@ func (r *reader) receive(ctx context.Context, x *exchange) error {
 		case decoded.ID != "":
 			r.deliver(decoded.event())
 		default:
-			return errors.New("the answer is not from weir")
+			return errNotWeir
 		}
 	}
 	return ctx.Err()

@@ -2,8 +2,10 @@ package weir
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 )
 
@@ -84,12 +86,24 @@ func (c *Client) Subscribe(ctx context.Context, config SubscriptionConfig) error
 		query["order"] = "stable"
 	}
 	r := request{method: http.MethodPut, path: subscriptionPath(config.Name), query: query}
-	return c.newCall(c.timeout).do(ctx, r, &struct{}{})
+	err = c.newCall(c.timeout).do(ctx, r, &struct{}{})
+	refusal := refusalOf(err)
+	if strings.Contains(refusal.Detail, "unknown parameter 'retry") ||
+		(refusal.Type == "needs_upgrade" && config.Delivery.RetryDelay != NoDelay) {
+		return fmt.Errorf("%w; upgrade weir on all nodes, or set RetryDelay to weir.NoDelay "+
+			"and no RetryDelayMax", err)
+	}
+	return err
 }
 
 // UpdateSubscription changes the settings that are not zero. The position, the leases and the
 // counts of attempts stay. After any error, it is safe to repeat.
 func (c *Client) UpdateSubscription(ctx context.Context, name string, change Delivery) error {
 	r := request{method: http.MethodPatch, path: subscriptionPath(name), query: change.params()}
-	return c.newCall(c.timeout).do(ctx, r, &struct{}{})
+	err := c.newCall(c.timeout).do(ctx, r, &struct{}{})
+	switch refusalOf(err).Status {
+	case http.StatusMethodNotAllowed, http.StatusNotImplemented:
+		return fmt.Errorf("%w; to change a subscription, upgrade weir on all nodes", err)
+	}
+	return err
 }

@@ -4,11 +4,13 @@
 test_package_scenarios.py has the failures of nodes.
 """
 
+import os
 import pathlib
 import re
 
+from http_requests import ask
 from toolchains import ADAPTERS, examples, git_url, require, run
-from weir_test import ROOT, Server, expect_equal, main, test
+from weir_test import ROOT, SERVER, Server, expect_equal, main, run_weir, test
 
 PACKAGE = pathlib.Path(ROOT, "clients", "go")
 README = PACKAGE / "README.md"
@@ -38,6 +40,21 @@ def run_readme(folder: str, install: str, env: dict[str, str]) -> None:
     expect_equal(printed.splitlines(), re.findall(r"// prints: (.*)", code), "output")
 
 
+def restored_node(folder: str) -> tuple[Server, str]:
+    """Returns a node that was restored from a backup, and a cursor that is ahead of the backup."""
+    old = Server(folder)
+    old.produce("/restored", "saved")
+    old.weir("backup", f"{folder}/backup", "--socket", f"{old.data}/socket", seconds=60)
+    old.produce("/restored", "lost")
+    cursor = ask(old, "GET", "/events", None, {"Accept": "application/json"}).json()["cursor"]
+    old.stop()
+    os.mkdir(f"{folder}/new")
+    new = Server(f"{folder}/new", start=False)
+    env = {"PATH": f"{os.path.dirname(SERVER)}:{os.environ['PATH']}"}
+    run_weir("restore", f"{folder}/backup", "--data-dir", new.data, env=env, seconds=60)
+    return new.start(), cursor
+
+
 @test
 def is_formatted_and_vetted(_: str) -> None:
     require("go")
@@ -49,7 +66,8 @@ def is_formatted_and_vetted(_: str) -> None:
 @test
 def passes_its_own_tests_with_the_race_detector(folder: str) -> None:
     require("go")
-    env = {"WEIR_TEST_URL": f"http://127.0.0.1:{Server(folder).port}"}
+    node, cursor = restored_node(folder)
+    env = {"WEIR_TEST_URL": f"http://127.0.0.1:{node.port}", "WEIR_TEST_LOST_CURSOR": cursor}
     run("go", "test", "-race", "-count=1", "-timeout=3m", cwd=PACKAGE, env=env)
 
 
