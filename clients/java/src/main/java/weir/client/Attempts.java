@@ -16,6 +16,8 @@ final class Attempts {
   static final long FOREVER = Long.MAX_VALUE / 4;
   private static final long SILENCE_MILLIS_MAX = 10_000;
   private static final long PAUSE_MILLIS_MAX = 1000;
+  private static final long STOP_SILENCE_MILLIS = 5000;
+  private static final long STOP_RETRY_MILLIS = 2000;
 
   /** After these errors nothing is stored, and another node or a later attempt may succeed. */
   private static final Set<String> REFUSALS =
@@ -43,6 +45,13 @@ final class Attempts {
     this.waitMillis = waitMillis;
     this.cancellation = cancellation;
     reset();
+  }
+
+  /** A stopping worker waits for a slow node, but not for an outage. */
+  static Attempts whileStopping(Cluster cluster) {
+    var attempts = new Attempts(cluster, 2 * STOP_SILENCE_MILLIS, 0, new Cancellation());
+    attempts.deadline = Cluster.nowMillis() + STOP_RETRY_MILLIS;
+    return attempts;
   }
 
   static long silenceMillis(long timeoutMillis) {
@@ -74,7 +83,7 @@ final class Attempts {
   ObjectNode write(Request request, String advice) {
     repeatable = request.key() != null;
     try {
-      return call(request);
+      return send(request, Attempts::receipt);
     } catch (RuntimeException e) {
       // An earlier attempt may still be stored, unless the version is already too high for it.
       if (!inDoubt
@@ -85,6 +94,15 @@ final class Attempts {
       throw new UnknownOutcomeException(
           "the write may have been stored: " + e.getMessage() + "; " + remedy, request.key(), e);
     }
+  }
+
+  /** Decodes the answer to a write, so that another service's JSON is not a success. */
+  private static ObjectNode receipt(Exchange answer) throws IOException {
+    ObjectNode fields = Json.parse(answer.document());
+    if (!fields.path("id").isTextual() && !fields.path("cursor").isTextual()) {
+      throw new IOException("the answer is not from weir: check the URL or proxy");
+    }
+    return fields;
   }
 
   /** Moves on to the next node, after a pause if all have failed; or throws if it must give up. */

@@ -57,11 +57,11 @@ final class Cluster {
 
   /** Sends a request that is safe to repeat. */
   ObjectNode call(Request request) {
-    return call(request, timeoutMillis);
+    return attempts(timeoutMillis).call(request);
   }
 
-  ObjectNode call(Request request, long millis) {
-    return new Attempts(this, millis, 0, new Cancellation()).call(request);
+  Attempts attempts(long millis) {
+    return new Attempts(this, millis, 0, new Cancellation());
   }
 
   void warnOnce(String warning) {

@@ -2,6 +2,7 @@ package weir.client;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.net.ConnectException;
@@ -41,6 +42,7 @@ final class Exchange extends InputStream {
 
   private final CompletableFuture<Flow.Subscription> subscription = new CompletableFuture<>();
   private final AtomicBoolean maySend = new AtomicBoolean(true);
+  private volatile long lastUploadMillis = Cluster.nowMillis();
   private volatile CompletableFuture<?> response;
   private volatile boolean complete;
   private HttpResponse.ResponseInfo head;
@@ -138,7 +140,11 @@ final class Exchange extends InputStream {
   private Object take() throws IOException {
     Object arrival;
     try {
-      arrival = arrivals.poll(silenceMillis, MILLISECONDS);
+      long left = silenceMillis;
+      do {
+        arrival = arrivals.poll(left, MILLISECONDS);
+        left = silenceMillis - (Cluster.nowMillis() - lastUploadMillis);
+      } while (arrival == null && left > 0);
     } catch (InterruptedException e) {
       throw Cancellation.interrupted();
     }
@@ -169,11 +175,26 @@ final class Exchange extends InputStream {
     public void subscribe(Flow.Subscriber<? super ByteBuffer> subscriber) {
       // HttpClient fails a request whose body is shorter than announced.
       int length = maySend.getAndSet(false) ? body.length : 0;
-      if (length == 0 || length > WHOLE_BODY_BYTES_MAX) {
-        HttpRequest.BodyPublishers.ofByteArray(body, 0, length).subscribe(subscriber);
+      if (length == 0) {
+        HttpRequest.BodyPublishers.ofByteArray(body, 0, 0).subscribe(subscriber);
+      } else if (length > WHOLE_BODY_BYTES_MAX) {
+        HttpRequest.BodyPublishers.ofInputStream(() -> new Upload(body)).subscribe(subscriber);
       } else {
         subscriber.onSubscribe(new WholeBody(body, subscriber, new AtomicBoolean()));
       }
+    }
+  }
+
+  /** A large body, whose progress counts as a sign of life. */
+  private final class Upload extends ByteArrayInputStream {
+    Upload(byte[] body) {
+      super(body);
+    }
+
+    @Override
+    public int read(byte[] into, int offset, int length) {
+      lastUploadMillis = Cluster.nowMillis();
+      return super.read(into, offset, length);
     }
   }
 

@@ -14,8 +14,6 @@ import java.util.concurrent.ScheduledExecutorService;
 
 /** The leases that a worker holds. A thread of their own extends them. */
 final class Leases implements AutoCloseable {
-  static final long CLOSE_MILLIS = 2000;
-
   final String subscription;
   private final Cluster cluster;
   private final Set<String> held = ConcurrentHashMap.newKeySet();
@@ -44,8 +42,16 @@ final class Leases implements AutoCloseable {
   }
 
   void settle(String verb, String lease, Parameters options) {
+    Request request = request(verb, options.with("leases", List.of(lease)));
     try {
-      cluster.call(request(verb, options.with("leases", List.of(lease))));
+      cluster.call(request);
+    } catch (CancellationException e) { // an interrupt must not make a finished job come again
+      Thread.interrupted();
+      try {
+        Attempts.whileStopping(cluster).call(request);
+      } finally {
+        Thread.currentThread().interrupt();
+      }
     } finally {
       held.remove(lease);
     }
@@ -55,7 +61,7 @@ final class Leases implements AutoCloseable {
   @Override
   public void close() {
     timer.shutdownNow();
-    tell("return", CLOSE_MILLIS);
+    tell("return", Attempts.whileStopping(cluster));
   }
 
   private void schedule(JsonNode answer) {
@@ -70,16 +76,16 @@ final class Leases implements AutoCloseable {
     long period = Math.max(1, millis / 4);
     extending =
         timer.scheduleWithFixedDelay(
-            () -> tell("extend", millis / 2), period, period, MILLISECONDS);
+            () -> tell("extend", cluster.attempts(millis / 2)), period, period, MILLISECONDS);
   }
 
-  private void tell(String verb, long timeoutMillis) {
+  private void tell(String verb, Attempts attempts) {
     List<String> leases = List.copyOf(held);
     if (leases.isEmpty()) {
       return;
     }
     try {
-      cluster.call(request(verb, Parameters.NONE.with("leases", leases)), timeoutMillis);
+      attempts.call(request(verb, Parameters.NONE.with("leases", leases)));
     } catch (LeaseLostException e) { // the other leases have succeeded
       e.leases().forEach(held::remove);
     } catch (CancellationException ignored) {

@@ -103,31 +103,37 @@ public final class WeirClient implements AutoCloseable {
   }
 
   /**
-   * Creates a durable subscription, unless it exists. Its retry delay is one second by default, if
-   * all nodes are newer than 1.0.0.
+   * Creates a durable subscription, unless it exists. Its retry delay is one second by default.
+   * While a node runs weir 1.0.0, it must be zero.
    *
    * @throws ConflictException if it exists with other options
    */
   public void subscribe(String name, SubscriptionOptions options) {
-    if (!options.body.hasAny("retry_delay")) {
-      try {
-        cluster.call(
-            Request.toSubscription("PUT", name, "", options.body.with("retry_delay", RETRY_DELAY)));
-        return;
-      } catch (WeirException e) {
-        boolean isUnknown = e.status() == 400 && e.getMessage().matches(".*retry[-_]delay.*");
-        if (!isUnknown && !e.type().equals("needs_upgrade")) {
-          throw e;
-        }
-        cluster.warnOnce(name + " gets no retry delay: " + e.getMessage());
-      }
+    Parameters body = options.body;
+    if (!body.hasAny("retry_delay")) {
+      body = body.with("retry_delay", RETRY_DELAY);
+    } else if (body.values().get("retry_delay").equals("0ms")) {
+      body = body.without("retry_delay", "retry_delay_max"); // older nodes refuse these names
     }
-    cluster.call(Request.toSubscription("PUT", name, "", options.body));
+    try {
+      cluster.call(Request.toSubscription("PUT", name, "", body));
+    } catch (WeirException e) {
+      boolean isUnknown = e.status() == 400 && e.getMessage().matches(".*unknown.*retry.delay.*");
+      if (body.hasAny("retry_delay") && (isUnknown || e.type().equals("needs_upgrade"))) {
+        throw e.withRemedy("upgrade weir on all nodes, or set retryDelay(Duration.ZERO)");
+      }
+      throw e;
+    }
   }
 
   /** Changes the given options of a subscription. Its position, leases and attempts stay. */
   public void changeSubscription(String name, DeliveryOptions changes) {
-    cluster.call(Request.toSubscription("PATCH", name, "", changes.body));
+    try {
+      cluster.call(Request.toSubscription("PATCH", name, "", changes.body));
+    } catch (WeirException e) {
+      boolean isOld = e.status() == 405 || e.status() == 501;
+      throw isOld ? e.withRemedy("to change a subscription, upgrade weir on all nodes") : e;
+    }
   }
 
   /** Returns a builder for workers of this subscription. */

@@ -49,6 +49,10 @@ public class WeirException extends RuntimeException {
     };
   }
 
+  WeirException withRemedy(String remedy) {
+    return new WeirException(problem.deepCopy().put("detail", getMessage() + "; " + remedy));
+  }
+
   /** Returns the HTTP status, or 0 if this is not a node's answer. */
   public int status() {
     return problem.path("status").asInt();

@@ -167,8 +167,8 @@ public final class Worker implements Runnable, AutoCloseable {
     } catch (CancellationException e) {
       ObjectNode answer = Json.object();
       if (attempts.isInDoubt()) { // jobs may have been on their way, and must be given back
-        despiteInterrupt(
-            () -> answer.setAll(cluster.call(leases.request("next", next), Leases.CLOSE_MILLIS)));
+        Request again = leases.request("next", next);
+        despiteInterrupt(() -> answer.setAll(Attempts.whileStopping(cluster).call(again)));
       }
       return answer;
     }

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -15,7 +16,9 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Supplier;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -188,6 +191,68 @@ class WeirClientTest {
     node.expect("/return", "L2").answer(200, "{}");
     running.get();
     assertThrows(IllegalStateException.class, client.read().iterator()::hasNext);
+  }
+
+  @Test
+  void interruptDoesNotLoseAnAck() throws Exception {
+    Worker.Handler handler =
+        job -> {
+          Thread.currentThread().interrupt();
+          job.ack();
+        };
+    var running = threads.submit(client.worker("s").build(handler));
+    node.expect("/next").answer(200, JOBS);
+    node.expect("/ack", "L1").answer(200, "{}");
+    node.expect("/return", "[\"L2\"]").answer(200, "{}");
+    running.get();
+  }
+
+  @Test
+  void interruptEndsTheWaitForAnotherThreadsToken() throws Exception {
+    var asked = new CountDownLatch(1);
+    var issued = new Semaphore(0);
+    Supplier<String> slow =
+        () -> {
+          asked.countDown();
+          issued.acquireUninterruptibly();
+          return "t";
+        };
+    var tokens = new Tokens(slow);
+    threads.submit(tokens::get);
+    asked.await();
+    Callable<?> interrupted =
+        () -> {
+          Thread.currentThread().interrupt();
+          return tokens.get();
+        };
+    try {
+      failure(CancellationException.class, interrupted).get();
+    } finally {
+      issued.release();
+    }
+  }
+
+  @Test
+  void answerWithoutAnIdIsNoSuccess() throws Exception {
+    var error =
+        failure(UnknownOutcomeException.class, () -> client.produce("/a", NewEvent.text("")));
+    node.expect().answer(200, "{'ok':true}");
+    error.get();
+  }
+
+  @Test
+  void oldClusterNamesARemedyThatWorks() throws Exception {
+    var all = SubscriptionOptions.matching();
+    var error = failure(WeirException.class, Executors.callable(() -> client.subscribe("s", all)));
+    node.expect("retry_delay").answer(501, "{'type':'urn:weir:needs_upgrade'}");
+    assertTrue(error.get().getMessage().contains("retryDelay(Duration.ZERO)"));
+
+    var atOnce = all.delivery(DeliveryOptions.empty().retryDelay(Duration.ZERO));
+    var subscribed = threads.submit(() -> client.subscribe("s", atOnce));
+    var call = node.expect();
+    assertFalse(call.text().contains("retry_delay"));
+    call.answer(201, "{}");
+    subscribed.get();
   }
 
   private <T extends Throwable> Future<T> failure(Class<T> type, Callable<?> call) {
