@@ -16,8 +16,9 @@ from package_client import subscribe, texts
 from small_disk import fill_with_file, small_disk
 from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, wait_until
 
-# The unit of the timeouts that a test waits for. A virtual machine's first request is slow.
-MOMENT = 3 if CHOSEN in ("java", "elixir") else SLOWNESS
+# The unit of the timeouts that a test waits for. A virtual machine's first request is slow,
+# and the part `languages` runs beside compilers.
+MOMENT = 3 if CHOSEN in COMPILED else SLOWNESS
 
 
 def shown(node: Server, name: str) -> dict:
