@@ -81,3 +81,10 @@ func BenchmarkDecode(b *testing.B) {
 		}
 	})
 }
+
+func TestErrorMarkKeepsItsCause(t *testing.T) {
+	got := parseProblem(0, []byte(`{"mark":"error","type":"denied","detail":"expired"}`))
+	if got.Type != "denied" || got.Detail != "expired" {
+		t.Errorf("got type %q and detail %q", got.Type, got.Detail)
+	}
+}

@@ -114,7 +114,8 @@ func parseProblem(status int, body []byte) *APIError {
 	p.Part = -1
 	err := json.Unmarshal(body, &p)
 	kind, ok := strings.CutPrefix(p.Type, "urn:weir:")
-	if err != nil || !ok {
+	isMark := status == 0 // a mark's type has no prefix
+	if err != nil || (!ok && !isMark) {
 		// The body is left out, because a proxy's page may quote the token.
 		detail := fmt.Sprintf("HTTP status %d, and not from weir: check the URL or proxy", status)
 		return &APIError{Status: status, Detail: detail, Part: -1}
