@@ -202,8 +202,9 @@ cli_library = static_library(
   ),
   dependencies: [curl_headers, dependency('dl'), libcrypto, libweir_static, os, text, threads, dependency('zlib')],
 )
+subdir('connect')
 cli = declare_dependency(
-  link_with: cli_library,
+  link_with: [connect_library, cli_library],
   dependencies: [libweir_static, text, threads, dependency('zlib')],
 )
 

@@ -133,6 +133,10 @@ TABLE = {
     "client-cli/bench": COMMAND,
     "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
     "client-cli/bucket": COMMAND,
+    "client-cli/connect": COMMAND
+    + ["client-cli/link/link_end.h", "client-cli/transfer/bookmark.h"]
+    + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"]  # positions are cursors
+    + ["client-cli/subscriptions/", "client-cli/bucket/http.h"],  # webhooks
     "client-cli/link": COPYING_COMMAND
     + ["client-cli/produce/event_identity.h"]  # the attributes of a copy
     + ["proto/model/glob.h", "proto/model/token.h"]  # mistakes in its options
@@ -185,7 +189,10 @@ SERVER_ROOT_FILES = {
 LIBRARIES = {
     "rocksdb/": (("storage/disk/disk_rocksdb_state.h",), 1),
     "msgpack": (("proto/",), 2),
-    "libfyaml.h": (("server/config/",), 1),
+    "libfyaml.h": (("server/config/", "client-cli/connect/projection_file.c"), 2),
+    "sqlite3.h": (("client-cli/connect/sqlite.c",), 1),
+    "libpq-fe.h": (("client-cli/connect/postgres",), 1),
+    "librdkafka/": (("client-cli/connect/kafka",), 1),
     "http_parser.h": (("server/frontend/http/parser.c",), 1),
     "llhttp.h": (("server/frontend/http/parser.c",), 1),
     "zlib.h": (("server/frontend/http/gzip.c", "client-cli/archive/gzip.c"), 2),

@@ -1,0 +1,64 @@
+// `weir project` and `weir connect`: each kind of connector is a loop with an adapter.
+
+#include "client-cli/connect/commands.h"
+
+#include <stdlib.h>
+
+#include "client-cli/common/pattern_hint.h"
+#include "client-cli/connect/arguments.h"
+#include "client-cli/connect/sink.h"
+#include "client-cli/connect/source.h"
+#include "client-cli/connect/webhook.h"
+
+static int run_connector(const struct command *command, struct cli *cli, int argc, char **argv)
+{
+    struct connect_arguments arguments;
+    connect_arguments_init(&arguments);
+    command_parse(command, cli, argc, argv, &arguments);
+    const struct connect_options *options = &arguments.options;
+    cli->connection.fails_on_gone = !options->continues_after_gone;
+    pattern_hint(cli, options->patterns.texts, options->patterns.count);
+
+    switch (arguments.kind) {
+    case CONNECTOR_PROJECTION:
+        break;
+    case CONNECTOR_TO_KAFKA:
+        break;
+    case CONNECTOR_TO_AMQP:
+        break;
+    case CONNECTOR_WEBHOOK:
+        break;
+    case CONNECTOR_FROM_KAFKA:
+        break;
+    case CONNECTOR_OUTBOX:
+        break;
+    }
+    cli_say("this build has no connector for %s", options->shown_url);
+    return STATUS_FAILURE;
+}
+
+static int run_project(struct cli *cli, int argc, char **argv)
+{
+    return run_connector(&command_project, cli, argc, argv);
+}
+
+static int run_connect(struct cli *cli, int argc, char **argv)
+{
+    return run_connector(&command_connect, cli, argc, argv);
+}
+
+const struct command command_project = {
+    .name = "project",
+    .summary = "keep tables in SQLite or PostgreSQL up to date with events",
+    .task = TASK_COPY,
+    .syntax = &project_syntax,
+    .run = run_project,
+};
+
+const struct command command_connect = {
+    .name = "connect",
+    .summary = "connect Kafka, RabbitMQ, a webhook or an outbox",
+    .task = TASK_COPY,
+    .syntax = &connect_syntax,
+    .run = run_connect,
+};

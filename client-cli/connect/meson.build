@@ -1,0 +1,52 @@
+connect_sources = files(
+  'arguments.c',
+  'commands.c',
+  'library.c',
+  'missing.c',
+  'url.c',
+)
+
+# An adapter is built if its library's headers exist. library.c loads the library on first use.
+adapters = {
+  'SQLITE': {
+    'library': ['sqlite3', '>=3.35'],
+    'sources': files(),
+  },
+  'POSTGRES': {
+    'library': ['libpq', '>=14'],
+    'sources': files(),
+  },
+  'KAFKA': {
+    'library': ['rdkafka', '>=1.6'],
+    'sources': files(),
+  },
+  'AMQP': {
+    'library': ['librabbitmq', '>=0.10'],
+    'sources': files(),
+  },
+}
+adapter_flags = []
+adapter_headers = []
+foreach name, adapter : adapters
+  found = dependency(
+    adapter['library'][0],
+    version: adapter['library'][1],
+    method: 'pkg-config',
+    include_type: 'system',
+    required: get_option('connectors'),
+  )
+  if found.found() and adapter['sources'].length() > 0
+    connect_sources += adapter['sources']
+    adapter_flags += '-DHAVE_' + name
+    adapter_headers += found.partial_dependency(compile_args: true, includes: true)
+  endif
+endforeach
+
+# A library of its own, so that finding another adapter recompiles only this folder.
+connect_library = static_library(
+  'weir-connect',
+  connect_sources,
+  c_args: adapter_flags,
+  link_with: cli_library,
+  dependencies: [adapter_headers, dependency('dl'), fyaml, libcrypto, libweir_static, os, text, threads],
+)

@@ -1,0 +1,35 @@
+// The checked options of `weir project` and `weir connect`. Texts last as long as the process, and
+// are NULL if they were not given and have no default.
+#pragma once
+
+#include "client-cli/common/option_values.h"
+#include "client-cli/subscriptions/definition_options.h"
+
+struct connect_options {
+    const char *name;      // follows LINK_NAME_RULE
+    const char *url;       // of --to or --from; may contain secrets
+    const char *shown_url; // without login and query, and for a webhook without its path
+    struct patterns patterns;
+    enum weir_order order;
+    bool is_once;
+    bool starts_over;   // --rebuild or --reset
+    bool starts_at_end; // --start end
+    bool skips_misfits;
+    bool continues_after_gone;
+    bool continues_after_restore;
+
+    const char *file;         // of a projection
+    const char *table;        // the ready-made table or the outbox: [a-z_][a-z0-9_]{0,47}
+    uint64_t keep_sent_ms;    // of an outbox
+    const char *into;         // the prefix of new events' namespaces; "" if there is none
+    bool appends_key;         // --key-in-namespace
+    const char *kafka_config; // a file of librdkafka's properties
+    const char *remote_ca;    // a file of authorities, for RabbitMQ and webhooks
+
+    struct {
+        const char *secret_file;
+        uint64_t jobs;
+        uint64_t timeout_ms;
+        struct definition_options definition; // with the patterns, order and start from above
+    } webhook;
+};

@@ -1,0 +1,33 @@
+// How far a connector has come, and how that is stored in weir. Databases store it in a row.
+#pragma once
+
+#include "client-cli/connect/run.h"
+#include "proto/base/link_folder.h"
+
+// Links never copy this folder, and `weir link list` does not look into it.
+#define POSITION_FOLDER LINK_FOLDER "/connect"
+
+// Zero-initialised is that of a first run.
+struct connect_position {
+    uint64_t version;                  // each write adds 1
+    uint64_t definition;               // a hash of everything that must not change between runs
+    uint32_t owner;                    // of the bookmark; chosen at the first run
+    char cluster[WEIR_UUID_TEXT_SIZE]; // in which it was written
+    // Owned UTF-8: a resume cursor, or a source's own text. NULL with a version: it was removed.
+    char *cursor;
+};
+
+void connect_position_deinit(struct connect_position *position);
+
+// Replaces *position with the newest of POSITION_FOLDER/NAME, read linearizably. If that event was
+// removed and *position has its version, *position stays.
+enum run_outcome connect_position_load(struct connect_run *run,
+                                       struct connect_position *position) MUST_CHECK;
+
+// Stores the position and `count` plain events (may be 0) in one transaction, which expects the
+// version before next->version. Trims old positions. `id_out` (may be NULL) gets the id of the
+// position's event. RUN_MISFIT: one of the drafts was refused, and nothing is stored.
+enum run_outcome connect_position_store(struct connect_run *run,
+                                        const struct connect_position *next,
+                                        const struct weir_draft *drafts, size_t count,
+                                        struct weir_id *id_out) MUST_CHECK;

@@ -1,0 +1,80 @@
+// What the loops and adapters of a connector share: outcomes, retries and the connection to weir.
+//
+// A connector works in attempts. Each connects to both sides and reads the stored position, so an
+// outage, an unknown outcome and a restart all take the same path.
+#pragma once
+
+#include "client-cli/common/command.h"
+#include "client-cli/connect/options.h"
+#include "client-cli/link/link_end.h"
+
+enum {
+    RUN_BATCH_EVENTS_MAX = 16000,
+    RUN_BATCH_BYTES = 4 * 1024 * 1024, // the event that reaches this size ends its batch
+    RUN_SILENCE_MS = 30000,            // a connection that is dead for so long is an outage
+    RUN_RECHECK_MS = 5000,             // how often an idle or standby process reads the position
+    RUN_FAILURE_SIZE = 1024,
+};
+
+// Every outcome but RUN_OK comes from run_fail.
+enum run_outcome {
+    RUN_OK,
+    RUN_OUTAGE,    // may pass, or a signal has come; a write may or may not have happened
+    RUN_CONFLICT,  // another process has moved the position
+    RUN_MISFIT,    // an event was refused for its content
+    RUN_STOP,      // the user must act: STATUS_FAILURE
+    RUN_GONE,      // STATUS_GONE
+    RUN_NO_MEMORY, // STATUS_NO_RESOURCES
+};
+
+struct connect_run {
+    const struct cli *cli; // every wait watches its wake_fd, or checks its signal each 100 ms
+    const struct connect_options *options;
+    struct link_end node; // open during an attempt; node.cluster.id is the cluster's uuid
+    bool has_rival;       // from RUN_CONFLICT until run_note_stored
+    char failure[RUN_FAILURE_SIZE];
+    struct run_state *state; // private: bookmark, reporter, progress, backoff and counts
+};
+
+// --- For adapters and loops ---
+
+// Sets the failure, made safe for a terminal, and returns `outcome`. Prints nothing. The arguments
+// may include run->failure.
+enum run_outcome run_fail(struct connect_run *run, enum run_outcome outcome, const char *format,
+                          ...) PRINTF_LIKE(3, 4);
+
+// Prints a line that is safe for a terminal, clearing the progress first.
+void run_say(struct connect_run *run, const char *format, ...) PRINTF_LIKE(2, 3);
+
+// RUN_OK after the time, or RUN_OUTAGE at a signal.
+enum run_outcome run_pause(struct connect_run *run, uint32_t ms) MUST_CHECK;
+
+// --- For loops ---
+
+// Repeats `attempt` after an outage, conflict or misfit, with backoff and a new `node`. Prints and
+// reports the failures. RUN_OK means that --once has caught up. Returns the exit status.
+typedef enum run_outcome run_attempt(struct connect_run *run, void *context);
+int run_main(const struct cli *cli, const struct connect_options *options, run_attempt *attempt,
+             void *context);
+
+// Turns the result of a link_end function on `node` into an outcome.
+enum run_outcome run_check_node(struct connect_run *run, int result) MUST_CHECK;
+
+// Creates the bookmark at the cursor or moves it there, also backwards, and starts the reports.
+// Replaces this owner's bookmark if its patterns differ. RUN_STOP: it has another owner. Call it in
+// each attempt, before subscribing. The patterns are copied.
+enum run_outcome run_claim_bookmark(struct connect_run *run, uint32_t owner,
+                                    const struct patterns *patterns, const char *cursor) MUST_CHECK;
+
+struct run_counts {
+    uint64_t stored;
+    uint64_t ignored; // other types, and echoes
+    uint64_t misfits; // skipped
+};
+
+// Adds a durable batch to the progress, and ends the failure, the backoff and the standby.
+void run_note_stored(struct connect_run *run, struct run_counts counts);
+
+// Call it after each batch and each idle wait. Ends the failure. The bookmark follows the cursor
+// within RUN_RECHECK_MS if it has changed, and before run_main returns. NULL keeps the last cursor.
+enum run_outcome run_advance(struct connect_run *run, const char *cursor) MUST_CHECK;

@@ -1,0 +1,50 @@
+// Where the outbound loop writes events: a database or a broker.
+//
+// Each attempt opens a sink. It stays usable after RUN_MISFIT and RUN_CONFLICT, and is closed after
+// any other failure. Sinks never retry a batch.
+#pragma once
+
+#include "client-cli/connect/position.h"
+
+// Everything in it is valid until `write` returns.
+struct sink_batch {
+    const struct weir_event *events;
+    size_t count; // 0: only the position moves
+    const struct connect_position *previous;
+    const struct connect_position *next;
+    bool starts_over; // a first run or a rebuild, without events: set the tables up
+
+    // Set by the sink.
+    size_t ignored; // other types, and echoes; starts as 0
+    size_t refused; // RUN_MISFIT: the index of the first such event; starts as SIZE_MAX, unknown
+};
+
+// The first member of an adapter's own struct.
+struct sink {
+    const struct patterns *patterns; // of the options, or of the projection's file
+    uint64_t definition; // hash of the statements, table, topic or exchange; without the patterns
+    uint32_t owner;      // hash of the destination, for a first position
+    size_t events_max;   // of a batch
+
+    // Replaces *position with the stored one. NULL: the loop keeps the position in weir.
+    enum run_outcome (*load)(struct sink *sink, struct connect_position *position);
+
+    // Returns RUN_OK when all events are durable. With `load`, it is one transaction that first
+    // replaces `previous` with `next`, comparing version and cursor. Without it, any of the events
+    // may have arrived despite a failure. The loop adds the event's id to a misfit's reason.
+    enum run_outcome (*write)(struct sink *sink, struct sink_batch *batch);
+
+    // Optional. Called about once a second without events, for heartbeats.
+    enum run_outcome (*idle)(struct sink *sink);
+
+    void (*close)(struct sink *sink);
+};
+
+// Connects. The sink keeps `run`. A failure leaves nothing to close.
+typedef enum run_outcome sink_open(struct connect_run *run, struct sink **sink_out);
+sink_open projection_sink_open;
+sink_open kafka_sink_open;
+sink_open amqp_sink_open;
+
+// Returns the exit status.
+int outbound_main(const struct cli *cli, const struct connect_options *options, sink_open *open);
