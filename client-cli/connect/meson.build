@@ -1,8 +1,10 @@
 connect_sources = files(
   'arguments.c',
   'commands.c',
+  'inbound.c',
   'library.c',
   'missing.c',
+  'position.c',
   'url.c',
 )
 
