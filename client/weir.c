@@ -377,7 +377,7 @@ void weir_disconnected(struct weir *weir, int err, const char *text, int64_t now
         reason_set(&weir->lost_reason, weir->lost_err, "%s: %s", roster_address(&weir->roster),
                    reason.text);
     }
-    bool has_new_token = weir_ends_for_token(weir);
+    enum token_ending token = weir_ends_for_token(weir);
     bool is_useless = weir->want == WEIR_WANT_CLOSE &&
                       (weir->lost_err == ERR_VERSION || weir->lost_err == ERR_FOREIGN ||
                        (weir->lost_err == ERR_DENIED && !weir->connection)); // without TLS
@@ -390,15 +390,16 @@ void weir_disconnected(struct weir *weir, int err, const char *text, int64_t now
     weir->is_good = false;
     weir->is_leaving = false;
     weir->is_refused = false;
-    if (!has_new_token && gives_up(weir, is_useless)) {
+    if (token == TOKEN_UNINVOLVED && gives_up(weir, is_useless)) {
         weir->reason = weir->lost_reason;
         weir->err = err;
         weir->want = WEIR_WANT_NOTHING;
         produces_end(&weir->produces, err, weir->reason.text);
         return;
     }
-    struct duration pause =
-        has_new_token ? roster_stay(&weir->roster, was_good) : roster_lost(&weir->roster, was_good);
+    struct duration pause = token == TOKEN_REPLACED
+                                ? roster_stay(&weir->roster, was_good)
+                                : roster_lost(&weir->roster, was_good && token != TOKEN_UNKNOWN);
     weir->until = instant_add(weir->now, pause);
     weir->want = WEIR_WANT_TIME;
     if (pause.ns == 0) {

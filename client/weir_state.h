@@ -38,6 +38,7 @@ struct weir {
     char name[NAME_BYTES_MAX + 1];
     bool has_token;
     uint8_t token[TOKEN_LENGTH];
+    struct instant token_spread_at;  // from then on, all nodes should know a replaced token
     weir_token_source *token_source; // NULL: the token never changes
     void *token_context;
     uint32_t connect_timeout_ms;
@@ -155,8 +156,9 @@ void weir_refresh_token(struct weir *weir);
 // Call this first for each notice of a core. It makes a denial retryable if there is a newer token.
 void weir_check_denial(struct weir *weir, struct connection *connection, struct notice *notice);
 
-// Whether the connection ends because its token was replaced; if so, sets the reason of the loss.
-bool weir_ends_for_token(struct weir *weir);
+// Whether the connection ends because of its token; if so, sets the reason of the loss.
+enum token_ending { TOKEN_UNINVOLVED, TOKEN_REPLACED, TOKEN_UNKNOWN };
+enum token_ending weir_ends_for_token(struct weir *weir);
 
 // --- Attachments -------------------------------------------------------------------------------
 

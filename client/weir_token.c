@@ -2,7 +2,8 @@
 // new connection. If a node refuses a request and the program has a newer token than the
 // connection, the refusal is handled like that of a node that shuts down: the request was not
 // carried out, and is sent again once the other requests are answered and the client has
-// reconnected. Without a newer token the refusal is final.
+// reconnected. Without a newer token the refusal is final, unless the token is so new that the
+// node may still lack it. The client then tries the next address.
 
 #include <assert.h>
 #include <string.h>
@@ -12,6 +13,8 @@
 #include "proto/model/request_type.h"
 
 static_assert(WEIR_TOKEN_TEXT_SIZE > TOKEN_TEXT_LENGTH + 1, "a longer text must not look valid");
+
+enum { TOKEN_SPREAD_MS = 5000 };
 
 void weir_set_token_source(struct weir *weir, weir_token_source *source, void *context)
 {
@@ -28,7 +31,11 @@ void weir_refresh_token(struct weir *weir)
         return;
     }
     text[sizeof text - 1] = '\0';
-    (void)!token_parse(text, weir->token, &ignored); // an invalid text leaves the old token
+    uint8_t token[TOKEN_LENGTH];
+    if (token_parse(text, token, &ignored) == 0 && memcmp(token, weir->token, sizeof token) != 0) {
+        memcpy(weir->token, token, sizeof token);
+        weir->token_spread_at = instant_add(weir->now, duration_ms(TOKEN_SPREAD_MS));
+    }
 }
 
 static bool has_current_token(const struct weir *weir, const struct connection *connection)
@@ -44,6 +51,14 @@ static bool has_newer_token(struct weir *weir, const struct connection *connecti
     return !has_current_token(weir, connection);
 }
 
+// An unknown token has the same error code as a missing right, so only the text tells them apart.
+static bool may_lack_token(const struct weir *weir, struct bytes denial)
+{
+    static const char UNKNOWN[] = "this token is not valid here";
+    return !instant_reached(weir->token_spread_at, weir->now) && denial.length >= strlen(UNKNOWN) &&
+           memcmp(denial.data, UNKNOWN, strlen(UNKNOWN)) == 0;
+}
+
 // A change of the cluster may have been under way when its token became invalid.
 static bool is_sent_only_once(const struct notice *notice)
 {
@@ -55,7 +70,7 @@ void weir_check_denial(struct weir *weir, struct connection *connection, struct 
 {
     struct reply *reply = &notice->reply;
     if (notice->kind != NOTICE_REFUSED || reply->error.code != WIRE_DENIED ||
-        !has_newer_token(weir, connection)) {
+        (!has_newer_token(weir, connection) && !may_lack_token(weir, reply->error.text))) {
         return;
     }
     if (connection == weir->connection) {
@@ -71,16 +86,21 @@ void weir_check_denial(struct weir *weir, struct connection *connection, struct 
     reply->error.code = WIRE_SHUTTING_DOWN;
 }
 
-bool weir_ends_for_token(struct weir *weir)
+enum token_ending weir_ends_for_token(struct weir *weir)
 {
     struct connection *connection = weir->connection;
     if (!connection || !weir->is_ready) {
-        return false;
+        return TOKEN_UNINVOLVED;
     }
     if (!connection->is_token_replaced &&
         !(weir->lost_err == ERR_DENIED && has_newer_token(weir, connection))) {
-        return false;
+        return TOKEN_UNINVOLVED;
+    }
+    if (has_current_token(weir, connection)) {
+        weir->lost_err =
+            reason_set(&weir->lost_reason, ERR_CLOSED, "the node does not know the new token");
+        return TOKEN_UNKNOWN;
     }
     weir->lost_err = reason_set(&weir->lost_reason, ERR_CLOSED, "the token was replaced");
-    return true;
+    return TOKEN_REPLACED;
 }

@@ -15,7 +15,7 @@ import threading
 from certificates import Authority
 from cluster import Cluster, secret_env
 from released import Programs
-from weir_test import CLI, ENVIRONMENT, ROOT, SLOWNESS, Server
+from weir_test import CLI, ENVIRONMENT, ROOT, SLOWNESS, Process, Server
 from weir_test import expect, expect_equal, main, slow_test, test, wait_until
 
 ORDERS = ("--produce", "/orders/**", "--consume", "/orders/**")
@@ -98,6 +98,24 @@ def commands_survive_the_rotation_of_the_manual_and_an_expiry(folder):
     for process in (clients.tail, *clients.workers):
         expect_equal(process.wait(20), 1, "exit without a new token")
         process.stderr.wait_line("not valid here")
+
+
+@test
+def a_tail_leaves_a_node_that_lacks_its_new_token(folder):
+    path = os.path.join(folder, "shop.token")
+    with Cluster(folder, 2, env=secret_env(folder)) as cluster:
+        add_token(cluster[1], path, "old")
+        cluster[1].produce("/orders/7", "first")
+        cluster.wait_equal()
+        nodes = ",".join(f"127.0.0.1:{node.port}" for node in cluster.running())
+        options = ("-H", nodes, "--token-file", path, "-n", "/orders/7", "--output", "raw")
+        tail = Process([CLI, "consume", "--tail", *options])
+        tail.stdout.wait_line("^first$")
+        cluster.proxy.part([1], [2])
+        add_token(cluster[2], path, "new")
+        cluster[1].weir("access", "remove", "old", status=None)
+        cluster[2].produce("/orders/7", "second")
+        tail.stdout.wait_line("^second$", 30)
 
 
 @test
