@@ -16,7 +16,7 @@ adapters = {
   },
   'POSTGRES': {
     'library': ['libpq', '>=14'],
-    'sources': files(),
+    'sources': files('postgres.c', 'postgres_error.c'),
   },
   'KAFKA': {
     'library': ['rdkafka', '>=1.6'],
