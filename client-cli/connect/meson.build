@@ -4,7 +4,9 @@ connect_sources = files(
   'inbound.c',
   'library.c',
   'missing.c',
+  'outbound.c',
   'position.c',
+  'run.c',
   'url.c',
 )
 

@@ -1,0 +1,467 @@
+// A failure is printed once, however often the attempts repeat it, and lasts until a loop stores a
+// batch or finds that there is nothing to do. Each move of the bookmark writes an event, so the
+// bookmark trails the position by a few seconds.
+
+#include "client-cli/connect/run.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+#include "client-cli/common/clock.h"
+#include "client-cli/common/progress.h"
+#include "client-cli/common/reporter.h"
+#include "proto/base/bookmark_name.h"
+#include "proto/base/hash.h"
+#include "proto/base/message.h"
+#include "proto/base/utf8.h"
+#include "proto/model/resume_cursor.h"
+
+enum {
+    BACKOFF_MIN_MS = 100,
+    BACKOFF_MAX_MS = 10000,
+    ONCE_OUTAGES_MAX = 5,
+    PRINTED_MAX = 8,
+    MOVE_INTERVAL_MS = RUN_RECHECK_MS - 1000, // an idle wait may add a second
+    LAST_MOVE_SECONDS = 2,
+};
+
+struct run_bookmark {
+    char name[sizeof PROCESSOR_BOOKMARK_PREFIX + LINK_NAME_BYTES_MAX];
+    char key[sizeof PROCESSOR_OWNER_PREFIX + 8];
+    char *patterns[PATTERNS_MAX];
+    size_t patterns_count;
+    char *cursor;     // without accounted removals
+    bool is_behind;   // it has yet to move to `cursor`
+    bool was_written; // by this process
+    struct instant due;
+};
+
+// The failures since the connector last worked.
+struct run_trouble {
+    uint32_t outages;
+    uint32_t backoff_ms;
+    uint64_t printed[PRINTED_MAX]; // a ring of the texts' hashes
+    size_t printed_count;
+};
+
+struct run_state {
+    char cluster[WEIR_UUID_TEXT_SIZE]; // of the first connection
+    struct run_bookmark bookmark;
+    struct run_trouble trouble;
+    struct reporter *reporter;
+    struct run_counts counts;
+    struct progress progress;
+    uint64_t attempt_events;  // handled in this attempt
+    uint64_t advanced_events; // the same, at the last run_advance
+    bool has_worked;
+};
+
+// --- Failures ----------------------------------------------------------------------------------
+
+enum run_outcome run_fail(struct connect_run *run, enum run_outcome outcome, const char *format,
+                          ...)
+{
+    assert(outcome != RUN_OK);
+    char text[RUN_FAILURE_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    message_format_list(text, sizeof text, format, arguments);
+    va_end(arguments);
+    utf8_clean(text);
+    memcpy(run->failure, text, strlen(text) + 1);
+    return outcome;
+}
+
+void run_say(struct connect_run *run, const char *format, ...)
+{
+    char text[2 * RUN_FAILURE_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    message_format_list(text, sizeof text, format, arguments);
+    va_end(arguments);
+    progress_clear(&run->state->progress);
+    cli_say("%s: %s", run->options->name, text);
+}
+
+enum run_outcome run_pause(struct connect_run *run, uint32_t ms)
+{
+    struct instant until = instant_add(clock_now(), duration_ms(ms));
+    struct pollfd wake = {.fd = run->cli->wake_fd, .events = POLLIN};
+    do {
+        if (poll(&wake, 1, (int)clock_timeout_ms(until)) > 0) {
+            return run_check_node(run, WEIR_WOKEN);
+        }
+    } while (!instant_reached(until, clock_now()));
+    return RUN_OK;
+}
+
+enum run_outcome run_check_node(struct connect_run *run, int result)
+{
+    const char *text = run->node.failure;
+    switch (result) {
+    case 0:
+        return RUN_OK;
+    case WEIR_WOKEN:
+        return run_fail(run, RUN_OUTAGE, "interrupted");
+    case WEIR_ERR_MEMORY:
+        return run_fail(run, RUN_NO_MEMORY, "out of memory");
+    case WEIR_ERR_CONFLICT:
+        return run_fail(run, RUN_CONFLICT, "%s", text);
+    case WEIR_ERR_GONE:
+        return run_fail(run, RUN_GONE, "%s", text);
+    case WEIR_ERR_DENIED: {
+        // A token that has worked may be being replaced, or this node may be leaving its cluster.
+        bool may_pass = run->state->has_worked && !run->options->is_once;
+        return run_fail(run, may_pass ? RUN_OUTAGE : RUN_STOP, "%s", text);
+    }
+    case WEIR_ERR_INVALID:
+    case WEIR_ERR_LIMIT:
+    case WEIR_ERR_VERSION:
+    case WEIR_ERR_FOREIGN:
+    case WEIR_ERR_UNSUPPORTED:
+        return run_fail(run, RUN_STOP, "%s", text);
+    default:
+        return run_fail(run, RUN_OUTAGE, "%s", text);
+    }
+}
+
+static void report_failure(struct connect_run *run)
+{
+    struct run_trouble *trouble = &run->state->trouble;
+    reporter_set_failure(run->state->reporter, run->failure);
+    uint64_t hash = hash64(bytes_of_text(run->failure));
+    for (size_t i = 0; i < PRINTED_MAX; i++) {
+        if (trouble->printed[i] == hash) {
+            return;
+        }
+    }
+    trouble->printed[trouble->printed_count++ % PRINTED_MAX] = hash;
+    run_say(run, "%s; trying again", run->failure);
+}
+
+static void end_trouble(struct connect_run *run)
+{
+    struct run_state *state = run->state;
+    if (state->trouble.printed_count > 0) {
+        reporter_set_failure(state->reporter, "");
+        progress_clear(&state->progress);
+        cli_remark(run->cli, "%s: working again", run->options->name);
+    }
+    state->trouble = (struct run_trouble){0};
+}
+
+// --- The bookmark ------------------------------------------------------------------------------
+
+static void clear_bookmark(struct run_bookmark *bookmark)
+{
+    while (bookmark->patterns_count > 0) {
+        free(bookmark->patterns[--bookmark->patterns_count]);
+    }
+    free(bookmark->cursor);
+    bookmark->cursor = NULL;
+    bookmark->is_behind = false;
+}
+
+static int aim_bookmark(struct run_bookmark *bookmark, const char *cursor)
+{
+    char *bare = strndup(cursor, (size_t)(strchrnul(cursor, RESUME_CURSOR_SEPARATOR) - cursor));
+    if (!bare) {
+        return ERR_MEMORY;
+    }
+    bookmark->is_behind |= !bookmark->cursor || strcmp(bookmark->cursor, bare) != 0;
+    free(bookmark->cursor);
+    bookmark->cursor = bare;
+    return 0;
+}
+
+// Has the results of link_end. ERR_LOCKED: the subscription has another owner.
+static int write_bookmark(const struct run_bookmark *bookmark, struct link_end *node)
+{
+    const struct weir_subscription_row *row;
+    int result = link_end_show(node, bookmark->name, &row);
+    if (result != 0) {
+        return result;
+    }
+    const char *key = row ? row->definition->key_attribute : bookmark->key;
+    if (!key || strcmp(key, bookmark->key) != 0) {
+        return ERR_LOCKED;
+    }
+    if (row && bookmark->was_written && strcmp(row->cursor, bookmark->cursor) == 0) {
+        return 0;
+    }
+    const struct weir_definition definition = {
+        .size = sizeof definition,
+        .patterns = (const char *const *)bookmark->patterns,
+        .patterns_count = bookmark->patterns_count,
+        .key = WEIR_KEY_ATTRIBUTE,
+        .key_attribute = bookmark->key,
+        .start = WEIR_START_CURSOR,
+        .start_cursor = bookmark->cursor,
+    };
+    return link_end_move_bookmark(node, bookmark->name, row, &definition);
+}
+
+static enum run_outcome move_bookmark(struct connect_run *run)
+{
+    struct run_state *state = run->state;
+    struct run_bookmark *bookmark = &state->bookmark;
+    int result = write_bookmark(bookmark, &run->node);
+    if (result == ERR_DENIED) { // a rival may have created it between the two requests
+        result = write_bookmark(bookmark, &run->node);
+    }
+    if (result == ERR_LOCKED) {
+        reporter_detach(state->reporter);
+        return run_fail(run, RUN_STOP,
+                        "the bookmark %s belongs to another database, connector or processor. "
+                        "Choose another name (--name for a projection), or if it is no longer "
+                        "needed, run `weir subscriptions delete %s'",
+                        bookmark->name, bookmark->name);
+    }
+    if (result != 0) {
+        enum run_outcome outcome = run_check_node(run, result);
+        return run_fail(run, outcome, "cannot move the bookmark %s: %s", bookmark->name,
+                        run->failure);
+    }
+    bookmark->is_behind = false;
+    bookmark->was_written = true;
+    reporter_attach(state->reporter, state->cluster, "");
+    reporter_report_now(state->reporter);
+    return RUN_OK;
+}
+
+// A signal ends every wait of the attempt's connection, so this move has its own, with a timer.
+// If it fails, the bookmark holds events back until the next run.
+static void move_bookmark_at_exit(const struct connect_run *run)
+{
+    int timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+    if (timer_fd < 0) {
+        return;
+    }
+    const struct itimerspec limit = {.it_value.tv_sec = LAST_MOVE_SECONDS};
+    struct link_end node = {
+        .options = run->node.options, .wake_fd = timer_fd, .first = run->node.first - 1};
+    if (timerfd_settime(timer_fd, 0, &limit, NULL) == 0 && link_end_open(&node) == 0 &&
+        strcmp(node.cluster.id, run->state->cluster) == 0) {
+        (void)write_bookmark(&run->state->bookmark, &node);
+    }
+    link_end_close(&node);
+    close(timer_fd);
+}
+
+enum run_outcome run_claim_bookmark(struct connect_run *run, uint32_t owner,
+                                    const struct patterns *patterns, const char *cursor)
+{
+    assert(run->node.weir && patterns->count > 0 && cursor);
+    struct run_bookmark *bookmark = &run->state->bookmark;
+    clear_bookmark(bookmark);
+    snprintf(bookmark->key, sizeof bookmark->key, PROCESSOR_OWNER_PREFIX "%08" PRIx32, owner);
+    for (size_t i = 0; i < patterns->count; i++) {
+        bookmark->patterns[i] = strdup(patterns->texts[i]);
+        if (!bookmark->patterns[i]) {
+            return run_check_node(run, ERR_MEMORY);
+        }
+        bookmark->patterns_count++;
+    }
+    if (aim_bookmark(bookmark, cursor) != 0) {
+        return run_check_node(run, ERR_MEMORY);
+    }
+    bookmark->is_behind = false; // a claim that fails is not made up for at the exit
+    return move_bookmark(run);
+}
+
+// --- Progress ----------------------------------------------------------------------------------
+
+void run_note_stored(struct connect_run *run, struct run_counts counts)
+{
+    struct run_state *state = run->state;
+    end_trouble(run);
+    if (run->has_rival) {
+        run->has_rival = false;
+        cli_remark(run->cli, "%s: taking over", run->options->name);
+    }
+    state->counts.stored += counts.stored;
+    state->counts.ignored += counts.ignored;
+    state->counts.misfits += counts.misfits;
+    state->attempt_events += counts.stored + counts.ignored + counts.misfits;
+    progress_update(&state->progress, state->attempt_events, clock_now());
+}
+
+enum run_outcome run_advance(struct connect_run *run, const char *cursor)
+{
+    struct run_state *state = run->state;
+    struct run_bookmark *bookmark = &state->bookmark;
+    assert(bookmark->cursor);
+    end_trouble(run);
+    state->has_worked = true;
+    bool has_caught_up =
+        state->attempt_events > 0 && state->attempt_events == state->advanced_events;
+    if (has_caught_up) {
+        progress_clear(&state->progress);
+        state->progress.is_wanted = false;
+    }
+    state->advanced_events = state->attempt_events;
+
+    if (cursor && aim_bookmark(bookmark, cursor) != 0) {
+        return run_check_node(run, ERR_MEMORY);
+    }
+    if (!bookmark->is_behind || !instant_reached(bookmark->due, clock_now())) {
+        return RUN_OK;
+    }
+    bookmark->due = instant_add(clock_now(), duration_ms(MOVE_INTERVAL_MS));
+    return move_bookmark(run);
+}
+
+// --- Attempts ----------------------------------------------------------------------------------
+
+static enum run_outcome open_node(struct connect_run *run)
+{
+    char *cluster = run->state->cluster;
+    int result = link_end_open(&run->node);
+    if (result != 0) {
+        return run_check_node(run, result);
+    }
+    if (cluster[0] && strcmp(cluster, run->node.cluster.id) != 0) {
+        return run_fail(run, RUN_STOP,
+                        "%s belongs to another cluster than before (%s, not %s). Check the "
+                        "addresses; if the cluster was restored, start this command again",
+                        weir_address(run->node.weir), run->node.cluster.id, cluster);
+    }
+    memcpy(cluster, run->node.cluster.id, WEIR_UUID_TEXT_SIZE);
+    return RUN_OK;
+}
+
+static enum run_outcome attempt_once(struct connect_run *run, run_attempt *attempt, void *context)
+{
+    struct run_state *state = run->state;
+    progress_init(&state->progress, run->cli->connection.is_quiet, clock_now());
+    state->attempt_events = state->advanced_events = 0;
+    enum run_outcome outcome = open_node(run);
+    if (outcome == RUN_OK) {
+        outcome = attempt(run, context);
+    }
+    if (outcome == RUN_OK && state->bookmark.is_behind) {
+        outcome = move_bookmark(run);
+    }
+    link_end_close(&run->node);
+    progress_clear(&state->progress);
+    return outcome;
+}
+
+// The rival may have started over, so this process's cursor no longer says what is stored.
+static void stand_by(struct connect_run *run)
+{
+    clear_bookmark(&run->state->bookmark);
+    reporter_detach(run->state->reporter);
+    end_trouble(run);
+    if (!run->has_rival) {
+        run->has_rival = true;
+        cli_remark(run->cli, "%s: another process has moved the position; standing by",
+                   run->options->name);
+    }
+}
+
+// Returns the exit status for a failure, or 0 if another attempt follows.
+static int judge_failure(const struct connect_run *run, enum run_outcome outcome)
+{
+    bool is_once = run->options->is_once;
+    switch (outcome) {
+    case RUN_OK:
+    case RUN_CONFLICT:
+        break;
+    case RUN_OUTAGE:
+        return is_once && run->state->trouble.outages >= ONCE_OUTAGES_MAX ? STATUS_CANNOT_CONNECT
+                                                                          : 0;
+    case RUN_MISFIT:
+        return is_once ? STATUS_FAILURE : 0;
+    case RUN_STOP:
+        return STATUS_FAILURE;
+    case RUN_GONE:
+        return STATUS_GONE;
+    case RUN_NO_MEMORY:
+        return STATUS_NO_RESOURCES;
+    }
+    return 0;
+}
+
+static uint32_t next_backoff_ms(struct run_trouble *trouble)
+{
+    uint32_t ms = trouble->backoff_ms > 0 ? 2 * trouble->backoff_ms : BACKOFF_MIN_MS;
+    trouble->backoff_ms = ms < BACKOFF_MAX_MS ? ms : BACKOFF_MAX_MS;
+    return trouble->backoff_ms;
+}
+
+static int repeat_attempts(struct connect_run *run, run_attempt *attempt, void *context)
+{
+    struct run_state *state = run->state;
+    do {
+        enum run_outcome outcome = attempt_once(run, attempt, context);
+        if (*run->cli->signal) {
+            break;
+        }
+        if (outcome == RUN_OK) {
+            return state->counts.misfits > 0 ? STATUS_SKIPPED : STATUS_OK;
+        }
+        state->trouble.outages += outcome == RUN_OUTAGE;
+        int status = judge_failure(run, outcome);
+        if (status != 0) {
+            (void)last_error_take(); // the last report has only the final failure
+            run_say(run, "%s", run->failure);
+            return status;
+        }
+        if (outcome == RUN_CONFLICT) {
+            stand_by(run);
+        } else {
+            report_failure(run);
+        }
+    } while (run_pause(run, next_backoff_ms(&state->trouble)) == RUN_OK);
+    return cli_status_of_signal(run->cli);
+}
+
+static enum reporter_ending ending_of(int status)
+{
+    if (status > STATUS_SIGNAL) {
+        return REPORTER_STOPPED;
+    }
+    return status == STATUS_OK || status == STATUS_SKIPPED ? REPORTER_FINISHED : REPORTER_FAILED;
+}
+
+int run_main(const struct cli *cli, const struct connect_options *options, run_attempt *attempt,
+             void *context)
+{
+    assert(strlen(options->name) <= LINK_NAME_BYTES_MAX);
+    struct run_state state = {0};
+    struct connect_run run = {
+        .cli = cli,
+        .options = options,
+        .node = {.options = &cli->connection,
+                 .silence_ms = RUN_SILENCE_MS,
+                 .wake_fd = cli->wake_fd,
+                 .first = SIZE_MAX}, // each connection adds 1 beforehand
+        .state = &state,
+    };
+    if (link_end_check_files(&run.node) != 0) {
+        run_say(&run, "%s", run.node.failure);
+        return STATUS_FAILURE;
+    }
+    snprintf(state.bookmark.name, sizeof state.bookmark.name, PROCESSOR_BOOKMARK_PREFIX "%s",
+             options->name);
+    struct unit_status unit = UNIT_STATUS_INIT;
+    state.reporter = reporter_open(&(struct reporter_config){.connection = &cli->connection,
+                                                             .bookmark = state.bookmark.name,
+                                                             .unit = &unit,
+                                                             .pace_ms = RUN_RECHECK_MS});
+    int status = repeat_attempts(&run, attempt, context);
+    if (state.bookmark.is_behind) {
+        move_bookmark_at_exit(&run);
+    }
+    reporter_close(state.reporter, ending_of(status));
+    clear_bookmark(&state.bookmark);
+    cli_remark(cli, "%s: %" PRIu64 " stored, %" PRIu64 " ignored, %" PRIu64 " skipped",
+               options->name, state.counts.stored, state.counts.ignored, state.counts.misfits);
+    return status;
+}
