@@ -21,7 +21,7 @@ static int run_connector(const struct command *command, struct cli *cli, int arg
 
     switch (arguments.kind) {
     case CONNECTOR_PROJECTION:
-        break;
+        return outbound_main(cli, options, projection_sink_open);
     case CONNECTOR_TO_KAFKA:
         break;
     case CONNECTOR_TO_AMQP:

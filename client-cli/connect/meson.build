@@ -5,8 +5,12 @@ connect_sources = files(
   'library.c',
   'missing.c',
   'outbound.c',
+  'parameters.c',
   'position.c',
+  'projection.c',
+  'projection_file.c',
   'run.c',
+  'statement.c',
   'url.c',
 )
 
@@ -14,7 +18,7 @@ connect_sources = files(
 adapters = {
   'SQLITE': {
     'library': ['sqlite3', '>=3.35'],
-    'sources': files(),
+    'sources': files('sqlite.c'),
   },
   'POSTGRES': {
     'library': ['libpq', '>=14'],

@@ -1,0 +1,50 @@
+// The parameters of a projection's statements, such as :data.cents, and their values for an event.
+#pragma once
+
+#include "client-cli/connect/database.h"
+
+enum parameter_kind {
+    PARAMETER_ID,
+    PARAMETER_PARENT,
+    PARAMETER_TIME,
+    PARAMETER_TIME_MS,
+    PARAMETER_NUMBER,
+    PARAMETER_TYPE,
+    PARAMETER_NAMESPACE,
+    PARAMETER_NAMESPACE_PART,
+    PARAMETER_DATA,
+    PARAMETER_DATA_PATH,
+    PARAMETER_BYTES,
+    PARAMETER_ATTRIBUTES,
+    PARAMETER_ATTRIBUTE,
+    // Columns of the ready-made table. One of the two is NULL.
+    PARAMETER_DATA_IF_TEXT,
+    PARAMETER_DATA_IF_BINARY,
+};
+
+struct parameter {
+    enum parameter_kind kind;
+    struct bytes path; // as written after the name: .items.0."unit price"
+};
+
+// Removes a parameter with its colon from the front of *rest, into which its path then points.
+// ERR_INVALID with a reason.
+int parameter_take(const char **rest, struct parameter *parameter_out,
+                   struct reason *reason) MUST_CHECK;
+
+// Returns the value of the attribute `type`. Its data is NULL if there is none.
+struct bytes parameter_type_of(const struct weir_event *event);
+
+// Memory that is reused from event to event. Zero-initialised is valid.
+struct parameter_values {
+    struct buffer list;  // of struct database_value
+    struct buffer texts; // the values that are not views of the event, in order
+};
+
+void parameter_values_deinit(struct parameter_values *values);
+
+// The row is valid as long as the event, and until the next call. ERR_INVALID with a reason: the
+// event's data is not text or JSON, and a parameter needs that. ERR_MEMORY.
+int parameter_values_fill(struct parameter_values *values, const struct parameter *parameters,
+                          size_t count, const struct weir_event *event,
+                          struct database_row *row_out, struct reason *reason) MUST_CHECK;
