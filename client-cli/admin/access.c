@@ -24,7 +24,7 @@ struct options {
     const char *read[RIGHTS_MAX];
     const char *consume[RIGHTS_MAX];
     const char *trim[RIGHTS_MAX];
-    char positions[RIGHTS_MAX][sizeof LINK_FOLDER "/" + LINK_NAME_BYTES_MAX]; // of --link
+    char positions[RIGHTS_MAX][sizeof POSITION_FOLDER "/" + LINK_NAME_BYTES_MAX];
     size_t positions_count;
     enum format format;
     bool is_derive; // then action.kind means nothing
@@ -76,21 +76,33 @@ static void add_right(const char **rights, size_t *count, const char *text, cons
     }
 }
 
-static void add_link(void *input, const char *name, struct option_parser *parser)
+static void add_position(struct options *options, const char *folder, const char *name,
+                         struct option_parser *parser)
 {
-    struct options *options = input;
     struct weir_access_action *action = &options->action;
     if (!link_name_is_valid(name)) {
-        option_refuse(parser, "--link: '%s' is not the name of a link: " LINK_NAME_RULE, name);
-    } else if (options->positions_count == RIGHTS_MAX) {
-        option_refuse(parser, "--link: too many with '%s', at most %d", name, RIGHTS_MAX);
-    } else {
-        char *position = options->positions[options->positions_count++];
-        (void)snprintf(position, sizeof options->positions[0], LINK_FOLDER "/%s", name);
-        add_right(options->produce, &action->produce_count, position, "--produce", parser);
-        add_right(options->consume, &action->consume_count, position, "--consume", parser);
-        add_right(options->trim, &action->trim_count, position, "--trim", parser);
+        option_refuse(parser, "%s: '%s' is not the name of a %s: " LINK_NAME_RULE, parser->label,
+                      name, parser->label + strlen("--"));
     }
+    if (options->positions_count == RIGHTS_MAX) {
+        option_refuse(parser, "%s: too many with '%s', at most %d", parser->label, name,
+                      RIGHTS_MAX);
+    }
+    char *position = options->positions[options->positions_count++];
+    (void)snprintf(position, sizeof options->positions[0], "%s/%s", folder, name);
+    add_right(options->produce, &action->produce_count, position, "--produce", parser);
+    add_right(options->consume, &action->consume_count, position, "--consume", parser);
+    add_right(options->trim, &action->trim_count, position, "--trim", parser);
+}
+
+static void add_link(void *input, const char *name, struct option_parser *parser)
+{
+    add_position(input, LINK_FOLDER, name, parser);
+}
+
+static void add_connector(void *input, const char *name, struct option_parser *parser)
+{
+    add_position(input, POSITION_FOLDER, name, parser);
 }
 
 static uint64_t expiry(const char *text, struct option_parser *parser)
@@ -186,7 +198,8 @@ static const struct option_row rows[] = {
     {"consume", 0, "NAMES", &rights_group,
      "Allow reading, also with durable subscriptions. The token may use, reset and delete those; "
      "repeatable",
-     .set = add_consume, .complete = COMPLETE_NAMESPACE, .is_usual = true},
+     .set = add_consume, .complete = COMPLETE_NAMESPACE, .aliases = {"co", "con"},
+     .is_usual = true},
     {"trim", 0, "NAMES", &rights_group,
      "Allow a time to live (--ttl) on the events that the token produces there; repeatable",
      .set = add_trim, .complete = COMPLETE_NAMESPACE},
@@ -195,6 +208,9 @@ static const struct option_row rows[] = {
      "trim " LINK_FOLDER "/LINK; repeatable",
      .set = add_link, .actions = FOR(WEIR_ACCESS_ADD) | FOR(WEIR_ACCESS_CHANGE),
      .aliases = {"l", "li"}},
+    {"connector", 0, "NAME", &rights_group,
+     "The same for `weir connect NAME', in " POSITION_FOLDER "/NAME; repeatable",
+     .set = add_connector, .actions = FOR(WEIR_ACCESS_ADD) | FOR(WEIR_ACCESS_CHANGE)},
     {"literal", 0, NULL, &rights_group,
      "Each NAMES is one namespace, even if it has '*' in it. Use it when a name contains an id "
      "from outside",

@@ -3,8 +3,8 @@
 // than a silent loss.
 //
 // In JSON, `replaces` has the old limits, and `cuts_short` and `cut_short_by` the overlapping
-// policies. `blobs`, `programs` and `links` count those that the pattern matches, or are null if it
-// cannot match any.
+// policies. `blobs`, `programs`, `links` and `connectors` count those that the pattern matches, or
+// are null if it cannot match any.
 
 #include "client-cli/admin/policy_effects.h"
 
@@ -256,6 +256,7 @@ static const struct folder FOLDERS[] = {
      "a program that loses its newest version cannot start"},
     {"links", LINK_FOLDER "/*",
      "a link that loses its position in " LINK_FOLDER " may copy events twice"},
+    {"connectors", POSITION_FOLDER "/*", "a connector that loses its position needs --reset"},
 };
 
 // Counts one page of names. A node that cannot list them must not keep an administrator from

@@ -7,6 +7,9 @@
 #include "proto/base/bookmark_name.h"
 #include "proto/base/link_folder.h"
 
+// The positions of connectors. Links never copy it, and `weir link list` does not look into it.
+#define POSITION_FOLDER LINK_FOLDER "/connect"
+
 #define LINK_NAME_RULE "use 1 to 64 letters, digits, - and _, beginning with a letter or digit"
 
 enum { LINK_NAME_BYTES_MAX = 64 };

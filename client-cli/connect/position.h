@@ -1,11 +1,8 @@
 // How far a connector has come, and how that is stored in weir. Databases store it in a row.
 #pragma once
 
+#include "client-cli/common/link_name.h"
 #include "client-cli/connect/run.h"
-#include "proto/base/link_folder.h"
-
-// Links never copy this folder, and `weir link list` does not look into it.
-#define POSITION_FOLDER LINK_FOLDER "/connect"
 
 // Zero-initialised is that of a first run.
 struct connect_position {
