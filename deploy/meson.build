@@ -3,9 +3,11 @@ prefix = get_option('prefix')
 etc = prefix / get_option('sysconfdir')
 units = [
   'weir-backup@.service',
+  'weir-connect@.service',
   'weir-export@.service',
   'weir-link@.service',
   'weir-prepare@.service',
+  'weir-project@.service',
   'weir-server.service',
   'weir-server@.service',
 ]
@@ -33,6 +35,7 @@ install_data(
   'systemd/keep-dynamic-users',
   'systemd/keep-instance-directories',
   'systemd/prepare-node',
+  'systemd/run-connector',
   'systemd/run-link',
   'systemd/start-once',
   install_dir: get_option('datadir') / 'weir',
@@ -141,7 +144,7 @@ contents = [
 custom_target(
   'contents',
   output: 'weir.spdx.json',
-  command: [files('list-contents'), meson.project_version(), contents],
+  command: [files('list-contents'), meson.project_version(), contents, adapter_contents],
   capture: true,
   install: true,
   install_dir: documents,

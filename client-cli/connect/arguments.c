@@ -333,7 +333,7 @@ static const struct option_row connect_rows[] = {
      "Read from Kafka or an outbox. URL is kafka://HOST[:PORT][,...]/TOPIC, "
      "postgresql://HOST/DATABASE or @FILE",
      .set = set_url, .is_once = true, .is_usual = true},
-    {"into", 0, "PREFIX", NULL, "Store the events of --from in this namespace, or below it",
+    {"into", 0, "PREFIX", NULL, "Store events in this namespace or below; for --from",
      AS_NAMESPACE(struct connect_arguments, options.into), .set = check_into, .is_usual = true},
     {"start", 0, "WHERE", NULL,
      "Where a first run or a reset starts: beginning or end (default: beginning)",

@@ -33,6 +33,8 @@ adapters = {
     'sources': files(),
   },
 }
+licenses = {'SQLITE': 'blessing', 'POSTGRES': 'PostgreSQL', 'KAFKA': 'BSD-2-Clause', 'AMQP': 'MIT'}
+adapter_contents = []
 adapter_flags = []
 adapter_headers = []
 foreach name, adapter : adapters
@@ -45,6 +47,7 @@ foreach name, adapter : adapters
   )
   if found.found() and adapter['sources'].length() > 0
     connect_sources += adapter['sources']
+    adapter_contents += [found.name(), licenses[name], found.version()]
     adapter_flags += '-DHAVE_' + name
     adapter_headers += found.partial_dependency(compile_args: true, includes: true)
   endif

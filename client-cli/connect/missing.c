@@ -8,7 +8,7 @@
 
 #define MISSING_TEXT                                                                               \
     "this weir was built without %s. In its source folder, run `deploy/install-deps "              \
-    "--connectors', and build it again"
+    "--connectors', which rebuilds build/client-cli/weir"
 
 #ifndef HAVE_SQLITE
 enum run_outcome sqlite_open(struct connect_run *run, struct database **database_out)

@@ -83,7 +83,8 @@ def each_example_is_valid_usage(folder: str) -> None:
         env = {**ENVIRONMENT, "WEIR_HOST": f"127.0.0.1:{port}"}
         for command in commands():
             text = "\n".join(section(run_weir(command, "--help").stdout, "Examples"))
-            text = re.sub(r"(-H|--remote|--to) \S+", rf"\1 127.0.0.1:{port}", text)
+            text = re.sub(r"(--(?:to|from) \w+://)[^/\s]*", rf"\g<1>127.0.0.1:{port}", text)
+            text = re.sub(r"(-H|--remote|--to) (?!\w+:\D)\S+", rf"\1 127.0.0.1:{port}", text)
             text = re.sub(r"(?:s3:/|/backup|/var|/tmp)/\S+", "place/", text)
             text = text.replace("$hash", "sha256-" + "0" * 64)
             for line in re.findall(r"(?<![\w/])weir ([^|>)&#\n]+)", text):

@@ -63,7 +63,7 @@ cat > /usr/bin/systemctl <<'END'
 echo "$*" >> /run/calls
 case "$*" in
     list-units*weir-server@*) printf 'weir-server@%s.service loaded active running weir\\n' a b ;;
-    list-units*weir-link@*weir-backup@*weir-export@*)
+    list-units*weir-link@*weir-backup@*weir-export@*weir-project@*weir-connect@*)
         printf 'weir-%s.service loaded active running weir\\n' link@shop backup@main export@a ;;
 esac
 END
@@ -78,6 +78,9 @@ grep -qxF "try-restart weir-export@a.service" /run/calls
 test -f /lib/systemd/system/weir-backup@.service
 test -f /lib/systemd/system/weir-export@.service
 test -f /lib/systemd/system/weir-link@.service
+test -f /lib/systemd/system/weir-project@.service
+test -f /lib/systemd/system/weir-connect@.service
+test -x /usr/share/weir/run-connector
 test -x /usr/share/weir/run-link
 dpkg-query -W -f '${Depends}' weir-server | grep -qw procps # for ExecReload
 dpkg-query -W -f '${Depends}' weir | grep -qw ca-certificates
@@ -86,6 +89,8 @@ dpkg --purge weir-server weir libweir-dev libweir-json0 libweir0
 test -z "$(ls -d /etc/weir /usr/bin/weir* /etc/systemd/system/weir-server@* 2>/dev/null)"
 grep -qxF "stop weir-server@*.service" /run/calls
 grep -qxF "stop weir-link@*.service" /run/calls
+grep -qxF "stop weir-project@*.service" /run/calls
+grep -qxF "stop weir-connect@*.service" /run/calls
 grep -qxF "stop weir-backup@*.service" /run/calls
 grep -qxF "stop weir-export@*.service" /run/calls
 

@@ -11,6 +11,8 @@ import tidy
 WITHOUT_APT = dict.fromkeys(("cc", "meson", "ninja", "pkg-config", "python3"), ":")
 DEBIAN = {
     "id": "echo 0",
+    "ninja": ":",
+    "touch": 'echo "touched $*"',
     "dpkg-query": "echo installed redis-server 7.0",
     "apt-cache": "echo 'Candidate: (none)'",
     "apt-get": 'echo "noise of apt: $*"',
@@ -44,6 +46,13 @@ CASES = [  # the system, the options, the exit status, a text that is printed, a
         "an installed llhttp that is new enough counts",
         {**FAILING_DEBIAN, "dpkg-query": "echo installed libllhttp-dev 9.10.0-1"},
         [], 1, " libjansson-dev ", "http",
+    ),
+    ("a plain build needs only SQLite", DEBIAN, [], 0, "libsqlite3-dev", "kafka"),
+    ("connectors need no servers", DEBIAN, ["--connectors"], 0, "librdkafka-dev", "-server"),
+    (
+        "builds look again for libraries that the user has installed",
+        {**WITHOUT_APT, "touch": DEBIAN["touch"]},
+        ["--connectors"], 0, "connect/meson.build", "installing",
     ),
     ("the quick tests need no npm", DEBIAN, ["--quick-tests"], 0, "shellcheck", "npm"),
     (
