@@ -22,6 +22,7 @@ enum {
     STABLE_WAIT_MS = 10000,   // a longer wait for a member is reported
     PASSED_EVENTS_MAX = 4096, // so many events of other namespaces are worth a new position
     START_OVER_TRIES = 100,
+    DEFINITION_HALTED = 0, // replaces the hash in a position that was ahead of its cluster
 };
 
 struct batch {
@@ -278,6 +279,8 @@ static enum run_outcome check_history(struct outbound *out)
     return outcome;
 }
 
+// A position that is ahead is marked, because the node's ids will pass it, and the events below it
+// would then be skipped unnoticed.
 static enum run_outcome check_reached(struct outbound *out, const char *cursor)
 {
     struct position_finding finding;
@@ -287,6 +290,11 @@ static enum run_outcome check_reached(struct outbound *out, const char *cursor)
     }
     if (finding.verdict == POSITION_NODE_LAGS) {
         return run_fail(out->run, RUN_OUTAGE, "%s", finding.cause.text);
+    }
+    out->definition = DEFINITION_HALTED;
+    enum run_outcome outcome = store_position(out, cursor);
+    if (outcome != RUN_OK) {
+        return outcome;
     }
     return run_fail(out->run, RUN_STOP, "%s: the cluster may run on an older copy of its data. %s",
                     finding.cause.text, start_over_advice(out));
@@ -312,7 +320,8 @@ static void return_bookmark(struct outbound *out)
     const struct connect_position *position = &out->position;
     char failure[RUN_FAILURE_SIZE];
     memcpy(failure, run->failure, sizeof failure);
-    if (position->cursor && strcmp(position->cluster, run->node.cluster.id) == 0 &&
+    if (position->cursor && position->definition != DEFINITION_HALTED &&
+        strcmp(position->cluster, run->node.cluster.id) == 0 &&
         check_reached(out, position->cursor) == RUN_OK) {
         (void)claim_bookmark(out, position->cursor);
     }
@@ -396,6 +405,11 @@ static enum run_outcome resume(struct outbound *out)
         return run_fail(run, RUN_STOP,
                         "the position was removed: keep policies and `weir rm' away "
                         "from " POSITION_FOLDER ". %s",
+                        start_over_advice(out));
+    }
+    if (position->definition == DEFINITION_HALTED) {
+        return run_fail(run, RUN_STOP,
+                        "the position was ahead of the cluster, so it would skip events. %s",
                         start_over_advice(out));
     }
     if (position->definition != out->definition) {
