@@ -34,7 +34,7 @@ static const struct {
     {"attribute", PARAMETER_ATTRIBUTE, 1, 1},
 };
 
-static struct bytes after(struct bytes text, size_t count)
+static struct bytes skip_bytes(struct bytes text, size_t count)
 {
     return bytes_of(text.data + count, text.length - count);
 }
@@ -58,11 +58,11 @@ static bool take_step(struct bytes *path, struct bytes *step_out)
     const uint8_t *quote =
         path->data[1] == '"' ? memchr(path->data + 2, '"', path->length - 2) : NULL;
     struct bytes step = quote ? bytes_of(path->data + 2, (size_t)(quote - path->data) - 2)
-                              : first_word(after(*path, 1));
+                              : first_word(skip_bytes(*path, 1));
     if (!quote && step.length == 0) {
         return false;
     }
-    *path = after(*path, step.length + (quote ? 3 : 1));
+    *path = skip_bytes(*path, step.length + (quote ? 3 : 1));
     *step_out = step;
     return true;
 }
@@ -92,7 +92,7 @@ int parameter_take(const char **rest, struct parameter *parameter_out, struct re
     assert(**rest == ':');
     struct bytes text = bytes_of_text(*rest + 1);
     struct bytes name = first_word(text);
-    struct bytes path = after(text, name.length);
+    struct bytes path = skip_bytes(text, name.length);
     struct bytes tail = path;
     size_t steps = 0;
     for (struct bytes step; take_step(&tail, &step);) {
@@ -144,7 +144,7 @@ static struct database_value blob_value(struct bytes bytes)
     return (struct database_value){.kind = DATABASE_BLOB, .bytes = bytes};
 }
 
-static struct database_value refuse(struct filling *filling, const char *why)
+static struct database_value refuse_event(struct filling *filling, const char *why)
 {
     filling->texts.err = reason_set(filling->reason, ERR_INVALID, "%s", why);
     return null_value;
@@ -295,7 +295,7 @@ static struct database_value path_value(struct filling *filling, struct bytes pa
     struct bytes rest = bytes_from(filling->event->data);
     if (!filling->json.data &&
         (!utf8_is_valid(rest) || !json_take_value(&rest, &filling->json) || rest.length > 0)) {
-        return refuse(filling, "the data is not JSON, which :data.KEY needs");
+        return refuse_event(filling, "the data is not JSON, which :data.KEY needs");
     }
     struct bytes json = filling->json;
     for (struct bytes step; take_step(&path, &step);) {
@@ -316,7 +316,7 @@ static struct database_value path_value(struct filling *filling, struct bytes pa
     case '"':
         filling->texts.err = json_append_unescaped(filling->texts.out, json);
         return filling->texts.err == ERR_INVALID
-                   ? refuse(filling, "a string in the data has half of a surrogate pair")
+                   ? refuse_event(filling, "a string in the data has half of a surrogate pair")
                    : written_text;
     default:
         return (struct database_value){.kind = DATABASE_NUMBER, .bytes = json};
@@ -349,7 +349,8 @@ static struct database_value value_of(struct filling *filling, const struct para
     case PARAMETER_DATA:
         return utf8_is_valid(data)
                    ? text_value(data)
-                   : refuse(filling, "the data is not UTF-8, which :data needs; :bytes takes any");
+                   : refuse_event(filling,
+                                  "the data is not UTF-8, which :data needs; :bytes takes any");
     case PARAMETER_DATA_PATH:
         return path_value(filling, parameter->path);
     case PARAMETER_BYTES:

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "client-cli/common/pattern_hint.h"
 #include "client-cli/connect/postgres.h"
 #include "client-cli/connect/projection_file.h"
 #include "client-cli/connect/sink.h"
@@ -111,8 +112,8 @@ static enum run_outcome keep_word(void *word, struct database_row row)
 }
 
 // If the statement returns a row, its first value replaces `word`, which has WORD_SIZE or is NULL.
-static enum run_outcome query(struct projection *projection, const char *sql,
-                              const char *const *texts, char *word)
+static enum run_outcome query_word(struct projection *projection, const char *sql,
+                                   const char *const *texts, char *word)
 {
     struct database_value values[QUERY_PARAMETERS_MAX];
     return projection->database->query(projection->database, sql, row_of(texts, values),
@@ -121,7 +122,7 @@ static enum run_outcome query(struct projection *projection, const char *sql,
 
 // Nothing of an event may be among the arguments.
 PRINTF_LIKE(2, 3)
-static enum run_outcome script(struct projection *projection, const char *format, ...)
+static enum run_outcome execute_script(struct projection *projection, const char *format, ...)
 {
     char *sql;
     va_list arguments;
@@ -140,22 +141,22 @@ static enum run_outcome find_table(struct projection *projection, const char *ta
                                    char kind_out[WORD_SIZE])
 {
     kind_out[0] = '\0';
-    return query(projection, projection->dialect->find_table, TEXTS(table), kind_out);
+    return query_word(projection, projection->dialect->find_table, TEXTS(table), kind_out);
 }
 
 // --- Tables ---
 
 static enum run_outcome create_own_tables(struct projection *projection)
 {
-    return script(projection,
-                  "CREATE TABLE IF NOT EXISTS weir_positions (name text PRIMARY KEY, "
-                  "version bigint NOT NULL, definition text NOT NULL, owner text NOT NULL, "
-                  "cluster text NOT NULL, cursor text NOT NULL); "
-                  "CREATE TABLE IF NOT EXISTS weir_progress (name text, actor text, "
-                  "id %s NOT NULL, PRIMARY KEY (name, actor)); "
-                  "CREATE TABLE IF NOT EXISTS weir_tables (table_name text PRIMARY KEY, "
-                  "name text NOT NULL)",
-                  projection->dialect->id_type);
+    return execute_script(projection,
+                          "CREATE TABLE IF NOT EXISTS weir_positions (name text PRIMARY KEY, "
+                          "version bigint NOT NULL, definition text NOT NULL, owner text NOT NULL, "
+                          "cluster text NOT NULL, cursor text NOT NULL); "
+                          "CREATE TABLE IF NOT EXISTS weir_progress (name text, actor text, "
+                          "id %s NOT NULL, PRIMARY KEY (name, actor)); "
+                          "CREATE TABLE IF NOT EXISTS weir_tables (table_name text PRIMARY KEY, "
+                          "name text NOT NULL)",
+                          projection->dialect->id_type);
 }
 
 // A table as weir_tables spells it.
@@ -169,9 +170,9 @@ static enum run_outcome check_owner(struct projection *projection, const char *t
         return outcome;
     }
     other[0] = '\0';
-    outcome = query(projection,
-                    "SELECT name FROM weir_tables WHERE table_name = " TABLE_NAME " AND name <> $2",
-                    TEXTS(table, projection->options->name), other);
+    outcome = query_word(
+        projection, "SELECT name FROM weir_tables WHERE table_name = " TABLE_NAME " AND name <> $2",
+        TEXTS(table, projection->options->name), other);
     if (outcome != RUN_OK || !other[0]) {
         return outcome;
     }
@@ -200,14 +201,14 @@ static enum run_outcome check_table(struct projection *projection, const char *t
 
 static enum run_outcome drop_tables(struct projection *projection)
 {
-    enum run_outcome outcome = query(projection, "DELETE FROM weir_tables WHERE name = $1",
-                                     TEXTS(projection->options->name), NULL);
+    enum run_outcome outcome = query_word(projection, "DELETE FROM weir_tables WHERE name = $1",
+                                          TEXTS(projection->options->name), NULL);
     for (size_t i = projection->file.tables_count; outcome == RUN_OK && i > 0; i--) {
         const char *table = projection->file.tables[i - 1];
         char kind[WORD_SIZE] = "";
         outcome = check_table(projection, table, kind);
         if (outcome == RUN_OK && kind[0]) {
-            outcome = script(projection, "DROP %s %s", kind, table);
+            outcome = execute_script(projection, "DROP %s %s", kind, table);
         }
     }
     return outcome;
@@ -224,14 +225,14 @@ static enum run_outcome claim_table(struct projection *projection, const char *t
         return run_fail(projection->run, RUN_STOP,
                         "'setup' does not create the table %s: remove it from 'tables'", table);
     }
-    return query(projection,
-                 "INSERT INTO weir_tables VALUES (" TABLE_NAME ", $2) ON CONFLICT DO NOTHING",
-                 TEXTS(table, projection->options->name), NULL);
+    return query_word(projection,
+                      "INSERT INTO weir_tables VALUES (" TABLE_NAME ", $2) ON CONFLICT DO NOTHING",
+                      TEXTS(table, projection->options->name), NULL);
 }
 
 // Adds the step's place in the file to a failure that its SQL has caused.
-static enum run_outcome locate(struct projection *projection, const struct projection_step *step,
-                               enum run_outcome outcome)
+static enum run_outcome locate_failure(struct projection *projection,
+                                       const struct projection_step *step, enum run_outcome outcome)
 {
     if (outcome != RUN_STOP && outcome != RUN_MISFIT) {
         return outcome;
@@ -245,17 +246,22 @@ static enum run_outcome replace_tables(struct projection *projection)
     const struct projection_file *file = &projection->file;
     const struct dialect *dialect = projection->dialect;
     projection->is_prepared = false;
+    if (projection->options->file) {
+        pattern_hint(projection->run->cli, file->patterns.texts, file->patterns.count);
+    }
     enum run_outcome outcome = drop_tables(projection);
     if (outcome == RUN_OK && !projection->options->file) {
-        outcome = script(projection,
-                         "CREATE TABLE %s (id %s PRIMARY KEY, namespace text, number bigint, "
-                         "time %s, type text, parent %s, attributes %s, data text, bytes %s)",
-                         projection->ready_table, dialect->id_type, dialect->time_type,
-                         dialect->id_type, dialect->json_type, dialect->blob_type);
+        outcome =
+            execute_script(projection,
+                           "CREATE TABLE %s (id %s PRIMARY KEY, namespace text, number bigint, "
+                           "time %s, type text, parent %s, attributes %s, data text, bytes %s)",
+                           projection->ready_table, dialect->id_type, dialect->time_type,
+                           dialect->id_type, dialect->json_type, dialect->blob_type);
     }
     for (size_t i = 0; outcome == RUN_OK && i < file->setup.count; i++) {
         const struct projection_step *step = &file->setup.list[i];
-        outcome = locate(projection, step, script(projection, "%s", step->statement.sql));
+        outcome =
+            locate_failure(projection, step, execute_script(projection, "%s", step->statement.sql));
     }
     for (size_t i = 0; outcome == RUN_OK && i < file->tables_count; i++) {
         outcome = claim_table(projection, file->tables[i]);
@@ -352,18 +358,19 @@ static enum run_outcome move_position(struct projection *projection, const struc
     enum run_outcome outcome;
     if (batch->previous->version == 0) {
         outcome =
-            query(projection,
-                  "INSERT INTO weir_positions VALUES ($1, $2, $3, $4, $5, $6) "
-                  "ON CONFLICT DO NOTHING RETURNING name",
-                  TEXTS(name, version, definition, owner, next->cluster, next->cursor), moved);
+            query_word(projection,
+                       "INSERT INTO weir_positions VALUES ($1, $2, $3, $4, $5, $6) "
+                       "ON CONFLICT DO NOTHING RETURNING name",
+                       TEXTS(name, version, definition, owner, next->cluster, next->cursor), moved);
     } else {
-        outcome = query(projection,
-                        "UPDATE weir_positions "
-                        "SET version = $2, definition = $3, owner = $4, cluster = $5, cursor = $6 "
-                        "WHERE name = $1 AND version = $7 AND cursor = $8 RETURNING name",
-                        TEXTS(name, version, definition, owner, next->cluster, next->cursor,
-                              previous, batch->previous->cursor),
-                        moved);
+        outcome =
+            query_word(projection,
+                       "UPDATE weir_positions "
+                       "SET version = $2, definition = $3, owner = $4, cluster = $5, cursor = $6 "
+                       "WHERE name = $1 AND version = $7 AND cursor = $8 RETURNING name",
+                       TEXTS(name, version, definition, owner, next->cluster, next->cursor,
+                             previous, batch->previous->cursor),
+                       moved);
     }
     if (outcome == RUN_OK && !moved[0]) {
         return run_fail(projection->run, RUN_CONFLICT, "another process has moved the position");
@@ -384,7 +391,8 @@ static enum run_outcome store_progress(struct projection *projection,
                            "cannot read the cursor: %s", err_text(err));
     } else if (batch->starts_over || strcmp(batch->previous->cluster, batch->next->cluster) != 0) {
         // Only then can the cursor lose an actor.
-        outcome = query(projection, "DELETE FROM weir_progress WHERE name = $1", TEXTS(name), NULL);
+        outcome =
+            query_word(projection, "DELETE FROM weir_progress WHERE name = $1", TEXTS(name), NULL);
     }
     for (size_t i = 0; outcome == RUN_OK && i < cursor.count; i++) {
         char id[EVENT_ID_TEXT_LENGTH + 1];
@@ -415,8 +423,9 @@ static enum run_outcome prepare_statements(struct projection *projection)
     for (size_t i = 0; outcome == RUN_OK && i < projection->file.events.count; i++) {
         struct projection_step *step = &projection->file.events.list[i];
         if (step->statement.sql) {
-            outcome = locate(projection, step,
-                             database->prepare(database, step->statement.sql, &step->prepared));
+            outcome =
+                locate_failure(projection, step,
+                               database->prepare(database, step->statement.sql, &step->prepared));
         }
     }
     projection->is_prepared = outcome == RUN_OK;
@@ -427,8 +436,8 @@ static enum run_outcome prepare_statements(struct projection *projection)
 static enum run_outcome begin_batch(struct projection *projection, const struct sink_batch *batch)
 {
     const struct dialect *dialect = projection->dialect;
-    enum run_outcome outcome =
-        script(projection, "%s", batch->starts_over ? dialect->begin_alone : dialect->begin);
+    enum run_outcome outcome = execute_script(
+        projection, "%s", batch->starts_over ? dialect->begin_alone : dialect->begin);
     if (outcome == RUN_OK && batch->starts_over) {
         outcome = create_own_tables(projection);
     }
@@ -440,6 +449,11 @@ static enum run_outcome begin_batch(struct projection *projection, const struct 
     }
     if (outcome == RUN_OK && !projection->is_prepared) {
         outcome = prepare_statements(projection);
+        if (outcome == RUN_STOP && !batch->starts_over) {
+            return run_fail(projection->run, RUN_STOP,
+                            "%s; if the tables were changed, --rebuild makes them again",
+                            projection->run->failure);
+        }
     }
     if (outcome == RUN_OK) {
         outcome = store_progress(projection, batch);

@@ -176,6 +176,11 @@ static int read_type(struct reader *reader, struct fy_node *value)
 static int read_section(struct reader *reader, struct fy_node *value)
 {
     if (strcmp(reader->key, "namespaces") == 0) {
+        const char *text = read_text(reader, value);
+        if (text && strpbrk(text, ", \n")) { // valid as one pattern, but meant as several
+            return reason_set(reader->reason, ERR_INVALID,
+                              "write the patterns as a list, such as ['/orders/*', '/items/*']");
+        }
         return read_list(reader, value, add_pattern);
     }
     if (strcmp(reader->key, "tables") == 0) {

@@ -68,7 +68,7 @@ static struct sqlite *sqlite_of(struct database *database)
     return (struct sqlite *)database;
 }
 
-static enum run_outcome check(struct sqlite *sqlite, int code)
+static enum run_outcome check_code(struct sqlite *sqlite, int code)
 {
     enum run_outcome outcome = RUN_STOP;
     switch (code) {
@@ -150,7 +150,7 @@ static enum run_outcome bind_row(struct sqlite *sqlite, sqlite3_stmt *statement,
         }
         code = bind_value(sqlite, statement, i, &row.values[number - 1]);
     }
-    return check(sqlite, code);
+    return check_code(sqlite, code);
 }
 
 static enum run_outcome report_row(sqlite3_stmt *statement, database_row_found *found,
@@ -175,7 +175,7 @@ static enum run_outcome report_row(sqlite3_stmt *statement, database_row_found *
 // meanwhile. Only bad data may be skipped, and only then does the statement still compile.
 static enum run_outcome check_step(struct sqlite *sqlite, sqlite3_stmt *statement, int code)
 {
-    enum run_outcome outcome = check(sqlite, code);
+    enum run_outcome outcome = check_code(sqlite, code);
     if (code != SQLITE_ERROR) {
         return outcome;
     }
@@ -185,9 +185,9 @@ static enum run_outcome check_step(struct sqlite *sqlite, sqlite3_stmt *statemen
     return code == SQLITE_OK ? RUN_MISFIT : outcome;
 }
 
-static enum run_outcome execute(struct sqlite *sqlite, sqlite3_stmt *statement,
-                                struct database_row parameters, database_row_found *found,
-                                void *context)
+static enum run_outcome execute_statement(struct sqlite *sqlite, sqlite3_stmt *statement,
+                                          struct database_row parameters, database_row_found *found,
+                                          void *context)
 {
     enum run_outcome outcome = bind_row(sqlite, statement, parameters);
     for (int code = SQLITE_ROW; outcome == RUN_OK && code == SQLITE_ROW;) {
@@ -205,7 +205,7 @@ static enum run_outcome execute(struct sqlite *sqlite, sqlite3_stmt *statement,
 static enum run_outcome sqlite_script(struct database *database, const char *sql)
 {
     struct sqlite *sqlite = sqlite_of(database);
-    return check(sqlite, api.sqlite3_exec(sqlite->handle, sql, NULL, NULL, NULL));
+    return check_code(sqlite, api.sqlite3_exec(sqlite->handle, sql, NULL, NULL, NULL));
 }
 
 static enum run_outcome sqlite_query(struct database *database, const char *sql,
@@ -221,9 +221,9 @@ static enum run_outcome sqlite_query(struct database *database, const char *sql,
     }
     sqlite3_stmt *statement = NULL;
     int code = api.sqlite3_prepare_v2(sqlite->handle, sql, -1, &statement, NULL);
-    enum run_outcome outcome = code == SQLITE_OK
-                                   ? execute(sqlite, statement, parameters, found, context)
-                                   : check(sqlite, code);
+    enum run_outcome outcome =
+        code == SQLITE_OK ? execute_statement(sqlite, statement, parameters, found, context)
+                          : check_code(sqlite, code);
     api.sqlite3_finalize(statement);
     return outcome;
 }
@@ -235,14 +235,14 @@ static enum run_outcome sqlite_prepare(struct database *database, const char *sq
     size_t count = sqlite->statements_count;
     sqlite3_stmt **statements = reallocarray(sqlite->statements, count + 1, sizeof(sqlite3_stmt *));
     if (!statements) {
-        return check(sqlite, SQLITE_NOMEM);
+        return check_code(sqlite, SQLITE_NOMEM);
     }
     sqlite->statements = statements;
     int code = api.sqlite3_prepare_v2(sqlite->handle, sql, -1, &statements[count], NULL);
     if (code == SQLITE_OK) {
         *statement_out = sqlite->statements_count++;
     }
-    return check(sqlite, code);
+    return check_code(sqlite, code);
 }
 
 static enum run_outcome sqlite_prepare_insert(struct database *database, const char *table,
@@ -256,7 +256,7 @@ static enum run_outcome sqlite_prepare_insert(struct database *database, const c
     }
     enum run_outcome outcome = to.err == 0 && buffer_append(&sql, bytes_of(")", sizeof ")")) == 0
                                    ? sqlite_prepare(database, (const char *)sql.data, statement_out)
-                                   : check(sqlite_of(database), SQLITE_NOMEM);
+                                   : check_code(sqlite_of(database), SQLITE_NOMEM);
     buffer_deinit(&sql);
     return outcome;
 }
@@ -267,7 +267,7 @@ static enum run_outcome sqlite_queue(struct database *database, size_t statement
     struct sqlite *sqlite = sqlite_of(database);
     assert(statement < sqlite->statements_count && !api.sqlite3_get_autocommit(sqlite->handle));
     enum run_outcome outcome =
-        execute(sqlite, sqlite->statements[statement], parameters, NULL, NULL);
+        execute_statement(sqlite, sqlite->statements[statement], parameters, NULL, NULL);
     database->refused_tag = outcome == RUN_MISFIT ? tag : SIZE_MAX;
     return outcome;
 }
@@ -313,7 +313,7 @@ static enum run_outcome open_file(struct sqlite *sqlite)
     int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX;
     int code = api.sqlite3_open_v2(sqlite->path, &sqlite->handle, flags, NULL);
     if (code != SQLITE_OK) {
-        return check(sqlite, code);
+        return check_code(sqlite, code);
     }
     const char *real_path = api.sqlite3_db_filename(sqlite->handle, "main");
     if (!real_path || !real_path[0]) {

@@ -181,7 +181,9 @@ static const char *find_fault(const struct scan *scan)
         is_keyword(token, "BEGIN START COMMIT END ROLLBACK ABORT SAVEPOINT RELEASE PREPARE")) {
         return "weir begins and ends the transactions itself: remove this statement";
     }
-    if ((*token == '$' && is_digit(token[1])) || (scan->text->is_sqlite && strchr("?@$", *token))) {
+    bool is_sqlite = scan->text->is_sqlite;
+    if ((*token == (is_sqlite ? ':' : '$') && is_digit(token[1])) ||
+        (is_sqlite && strchr("?@$", *token))) {
         return "write parameters with a colon and a name, such as :id or :data.KEY";
     }
     return NULL;

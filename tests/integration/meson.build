@@ -31,6 +31,7 @@ integration_tests = {
   'command_line_page': 60,
   'completions': 60,
   'connect_postgres': 600,
+  'connect_projection': 180,
   'consistency': 120,
   'console': 300,
   'containers': 120,
