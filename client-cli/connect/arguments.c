@@ -9,7 +9,7 @@
 enum { TABLE_BYTES_MAX = 48 }; // leaves room for the suffixes of indexes in PostgreSQL's 63
 enum { JOBS_DEFAULT = 8, JOBS_MAX = 16, TIMEOUT_DEFAULT_MS = 30000, RETRY_DELAY_DEFAULT_MS = 1000 };
 
-#define KEEP_SENT_MAX_MS (UINT64_C(3650) * 24 * 60 * 60 * 1000)
+#define DAY_MS (UINT64_C(24) * 60 * 60 * 1000)
 #define DEFINITION_OFFSET offsetof(struct connect_arguments, options.webhook.definition)
 
 void connect_arguments_init(struct connect_arguments *arguments)
@@ -17,6 +17,7 @@ void connect_arguments_init(struct connect_arguments *arguments)
     *arguments = (struct connect_arguments){
         .options = {.url = arguments->url.text,
                     .shown_url = arguments->url.shown,
+                    .keep_sent_ms = DAY_MS,
                     .into = "",
                     .webhook = {.jobs = JOBS_DEFAULT, .timeout_ms = TIMEOUT_DEFAULT_MS}},
     };
@@ -61,8 +62,8 @@ static void check_table(void *input, const char *text, struct option_parser *par
                       TABLE_BYTES_MAX);
     }
     if (strcmp(text, "weir_positions") == 0 || strcmp(text, "weir_progress") == 0 ||
-        strcmp(text, "weir_outboxes") == 0) {
-        option_refuse(parser, "--table: %s is reserved for positions", text);
+        strcmp(text, "weir_tables") == 0 || strcmp(text, "weir_outboxes") == 0) {
+        option_refuse(parser, "--table: %s is one of weir's own tables", text);
     }
 }
 
@@ -174,14 +175,16 @@ const struct syntax project_syntax = {
         "FILE is YAML with four keys. `namespaces' lists patterns. `tables' lists the tables that "
         "--rebuild drops, last first. `setup' is the SQL that creates them. `events' maps values "
         "of the attribute `type' to a statement or a list of statements; '*' takes all other "
-        "events.\n\n"
+        "events, and [] ignores a type.\n\n"
         "A statement's parameters are :id and :parent (25 digits), :time (RFC 3339), :time_ms, "
         ":number, :type, :namespace, :namespace.N (its parts, from 1), :data (text), :bytes, "
         ":data.items.0.\"unit price\" (a value in JSON data), :attributes (JSON) and "
-        ":attribute.KEY. An absent value is NULL. Objects and arrays are JSON text.\n\n"
+        ":attribute.KEY. Quote a key with a hyphen too. An absent value is NULL. Objects and "
+        "arrays "
+        "are JSON text. SQLite gets fractions and integers beyond 64 bits as floating point.\n\n"
         "The ready-made table has the columns id, namespace, number, time, type, parent, "
         "attributes and data. Data that is not UTF-8, or has a NUL, is in the column bytes "
-        "instead. The position is in the tables weir_positions and weir_progress.",
+        "instead. weir keeps its state in weir_positions, weir_progress and weir_tables.",
     .examples = {"weir project balances.yaml --to postgresql:///shop",
                  "weir project -n '/orders/**' --to sqlite:shop.db --once",
                  "weir project balances.yaml --to sqlite:shop.db --rebuild"},
@@ -353,8 +356,8 @@ static const struct option_row connect_rows[] = {
     {"table", 0, "TABLE", &outbox_group, "The table; created if absent (default: weir_outbox)",
      AS_TEXT(struct connect_arguments, options.table), .set = check_table},
     {"keep-sent", 0, "DURATION", &outbox_group,
-     "Keep sent rows this long, to send them again after weir is restored (default: 0s)",
-     AS_DURATION(struct connect_arguments, options.keep_sent_ms, 0, KEEP_SENT_MAX_MS)},
+     "Keep sent rows this long, to send them again after weir is restored (default: 1d)",
+     AS_DURATION(struct connect_arguments, options.keep_sent_ms, 0, 3650 * DAY_MS)},
     {"secret-file", 0, "FILE", &webhook_group,
      "Sign a webhook's requests with this key; whsec_BASE64",
      AS_TEXT(struct connect_arguments, options.webhook.secret_file), .complete = COMPLETE_FILE,
@@ -399,7 +402,7 @@ const struct syntax connect_syntax = {
         "process.NAME.",
     .examples = {"weir connect orders -n '/orders/**' --to kafka://broker/orders",
                  "weir connect clicks --from kafka://broker/clicks --into /clicks",
-                 "weir connect outbox --from postgresql:///shop --keep-sent 1d",
+                 "weir connect outbox --from postgresql:///shop --keep-sent 7d",
                  "weir connect mail -n '/mail/**' --to amqp://rabbit/mail",
                  "weir connect crm -n '/crm/**' --to https://crm.example --secret-file key"},
 };
