@@ -19,6 +19,7 @@
 
 enum {
     IDLE_MS = 1000,
+    REFRESH_MS = 60000,       // of a position that no event moves
     STABLE_WAIT_MS = 10000,   // a longer wait for a member is reported
     PASSED_EVENTS_MAX = 4096, // so many events of other namespaces are worth a new position
     START_OVER_TRIES = 100,
@@ -35,7 +36,7 @@ struct batch {
 struct reading {
     bool has_ended;
     bool needs_position; // even without events
-    bool needs_bookmark; // it has passed events of LINK_FOLDER, which would count as its lag
+    bool needs_bookmark; // likewise: events of LINK_FOLDER, for example, count as its lag
     uint64_t passed;     // as in struct weir_mark, when that last called for a position
     struct instant recheck_at;
     struct weir_id awaited; // by stable order; zeros: nothing
@@ -49,6 +50,7 @@ struct outbound {
     char *goal;                       // the cursor at which --once ends
     size_t limit;                     // of a batch's events; lowered by a misfit
     uint64_t gone_hash;               // of the last notice that was printed
+    struct instant refresh_at;
     struct batch batch;
 
     // During an attempt.
@@ -158,6 +160,7 @@ static enum run_outcome store(struct outbound *out, struct sink_batch *batch, co
     }
     connect_position_deinit(&out->position);
     out->position = next;
+    out->refresh_at = instant_add(clock_now(), duration_ms(REFRESH_MS));
     return RUN_OK;
 }
 
@@ -225,6 +228,7 @@ static enum run_outcome read_from_position(struct outbound *out)
     options.stop = out->goal ? WEIR_STOP_CURSOR : WEIR_STOP_NEVER;
     options.stop_cursor = out->goal;
     options.order = out->run->options->order;
+    options.heartbeat_ms = RUN_RECHECK_MS;
     options.has_marks = options.order == WEIR_ORDER_STABLE;
     out->reading =
         (struct reading){.recheck_at = instant_add(clock_now(), duration_ms(RUN_RECHECK_MS))};
@@ -458,7 +462,7 @@ static enum run_outcome take_loss(struct outbound *out, const struct weir_gone *
         out->gone_hash = hash;
         run_say(run, "%s", run->failure);
     }
-    out->reading.needs_position = true;
+    out->reading.needs_position = out->reading.needs_bookmark = true;
     return outcome == RUN_GONE ? RUN_OK : outcome;
 }
 
@@ -476,7 +480,7 @@ static void take_mark(struct reading *reading, const struct weir_mark *mark)
     }
     if (mark->passed >= reading->passed + PASSED_EVENTS_MAX) {
         reading->passed = mark->passed;
-        reading->needs_position = true;
+        reading->needs_position = reading->needs_bookmark = true;
     }
 }
 
@@ -555,7 +559,7 @@ static enum run_outcome finish_batch(struct outbound *out, struct run_counts cou
 {
     out->reading.needs_position = false;
     run_note_stored(out->run, counts);
-    return run_advance(out->run, out->position.cursor);
+    return run_advance(out->run, out->batch.count > 0 ? out->position.cursor : NULL);
 }
 
 static enum run_outcome handle_misfit(struct outbound *out, size_t refused, const char *cursor)
@@ -639,6 +643,15 @@ static enum run_outcome recheck(struct outbound *out, const char *cursor)
     return outcome;
 }
 
+// The position must also pass the events of other namespaces. If a policy with a wider pattern
+// removed them first, the next subscription would be told that its own events may be gone.
+static bool needs_refresh(const struct outbound *out, const char *cursor)
+{
+    bool is_due = out->reading.has_ended ? !out->run->has_rival
+                                         : instant_reached(out->refresh_at, clock_now());
+    return is_due && strcmp(cursor, out->position.cursor) != 0;
+}
+
 static enum run_outcome idle(struct outbound *out, const char *cursor)
 {
     const struct reading *reading = &out->reading;
@@ -653,7 +666,7 @@ static enum run_outcome idle(struct outbound *out, const char *cursor)
     if (outcome != RUN_OK || is_held || !is_due) {
         return outcome;
     }
-    if (reading->needs_position) {
+    if (reading->needs_position || needs_refresh(out, cursor)) {
         outcome = write_batch(out, cursor);
     }
     return outcome == RUN_OK ? recheck(out, cursor) : outcome;
@@ -689,6 +702,7 @@ int outbound_main(const struct cli *cli, const struct connect_options *options, 
     struct outbound out = {
         .open = open,
         .starts_over = options->starts_over,
+        .refresh_at = instant_add(clock_now(), duration_ms(REFRESH_MS)),
         .limit = RUN_BATCH_EVENTS_MAX,
         .batch.events = calloc(RUN_BATCH_EVENTS_MAX, sizeof(struct weir_event)),
     };
