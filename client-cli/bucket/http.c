@@ -1,6 +1,6 @@
 // Linking libcurl would load its many libraries at every start of weir, so it is loaded here.
 //
-// Transfers advance only inside http_exchange_wait. Those that nobody awaits are paused while their
+// Transfers advance only inside the two waits. Those that nobody awaits are paused while their
 // bodies fill the allowed memory, and TCP then holds back the server. That needs HTTP/1.1: with
 // HTTP/2, libcurl would buffer a paused stream itself. Failures are reported by libcurl's static
 // texts, because its detailed ones can quote the URL of a proxy with its password.
@@ -62,7 +62,8 @@ int http_client_open(const struct http_settings *settings, struct http_client **
     if (!load_functions(client) || client->global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
         free(client);
         return reason_set(reason, ERR_UNSUPPORTED,
-                          "s3:// needs " LIBRARY ", 7.66 or newer, which cannot be loaded: install "
+                          "s3:// and webhooks need " LIBRARY
+                          ", 7.66 or newer, which cannot be loaded: install "
                           "it (on Debian: apt install libcurl4)");
     }
     client->settings = *settings;
@@ -99,6 +100,9 @@ static size_t on_body(char *data, size_t size, size_t count, void *context)
 {
     struct http_exchange *exchange = context;
     const struct http_client *client = exchange->client;
+    if (client->settings.discards_bodies) {
+        return count;
+    }
     if (exchange != client->awaited &&
         bytes_ahead(client) + count > client->settings.ahead_bytes_max) {
         exchange->is_paused = true;
@@ -150,6 +154,7 @@ static bool set_options(struct http_exchange *exchange, const char *method, cons
            SET(WRITEFUNCTION, on_body) && SET(WRITEDATA, exchange) &&
            SET(HEADERFUNCTION, on_header) && SET(HEADERDATA, exchange) && SET(NOPROGRESS, 0L) &&
            SET(XFERINFOFUNCTION, on_progress) && SET(XFERINFODATA, exchange) &&
+           SET(TIMEOUT_MS, (long)client->settings.timeout_ms) &&
            (!ca_file || SET(CAINFO, ca_file)) &&
            (!client->settings.ignores_proxy || SET(PROXY, "")) &&
            ((strcmp(method, "PUT") != 0 && strcmp(method, "POST") != 0) ||
@@ -185,6 +190,13 @@ int http_exchange_start(struct http_exchange *exchange, struct http_client *clie
     return 0;
 }
 
+static int64_t number_of(const struct http_exchange *exchange, CURLINFO info)
+{
+    curl_off_t number = 0;
+    (void)exchange->client->easy_getinfo(exchange->handle, info, &number);
+    return number;
+}
+
 static void set_result(struct http_exchange *exchange, CURLcode code)
 {
     if (exchange->result != HTTP_RUNNING) {
@@ -197,6 +209,12 @@ static void set_result(struct http_exchange *exchange, CURLcode code)
     exchange->failure = exchange->client->easy_strerror(code);
     (void)exchange->client->easy_getinfo(exchange->handle, CURLINFO_RESPONSE_CODE,
                                          &exchange->status);
+    exchange->retry_after_s = number_of(exchange, CURLINFO_RETRY_AFTER);
+    // libcurl connects again if a reused connection is dead, and may keep the first count.
+    bool is_unconnected = code == CURLE_COULDNT_CONNECT || code == CURLE_COULDNT_RESOLVE_HOST ||
+                          code == CURLE_SSL_CONNECT_ERROR || is_untrusted;
+    exchange->has_sent_body = !is_unconnected && number_of(exchange, CURLINFO_SIZE_UPLOAD_T) > 0;
+    exchange->has_invalid_url = code == CURLE_URL_MALFORMAT;
 }
 
 static int advance_all(struct http_client *client)
@@ -259,6 +277,27 @@ int http_exchange_wait(struct http_exchange *exchange, int wake_fd)
             return ERR_CLOSED;
         }
     }
+}
+
+int http_client_poll(struct http_client *client, const struct pollfd *others, size_t count,
+                     int timeout_ms)
+{
+    assert(count <= HTTP_POLLED_MAX && timeout_ms >= 0);
+    struct curl_waitfd waits[HTTP_POLLED_MAX];
+    unsigned waits_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (others[i].fd >= 0) {
+            waits[waits_count++] = (struct curl_waitfd){
+                .fd = others[i].fd,
+                .events = (short)((others[i].events & POLLIN ? CURL_WAIT_POLLIN : 0) |
+                                  (others[i].events & POLLOUT ? CURL_WAIT_POLLOUT : 0)),
+            };
+        }
+    }
+    if (client->multi_poll(client->multi, waits, waits_count, timeout_ms, NULL) != CURLM_OK) {
+        return ERR_MEMORY;
+    }
+    return advance_all(client);
 }
 
 void http_exchange_end(struct http_exchange *exchange)

@@ -1,18 +1,22 @@
 // HTTP requests, several at a time in one thread, by a libcurl that is loaded on first use.
 #pragma once
 
+#include <poll.h>
+
 #include "proto/base/bytes.h"
 
-enum { HTTP_EXCHANGES_MAX = 17, HTTP_REGION_SIZE = 64 };
+enum { HTTP_EXCHANGES_MAX = 17, HTTP_REGION_SIZE = 64, HTTP_POLLED_MAX = 2 };
 
 struct http_client;
 
 struct http_settings {
     const char *ca_file;    // NULL: the system's authorities
     uint32_t silence_ms;    // an awaited exchange fails after so long without progress
+    uint32_t timeout_ms;    // for the whole of an exchange; 0: none
     size_t body_bytes_max;  // of one answer
     size_t ahead_bytes_max; // of all answers that are not awaited yet
     bool ignores_proxy;
+    bool discards_bodies; // of answers, which then have no limit
 };
 
 enum http_result {
@@ -31,6 +35,9 @@ struct http_exchange {
     long status;
     struct buffer body;
     char region[HTTP_REGION_SIZE]; // the header x-amz-bucket-region
+    int64_t retry_after_s;         // the header Retry-After, from now; 0 or less: none
+    bool has_sent_body;            // or a part of it, so the server may have seen the request
+    bool has_invalid_url;
 
     // Private.
     struct http_client *client;
@@ -55,6 +62,11 @@ int http_exchange_start(struct http_exchange *exchange, struct http_client *clie
 // Advances all exchanges until this one has a result. ERR_CLOSED: `wake_fd` (-1: none) became
 // readable first. ERR_MEMORY.
 int http_exchange_wait(struct http_exchange *exchange, int wake_fd) MUST_CHECK;
+
+// Waits until an exchange can advance, one of at most HTTP_POLLED_MAX descriptors is ready or the
+// time is over, and then advances all exchanges. Ignores negative descriptors. ERR_MEMORY.
+int http_client_poll(struct http_client *client, const struct pollfd *others, size_t count,
+                     int timeout_ms) MUST_CHECK;
 
 // Abandons the request if it still runs, frees the body, and leaves the exchange idle.
 void http_exchange_end(struct http_exchange *exchange);
