@@ -27,7 +27,7 @@ static int run_connector(const struct command *command, struct cli *cli, int arg
     case CONNECTOR_TO_AMQP:
         break;
     case CONNECTOR_WEBHOOK:
-        break;
+        return webhook_main(cli, options);
     case CONNECTOR_FROM_KAFKA:
         break;
     case CONNECTOR_OUTBOX:

@@ -4,6 +4,7 @@ connect_sources = files(
   'inbound.c',
   'library.c',
   'missing.c',
+  'outage_report.c',
   'outbound.c',
   'parameters.c',
   'position.c',
@@ -12,6 +13,8 @@ connect_sources = files(
   'run.c',
   'statement.c',
   'url.c',
+  'webhook.c',
+  'webhook_message.c',
 )
 
 # An adapter is built if its library's headers exist. library.c loads the library on first use.

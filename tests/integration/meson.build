@@ -33,6 +33,7 @@ integration_tests = {
   'connect_outbound': 400,
   'connect_postgres': 600,
   'connect_projection': 180,
+  'connect_webhook': 300,
   'consistency': 120,
   'console': 300,
   'containers': 120,

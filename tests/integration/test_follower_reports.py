@@ -1,11 +1,9 @@
 #!/usr/bin/env python3
 """Backups, archives, links and processors tell the cluster and systemd how they are."""
 
-import contextlib
 import os
 import re
 import signal
-import socket
 import time
 
 import backups
@@ -16,6 +14,7 @@ from http_requests import ask
 from package_client import PACKAGES, Client, remove, scenario
 from s3_server import SECRET_KEY, S3Server
 from sick_node import adjustable_env, set_clock_offset
+from systemd_unit import Unit
 from weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
 
 SECONDS = 40
@@ -26,26 +25,6 @@ FOLLOW = ("--follow", "--every", "1s")
 COPY = {"position": "/positions/für alle", "patterns": ["/in/*"], "into": "/out"}
 PROCESSOR = "process.positions-f-r-alle.f8e6b26c"
 RIGHTS = {"read": [], "consume": ["stuck"]}  # and the states that a failure leaves
-
-
-class Unit:
-    """The socket on which systemd would listen."""
-
-    def __init__(self, path):
-        self.env = {"NOTIFY_SOCKET": path}
-        self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-        self.socket.bind(re.sub("^@", "\0", path))
-        self.socket.setblocking(False)
-        self.last = ""
-
-    def status(self):
-        with contextlib.suppress(BlockingIOError):
-            while True:
-                self.last = self.socket.recv(4096).decode()
-        return self.last
-
-    def wait(self, pattern):
-        wait_until(lambda: re.fullmatch(f"STATUS={pattern}", self.status()), pattern, SECONDS)
 
 
 def rows(node, env=None):

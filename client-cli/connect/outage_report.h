@@ -1,0 +1,34 @@
+// Shows the outage of a webhook's receiver in `weir followers`, as the row process.NAME.outage.
+//
+// Its requests share the worker's connection. They never fail the work, and only
+// outage_report_close waits for them.
+#pragma once
+
+#include "client-cli/common/link_name.h"
+#include "client-cli/connect/options.h"
+#include "proto/base/instant.h"
+
+#define OUTAGE_SUFFIX ".outage" // the names of projections and connectors have no dots
+
+struct outage_report {
+    struct weir *weir;
+    const struct patterns *patterns;
+    char bookmark[sizeof PROCESSOR_BOOKMARK_PREFIX OUTAGE_SUFFIX + LINK_NAME_BYTES_MAX];
+    enum { OUTAGE_ROW_ABSENT, OUTAGE_ROW_POSSIBLE } row;
+    enum { OUTAGE_CREATE, OUTAGE_REPORT, OUTAGE_DELETE } request; // the last one
+    uint64_t ticket;                                              // 0: it is answered
+    struct instant due;                                           // of the next request
+};
+
+// Keeps `weir` and `options`.
+void outage_report_init(struct outage_report *report, struct weir *weir,
+                        const struct connect_options *options);
+
+// Call it at least once a second. `reason` is NULL while there is no outage.
+void outage_report_update(struct outage_report *report, const char *reason);
+
+// Takes every notice of the connection.
+void outage_report_notice(struct outage_report *report, const struct weir_notice *notice);
+
+// Deletes the row, and waits at most 2 s for that.
+void outage_report_close(struct outage_report *report);
