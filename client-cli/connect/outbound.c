@@ -133,7 +133,8 @@ static enum run_outcome load_position(struct outbound *out, struct connect_posit
 }
 
 // Writes the batch, whose positions it fills in, and moves the position to the cursor.
-static enum run_outcome store(struct outbound *out, struct sink_batch *batch, const char *cursor)
+static enum run_outcome store_batch(struct outbound *out, struct sink_batch *batch,
+                                    const char *cursor)
 {
     struct connect_position next = {
         .version = out->position.version + 1,
@@ -166,7 +167,7 @@ static enum run_outcome store(struct outbound *out, struct sink_batch *batch, co
 
 static enum run_outcome store_position(struct outbound *out, const char *cursor)
 {
-    return store(out, &(struct sink_batch){0}, cursor);
+    return store_batch(out, &(struct sink_batch){0}, cursor);
 }
 
 static enum run_outcome compare_position(struct outbound *out, const struct connect_position *found)
@@ -196,7 +197,8 @@ static enum run_outcome confirm_position(struct outbound *out)
 
 // --- Subscriptions -----------------------------------------------------------------------------
 
-static struct weir_subscribe_options selection(const struct outbound *out, enum weir_start start)
+static struct weir_subscribe_options select_events(const struct outbound *out,
+                                                   enum weir_start start)
 {
     return (struct weir_subscribe_options){.patterns = out->sink->patterns->texts,
                                            .patterns_count = out->sink->patterns->count,
@@ -206,12 +208,13 @@ static struct weir_subscribe_options selection(const struct outbound *out, enum 
 // The caller frees the cursor.
 static enum run_outcome find_cursor(struct outbound *out, enum weir_start start, char **cursor_out)
 {
-    int result = link_scan_find_start(&out->run->node, selection(out, start), cursor_out);
+    int result = link_scan_find_start(&out->run->node, select_events(out, start), cursor_out);
     return run_check_node(out->run, result);
 }
 
 // Ends the previous subscription, if there is one.
-static enum run_outcome subscribe(struct connect_run *run, struct weir_subscribe_options options)
+static enum run_outcome replace_subscription(struct connect_run *run,
+                                             struct weir_subscribe_options options)
 {
     struct link_end *node = &run->node;
     if (node->subscription != 0 && weir_unsubscribe(node->weir, node->subscription) != 0) {
@@ -223,7 +226,7 @@ static enum run_outcome subscribe(struct connect_run *run, struct weir_subscribe
 
 static enum run_outcome read_from_position(struct outbound *out)
 {
-    struct weir_subscribe_options options = selection(out, WEIR_START_CURSOR);
+    struct weir_subscribe_options options = select_events(out, WEIR_START_CURSOR);
     options.start_cursor = out->position.cursor;
     options.stop = out->goal ? WEIR_STOP_CURSOR : WEIR_STOP_NEVER;
     options.stop_cursor = out->goal;
@@ -232,7 +235,7 @@ static enum run_outcome read_from_position(struct outbound *out)
     options.has_marks = options.order == WEIR_ORDER_STABLE;
     out->reading =
         (struct reading){.recheck_at = instant_add(clock_now(), duration_ms(RUN_RECHECK_MS))};
-    return subscribe(out->run, options);
+    return replace_subscription(out->run, options);
 }
 
 static bool tells_of_loss(const struct weir_notice *notice)
@@ -262,12 +265,12 @@ static enum run_outcome check_history(struct outbound *out)
     struct connect_run *run = out->run;
     const struct weir_attribute unlikely = {weir_text("weir-rebuild-scan"), weir_text("none"),
                                             .is_text = true};
-    struct weir_subscribe_options options = selection(out, WEIR_START_CURSOR);
+    struct weir_subscribe_options options = select_events(out, WEIR_START_CURSOR);
     options.start_cursor = "@";
     options.stop = WEIR_STOP_NOW;
     options.attributes = &unlikely;
     options.attributes_count = 1;
-    enum run_outcome outcome = subscribe(run, options);
+    enum run_outcome outcome = replace_subscription(run, options);
     while (outcome == RUN_OK) {
         const struct weir_notice *notice;
         int result = link_end_next_notice(&run->node, INSTANT_NEVER, &notice);
@@ -311,7 +314,7 @@ static enum run_outcome replace_position(struct outbound *out, const char *curso
     for (int i = 0; i < START_OVER_TRIES && outcome == RUN_CONFLICT; i++) {
         outcome = load_position(out, &out->position);
         if (outcome == RUN_OK) {
-            outcome = store(out, &(struct sink_batch){.starts_over = true}, cursor);
+            outcome = store_batch(out, &(struct sink_batch){.starts_over = true}, cursor);
         }
     }
     return outcome;
@@ -340,7 +343,7 @@ static enum run_outcome start_at(struct outbound *out, const char *cursor)
         return outcome;
     }
     if (!out->starts_over) {
-        return store(out, &(struct sink_batch){.starts_over = true}, cursor);
+        return store_batch(out, &(struct sink_batch){.starts_over = true}, cursor);
     }
     if (is_projection(out) && !out->run->options->continues_after_gone) {
         outcome = check_history(out);
@@ -401,7 +404,7 @@ static enum run_outcome carry_position(struct outbound *out)
     return store_position(out, cursor);
 }
 
-static enum run_outcome resume(struct outbound *out)
+static enum run_outcome resume_position(struct outbound *out)
 {
     struct connect_run *run = out->run;
     const struct connect_position *position = &out->position;
@@ -431,14 +434,15 @@ static enum run_outcome resume(struct outbound *out)
 }
 
 // The goal outlasts the attempt, or --once would never end beside a busy rival.
-static enum run_outcome start(struct outbound *out)
+static enum run_outcome start_reading(struct outbound *out)
 {
     enum run_outcome outcome = load_position(out, &out->position);
     if (outcome == RUN_OK && out->run->options->is_once && !out->goal) {
         outcome = find_cursor(out, WEIR_START_END, &out->goal);
     }
     if (outcome == RUN_OK) {
-        outcome = out->starts_over || out->position.version == 0 ? start_afresh(out) : resume(out);
+        outcome = out->starts_over || out->position.version == 0 ? start_afresh(out)
+                                                                 : resume_position(out);
     }
     return outcome == RUN_OK ? read_from_position(out) : outcome;
 }
@@ -512,7 +516,7 @@ static bool wants_more(const struct outbound *out)
 }
 
 // Waits for the first notice, and then takes only those that have arrived.
-static enum run_outcome collect(struct outbound *out, const char **cursor_out)
+static enum run_outcome collect_batch(struct outbound *out, const char **cursor_out)
 {
     struct connect_run *run = out->run;
     out->batch.count = 0;
@@ -592,7 +596,7 @@ static enum run_outcome write_batch(struct outbound *out, const char *cursor)
         return outcome;
     }
     struct sink_batch batch = {.events = out->batch.events, .count = out->batch.count};
-    outcome = store(out, &batch, cursor);
+    outcome = store_batch(out, &batch, cursor);
     if (outcome == RUN_MISFIT) {
         return handle_misfit(out, batch.refused, cursor);
     }
@@ -628,7 +632,7 @@ static enum run_outcome check_not_cut_off(struct connect_run *run)
                     run->node.failure);
 }
 
-static enum run_outcome recheck(struct outbound *out, const char *cursor)
+static enum run_outcome recheck_position(struct outbound *out, const char *cursor)
 {
     struct reading *reading = &out->reading;
     enum run_outcome outcome = confirm_position(out);
@@ -652,7 +656,7 @@ static bool needs_refresh(const struct outbound *out, const char *cursor)
     return is_due && strcmp(cursor, out->position.cursor) != 0;
 }
 
-static enum run_outcome idle(struct outbound *out, const char *cursor)
+static enum run_outcome handle_idle(struct outbound *out, const char *cursor)
 {
     const struct reading *reading = &out->reading;
     bool is_held = !id_is_none(reading->awaited) && !reading->has_ended;
@@ -669,12 +673,12 @@ static enum run_outcome idle(struct outbound *out, const char *cursor)
     if (reading->needs_position || needs_refresh(out, cursor)) {
         outcome = write_batch(out, cursor);
     }
-    return outcome == RUN_OK ? recheck(out, cursor) : outcome;
+    return outcome == RUN_OK ? recheck_position(out, cursor) : outcome;
 }
 
 // --- The loop ----------------------------------------------------------------------------------
 
-static enum run_outcome attempt(struct connect_run *run, void *context)
+static enum run_outcome attempt_outbound(struct connect_run *run, void *context)
 {
     struct outbound *out = context;
     out->run = run;
@@ -684,12 +688,12 @@ static enum run_outcome attempt(struct connect_run *run, void *context)
     }
     assert(out->sink->events_max > 0);
     out->definition = hash_definition(out->sink, run->options->order);
-    outcome = start(out);
+    outcome = start_reading(out);
     while (outcome == RUN_OK && !out->reading.has_ended) {
         const char *cursor = "@";
-        outcome = collect(out, &cursor);
+        outcome = collect_batch(out, &cursor);
         if (outcome == RUN_OK) {
-            outcome = out->batch.count > 0 ? write_batch(out, cursor) : idle(out, cursor);
+            outcome = out->batch.count > 0 ? write_batch(out, cursor) : handle_idle(out, cursor);
         }
     }
     out->sink->close(out->sink);
@@ -710,7 +714,7 @@ int outbound_main(const struct cli *cli, const struct connect_options *options, 
         cli_say("out of memory");
         return STATUS_NO_RESOURCES;
     }
-    int status = run_main(cli, options, attempt, &out);
+    int status = run_main(cli, options, attempt_outbound, &out);
     connect_position_deinit(&out.position);
     buffer_deinit(&out.batch.arena);
     free(out.batch.events);
