@@ -43,6 +43,7 @@ struct job {
     bool is_refused;              // the last delivery
     unsigned silences;            // leases that have ended
     uint64_t due_ms;              // the end of its lease, or of its delay
+    uint64_t backoff_from_ms;     // of its last refusal; 0 if that had a delay of its own
     uint64_t acked_ms;            // 0 unless an acknowledgement has finished it
     uint64_t overdue_ms;          // JOB_WAITING: its pause has ended for certain
 };
@@ -252,6 +253,25 @@ static void check_saved(struct queue *queue)
     }
 }
 
+static unsigned backoff_ms(const struct queue *queue, unsigned earlier_refusals)
+{
+    return MIN(queue->retry_delay_ms << MIN(earlier_refusals, 16), RETRY_MAX_MS);
+}
+
+// A new coordinator does not know that the backoff has begun a pause, and lets it run.
+static void shorten_backoffs(struct queue *queue)
+{
+    for (struct job *job = queue->jobs; job < queue->jobs + queue->jobs_count; job++) {
+        if (job->state != JOB_WAITING || !job->is_refused || job->backoff_from_ms == 0) {
+            continue;
+        }
+        job->due_ms = MIN(job->due_ms, job->backoff_from_ms + backoff_ms(queue, job->refusals - 1));
+        if (job->inheritance == NOT_INHERITED) {
+            job->overdue_ms = job->due_ms + MARGIN_MS;
+        }
+    }
+}
+
 // Every open job keeps an attempt, and no lease ends. The change must not hide a missing
 // checkpoint.
 static void tune(struct queue *queue)
@@ -272,6 +292,7 @@ static void tune(struct queue *queue)
     dialogue_require(dialogue, member_number(dialogue->answer, "ack_wait_ms") == queue->ack_wait_ms,
                      "has the old ack wait");
     dialogue_spread(dialogue);
+    shorten_backoffs(queue);
 }
 
 // --- Getting events ----------------------------------------------------------------------------
@@ -448,9 +469,10 @@ static const char *apply_settle(struct queue *queue, const struct settling *sett
         return "ended";
     }
     if (which == SETTLE_NACK) {
-        unsigned backoff_ms = MIN(queue->retry_delay_ms << MIN(job->refusals, 16), RETRY_MAX_MS);
-        refuse(queue, job,
-               settling->sent_ms + (settling->has_delay ? settling->delay_ms : backoff_ms));
+        unsigned delay_ms =
+            settling->has_delay ? settling->delay_ms : backoff_ms(queue, job->refusals);
+        job->backoff_from_ms = settling->has_delay ? 0 : settling->sent_ms;
+        refuse(queue, job, settling->sent_ms + delay_ms);
         return "settled";
     }
     job->is_recounted |= job->state == JOB_WAITING || is_at_other;
