@@ -25,7 +25,7 @@ static int run_connector(const struct command *command, struct cli *cli, int arg
     case CONNECTOR_TO_KAFKA:
         break;
     case CONNECTOR_TO_AMQP:
-        break;
+        return outbound_main(cli, options, amqp_sink_open);
     case CONNECTOR_WEBHOOK:
         return webhook_main(cli, options);
     case CONNECTOR_FROM_KAFKA:

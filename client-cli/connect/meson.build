@@ -33,7 +33,7 @@ adapters = {
   },
   'AMQP': {
     'library': ['librabbitmq', '>=0.10'],
-    'sources': files(),
+    'sources': files('amqp.c'),
   },
 }
 licenses = {'SQLITE': 'blessing', 'POSTGRES': 'PostgreSQL', 'KAFKA': 'BSD-2-Clause', 'AMQP': 'MIT'}

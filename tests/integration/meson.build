@@ -30,6 +30,7 @@ integration_tests = {
   'cluster_cli': 60,
   'command_line_page': 60,
   'completions': 60,
+  'connect_amqp': 900,
   'connect_outbound': 400,
   'connect_postgres': 600,
   'connect_projection': 180,

@@ -203,8 +203,9 @@ LIBRARIES = {
     "lz4": (("proto/base/compress.c",), 1),
     "openssl/": (
         ("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c")
-        + ("client-cli/run/signature.c", "client-cli/bucket/s3_request.c", "proto/base/ed25519.c"),
-        7,
+        + ("client-cli/run/signature.c", "client-cli/bucket/s3_request.c", "proto/base/ed25519.c")
+        + ("client-cli/connect/amqp.c",),  # sets up the context that rabbitmq-c creates
+        8,
     ),
     "curl/": (("client-cli/bucket/http.c",), 1),
     "systemd/": (("server/",), 2),
@@ -219,11 +220,11 @@ LIBRARIES = {
     ),
     "argp.h": (("server/config/", "server/main.c", "client-cli/"), None),
     "sys/socket.h": (
-        ("proto/tls/tls.c", "server/net/", "client/", "examples/")
+        ("proto/tls/tls.c", "server/net/", "client/", "examples/", "client-cli/connect/amqp.c")
         + ("client-cli/common/unit_status.c",),  # a datagram to systemd
         None,
     ),
-    "netinet/": (("server/net/", "client/"), None),
+    "netinet/": (("server/net/", "client/", "client-cli/connect/amqp.c"), None),
     "netdb.h": (("server/net/", "client/", "examples/"), None),
     "sys/epoll.h": (
         ("server/net/greeter.c", "client-cli/bench/bench_loop.c", "client-cli/common/wakes.c"),
