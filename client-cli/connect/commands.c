@@ -31,7 +31,7 @@ static int run_connector(const struct command *command, struct cli *cli, int arg
     case CONNECTOR_FROM_KAFKA:
         break;
     case CONNECTOR_OUTBOX:
-        break;
+        return inbound_main(cli, options, outbox_source_open);
     }
     cli_say("this build has no connector for %s", options->shown_url);
     return STATUS_FAILURE;

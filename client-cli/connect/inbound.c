@@ -38,11 +38,6 @@ struct inbound {
     struct inbound_batch batch;
 };
 
-static enum run_outcome fail_for_memory(struct connect_run *run)
-{
-    return run_fail(run, RUN_NO_MEMORY, "%s", err_text(ERR_MEMORY));
-}
-
 static void clear_batch(struct inbound_batch *batch)
 {
     buffer_clear(&batch->drafts);
@@ -132,7 +127,7 @@ static enum run_outcome collect_batch(struct inbound *inbound)
             if (check_namespace(inbound->run, bytes_of_text(record.draft.name)) != RUN_OK) {
                 batch->last = SOURCE_MISFIT;
             } else if (copy_draft(batch, &record.draft) != 0) {
-                return fail_for_memory(inbound->run);
+                return run_check_node(inbound->run, ERR_MEMORY);
             }
             break;
         }
@@ -161,7 +156,7 @@ static enum run_outcome claim_bookmark(struct connect_run *run)
     const struct patterns patterns = {.texts = {name}, .count = 1};
     __attribute__((cleanup(buffer_deinit))) struct buffer cursor = {0};
     if (format_held(run, &cursor) != 0) {
-        return fail_for_memory(run);
+        return run_check_node(run, ERR_MEMORY);
     }
     return run_claim_bookmark(run, bookmark_owner(run), &patterns, (const char *)cursor.data);
 }
@@ -171,7 +166,7 @@ static enum run_outcome advance_bookmark(struct connect_run *run, struct weir_id
     __attribute__((cleanup(buffer_deinit))) struct buffer cursor = {0};
     if (version_vector_raise(&run->node.held, id.actor, id.counter) != 0 ||
         format_held(run, &cursor) != 0) {
-        return fail_for_memory(run);
+        return run_check_node(run, ERR_MEMORY);
     }
     return run_advance(run, (const char *)cursor.data);
 }
@@ -188,7 +183,7 @@ static enum run_outcome store_position(struct inbound *inbound, const char *text
     memcpy(next.cluster, run->node.cluster.id, sizeof next.cluster);
     enum run_outcome outcome = next.cursor
                                    ? connect_position_store(run, &next, drafts, count, id_out)
-                                   : fail_for_memory(run);
+                                   : run_check_node(run, ERR_MEMORY);
     if (outcome != RUN_OK) {
         connect_position_deinit(&next);
         return outcome;
@@ -220,7 +215,7 @@ static enum run_outcome recheck_position(struct inbound *inbound)
     return outcome != RUN_OK ? outcome : advance_bookmark(inbound->run, id);
 }
 
-static enum run_outcome idle(struct inbound *inbound)
+static enum run_outcome tend_while_idle(struct inbound *inbound)
 {
     bool is_due =
         instant_reached(inbound->recheck_at, clock_now()) || link_end_is_lost(&inbound->run->node);
@@ -247,12 +242,12 @@ static enum run_outcome store_batch(struct inbound *inbound)
         return outcome;
     }
     if (buffer_append(&position, bytes_of("", 1)) != 0) {
-        return fail_for_memory(inbound->run);
+        return run_check_node(inbound->run, ERR_MEMORY);
     }
     const char *text = (const char *)position.data;
     bool is_first = inbound->starts_over || !inbound->position.cursor;
     if (!is_first && batch->records == 0 && strcmp(text, inbound->position.cursor) == 0) {
-        return idle(inbound);
+        return tend_while_idle(inbound);
     }
     outcome = !is_first && inbound->run->has_rival ? yield_to_rival(inbound) : RUN_OK;
     if (outcome != RUN_OK) {
@@ -317,6 +312,10 @@ static enum run_outcome copy_records(struct inbound *inbound)
     const char *position = inbound->starts_over ? NULL : inbound->position.cursor;
     clear_batch(&inbound->batch);
     enum run_outcome outcome = inbound->source->resume(inbound->source, position);
+    if (outcome == RUN_OK && inbound->position.version == 0) {
+        // Only now, so that a first run that the source refuses leaves no follower behind.
+        outcome = claim_bookmark(inbound->run);
+    }
     if (outcome == RUN_OK && !position) {
         // The start is stored without events, so that repeating it causes no duplicates.
         outcome = store_batch(inbound);
@@ -357,7 +356,7 @@ static enum run_outcome load_position(struct inbound *inbound)
 static enum run_outcome follow_source(struct inbound *inbound)
 {
     enum run_outcome outcome = load_position(inbound);
-    if (outcome == RUN_OK) {
+    if (outcome == RUN_OK && inbound->position.version > 0) {
         outcome = claim_bookmark(inbound->run);
     }
     if (outcome != RUN_OK) {
@@ -374,7 +373,7 @@ static enum run_outcome follow_source(struct inbound *inbound)
     return check != RUN_OK ? check : run_fail(inbound->run, outcome, "%s", failure);
 }
 
-static enum run_outcome attempt(struct connect_run *run, void *context)
+static enum run_outcome attempt_copy(struct connect_run *run, void *context)
 {
     struct inbound *inbound = context;
     inbound->run = run;
@@ -392,7 +391,7 @@ int inbound_main(const struct cli *cli, const struct connect_options *options, s
 {
     struct inbound inbound = {
         .open = open, .starts_over = options->starts_over, .records_max = RUN_BATCH_EVENTS_MAX};
-    int status = run_main(cli, options, attempt, &inbound);
+    int status = run_main(cli, options, attempt_copy, &inbound);
     connect_position_deinit(&inbound.position);
     buffer_deinit(&inbound.batch.drafts);
     buffer_deinit(&inbound.batch.attributes);

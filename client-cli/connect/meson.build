@@ -6,6 +6,7 @@ connect_sources = files(
   'missing.c',
   'outage_report.c',
   'outbound.c',
+  'outbox.c',
   'parameters.c',
   'position.c',
   'projection.c',

@@ -12,6 +12,8 @@
 #include "proto/text/json_members.h"
 #include "proto/text/json_writer.h"
 
+#define RIGHTS_ADVICE "The token needs `weir access change NAME --connector %s'"
+
 enum { TRIM_INTERVAL = 100, TRIM_KEEPS = 10 };
 
 void connect_position_deinit(struct connect_position *position)
@@ -69,6 +71,11 @@ enum run_outcome connect_position_load(struct connect_run *run, struct connect_p
     uint64_t version = 0;
     const struct weir_event *event = NULL;
     int result = link_end_read_newest(&run->node, name, &version, &event);
+    if (result == WEIR_ERR_DENIED) {
+        enum run_outcome outcome = run_check_node(run, result);
+        return run_fail(run, outcome, "cannot read the position: %s. " RIGHTS_ADVICE, run->failure,
+                        run->options->name);
+    }
     if (result != 0) {
         return run_check_node(run, result);
     }
@@ -87,7 +94,7 @@ enum run_outcome connect_position_load(struct connect_run *run, struct connect_p
     }
     position->version = event->number;
     if (err == ERR_MEMORY) {
-        return run_fail(run, RUN_NO_MEMORY, "%s", err_text(err));
+        return run_check_node(run, err);
     }
     if (!position->cursor && !run->options->starts_over) {
         return run_fail(run, RUN_STOP,
@@ -148,10 +155,7 @@ static enum run_outcome explain_refusal(struct connect_run *run, const struct we
         return run_fail(run, RUN_CONFLICT, "another process has moved the position");
     }
     if (is_denied) {
-        return run_fail(run, RUN_STOP,
-                        "cannot store the position: %s. Give the token that right with `weir "
-                        "access change NAME --connector %s'",
-                        why, name);
+        return run_fail(run, RUN_STOP, "cannot store the position: %s. " RIGHTS_ADVICE, why, name);
     }
     if (is_unfit || answer->err == WEIR_ERR_UNSUPPORTED) {
         return run_fail(run, RUN_STOP, "cannot store the position: %s", why);
@@ -161,8 +165,8 @@ static enum run_outcome explain_refusal(struct connect_run *run, const struct we
 }
 
 // If there are events, they are the last part.
-static enum run_outcome transact(struct connect_run *run, const struct weir_part *parts,
-                                 size_t count, bool has_events, struct weir_id *id_out)
+static enum run_outcome send_parts(struct connect_run *run, const struct weir_part *parts,
+                                   size_t count, bool has_events, struct weir_id *id_out)
 {
     struct weir *weir = run->node.weir;
     uint64_t ticket = 0;
@@ -197,7 +201,7 @@ enum run_outcome connect_position_store(struct connect_run *run,
     __attribute__((cleanup(buffer_deinit))) struct buffer json = {0};
     int err = format_position(next, &json);
     if (err == ERR_MEMORY) {
-        return run_fail(run, RUN_NO_MEMORY, "%s", err_text(err));
+        return run_check_node(run, err);
     }
     if (err != 0 || json.length > JSON_MEMBERS_BYTES_MAX) {
         return run_fail(run, RUN_STOP, "cannot store the position: it is too long or not UTF-8");
@@ -221,5 +225,5 @@ enum run_outcome connect_position_store(struct connect_run *run,
         parts[used++] =
             (struct weir_part){.size = sizeof *parts, .drafts = drafts, .drafts_count = count};
     }
-    return transact(run, parts, used, count > 0, id_out);
+    return send_parts(run, parts, used, count > 0, id_out);
 }

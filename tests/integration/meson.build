@@ -31,6 +31,7 @@ integration_tests = {
   'command_line_page': 60,
   'completions': 60,
   'connect_amqp': 900,
+  'connect_inbound': 600,
   'connect_outbound': 400,
   'connect_postgres': 600,
   'connect_projection': 180,
