@@ -221,6 +221,7 @@ LIBRARIES = {
     "argp.h": (("server/config/", "server/main.c", "client-cli/"), None),
     "sys/socket.h": (
         ("proto/tls/tls.c", "server/net/", "client/", "examples/", "client-cli/connect/amqp.c")
+        + ("client-cli/connect/postgres.c",)  # gives up an address that libpq is trying
         + ("client-cli/common/unit_status.c",),  # a datagram to systemd
         None,
     ),
