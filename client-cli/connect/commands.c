@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include <assert.h>
+
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/connect/arguments.h"
 #include "client-cli/connect/sink.h"
@@ -23,17 +25,17 @@ static int run_connector(const struct command *command, struct cli *cli, int arg
     case CONNECTOR_PROJECTION:
         return outbound_main(cli, options, projection_sink_open);
     case CONNECTOR_TO_KAFKA:
-        break;
+        return outbound_main(cli, options, kafka_sink_open);
     case CONNECTOR_TO_AMQP:
         return outbound_main(cli, options, amqp_sink_open);
     case CONNECTOR_WEBHOOK:
         return webhook_main(cli, options);
     case CONNECTOR_FROM_KAFKA:
-        break;
+        return inbound_main(cli, options, kafka_source_open);
     case CONNECTOR_OUTBOX:
         return inbound_main(cli, options, outbox_source_open);
     }
-    cli_say("this build has no connector for %s", options->shown_url);
+    assert(!"unknown kind of connector");
     return STATUS_FAILURE;
 }
 

@@ -30,7 +30,7 @@ adapters = {
   },
   'KAFKA': {
     'library': ['rdkafka', '>=1.6'],
-    'sources': files(),
+    'sources': files('kafka.c', 'kafka_record.c', 'kafka_sink.c', 'kafka_source.c'),
   },
   'AMQP': {
     'library': ['librabbitmq', '>=0.10'],

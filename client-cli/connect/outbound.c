@@ -152,6 +152,10 @@ static enum run_outcome store_batch(struct outbound *out, struct sink_batch *bat
     enum run_outcome outcome = out->sink->write(out->sink, batch);
     batch->next = NULL;
     bool blames_event = outcome == RUN_MISFIT && batch->count > 0;
+    if (outcome == RUN_OK && batch->receipt.length > 0) {
+        next.receipt = strndup((const char *)batch->receipt.data, batch->receipt.length);
+        outcome = run_check_node(out->run, next.receipt ? 0 : ERR_MEMORY);
+    }
     if (outcome == RUN_OK && !is_projection(out)) {
         outcome = connect_position_store(out->run, &next, NULL, 0, NULL);
     }
@@ -425,8 +429,14 @@ static enum run_outcome resume_position(struct outbound *out)
                         "Change them back; otherwise %s",
                         is_projection(out) ? "statements" : "destination", start_over_advice(out));
     }
+    bool is_outdated = false;
     enum run_outcome outcome =
-        strcmp(position->cluster, run->node.cluster.id) != 0 ? carry_position(out) : RUN_OK;
+        out->sink->resume ? out->sink->resume(out->sink, position->receipt, &is_outdated) : RUN_OK;
+    if (outcome == RUN_OK && strcmp(position->cluster, run->node.cluster.id) != 0) {
+        outcome = carry_position(out);
+    } else if (outcome == RUN_OK && is_outdated) {
+        outcome = store_position(out, position->cursor);
+    }
     if (outcome == RUN_OK) {
         outcome = check_reached(out, position->cursor);
     }

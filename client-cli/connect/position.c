@@ -19,6 +19,7 @@ enum { TRIM_INTERVAL = 100, TRIM_KEEPS = 10 };
 void connect_position_deinit(struct connect_position *position)
 {
     free(position->cursor);
+    free(position->receipt);
     *position = (struct connect_position){0};
 }
 
@@ -36,6 +37,13 @@ static int parse_hex(struct bytes value, size_t digits, uint64_t *number_out)
     }
     *number_out = strtoull(text, NULL, 16);
     return 0;
+}
+
+static int replace_text(char **text, struct bytes value)
+{
+    free(*text);
+    *text = strndup((const char *)value.data, value.length);
+    return *text ? 0 : ERR_MEMORY;
 }
 
 static int read_member(void *context, struct bytes name, struct bytes value)
@@ -57,9 +65,10 @@ static int read_member(void *context, struct bytes name, struct bytes value)
         memcpy(position->cluster, value.data, value.length);
     }
     if (bytes_equal(name, bytes_of_text("cursor"))) {
-        free(position->cursor);
-        position->cursor = strndup((const char *)value.data, value.length);
-        return position->cursor ? 0 : ERR_MEMORY;
+        return replace_text(&position->cursor, value);
+    }
+    if (bytes_equal(name, bytes_of_text("receipt"))) {
+        return replace_text(&position->receipt, value);
     }
     return 0;
 }
@@ -112,6 +121,9 @@ static int format_position(const struct connect_position *position, struct buffe
                       position->definition, position->owner);
     json_write_field(&to, ",\"cluster\":", bytes_of_text(position->cluster));
     json_write_field(&to, ",\"cursor\":", bytes_of_text(position->cursor));
+    if (position->receipt) {
+        json_write_field(&to, ",\"receipt\":", bytes_of_text(position->receipt));
+    }
     json_write(&to, "}");
     return to.err;
 }

@@ -12,6 +12,7 @@ struct connect_position {
     char cluster[WEIR_UUID_TEXT_SIZE]; // in which it was written
     // Owned UTF-8: a resume cursor, or a source's own text. NULL with a version: it was removed.
     char *cursor;
+    char *receipt; // owned UTF-8: what a broker has confirmed, in its sink's words; may be NULL
 };
 
 void connect_position_deinit(struct connect_position *position);

@@ -17,6 +17,8 @@ struct sink_batch {
     // Set by the sink.
     size_t ignored; // other types, and echoes; starts as 0
     size_t refused; // RUN_MISFIT: the index of the first such event; starts as SIZE_MAX, unknown
+
+    struct bytes receipt; // optional, for a position in weir; valid until the sink's next call
 };
 
 // The first member of an adapter's own struct.
@@ -28,6 +30,11 @@ struct sink {
 
     // Replaces *position with the stored one. NULL: the loop keeps the position in weir.
     enum run_outcome (*load)(struct sink *sink, struct connect_position *position);
+
+    // Optional. Checks that the destination still has what the stored receipt (or NULL) says. It
+    // precedes the first write, unless that starts over. Sets *is_outdated_out if the user has
+    // accepted a loss, so that the loop stores a new receipt.
+    enum run_outcome (*resume)(struct sink *sink, const char *receipt, bool *is_outdated_out);
 
     // Returns RUN_OK when all events are durable. With `load`, it is one transaction that first
     // replaces `previous` with `next`, comparing version and cursor. Without it, any of the events

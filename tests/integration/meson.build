@@ -235,6 +235,7 @@ language_tests = [
   'go_package',
   'go_scenarios',
   'go_redis',
+  'java_kafka',
   'java_redis',
   'java_package',
   'java_scenarios',

@@ -137,6 +137,7 @@ TABLE = {
     + ["client-cli/link/link_end.h", "client-cli/link/link_scan.h"]
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"]  # positions are cursors
     + ["proto/model/namespace.h"]  # whether data is UTF-8
+    + ["proto/model/attribute_match.h"]  # the longest name of an attribute
     + ["proto/model/parked_event.h", "proto/model/retry_backoff.h"]  # webhooks
     + ["client-cli/subscriptions/", "client-cli/bucket/http.h"],  # webhooks
     "client-cli/link": COPYING_COMMAND
