@@ -2,9 +2,8 @@
 
 #include "client-cli/connect/commands.h"
 
-#include <stdlib.h>
-
 #include <assert.h>
+#include <stdlib.h>
 
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/connect/arguments.h"
