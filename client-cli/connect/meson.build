@@ -22,22 +22,25 @@ connect_sources = files(
 adapters = {
   'SQLITE': {
     'library': ['sqlite3', '>=3.35'],
+    'license': 'blessing',
     'sources': files('sqlite.c'),
   },
   'POSTGRES': {
     'library': ['libpq', '>=14'],
+    'license': 'PostgreSQL',
     'sources': files('postgres.c', 'postgres_error.c'),
   },
   'KAFKA': {
     'library': ['rdkafka', '>=1.6'],
+    'license': 'BSD-2-Clause',
     'sources': files('kafka.c', 'kafka_record.c', 'kafka_sink.c', 'kafka_source.c'),
   },
   'AMQP': {
     'library': ['librabbitmq', '>=0.10'],
+    'license': 'MIT',
     'sources': files('amqp.c'),
   },
 }
-licenses = {'SQLITE': 'blessing', 'POSTGRES': 'PostgreSQL', 'KAFKA': 'BSD-2-Clause', 'AMQP': 'MIT'}
 adapter_contents = []
 adapter_flags = []
 adapter_headers = []
@@ -49,9 +52,9 @@ foreach name, adapter : adapters
     include_type: 'system',
     required: get_option('connectors'),
   )
-  if found.found() and adapter['sources'].length() > 0
+  if found.found()
     connect_sources += adapter['sources']
-    adapter_contents += [found.name(), licenses[name], found.version()]
+    adapter_contents += [found.name(), adapter['license'], found.version()]
     adapter_flags += '-DHAVE_' + name
     adapter_headers += found.partial_dependency(compile_args: true, includes: true)
   endif
