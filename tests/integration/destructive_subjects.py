@@ -2,6 +2,7 @@
 own, so that many can share a cluster, and describes in one line how much of that state is left.
 """
 
+import atexit
 import json
 import os
 import signal
@@ -14,8 +15,10 @@ from urllib.parse import quote
 import archives
 from backups import generations, verified
 from cluster import Member
+from connectors import once, sqlite_rows
 from http_requests import ask, post
 from resp_client import Resp
+from webhook_server import Webhook
 from weir_test import Result, expect, wait_until
 
 LIMIT = 60  # seconds, for a machine that stalls
@@ -270,6 +273,40 @@ class Backup(Copy):
 
     def left(self, node: Node) -> str:
         return f"{len(generations(self.path))} generations" if verified(self.path) else "unusable"
+
+
+class Projection(Copy):
+    untouched = "ab, to do cd"
+
+    def copy_events(self) -> None:
+        self.values["projection"] = f"--name {self.name} -n {self.ns} --to sqlite:{self.path}"
+        once(self.node, "project", *self.values["projection"].split())
+
+    def left(self, node: Node) -> str:
+        rows = sqlite_rows(self.path, "SELECT data FROM weir_events ORDER BY data")
+        jobs = unfinished_jobs(node, f"process.{self.name}", self.ns)
+        return f"{''.join(data for data, in rows) or '-'}, to do {jobs}"
+
+
+class Posted(Copy):
+    """A webhook, whose receiver ignores duplicates."""
+
+    untouched = "ab, to do cd"
+
+    def prepare(self) -> None:
+        self.receiver = Webhook()
+        self.receiver.start()
+        atexit.register(self.receiver.__exit__)
+        target = f"--to {self.receiver.url} --secret-file {self.receiver.secret_file}"
+        self.values["webhook"] = f"{self.name} -n {self.ns} {target}"
+        super().prepare()
+
+    def copy_events(self) -> None:
+        once(self.node, "connect", *self.values["webhook"].split())
+
+    def left(self, node: Node) -> str:
+        texts = sorted({request.event["data"] for request in self.receiver.requests})
+        return f"{''.join(texts)}, to do {unfinished_jobs(node, self.name, self.ns)}"
 
 
 class Sent(Copy):

@@ -28,7 +28,9 @@ from destructive_subjects import (
     Members,
     Parked,
     Policy,
+    Posted,
     Program,
+    Projection,
     Received,
     Restored,
     Sent,
@@ -225,6 +227,19 @@ LINKS = [
         clone="refused: copied ab, to do ax", restored="refused: copied ab, to do x"),
 ]
 
+# `weir connect --reset` needs a broker or PostgreSQL, so their tests try it.
+CONNECTORS = [
+    Row(Projection, "weir project {projection} --once", "done: abcd, to do -",
+        "weir project {projection} -n {ns}/below --once", "refused",
+        wrong_node="refused", clone="refused: ab, to do x", restored="refused: ab, to do x"),
+    Row(Projection, "weir project {projection} --rebuild --once", "done: abcd, to do -",
+        "weir project --name {name} -n {ns} --to sqlite:{path}.new --once", "refused",
+        wrong_node="done: -, to do cd", clone="done: ax, to do -", restored="done: ax, to do -"),
+    Row(Posted, "weir connect {webhook} --once", "done: abcd, to do -",
+        "weir connect {webhook} -n {ns}/below --once", "refused",
+        wrong_node="done", clone="done: abx, to do -", restored="done: abx, to do -"),
+]
+
 MEMBERS = [
     Row(Members, "weir cluster leave --yes", "done: abcdz, retired 1",
         "weir cluster leave --yes -H {hosts}", "done: abcdz, retired 12",
@@ -253,7 +268,7 @@ REPAIRS = [
 ]
 # fmt: on
 
-ROWS = EVENTS + SETTINGS + POSITIONS + COPIES + LINKS + MEMBERS + REPAIRS
+ROWS = EVENTS + SETTINGS + POSITIONS + COPIES + LINKS + CONNECTORS + MEMBERS + REPAIRS
 
 # The other commands and routes, by the reason why they need no row. GET and HEAD only read.
 HARMLESS = {
