@@ -10,6 +10,7 @@ import signal
 import sqlite3
 from typing import Any
 
+from pages import Section
 from weir_test import CLI, Process, Result, Server, expect
 
 WAIT_SECONDS = 60
@@ -64,3 +65,14 @@ def sqlite_rows(path: str | os.PathLike[str], sql: str) -> list[tuple[Any, ...]]
             if "no such table" not in str(error):
                 raise
             return []
+
+
+def manual_section(heading: str, node: Server, places: dict[str, str]) -> Section:
+    """A section of docs/connectors.md, in whose commands the keys of `places` are replaced."""
+    section = Section("connectors.md", heading, node.folder, {3000: node.port})
+    for shown, actual in places.items():
+        section.examples = [(line.replace(shown, actual), out) for line, out in section.examples]
+    for line, _ in section.examples:
+        hosts = set(re.findall(r"://(?:\w+@)?([\w.]*)", line))
+        expect(hosts <= {"127.0.0.1"}, "the example names a host that is not the test's", line)
+    return section

@@ -36,6 +36,8 @@ integration_tests = {
   'connect_postgres': 600,
   'connect_projection': 180,
   'connect_webhook': 300,
+  'connect_usage': 180,
+  'connectors_page': 300,
   'consistency': 120,
   'console': 300,
   'containers': 120,

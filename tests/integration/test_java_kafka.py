@@ -10,7 +10,7 @@ import shutil
 from typing import Any
 
 import link_tools
-from connectors import WAIT_SECONDS, Connector, once
+from connectors import WAIT_SECONDS, Connector, manual_section, once
 from kafka_server import Kafka, Record
 from weir_test import Server, expect, expect_equal, free_port, main, test, wait_until
 
@@ -58,6 +58,15 @@ def stored(node: Server) -> list[str]:
 def recreate(topic: str) -> None:
     kafka().delete_topic(topic)
     kafka().create_topic(name=topic)
+
+
+@test
+def the_examples_of_the_manual_work(folder: str) -> None:
+    orders, clicks = kafka().create_topic(name="orders"), kafka().create_topic(name="clicks")
+    kafka().produce(clicks, [Record(b"cart", b"ada")])
+    with manual_section("Kafka", Server(folder), {"//broker": f"//{kafka().address}"}) as section:
+        section.run_examples()
+    expect_equal(first_arrivals(orders), ["paid"])
 
 
 @test

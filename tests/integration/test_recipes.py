@@ -1,19 +1,14 @@
 #!/usr/bin/env python3
 """Runs each recipe of docs/recipes.md from the page, and then the failures that it must survive.
 
-RabbitMQ is Debian's broker. Kafka is librdkafka's mock cluster. systemd does not run: the tests
-run the commands of its units.
+systemd does not run: the tests run the commands of its units.
 """
 
-import contextlib
-import http.server
 import json
 import os
 import re
 import shlex
 import shutil
-import subprocess
-import threading
 from pathlib import Path
 
 from nginx import start_nginx
@@ -24,8 +19,6 @@ from weir_test import wait_until
 
 PAGE = "recipes.md"
 CLIENTS = os.path.join(ROOT, "clients")
-RABBITMQ = "/usr/lib/rabbitmq/bin/rabbitmq-server"  # the wrapper in /usr/sbin changes the user
-TWO_LINES = 'two "lines"\nof Käse'
 
 
 def recipe(heading, folder, server, env=None, other_ports=None):
@@ -42,11 +35,6 @@ def recipe(heading, folder, server, env=None, other_ports=None):
 
 def data_of(server, namespace):
     return [event["data"] for event in server.events("-n", namespace)]
-
-
-def installed(program):
-    expect(shutil.which(program), f"{program} is missing: run deploy/install-deps --tests")
-    return program
 
 
 def unit_text(name):
@@ -134,7 +122,7 @@ def the_handler_counts_repeated_payments_once_and_takes_no_account_for_a_pattern
 @test
 def the_projection_commits_rows_and_cursor_together(folder):
     server = Server(folder)
-    with recipe("A projection", folder, server) as section:
+    with recipe("A projection in code", folder, server) as section:
         section.run_examples()
         before = section.run("sqlite3 balances.db .dump")
         server.produce("/payments/7", "1", "not a number")
@@ -157,146 +145,6 @@ def a_snapshot_replaces_the_events_before_it(folder):
 def a_reference_leads_to_its_event(folder):
     with recipe("References to events", folder, Server(folder)) as section:
         section.run_examples()
-
-
-@contextlib.contextmanager
-def webhook_receiver(statuses):
-    """Yields the recipe's environment, and a list that gets the headers and body of each call."""
-    calls = []
-
-    class Receiver(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            calls.append((self.headers, self.rfile.read(int(self.headers["Content-Length"]))))
-            self.send_response(statuses.pop(0))
-            self.send_header("Location", "/moved")
-            self.end_headers()
-
-        def log_message(self, *_):
-            pass
-
-    with http.server.HTTPServer(("127.0.0.1", 0), Receiver) as receiver:
-        threading.Thread(target=receiver.serve_forever, args=(0.05,), daemon=True).start()
-        yield {"URL": f"http://127.0.0.1:{receiver.server_port}/hook"}, calls
-        receiver.shutdown()
-
-
-@test
-def a_webhook_is_repeated_after_an_error_and_a_redirect(folder):
-    server = Server(folder)
-    with webhook_receiver([500, 302, 204]) as (env, calls):
-        with recipe("Webhooks", folder, server, env) as section:
-            section.run_examples()
-    seen = [(headers["webhook-id"], headers["Content-Type"], body) for headers, body in calls]
-    call = (server.events()[0]["id"], "application/json", b'{"paid":true}')
-    expect_equal(seen, [call] * 3, "the calls")
-
-
-@test
-def an_attribute_adds_no_header_to_a_webhook(folder):
-    server = Server(folder)
-    odd = [f"text/plain{end}X-Added: 1" for end in ("\r\n", "\n", "\r")]
-    usual = 'text/plain; charset="utf-8"'
-    for value in [*odd, "", usual]:
-        server.produce("/orders/7", "paid", options=("--attr", f"content-type={value}"))
-    with webhook_receiver([204] * 5) as (env, calls):
-        with recipe("Webhooks", folder, server, env) as section:
-            section.run(section.command("weir exec"))
-    expect_equal([headers["X-Added"] for headers, _ in calls], [None] * 5, "added headers")
-    types = sorted(headers["Content-Type"] for headers, _ in calls)
-    expect_equal(types, ["application/octet-stream"] * 4 + [usual], "content types")
-
-
-def start_kafka(folder):
-    """Starts librdkafka's mock cluster, and returns the recipe's environment."""
-    # The mock cluster replaces the broker of -b, and lives as long as this producer has input.
-    options = ["-b", f"127.0.0.1:{free_port()}", "-X", "test.mock.num.brokers=1"]
-    mock = Process([installed("kcat"), "-P", "-t", "idle", *options], stdin=subprocess.PIPE)
-    address = mock.stderr.wait_line(r"replaced with (127\.0\.0\.1:\d+)")[1]
-    config = os.path.join(folder, "kcat.conf")
-    with open(config, "w", encoding="ascii") as file:
-        file.write("fetch.wait.max.ms=10\n")  # or each read waits 500 ms at the end of the topic
-    return {"KAFKA": address, "KCAT_CONFIG": config}
-
-
-@test
-def events_travel_through_a_mock_of_kafka(folder):
-    server = Server(folder)
-    with recipe("Kafka", folder, server, start_kafka(folder)) as section:
-        section.run_examples()
-        (last,) = server.produce("/orders/7", TWO_LINES)
-        section.run(section.command("weir exec"))
-        headers = section.run('kcat -C -b "$KAFKA" -t orders -e -f "%k %h\\n"').splitlines()
-        expect(f"/orders/7 weir-id={last}" in headers, "the key or the header is missing", headers)
-        for partition in range(4):
-            section.run(f"./from-kafka {partition}")
-    copied = sorted(data_of(server, "/kafka/orders/*"))
-    expect_equal(copied, ["paid", "refunded", "sent", TWO_LINES], "the copied messages")
-
-
-@slow_test
-def the_copy_from_kafka_goes_on_after_its_offset_has_expired(folder):
-    server = Server(folder)
-    with recipe("Kafka", folder, server, start_kafka(folder)) as section:
-        send = 'kcat -P -b "$KAFKA" -t orders -p 0'
-        section.run(f"echo first | {send} && ./from-kafka 0")
-        # The mock keeps 5 MiB of a partition.
-        section.run(f"for n in $(seq 7); do printf '%0900000d\\n' $n | {send}; done")
-        section.run(f"echo last | {send}")
-        kept = section.run('kcat -C -b "$KAFKA" -t orders -p 0 -e -f "%o\\n"').split()
-        expect(int(kept[0]) > 1, "the next offset has not expired", kept)
-        section.run("sed s/=earliest/=error/ from-kafka > strict && ! bash strict 0")
-        said = section.run("./from-kafka 0 2>&1")
-    offsets = [event["attributes"]["offset"] for event in server.events()]
-    expect_equal(offsets, ["0", *kept], "the copied offsets")
-    expect("Offset out of range" in said, "the gap is not reported", said)
-
-
-def start_rabbitmq(folder, port):
-    """Starts a broker and its own port mapper, with loopback ports and files in the folder."""
-    epmd_port = str(free_port())
-    Process([installed("epmd"), "-address", "127.0.0.1", "-port", epmd_port])
-    wait_until(lambda: Process(["epmd", "-port", epmd_port, "-names"]).wait() == 0, "epmd")
-    env = {
-        "HOME": folder,
-        "ERL_EPMD_ADDRESS": "127.0.0.1",
-        "ERL_EPMD_PORT": epmd_port,
-        "ERL_FLAGS": "-noinput -start_epmd false -kernel inet_dist_use_interface {127,0,0,1}",
-        "RABBITMQ_ALLOW_INPUT": "1",  # the script then becomes the broker, instead of its parent
-        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none",
-        "RABBITMQ_NODENAME": "recipes@localhost",
-        "RABBITMQ_NODE_IP_ADDRESS": "127.0.0.1",
-        "RABBITMQ_NODE_PORT": str(port),
-        "RABBITMQ_DIST_PORT": str(free_port()),
-        "RABBITMQ_LOGS": "-",
-    }
-    files = "CONF_ENV_FILE CONFIG_FILE CONFIG_FILES ADVANCED_CONFIG_FILE ENABLED_PLUGINS_FILE"
-    for name in [*files.split(), "MNESIA_BASE", "LOG_BASE"]:
-        env[f"RABBITMQ_{name}"] = os.path.join(folder, name.lower())
-    broker = Process([installed(RABBITMQ)], env, cwd=folder)
-    broker.stdout.wait_line("Server startup complete", 120)
-    return broker
-
-
-@slow_test
-def events_travel_through_rabbitmq(folder):
-    port, server = free_port(), Server(folder)
-    broker = start_rabbitmq(folder, port)
-    env = {"AMQP_URL": f"amqp://guest:guest@127.0.0.1:{port}"}
-    with recipe("RabbitMQ", folder, server, env) as section:
-        section.run_examples()
-        server.produce("/orders/7", TWO_LINES)
-        publish = section.command("weir exec")
-        section.run(publish)
-        consume = section.command("amqp-consume").replace("--count 2", "--count 1")
-        server.stop()
-        section.run(f"{consume} || true")
-        server.start()
-        section.run(consume)
-        expect_equal(data_of(server, "/from-rabbit"), ["paid", "sent", TWO_LINES], "the messages")
-        broker.kill()
-        server.produce("/orders/7", "late")
-        said = section.run(publish.replace("--stop-when-empty", "--limit 1") + " 2>&1 || true")
-        expect("attempt 1 of 10" in said, "publishing to a dead broker does not fail", said)
 
 
 @test
