@@ -37,7 +37,7 @@ static const struct kafka_property defaults[] = {
     {"queued.max.messages.kbytes", "16384"},
     // A whole answer is unpacked at once, into about 300 bytes more for each record. A larger
     // record still arrives.
-    {"fetch.max.bytes", "524288"},
+    {"fetch.max.bytes", "262144"},
     {"fetch.queue.backoff.ms", "10"},
     {"fetch.wait.max.ms", "100"}, // other requests wait for a fetch
     {"check.crcs", "true"},
