@@ -33,6 +33,7 @@ struct inbound {
     struct source *source;
     struct connect_position position; // as stored
     bool starts_over;                 // --reset has not been stored yet
+    bool has_resumed;                 // in an earlier attempt
     size_t records_max;               // of the next batch
     struct instant recheck_at;
     struct inbound_batch batch;
@@ -312,6 +313,7 @@ static enum run_outcome copy_records(struct inbound *inbound)
     const char *position = inbound->starts_over ? NULL : inbound->position.cursor;
     clear_batch(&inbound->batch);
     enum run_outcome outcome = inbound->source->resume(inbound->source, position);
+    inbound->source->has_resumed |= outcome == RUN_OK;
     if (outcome == RUN_OK && inbound->position.version == 0) {
         // Only now, so that a first run that the source refuses leaves no follower behind.
         outcome = claim_bookmark(inbound->run);
@@ -381,7 +383,9 @@ static enum run_outcome attempt_copy(struct connect_run *run, void *context)
     if (outcome != RUN_OK) {
         return outcome;
     }
+    inbound->source->has_resumed = inbound->has_resumed;
     outcome = follow_source(inbound);
+    inbound->has_resumed = inbound->source->has_resumed;
     inbound->source->close(inbound->source);
     inbound->source = NULL;
     return outcome;

@@ -27,10 +27,11 @@
 // In these statements, @ stands for the table's name, and # for that name in quotes.
 
 // The planner's statistics lag behind a queue. Without these settings, it may read the whole
-// backlog for each batch.
+// backlog for each batch. A policy could hide rows, or keep them from being retired; with
+// row_security off, it causes an error instead.
 static const char BEGIN_SETUP[] =
     "SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; LISTEN #;"
-    "BEGIN; SELECT pg_advisory_xact_lock(hashtext('weir_outboxes'))";
+    "SET row_security = off; BEGIN; SELECT pg_advisory_xact_lock(hashtext('weir_outboxes'))";
 
 // IF NOT EXISTS would need the right to create tables at every start.
 static const char CREATE_TABLES[] =
@@ -43,12 +44,17 @@ static const char CREATE_TABLES[] =
     " IF to_regclass('#') IS NULL THEN"
     "  CREATE TABLE # (id uuid PRIMARY KEY DEFAULT gen_random_uuid(),"
     "   sequence bigint GENERATED ALWAYS AS IDENTITY, namespace text NOT NULL, type text,"
-    "   data text NOT NULL, attributes jsonb, sent_batch bigint, sent_at timestamptz);"
+    "   data text NOT NULL, attributes jsonb, sent_batch bigint, sent_at timestamptz,"
+    "   CONSTRAINT attributes_are_an_object"
+    "    CHECK (jsonb_typeof(attributes) IN ('object', 'null')));"
     "  CREATE INDEX ON # (sequence) WHERE sent_batch IS NULL;"
     "  CREATE INDEX ON # (sent_at) WHERE sent_at IS NOT NULL;"
     "  CREATE OR REPLACE FUNCTION weir_notify_@() RETURNS trigger LANGUAGE plpgsql"
     "   AS 'BEGIN NOTIFY #; RETURN NULL; END';"
     "  CREATE TRIGGER weir_notify AFTER INSERT ON # EXECUTE FUNCTION weir_notify_@();"
+    " END IF;"
+    " IF row_security_active('#') THEN"
+    "  RAISE 'row-level security may hide rows of @: give the role % BYPASSRLS', current_user;"
     " END IF;"
     " PERFORM id::uuid, sequence, namespace, type, data, attributes, sent_batch, sent_at"
     "  FROM # LIMIT 0;"
@@ -83,9 +89,14 @@ static const char SELECT_END[] = "SELECT max(sequence) FROM # WHERE sent_batch I
 
 // The record is compared in the same snapshot as the rows. If it differs, the result is empty.
 // Without unsent rows, the result is one row of NULLs. The ids of 4,000 rows fit into a position.
+// Each attribute's value, or each item of its list, becomes a string, so numbers keep their digits.
 static const char SELECT_ROWS[] =
     "SELECT id, sequence, size, left(namespace, 2048), CASE WHEN size <= $5 THEN type END,"
-    "  CASE WHEN size <= $5 THEN data END, CASE WHEN size <= $5 THEN attributes END"
+    "  CASE WHEN size <= $5 THEN data END,"
+    "  CASE WHEN size > $5 THEN NULL WHEN jsonb_typeof(attributes) = 'object' THEN ("
+    "   SELECT jsonb_object_agg(key, array_remove(ARRAY("
+    "    SELECT jsonb_array_elements_text('[]' || value)), NULL)) FROM jsonb_each(attributes)"
+    "  ) ELSE attributes END"
     " FROM weir_outboxes LEFT JOIN ("
     "  SELECT *, sum(size) OVER (ORDER BY sequence ROWS UNBOUNDED PRECEDING) AS total FROM ("
     "   SELECT id, sequence, namespace, type, data, nullif(attributes, 'null') AS attributes,"
@@ -402,9 +413,9 @@ static enum run_outcome recover_from_restore(struct outbox *outbox,
     return commit_batch(outbox, record, batch);
 }
 
-// Brings the table and its record to weir's position. A running process does not take the outbox
-// back from another cluster, since the two would take turns for ever.
-static enum run_outcome settle_position(struct outbox *outbox, bool is_starting)
+// Brings the table and its record to weir's position. A process that has had the outbox does not
+// take it back from another cluster, which has replaced its own.
+static enum run_outcome settle_position(struct outbox *outbox)
 {
     struct connect_run *run = outbox->run;
     struct outbox_batch batch;
@@ -427,7 +438,7 @@ static enum run_outcome settle_position(struct outbox *outbox, bool is_starting)
     if (is_ours && is_in_step(&record, &batch)) {
         return commit_batch(outbox, &record, &batch);
     }
-    return run->options->continues_after_restore && (is_ours || is_starting)
+    return run->options->continues_after_restore && (is_ours || !outbox->source.has_resumed)
                ? recover_from_restore(outbox, &record, &batch)
                : refuse_restore(run, &record, &batch);
 }
@@ -472,8 +483,7 @@ static enum run_outcome outbox_resume(struct source *source, const char *positio
         return run_check_node(outbox->run, ERR_MEMORY);
     }
     bool is_reset = !position && outbox->run->options->starts_over;
-    enum run_outcome outcome =
-        is_reset ? adopt_record(outbox) : settle_position(outbox, is_starting);
+    enum run_outcome outcome = is_reset ? adopt_record(outbox) : settle_position(outbox);
     if (outcome != RUN_OK || !is_starting) {
         return outcome;
     }
@@ -508,7 +518,7 @@ static enum run_outcome select_rows(struct outbox *outbox, uint32_t wait_ms)
         clear_answer(&outbox->rows);
         return prune_rows(outbox);
     }
-    return has_more(&outbox->rows) ? RUN_OK : settle_position(outbox, false);
+    return has_more(&outbox->rows) ? RUN_OK : settle_position(outbox);
 }
 
 static struct weir_bytes keep_attribute_bytes(struct outbox *outbox, struct bytes bytes)
@@ -643,7 +653,7 @@ static enum run_outcome outbox_stored(struct source *source)
     outbox->position = outbox->proposed;
     outbox->proposed = NULL;
     buffer_clear(&outbox->ids);
-    enum run_outcome outcome = settle_position(outbox, false);
+    enum run_outcome outcome = settle_position(outbox);
     return outcome != RUN_OK ? outcome : prune_rows(outbox);
 }
 

@@ -24,6 +24,7 @@ struct source_record {
 // The first member of an adapter's own struct.
 struct source {
     uint64_t definition; // hash of the topic or table, and of the options that shape namespaces
+    bool has_resumed;    // set by the loop: `resume` has succeeded in this or an earlier attempt
 
     // Continues after a stored text of `position`. NULL: a first run, or --reset.
     enum run_outcome (*resume)(struct source *source, const char *position);

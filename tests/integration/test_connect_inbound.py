@@ -116,6 +116,54 @@ def a_row_keeps_its_namespace_type_data_and_attributes(folder: str) -> None:
 
 
 @slow_test
+def any_attribute_value_becomes_text_and_only_objects_can_be_inserted(folder: str) -> None:
+    shop = Shop(folder)
+    values = f'"a": 1.50, "b": {{"c": [1]}}, "d": {10**20}, "e": [null, 0.5], "f": [], "g": true'
+    row = shop.insert_row(f"'/orders', '1', '{{{values}}}'")
+    shop.insert_row("'/orders', '2', '{}'")
+    shop.once()
+    texts = {"a": "1.50", "b": '{"c": [1]}', "d": str(10**20), "e": "0.5", "g": "true"}
+    expect_equal(shop.node.events("-n", "/orders")[0]["attributes"], {"outbox-id": row, **texts})
+    shop.sql("""DO $$ BEGIN
+        INSERT INTO weir_outbox (namespace, data, attributes) VALUES ('/orders', '3', '"{}"');
+        EXCEPTION WHEN check_violation THEN END $$""")
+    expect_equal((shop.stored(), shop.rows()), ([1, 2], 2))
+
+
+@slow_test
+def row_security_neither_hides_nor_repeats_rows(folder: str) -> None:
+    shop = Shop(folder)
+    shop.sql("""CREATE ROLE limited LOGIN PASSWORD 'secret';
+                GRANT ALL ON weir_outbox, weir_outboxes TO limited;
+                ALTER TABLE weir_outbox ENABLE ROW LEVEL SECURITY""")
+    shop.arguments = (*shop.arguments[:-1], shop.url.replace("weir@", "limited@"))
+    shop.insert(1)
+    env = {"PGPASSWORD": "secret"}
+    expect_said(shop.once(status=FAILURE, env=env), "BYPASSRLS")
+    shop.sql("CREATE POLICY reading ON weir_outbox FOR SELECT USING (true)")
+    expect_said(shop.once(status=FAILURE, env=env), "BYPASSRLS")
+    shop.sql("ALTER ROLE limited BYPASSRLS")
+    shop.once(env=env)
+    shop.expect_each_once()
+
+
+@slow_test
+def a_replaced_cluster_that_returns_does_not_take_the_outbox_back(folder: str) -> None:
+    shop = Shop(folder)
+    replaced, connector = shop.node, shop.follow(*CONTINUE)
+    shop.insert(1)
+    shop.wait_sent()
+    replaced.kill()
+    connector.wait_said("trying again")
+    shop.node = start(folder, "successor")
+    shop.send(1, *CONTINUE)
+    replaced.start()
+    connector.expect_exit(FAILURE, "feeds another cluster")
+    shop.send(1)
+    shop.expect_each_once()
+
+
+@slow_test
 def a_transaction_that_commits_late_is_not_missed(folder: str) -> None:
     shop = Shop(folder)
     connector = shop.follow()
@@ -211,7 +259,7 @@ def a_refused_row_is_named_and_waits_until_it_is_corrected(folder: str) -> None:
 def only_the_refused_rows_are_skipped(folder: str) -> None:
     shop = Shop(folder)
     names = ("''", "'/$weir/a'", f"'{POSITION}'", "E'/a\\x1b'", "repeat('é', 3000)")
-    attributes = ("[]", '{"a": {}}', '{"p": "1"}', '{"$ttl": "1"}', '{"": "1"}',
+    attributes = ('{"p": "1"}', '{"$ttl": "1"}', '{"": "1"}',
                   f'{{"a": {[1] * 64}}}', f'{{"a": "{"x" * 70000}"}}')  # fmt: skip
     rows = [f"{each}, '0', NULL" for each in names]
     rows += [f"'/orders', '0', '{each}'" for each in attributes]
