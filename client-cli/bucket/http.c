@@ -197,6 +197,14 @@ static int64_t number_of(const struct http_exchange *exchange, CURLINFO info)
     return number;
 }
 
+// libcurl replaces a reused connection that is dead, but gives up after six of them.
+static bool has_met_only_dead_connections(const struct http_exchange *exchange, CURLcode code)
+{
+    long new_count = 0;
+    (void)exchange->client->easy_getinfo(exchange->handle, CURLINFO_NUM_CONNECTS, &new_count);
+    return code == CURLE_SEND_ERROR && new_count == 0;
+}
+
 static void set_result(struct http_exchange *exchange, CURLcode code)
 {
     if (exchange->result != HTTP_RUNNING) {
@@ -212,7 +220,8 @@ static void set_result(struct http_exchange *exchange, CURLcode code)
     exchange->retry_after_s = number_of(exchange, CURLINFO_RETRY_AFTER);
     // libcurl connects again if a reused connection is dead, and may keep the first count.
     bool is_unconnected = code == CURLE_COULDNT_CONNECT || code == CURLE_COULDNT_RESOLVE_HOST ||
-                          code == CURLE_SSL_CONNECT_ERROR || is_untrusted;
+                          code == CURLE_SSL_CONNECT_ERROR || is_untrusted ||
+                          has_met_only_dead_connections(exchange, code);
     exchange->has_sent_body = !is_unconnected && number_of(exchange, CURLINFO_SIZE_UPLOAD_T) > 0;
     exchange->has_invalid_url = code == CURLE_URL_MALFORMAT;
 }

@@ -3,6 +3,7 @@ connect_sources = files(
   'commands.c',
   'inbound.c',
   'library.c',
+  'loss_marker.c',
   'missing.c',
   'outage_report.c',
   'outbound.c',

@@ -19,6 +19,20 @@ void outage_report_init(struct outage_report *report, struct weir *weir,
              PROCESSOR_BOOKMARK_PREFIX "%s" OUTAGE_SUFFIX, options->name);
 }
 
+int outage_report_create_row(struct weir *weir, const char *bookmark,
+                             const struct patterns *patterns, uint64_t *ticket_out)
+{
+    const struct weir_definition definition = {
+        .size = sizeof definition,
+        .patterns = patterns->texts, // which the worker's token may consume
+        .patterns_count = patterns->count,
+        .key = WEIR_KEY_ATTRIBUTE,
+        .key_attribute = PROCESSOR_OWNER_PREFIX "00000000",
+        .start = WEIR_START_END,
+    };
+    return weir_subscriptions_create(weir, bookmark, &definition, NULL, ticket_out);
+}
+
 static int send_request(struct outage_report *report, const char *reason)
 {
     if (!reason) {
@@ -30,18 +44,10 @@ static int send_request(struct outage_report *report, const char *reason)
         return weir_followers_report(report->weir, report->bookmark, reason, false, 0, NULL,
                                      &report->ticket);
     }
-    const struct weir_definition definition = {
-        .size = sizeof definition,
-        .patterns = report->patterns->texts, // which the worker's token may consume
-        .patterns_count = report->patterns->count,
-        .key = WEIR_KEY_ATTRIBUTE,
-        .key_attribute = PROCESSOR_OWNER_PREFIX "00000000",
-        .start = WEIR_START_END,
-    };
     report->request = OUTAGE_CREATE;
     report->row = OUTAGE_ROW_POSSIBLE;
-    return weir_subscriptions_create(report->weir, report->bookmark, &definition, NULL,
-                                     &report->ticket);
+    return outage_report_create_row(report->weir, report->bookmark, report->patterns,
+                                    &report->ticket);
 }
 
 void outage_report_update(struct outage_report *report, const char *reason)

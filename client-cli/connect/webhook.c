@@ -18,6 +18,7 @@
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/progress.h"
 #include "client-cli/common/unit_status.h"
+#include "client-cli/connect/loss_marker.h"
 #include "client-cli/connect/outage_report.h"
 #include "client-cli/connect/webhook_message.h"
 #include "client-cli/subscriptions/backlog.h"
@@ -443,7 +444,9 @@ static void on_attached(struct webhook *webhook)
     }
     webhook->has_all_places = true;
     webhook->attach.definition = NULL;
-    int status = 0;
+    bool accepts_loss = webhook->options->continues_after_gone || webhook->member.has_created;
+    int status =
+        loss_marker_check(webhook->cli, webhook->member.weir, webhook->options, accepts_loss);
     while (status == 0 && webhook->member.places_count < webhook->options->webhook.jobs) {
         status = group_member_attach(&webhook->member, &webhook->attach);
     }
@@ -466,10 +469,9 @@ static void on_gone(struct webhook *webhook, const struct weir_gone *gone)
     }
     webhook->gone_count++;
     gone_say(gone, &webhook->member.gone_said);
-    if (!webhook->options->continues_after_gone) {
-        end_with_error(
-            webhook, WEIR_ERR_GONE,
-            "the receiver may lack these events; to go on without them, use --on-gone continue");
+    if (!webhook->options->continues_after_gone && webhook->gone_count == 1) {
+        end_with_error(webhook, WEIR_ERR_GONE, LOSS_MARKER_TEXT);
+        loss_marker_set(webhook->member.weir, webhook->options);
     }
 }
 

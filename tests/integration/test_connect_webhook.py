@@ -214,8 +214,62 @@ def removed_events_stop_it_unless_it_had_finished_them(folder: str) -> None:
         node.weir("rm", "--namespace", "/in/0", "--yes")
         ids = produce(node, 1, 1)
         once(node, *command(hook), status=12)
+        once(node, *command(hook), status=12)
+        expect_equal(hook.ids()[2:], [])
+        listed = node.weir("followers", "--check", status=1).stdout
+        expect("--on-gone continue" in listed, "the remedy", listed)
         once(node, *command(hook, "--on-gone", "continue"))
+        once(node, *command(hook))
         expect_equal(hook.ids()[2:], ids)
+
+
+@test
+def a_loss_stops_the_standby_but_not_a_new_subscription(folder: str) -> None:
+    node = Server(folder)
+    admin = {"WEIR_TOKEN": node.weir("access", "add", "admin", "--admin").lines[0]}
+    env = {"WEIR_TOKEN": node.weir("access", "add", "crm", "--consume", "/in/**").lines[0]}
+    ids = produce(node, 2, 1)
+    node.weir("access", "on", env=admin)
+    with Webhook(lambda _: (503, {})) as hook:
+        arguments = command(hook, "--concurrency", "1", "--jobs", "1")
+        active = Connector(node, *arguments, env=env)
+        hook.wait_count(1)
+        standby = Connector(node, *arguments, env=env)
+        standby.wait_said("standing by")
+        node.weir("rm", ids[1], "--yes", env=admin)
+        for connector in (active, standby):
+            connector.expect_exit(12, "--on-gone continue")
+        node.weir("subscriptions", "delete", "crm", "--yes", env=admin)
+        for _ in range(2):
+            once(node, *arguments, "--start", "end", env=env)
+
+
+@test
+def stale_connections_use_no_attempt(folder: str) -> None:
+    together, connection = threading.Barrier(8, timeout=WAIT_SECONDS), threading.local()
+
+    def answer(request: Request) -> Answer:
+        if hasattr(connection, "is_stale"):
+            return HANG_UP, {}
+        connection.is_stale = True
+        if request.id in first:
+            together.wait()
+        else:
+            accepted.append(request.id)
+        return OK
+
+    node = Server(folder)
+    first = produce(node, 8, 8)
+    accepted: list[str] = []
+    with Webhook(answer) as hook:
+        connector = Connector(node, *command(hook, *ONE_ATTEMPT))
+        hook.wait_count(8)
+        node.weir("retention", "set", "/in/**", "--done-by", "crm", "--yes")
+        wait_until(lambda: not node.events("-n", "/in/**"), "idle connections", WAIT_SECONDS)
+        ids = produce(node, 1, 1)
+        wait_until(lambda: accepted or parked(node), "the outcome", WAIT_SECONDS)
+        expect_equal((accepted, parked(node)), (ids, []))
+        connector.stop()
 
 
 @slow_test
