@@ -11,6 +11,7 @@ from cluster import Cluster, Member
 from connectors import WAIT_SECONDS, Connector, once
 from link_tools import FAILURE, GONE, data, restore, start, wait_for
 from postgres_server import Postgres
+from small_disk import fill_with_file, small_disk
 from weir_test import Result, expect, expect_equal, main, slow_test, test_seed, wait_until
 
 SKIPPED = 8
@@ -362,6 +363,19 @@ def a_removed_or_damaged_position_is_never_guessed(folder: str) -> None:
     expect_said(shop.once(status=FAILURE), "not a position", "--reset")
     shop.send(1, "--reset")
     shop.expect_each_once()
+
+
+@slow_test
+def no_row_is_skipped_while_the_node_is_full(folder: str) -> None:
+    with small_disk(folder, 64) as disk:
+        shop = Shop(disk)
+        fill_with_file(shop.node, disk)
+        shop.insert(3)
+        connector = shop.follow("--on-misfit", "skip")
+        connector.wait_said("full.*trying again")
+        os.remove(f"{disk}/filler")
+        shop.expect_each_once()
+        connector.stop()
 
 
 @slow_test

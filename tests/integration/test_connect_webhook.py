@@ -16,6 +16,7 @@ import toolchains
 from certificates import Authority
 from cluster import Cluster, Member
 from connectors import WAIT_SECONDS, Connector, once
+from small_disk import fill_with_file, small_disk
 from systemd_unit import Unit
 from webhook_server import HANG_UP, Answer, Request, Webhook
 from weir_test import Failure, Server, expect, expect_equal, main, slow_test, test, wait_until
@@ -223,7 +224,7 @@ def removed_events_stop_it_unless_it_had_finished_them(folder: str) -> None:
         expect_equal(hook.ids()[2:], ids)
 
 
-@test
+@slow_test
 def a_loss_stops_the_standby_but_not_a_new_subscription(folder: str) -> None:
     node = Server(folder)
     admin = {"WEIR_TOKEN": node.weir("access", "add", "admin", "--admin").lines[0]}
@@ -244,7 +245,21 @@ def a_loss_stops_the_standby_but_not_a_new_subscription(folder: str) -> None:
             once(node, *arguments, "--start", "end", env=env)
 
 
-@test
+@slow_test
+def a_full_node_remembers_a_loss(folder: str) -> None:
+    with small_disk(folder, 64) as disk, Webhook() as hook:
+        node = Server(disk)
+        once(node, *command(hook))
+        ids = produce(node, 2, 1)
+        node.weir("rm", ids[0], "--yes")
+        fill_with_file(node, disk)
+        for _ in range(2):
+            once(node, *command(hook), status=12)
+        once(node, *command(hook, "--on-gone", "continue"))
+        expect_equal(hook.ids(), ids[1:])
+
+
+@slow_test
 def stale_connections_use_no_attempt(folder: str) -> None:
     together, connection = threading.Barrier(8, timeout=WAIT_SECONDS), threading.local()
 
