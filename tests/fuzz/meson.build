@@ -26,6 +26,7 @@ fuzz_targets = {
   'resp_parser': [frontend],
   's3_answer': [cli],
   'slice': [model],
+  'statement': [cli],
   'subscription_event': [model],
   'transaction_json': [text],
   'version_vector': [model],
