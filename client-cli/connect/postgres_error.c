@@ -29,6 +29,12 @@ enum run_outcome postgres_classify_error(const char *state, const char *function
         {"58", RUN_OUTAGE},    // I/O
         {"P0", RUN_MISFIT},    // PL/pgSQL
     };
+    // The server calls it a protocol violation if binary data is too short for its parameter's
+    // type.
+    if (strcmp(state, "08P01") == 0 && strncmp(function, "pq_", 3) == 0 &&
+        strstr(function, "msg")) {
+        return RUN_MISFIT;
+    }
     for (size_t i = 0; i < sizeof classes / sizeof *classes; i++) {
         if (strncmp(state, classes[i].prefix, strlen(classes[i].prefix)) == 0) {
             return classes[i].outcome;

@@ -170,6 +170,16 @@ def misfits_are_named_and_skipped_only_on_request(folder: str) -> None:
 
 
 @slow_test
+def a_binary_attribute_in_place_of_a_number_is_a_misfit(folder: str) -> None:
+    shop = Shop(folder, BALANCES.replace(":data.cents", ":attribute.cents"))
+    for cents in {"base64": "/w=="}, "5":
+        event = {"namespace": "/accounts/a", "data": "", "attributes": {"cents": cents}}
+        shop.node.weir("produce", "--json", "-", stdin=json.dumps(event))
+    once(shop.node, *shop.project, "--on-misfit", "skip", status=8)
+    expect_equal(shop.total(), 5)
+
+
+@slow_test
 def a_row_that_copy_refuses_is_found_and_waited_for(folder: str) -> None:
     shop = Shop(folder)
     once(shop.node, *shop.copy)
