@@ -32,7 +32,6 @@ struct inbound {
     struct connect_run *run;
     struct source *source;
     struct connect_position position; // as stored
-    bool starts_over;                 // --reset has not been stored yet
     bool has_resumed;                 // in an earlier attempt
     size_t records_max;               // of the next batch
     struct instant recheck_at;
@@ -191,7 +190,7 @@ static enum run_outcome store_position(struct inbound *inbound, const char *text
     }
     connect_position_deinit(&inbound->position);
     inbound->position = next;
-    inbound->starts_over = false;
+    inbound->run->starts_over = false;
     inbound->recheck_at = instant_add(clock_now(), duration_ms(RUN_RECHECK_MS));
     return RUN_OK;
 }
@@ -208,7 +207,7 @@ static enum run_outcome recheck_position(struct inbound *inbound)
         return run_fail(inbound->run, RUN_CONFLICT, "another process has moved the position");
     }
     inbound->recheck_at = instant_add(clock_now(), duration_ms(RUN_RECHECK_MS));
-    if (newest.cursor || !inbound->position.cursor || inbound->starts_over) {
+    if (newest.cursor || !inbound->position.cursor || inbound->run->starts_over) {
         return RUN_OK;
     }
     struct weir_id id = {0};
@@ -246,7 +245,7 @@ static enum run_outcome store_batch(struct inbound *inbound)
         return run_check_node(inbound->run, ERR_MEMORY);
     }
     const char *text = (const char *)position.data;
-    bool is_first = inbound->starts_over || !inbound->position.cursor;
+    bool is_first = inbound->run->starts_over || !inbound->position.cursor;
     if (!is_first && batch->records == 0 && strcmp(text, inbound->position.cursor) == 0) {
         return tend_while_idle(inbound);
     }
@@ -310,7 +309,7 @@ static enum run_outcome copy_batch(struct inbound *inbound)
 
 static enum run_outcome copy_records(struct inbound *inbound)
 {
-    const char *position = inbound->starts_over ? NULL : inbound->position.cursor;
+    const char *position = inbound->run->starts_over ? NULL : inbound->position.cursor;
     clear_batch(&inbound->batch);
     enum run_outcome outcome = inbound->source->resume(inbound->source, position);
     inbound->source->has_resumed |= outcome == RUN_OK;
@@ -337,7 +336,7 @@ static enum run_outcome load_position(struct inbound *inbound)
 {
     struct connect_run *run = inbound->run;
     enum run_outcome outcome = connect_position_load(run, &inbound->position);
-    if (outcome != RUN_OK || inbound->starts_over || inbound->position.version == 0) {
+    if (outcome != RUN_OK || inbound->run->starts_over || inbound->position.version == 0) {
         return outcome;
     }
     if (!inbound->position.cursor) {
@@ -393,8 +392,7 @@ static enum run_outcome attempt_copy(struct connect_run *run, void *context)
 
 int inbound_main(const struct cli *cli, const struct connect_options *options, source_open *open)
 {
-    struct inbound inbound = {
-        .open = open, .starts_over = options->starts_over, .records_max = RUN_BATCH_EVENTS_MAX};
+    struct inbound inbound = {.open = open, .records_max = RUN_BATCH_EVENTS_MAX};
     int status = run_main(cli, options, attempt_copy, &inbound);
     connect_position_deinit(&inbound.position);
     buffer_deinit(&inbound.batch.drafts);

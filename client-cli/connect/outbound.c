@@ -46,7 +46,6 @@ struct reading {
 struct outbound {
     sink_open *open;
     struct connect_position position; // as it is stored
-    bool starts_over;                 // --rebuild or --reset has yet to be done
     char *goal;                       // the cursor at which --once ends
     size_t limit;                     // of a batch's events; lowered by a misfit
     uint64_t gone_hash;               // of the last notice that was printed
@@ -324,45 +323,32 @@ static enum run_outcome replace_position(struct outbound *out, const char *curso
     return outcome;
 }
 
-// Puts the bookmark forward again after a refusal to start over, and keeps that failure.
-static void return_bookmark(struct outbound *out)
+static enum run_outcome store_start(struct outbound *out, const char *cursor)
 {
-    struct connect_run *run = out->run;
-    const struct connect_position *position = &out->position;
-    char failure[RUN_FAILURE_SIZE];
-    memcpy(failure, run->failure, sizeof failure);
-    if (position->cursor && position->definition != DEFINITION_HALTED &&
-        strcmp(position->cluster, run->node.cluster.id) == 0 &&
-        check_reached(out, position->cursor) == RUN_OK) {
-        (void)claim_bookmark(out, position->cursor);
+    if (!out->run->starts_over) {
+        return store_batch(out, &(struct sink_batch){.starts_over = true}, cursor);
     }
-    memcpy(run->failure, failure, sizeof failure);
+    bool needs_history = is_projection(out) && !out->run->options->continues_after_gone;
+    enum run_outcome outcome = needs_history ? check_history(out) : RUN_OK;
+    return outcome == RUN_OK ? replace_position(out, cursor) : outcome;
 }
 
 // The bookmark moves first, so that no policy removes events after the history was checked.
 static enum run_outcome start_at(struct outbound *out, const char *cursor)
 {
-    enum run_outcome outcome = claim_bookmark(out, cursor);
-    if (outcome != RUN_OK) {
+    enum run_outcome outcome = run_save_bookmark(out->run);
+    if (outcome != RUN_OK || (outcome = claim_bookmark(out, cursor)) != RUN_OK) {
         return outcome;
     }
-    if (!out->starts_over) {
-        return store_batch(out, &(struct sink_batch){.starts_over = true}, cursor);
-    }
-    if (is_projection(out) && !out->run->options->continues_after_gone) {
-        outcome = check_history(out);
-    }
-    if (outcome == RUN_OK) {
-        outcome = replace_position(out, cursor);
-    }
+    outcome = store_start(out, cursor);
     if (outcome == RUN_GONE || outcome == RUN_STOP) {
-        return_bookmark(out);
+        run_restore_bookmark(out->run);
     }
     if (outcome != RUN_OK) {
         return outcome;
     }
-    out->starts_over = false;
-    return claim_bookmark(out, cursor); // the old process may have moved it meanwhile
+    out->run->starts_over = false;
+    return claim_bookmark(out, cursor); // another process may have moved it meanwhile
 }
 
 // Tables need the whole history. Unlike WEIR_START_BEGINNING, the empty cursor is told of removals
@@ -383,12 +369,16 @@ static enum run_outcome start_afresh(struct outbound *out)
     return outcome;
 }
 
-// Moves the position of a former cluster into the one that was restored from it.
+// Moves the position of a former cluster into the one that was restored from it. An idle position
+// soon passes every backup, so only the last batch with events can be ahead.
 static enum run_outcome carry_position(struct outbound *out)
 {
     struct connect_run *run = out->run;
     struct weir *weir = run->node.weir;
     const char *cursor;
+    const char *applied = out->position.applied;
+    bool is_covered =
+        applied && weir_cursor_carry(weir, out->position.cluster, applied, &cursor) == 0;
     int err = weir_cursor_carry(weir, out->position.cluster, out->position.cursor, &cursor);
     if (err != 0 && err != ERR_FOREIGN) {
         return run_check_node(run, link_end_fail(&run->node, err, weir_reason_text(weir)));
@@ -397,14 +387,15 @@ static enum run_outcome carry_position(struct outbound *out)
         return run_fail(run, RUN_STOP, "%s. Check the node's address; otherwise %s",
                         weir_reason_text(weir), start_over_advice(out));
     }
-    if (err != 0 && !run->options->continues_after_restore) {
+    bool is_ahead = err != 0 && !is_covered;
+    if (is_ahead && !run->options->continues_after_restore) {
         return run_fail(run, RUN_STOP,
                         "the cluster was restored from a backup that is older than the position, "
                         "so %s may have events that are lost. --on-restore continue keeps them; %s",
                         run->options->shown_url, start_over_advice(out));
     }
     run_say(run, "the cluster was restored from a backup of %s%s; going on", out->position.cluster,
-            err != 0 ? " that is older than the position" : "");
+            is_ahead ? " that is older than the position" : "");
     return store_position(out, cursor);
 }
 
@@ -451,8 +442,8 @@ static enum run_outcome start_reading(struct outbound *out)
         outcome = find_cursor(out, WEIR_START_END, &out->goal);
     }
     if (outcome == RUN_OK) {
-        outcome = out->starts_over || out->position.version == 0 ? start_afresh(out)
-                                                                 : resume_position(out);
+        outcome = out->run->starts_over || out->position.version == 0 ? start_afresh(out)
+                                                                      : resume_position(out);
     }
     return outcome == RUN_OK ? read_from_position(out) : outcome;
 }
@@ -715,7 +706,6 @@ int outbound_main(const struct cli *cli, const struct connect_options *options, 
 {
     struct outbound out = {
         .open = open,
-        .starts_over = options->starts_over,
         .refresh_at = instant_add(clock_now(), duration_ms(REFRESH_MS)),
         .limit = RUN_BATCH_EVENTS_MAX,
         .batch.events = calloc(RUN_BATCH_EVENTS_MAX, sizeof(struct weir_event)),

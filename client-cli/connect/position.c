@@ -18,6 +18,7 @@ enum { TRIM_INTERVAL = 100, TRIM_KEEPS = 10 };
 
 void connect_position_deinit(struct connect_position *position)
 {
+    free(position->applied);
     free(position->cursor);
     free(position->receipt);
     *position = (struct connect_position){0};
@@ -105,7 +106,7 @@ enum run_outcome connect_position_load(struct connect_run *run, struct connect_p
     if (err == ERR_MEMORY) {
         return run_check_node(run, err);
     }
-    if (!position->cursor && !run->options->starts_over) {
+    if (!position->cursor && !run->starts_over) {
         return run_fail(run, RUN_STOP,
                         "the newest event of %s is not a position. --reset replaces it, and may "
                         "cause duplicates",

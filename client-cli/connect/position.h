@@ -10,6 +10,8 @@ struct connect_position {
     uint64_t definition;               // a hash of everything that must not change between runs
     uint32_t owner;                    // of the bookmark; chosen at the first run
     char cluster[WEIR_UUID_TEXT_SIZE]; // in which it was written
+    // Owned, and only set by a database's `load`: the cursor of the last batch that had events.
+    char *applied;
     // Owned UTF-8: a resume cursor, or a source's own text. NULL with a version: it was removed.
     char *cursor;
     char *receipt; // owned UTF-8: what a broker has confirmed, in its sink's words; may be NULL

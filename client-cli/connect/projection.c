@@ -3,7 +3,7 @@
 // exactly once. A rebuild is such a transaction too, so a mistake in the new SQL destroys nothing.
 //
 // weir_progress repeats the cursor in a form that SQL can compare with an id. weir_tables records
-// which projection fills a table, so that no other projection drops it.
+// which projection fills a table, since a rebuild may drop only its own tables.
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -20,15 +20,16 @@
 enum {
     // Each update of a row gets slower with the number of its updates in the same transaction.
     POSTGRES_EVENTS_MAX = 1000,
-    QUERY_PARAMETERS_MAX = 8,
+    QUERY_PARAMETERS_MAX = 9,
     WORD_SIZE = 80, // for a name or a number
     ID_COUNTER_DIGITS = 20,
 };
 
 struct dialect {
     const char *begin;
-    const char *begin_alone; // also excludes other projections that create tables
-    const char *find_table;  // returns the word that follows DROP
+    const char *begin_alone;   // also excludes other projections that create tables
+    const char *find_table;    // returns the word that follows DROP
+    const char *find_referrer; // NULL: DROP itself refuses a table that a foreign key refers to
     const char *id_type;
     const char *time_type;
     const char *json_type;
@@ -40,6 +41,10 @@ static const struct dialect sqlite_dialect = {
     .begin_alone = "BEGIN IMMEDIATE",
     .find_table = "SELECT type FROM sqlite_master WHERE type IN ('table', 'view') "
                   "AND name = trim($1, '\"`[]') COLLATE NOCASE",
+    .find_referrer = "SELECT m.name FROM sqlite_master m, pragma_foreign_key_list(m.name) k "
+                     "WHERE m.type = 'table' AND lower(k.[table]) = lower(trim($1, '\"`[]')) "
+                     "AND lower(m.name) NOT IN "
+                     "(SELECT trim(table_name, '`[]') FROM weir_tables WHERE name = $2)",
     .id_type = "text",
     .time_type = "text",
     .json_type = "text",
@@ -151,7 +156,7 @@ static enum run_outcome create_own_tables(struct projection *projection)
     return execute_script(projection,
                           "CREATE TABLE IF NOT EXISTS weir_positions (name text PRIMARY KEY, "
                           "version bigint NOT NULL, definition text NOT NULL, owner text NOT NULL, "
-                          "cluster text NOT NULL, cursor text NOT NULL); "
+                          "cluster text NOT NULL, cursor text NOT NULL, applied text NOT NULL); "
                           "CREATE TABLE IF NOT EXISTS weir_progress (name text, actor text, "
                           "id %s NOT NULL, PRIMARY KEY (name, actor)); "
                           "CREATE TABLE IF NOT EXISTS weir_tables (table_name text PRIMARY KEY, "
@@ -162,56 +167,83 @@ static enum run_outcome create_own_tables(struct projection *projection)
 // A table as weir_tables spells it.
 #define TABLE_NAME "lower(replace($1, '\"', ''))"
 
-static enum run_outcome check_owner(struct projection *projection, const char *table)
+static enum run_outcome find_owner(struct projection *projection, const char *table,
+                                   char name_out[WORD_SIZE])
 {
-    char other[WORD_SIZE] = "";
-    enum run_outcome outcome = find_table(projection, "weir_tables", other);
-    if (outcome != RUN_OK || !other[0]) {
+    char kind[WORD_SIZE];
+    name_out[0] = '\0';
+    enum run_outcome outcome = find_table(projection, "weir_tables", kind);
+    if (outcome != RUN_OK || !kind[0]) {
         return outcome;
     }
-    other[0] = '\0';
-    outcome = query_word(
-        projection, "SELECT name FROM weir_tables WHERE table_name = " TABLE_NAME " AND name <> $2",
-        TEXTS(table, projection->options->name), other);
-    if (outcome != RUN_OK || !other[0]) {
-        return outcome;
-    }
-    return run_fail(projection->run, RUN_STOP,
-                    "the table %s belongs to the projection %s: use --name %s or another table; if "
-                    "that projection has ended for good, delete its rows in weir_tables",
-                    table, other, other);
+    return query_word(projection, "SELECT name FROM weir_tables WHERE table_name = " TABLE_NAME,
+                      TEXTS(table), name_out);
 }
 
 // Checks that the table is ours to create. Sets the kind of an existing one that must be dropped.
 static enum run_outcome check_table(struct projection *projection, const char *table,
                                     char kind_out[WORD_SIZE])
 {
-    enum run_outcome outcome = check_owner(projection, table);
-    if (outcome == RUN_OK) {
-        outcome = find_table(projection, table, kind_out);
-    }
-    if (outcome != RUN_OK || !kind_out[0] || projection->options->starts_over) {
+    const char *name = projection->options->name;
+    char owner[WORD_SIZE];
+    enum run_outcome outcome = find_table(projection, table, kind_out);
+    if (outcome != RUN_OK || (outcome = find_owner(projection, table, owner)) != RUN_OK) {
         return outcome;
     }
-    return run_fail(projection->run, RUN_STOP,
-                    "the table %s exists, but weir_positions has no position for %s: use another "
-                    "table, or --rebuild to drop it and fill it again",
-                    table, projection->options->name);
+    if (owner[0] && strcmp(owner, name) != 0) {
+        return run_fail(projection->run, RUN_STOP,
+                        "the table %s belongs to the projection %s: use --name %s or another "
+                        "table; if that projection has ended for good, delete its rows in "
+                        "weir_tables",
+                        table, owner, owner);
+    }
+    if (kind_out[0] && !owner[0]) {
+        return run_fail(projection->run, RUN_STOP,
+                        "the table %s exists, and the projection %s did not create it: use "
+                        "another table, or drop it yourself",
+                        table, name);
+    }
+    if (kind_out[0] && !projection->run->starts_over) {
+        return run_fail(projection->run, RUN_STOP,
+                        "the table %s exists, but weir_positions has no position for %s: use "
+                        "another table, or --rebuild to drop it and fill it again",
+                        table, name);
+    }
+    return RUN_OK;
+}
+
+// SQLite's DROP first deletes the rows, and ON DELETE would carry that into other tables.
+static enum run_outcome drop_table(struct projection *projection, const char *kind,
+                                   const char *table)
+{
+    const char *sql = projection->dialect->find_referrer;
+    char referrer[WORD_SIZE] = "";
+    enum run_outcome outcome =
+        sql ? query_word(projection, sql, TEXTS(table, projection->options->name), referrer)
+            : RUN_OK;
+    if (outcome == RUN_OK && referrer[0]) {
+        return run_fail(projection->run, RUN_STOP,
+                        "cannot drop %s, because %s has a foreign key to it: remove that key",
+                        table, referrer);
+    }
+    return outcome == RUN_OK ? execute_script(projection, "DROP %s %s", kind, table) : outcome;
 }
 
 static enum run_outcome drop_tables(struct projection *projection)
 {
-    enum run_outcome outcome = query_word(projection, "DELETE FROM weir_tables WHERE name = $1",
-                                          TEXTS(projection->options->name), NULL);
-    for (size_t i = projection->file.tables_count; outcome == RUN_OK && i > 0; i--) {
+    for (size_t i = projection->file.tables_count; i > 0; i--) {
         const char *table = projection->file.tables[i - 1];
-        char kind[WORD_SIZE] = "";
-        outcome = check_table(projection, table, kind);
+        char kind[WORD_SIZE];
+        enum run_outcome outcome = check_table(projection, table, kind);
         if (outcome == RUN_OK && kind[0]) {
-            outcome = execute_script(projection, "DROP %s %s", kind, table);
+            outcome = drop_table(projection, kind, table);
+        }
+        if (outcome != RUN_OK) {
+            return outcome;
         }
     }
-    return outcome;
+    return query_word(projection, "DELETE FROM weir_tables WHERE name = $1",
+                      TEXTS(projection->options->name), NULL);
 }
 
 static enum run_outcome claim_table(struct projection *projection, const char *table)
@@ -286,6 +318,7 @@ static enum run_outcome keep_position(void *context, struct database_row row)
     position->owner = (uint32_t)number_of(&row.values[2], 16);
     copy_value(&row.values[3], position->cluster, sizeof position->cluster);
     position->cursor = strndup((const char *)row.values[4].bytes.data, row.values[4].bytes.length);
+    position->applied = strndup((const char *)row.values[5].bytes.data, row.values[5].bytes.length);
     return RUN_OK;
 }
 
@@ -300,9 +333,10 @@ static enum run_outcome read_position(struct projection *projection,
     struct database_value values[QUERY_PARAMETERS_MAX];
     outcome = projection->database->query(
         projection->database,
-        "SELECT version, definition, owner, cluster, cursor FROM weir_positions WHERE name = $1",
+        "SELECT version, definition, owner, cluster, cursor, applied "
+        "FROM weir_positions WHERE name = $1",
         row_of(TEXTS(projection->options->name), values), keep_position, position);
-    if (position->version > 0 && !position->cursor) {
+    if (position->version > 0 && (!position->cursor || !position->applied)) {
         return run_fail(projection->run, RUN_NO_MEMORY, "out of memory");
     }
     return outcome;
@@ -342,6 +376,12 @@ static enum run_outcome projection_load(struct sink *sink, struct connect_positi
     return RUN_OK;
 }
 
+// Only then can the cursor go back, or lose an actor.
+static bool begins_anew(const struct sink_batch *batch)
+{
+    return batch->starts_over || strcmp(batch->previous->cluster, batch->next->cluster) != 0;
+}
+
 static enum run_outcome move_position(struct projection *projection, const struct sink_batch *batch)
 {
     const struct connect_position *next = batch->next;
@@ -359,17 +399,19 @@ static enum run_outcome move_position(struct projection *projection, const struc
     if (batch->previous->version == 0) {
         outcome =
             query_word(projection,
-                       "INSERT INTO weir_positions VALUES ($1, $2, $3, $4, $5, $6) "
+                       "INSERT INTO weir_positions VALUES ($1, $2, $3, $4, $5, $6, $6) "
                        "ON CONFLICT DO NOTHING RETURNING name",
                        TEXTS(name, version, definition, owner, next->cluster, next->cursor), moved);
     } else {
+        bool is_idle = batch->count == 0 && !begins_anew(batch);
         outcome =
             query_word(projection,
                        "UPDATE weir_positions "
-                       "SET version = $2, definition = $3, owner = $4, cluster = $5, cursor = $6 "
+                       "SET version = $2, definition = $3, owner = $4, cluster = $5, cursor = $6, "
+                       "applied = CASE WHEN $9 = 'idle' THEN applied ELSE $6 END "
                        "WHERE name = $1 AND version = $7 AND cursor = $8 RETURNING name",
                        TEXTS(name, version, definition, owner, next->cluster, next->cursor,
-                             previous, batch->previous->cursor),
+                             previous, batch->previous->cursor, is_idle ? "idle" : ""),
                        moved);
     }
     if (outcome == RUN_OK && !moved[0]) {
@@ -389,8 +431,7 @@ static enum run_outcome store_progress(struct projection *projection,
     if (err != 0) {
         outcome = run_fail(projection->run, err == ERR_MEMORY ? RUN_NO_MEMORY : RUN_STOP,
                            "cannot read the cursor: %s", err_text(err));
-    } else if (batch->starts_over || strcmp(batch->previous->cluster, batch->next->cluster) != 0) {
-        // Only then can the cursor lose an actor.
+    } else if (begins_anew(batch)) {
         outcome =
             query_word(projection, "DELETE FROM weir_progress WHERE name = $1", TEXTS(name), NULL);
     }

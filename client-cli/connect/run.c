@@ -52,6 +52,7 @@ struct run_trouble {
 struct run_state {
     char cluster[WEIR_UUID_TEXT_SIZE]; // of the first connection
     struct run_bookmark bookmark;
+    struct run_bookmark saved; // has no cursor if there was no bookmark
     struct run_trouble trouble;
     struct reporter *reporter;
     struct run_counts counts;
@@ -179,6 +180,21 @@ static int aim_bookmark(struct run_bookmark *bookmark, const char *cursor)
     return 0;
 }
 
+static int define_bookmark(struct run_bookmark *bookmark, const char *const *patterns, size_t count,
+                           const char *cursor)
+{
+    assert(count <= PATTERNS_MAX);
+    clear_bookmark(bookmark);
+    for (size_t i = 0; i < count; i++) {
+        bookmark->patterns[i] = strdup(patterns[i]);
+        if (!bookmark->patterns[i]) {
+            return ERR_MEMORY;
+        }
+        bookmark->patterns_count++;
+    }
+    return aim_bookmark(bookmark, cursor);
+}
+
 // Has the results of link_end. ERR_LOCKED: the subscription has another owner.
 static int write_bookmark(const struct run_bookmark *bookmark, struct link_end *node)
 {
@@ -258,20 +274,47 @@ enum run_outcome run_claim_bookmark(struct connect_run *run, uint32_t owner,
 {
     assert(run->node.weir && patterns->count > 0 && cursor);
     struct run_bookmark *bookmark = &run->state->bookmark;
-    clear_bookmark(bookmark);
     snprintf(bookmark->key, sizeof bookmark->key, PROCESSOR_OWNER_PREFIX "%08" PRIx32, owner);
-    for (size_t i = 0; i < patterns->count; i++) {
-        bookmark->patterns[i] = strdup(patterns->texts[i]);
-        if (!bookmark->patterns[i]) {
-            return run_check_node(run, ERR_MEMORY);
-        }
-        bookmark->patterns_count++;
-    }
-    if (aim_bookmark(bookmark, cursor) != 0) {
+    if (define_bookmark(bookmark, patterns->texts, patterns->count, cursor) != 0) {
         return run_check_node(run, ERR_MEMORY);
     }
     bookmark->is_behind = false; // a claim that fails is not made up for at the exit
     return move_bookmark(run);
+}
+
+enum run_outcome run_save_bookmark(struct connect_run *run)
+{
+    struct run_state *state = run->state;
+    const struct weir_subscription_row *row;
+    clear_bookmark(&state->saved);
+    int result = link_end_show(&run->node, state->bookmark.name, &row);
+    // A subscription with more patterns has another owner, so the claim will fail.
+    if (result == 0 && row && row->definition->patterns_count <= PATTERNS_MAX) {
+        result = define_bookmark(&state->saved, row->definition->patterns,
+                                 row->definition->patterns_count, row->cursor);
+    }
+    return run_check_node(run, result);
+}
+
+void run_restore_bookmark(struct connect_run *run)
+{
+    const struct run_bookmark *claimed = &run->state->bookmark;
+    struct run_bookmark *saved = &run->state->saved;
+    assert(claimed->was_written && !claimed->is_behind);
+    int result;
+    if (saved->cursor) {
+        memcpy(saved->name, claimed->name, sizeof saved->name);
+        memcpy(saved->key, claimed->key, sizeof saved->key);
+        result = write_bookmark(saved, &run->node);
+    } else {
+        const struct weir_result *answer;
+        uint64_t ticket = 0;
+        int err = weir_subscriptions_delete(run->node.weir, claimed->name, NULL, &ticket);
+        result = link_end_result(&run->node, err, ticket, &answer);
+    }
+    if (result < 0) {
+        run_say(run, "cannot put the bookmark %s back: %s", claimed->name, run->node.failure);
+    }
 }
 
 // --- Progress ----------------------------------------------------------------------------------
@@ -346,6 +389,10 @@ static enum run_outcome attempt_once(struct connect_run *run, run_attempt *attem
     }
     if (outcome == RUN_OK && state->bookmark.is_behind) {
         outcome = move_bookmark(run);
+    }
+    if (outcome != RUN_OK && state->cluster[0] && !state->bookmark.key[0]) {
+        // The owner is unknown while the other side is down, so the name must suffice.
+        reporter_attach(state->reporter, state->cluster, "");
     }
     link_end_close(&run->node);
     progress_clear(&state->progress);
@@ -442,6 +489,7 @@ int run_main(const struct cli *cli, const struct connect_options *options, run_a
                  .silence_ms = RUN_SILENCE_MS,
                  .wake_fd = cli->wake_fd,
                  .first = SIZE_MAX}, // each connection adds 1 beforehand
+        .starts_over = options->starts_over,
         .state = &state,
     };
     if (link_end_check_files(&run.node) != 0) {
@@ -461,6 +509,7 @@ int run_main(const struct cli *cli, const struct connect_options *options, run_a
     }
     reporter_close(state.reporter, ending_of(status));
     clear_bookmark(&state.bookmark);
+    clear_bookmark(&state.saved);
     cli_remark(cli, "%s: %" PRIu64 " stored, %" PRIu64 " ignored, %" PRIu64 " skipped",
                options->name, state.counts.stored, state.counts.ignored, state.counts.misfits);
     return status;

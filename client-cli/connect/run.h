@@ -32,6 +32,7 @@ struct connect_run {
     const struct connect_options *options;
     struct link_end node; // open during an attempt; node.cluster.id is the cluster's uuid
     bool has_rival;       // from RUN_CONFLICT until run_note_stored
+    bool starts_over;     // --rebuild or --reset has yet to be stored; the loop clears it
     char failure[RUN_FAILURE_SIZE];
     struct run_state *state; // private: bookmark, reporter, progress, backoff and counts
 };
@@ -65,6 +66,11 @@ enum run_outcome run_check_node(struct connect_run *run, int result) MUST_CHECK;
 // each attempt, before subscribing. The patterns are copied.
 enum run_outcome run_claim_bookmark(struct connect_run *run, uint32_t owner,
                                     const struct patterns *patterns, const char *cursor) MUST_CHECK;
+
+// A start that is refused must not change which events are held back. So save the bookmark before
+// the claim, and restore it after a refusal. That deletes a new bookmark, and keeps the failure.
+enum run_outcome run_save_bookmark(struct connect_run *run) MUST_CHECK;
+void run_restore_bookmark(struct connect_run *run);
 
 struct run_counts {
     uint64_t stored;

@@ -57,6 +57,7 @@ struct sqlite {
     struct connect_run *run;
     const char *path;
     sqlite3 *handle;
+    bool is_open; // a failure to open leaves a handle too
     sqlite3_stmt **statements;
     size_t statements_count;
     struct buffer number; // with a NUL, for strtod
@@ -208,15 +209,20 @@ static enum run_outcome sqlite_script(struct database *database, const char *sql
     return check_code(sqlite, api.sqlite3_exec(sqlite->handle, sql, NULL, NULL, NULL));
 }
 
+static bool has_moved(const struct sqlite *sqlite)
+{
+    int answer = 0;
+    api.sqlite3_file_control(sqlite->handle, "main", SQLITE_FCNTL_HAS_MOVED, &answer);
+    return answer != 0;
+}
+
 static enum run_outcome sqlite_query(struct database *database, const char *sql,
                                      struct database_row parameters, database_row_found *found,
                                      void *context)
 {
     struct sqlite *sqlite = sqlite_of(database);
     // With a write-ahead log, SQLite would go on writing to a file that nobody can read.
-    int has_moved = 0;
-    api.sqlite3_file_control(sqlite->handle, "main", SQLITE_FCNTL_HAS_MOVED, &has_moved);
-    if (has_moved) {
+    if (has_moved(sqlite)) {
         return run_fail(sqlite->run, RUN_OUTAGE, "%s was removed or replaced", sqlite->path);
     }
     sqlite3_stmt *statement = NULL;
@@ -290,6 +296,11 @@ static void sqlite_close(struct database *database)
     for (size_t i = 0; i < sqlite->statements_count; i++) {
         api.sqlite3_finalize(sqlite->statements[i]);
     }
+    if (sqlite->is_open && has_moved(sqlite)) {
+        // SQLite would leave the log behind, and apply its pages to the next file of that name.
+        api.sqlite3_exec(sqlite->handle, "ROLLBACK", NULL, NULL, NULL);
+        api.sqlite3_exec(sqlite->handle, "PRAGMA wal_checkpoint(TRUNCATE)", NULL, NULL, NULL);
+    }
     api.sqlite3_close(sqlite->handle);
     buffer_deinit(&sqlite->number);
     free(sqlite->statements);
@@ -358,6 +369,7 @@ enum run_outcome sqlite_open(struct connect_run *run, struct database **database
         sqlite_close(&sqlite->database);
         return outcome;
     }
+    sqlite->is_open = true;
     *database_out = &sqlite->database;
     return RUN_OK;
 }

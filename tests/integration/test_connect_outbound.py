@@ -152,6 +152,31 @@ def removed_events_stop_it_and_prevent_a_rebuild(folder: str) -> None:
 
 
 @test
+def a_refused_start_leaves_the_bookmark_as_it_was(folder: str) -> None:
+    node = Server(folder)
+    projection = Projection(folder, node)
+    wrong = FILE.format(pattern="/b").replace("CHECK", "CHEQUE")
+    projection.file.write_text(wrong, encoding="ascii")
+    for options in (), ("--rebuild",):
+        projection.once(*options, status=FAILED, says="syntax error")
+        expect_equal(node.weir("followers", "--output", "json", status=None).json_lines(), [])
+
+    projection = projected(folder, node)
+    node.produce("/a/1", "two", "three")
+    projection.file.write_text(wrong, encoding="ascii")
+    projection.once("--rebuild", status=FAILED, says="syntax error")
+    expect_equal(projection.lag(), 2)
+
+
+@test
+def a_failure_at_a_restart_shows_among_the_followers(folder: str) -> None:
+    projection = projected(folder, Server(folder))
+    projection.define("/b")
+    projection.once(status=FAILED)
+    expect("have changed" in str(projection.follower()), "no reason", projection.follower())
+
+
+@test
 def a_rebuild_stops_the_process_with_the_old_patterns(folder: str) -> None:
     node = Server(folder)
     old = projected(folder, node)
@@ -177,6 +202,8 @@ def a_restore_stops_it_only_if_it_is_ahead(folder: str) -> None:
     covered.once("--name", "covered")
     backup = os.path.join(folder, "backup")
     node.weir("backup", backup)
+    node.produce("/b", "lost, but not among its events")
+    covered.once("--name", "covered")
     running = ahead.follow()
     node.produce("/a/1", "lost")
     ahead.wait_for("one", "lost")
@@ -256,6 +283,41 @@ def the_expiry_of_other_events_does_not_stop_it(folder: str) -> None:
     node.weir("retention", "set", "/**", "--age", "1s", "--yes")
     wait_until(lambda: not node.events(), "the removal", WAIT_SECONDS)
     projection.once(says="0 stored")
+
+
+@slow_test
+def removed_positions_and_other_namespaces_are_not_a_loss(folder: str) -> None:
+    node = Server(folder)
+    projection = Projection(folder, node)
+    projection.define("/**")
+    projection.once()
+    for name in "/.links/site", "/.links/connect/a", "/.links/connect/b":
+        node.produce(name, "position", options=("--expect", "0"))
+        node.weir("rm", "-n", name, "--yes")
+    node.produce("/a/1", "one")
+    for options in (), ("--rebuild",):
+        projection.once(*options, says="1 stored")
+
+    projection.define()
+    projection.once("--rebuild")
+    for name in "/b", "/c":
+        node.produce(name, "brief", options=("--ttl", "1s"))
+    node.produce("/a/1", "two")
+    wait_until(lambda: len(node.events()) == 2, "the expiry", WAIT_SECONDS)
+    projection.once(says="1 stored")
+    projection.once("--rebuild", says="2 stored")
+
+
+@slow_test
+def an_outage_at_a_restart_shows_among_the_followers(folder: str) -> None:
+    projection = projected(folder, Server(folder))
+    with closing(sqlite3.connect(projection.path)) as other:
+        other.executescript("PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE")
+        running = projection.follow()
+        projection.wait_state("stuck")
+        expect("locked" in projection.follower()["reason"], "no reason", projection.follower())
+    projection.wait_state("ok")
+    running.stop()
 
 
 @slow_test

@@ -247,6 +247,39 @@ def tables_of_others_are_left_alone(folder: str) -> None:
 
 
 @test
+def a_rebuild_drops_no_table_of_the_application(folder: str) -> None:
+    shop = Shop(folder)
+    shop.project()
+    shop.rows("CREATE TABLE users AS SELECT 'ann'")
+    shop.write(BALANCES.replace("balances", "users"))
+    shop.project("--rebuild", status=1, says="did not create")
+    expect_equal(shop.rows("SELECT * FROM users"), [("ann",)])
+
+
+@test
+def a_rebuild_deletes_no_rows_through_a_foreign_key(folder: str) -> None:
+    shop = Shop(folder)
+    shop.deposit(5)
+    shop.project()
+    shop.rows("CREATE TABLE notes (account REFERENCES Balances ON DELETE CASCADE)")
+    shop.rows("INSERT INTO notes VALUES ('a')")
+    shop.project("--rebuild", status=1, says="notes has a foreign key")
+    expect_equal(shop.rows("SELECT * FROM notes"), [("a",)])
+
+
+@test
+def a_process_rebuilds_only_once(folder: str) -> None:
+    shop = Shop(folder)
+    follower = shop.follow("--rebuild")
+    shop.wait_for(shop.deposit(5))
+    shop.node.weir("rm", "-n", "/accounts/a", "--yes")
+    shop.rows("DELETE FROM weir_positions")
+    shop.deposit(1)
+    follower.expect_exit(1, "the table balances exists")
+    expect_equal(shop.rows(), [("a", 5)])
+
+
+@test
 def a_skipped_event_leaves_none_of_its_statements(folder: str) -> None:
     text = """\
 namespaces: /accounts/*
@@ -296,6 +329,24 @@ def a_removed_file_is_made_again(folder: str) -> None:
     shop.database.unlink()
     shop.wait_for(shop.deposit(1))
     expect_equal(shop.rows(), [("a", 6)])
+    follower.stop()
+
+
+@test
+def a_replaced_file_gets_no_pages_of_the_old_one(folder: str) -> None:
+    shop = Shop(folder)
+    shop.deposit(5)
+    shop.project()
+    backup = shop.database.with_name("backup.db")
+    backup.write_bytes(shop.database.read_bytes())
+    sqlite_rows(backup, "INSERT INTO balances VALUES ('backup', 0)")
+    follower = shop.follow()
+    shop.wait_for(shop.deposit(1))
+    backup.replace(shop.database)
+    event_id = shop.deposit(1)
+    follower.wait_said("removed or replaced")
+    shop.wait_for(event_id)
+    expect_equal(shop.rows(), [("a", 7), ("backup", 0)])
     follower.stop()
 
 
