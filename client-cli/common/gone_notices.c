@@ -62,6 +62,13 @@ int gone_append_text(struct buffer *out, const struct weir_gone *gone)
     return buffer_append(out, bytes_of_text(after));
 }
 
+const char *gone_likely_cause(const struct weir_gone *gone)
+{
+    uint32_t flags = (gone->is_partial ? GONE_PARTLY : 0) | (gone->is_lost ? GONE_LOST : 0) |
+                     (gone->is_uncertain ? GONE_MAYBE : 0);
+    return gone_doubt_text(bytes_of(gone->names.data, gone->names.length), flags);
+}
+
 void gone_say(const struct weir_gone *gone, uint64_t *previous)
 {
     struct buffer text = {0};
@@ -69,10 +76,7 @@ void gone_say(const struct weir_gone *gone, uint64_t *previous)
         cli_say("some events are gone");
     } else if (hash64(buffer_bytes(&text)) != *previous) {
         *previous = hash64(buffer_bytes(&text));
-        uint32_t flags = (gone->is_partial ? GONE_PARTLY : 0) | (gone->is_lost ? GONE_LOST : 0) |
-                         (gone->is_uncertain ? GONE_MAYBE : 0);
-        cli_say("%.*s%s", (int)text.length, (const char *)text.data,
-                gone_doubt_text(bytes_of(gone->names.data, gone->names.length), flags));
+        cli_say("%.*s%s", (int)text.length, (const char *)text.data, gone_likely_cause(gone));
     }
     buffer_deinit(&text);
 }

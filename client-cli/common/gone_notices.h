@@ -11,6 +11,9 @@ extern const struct option_set gone_option_set;
 // Appends "events of /metrics/** up to @900.1 are gone", safe for a terminal. ERR_MEMORY.
 int gone_append_text(struct buffer *out, const struct weir_gone *gone) MUST_CHECK;
 
+// Returns ". Likely cause: ..." to follow that text, or "" if the notice is certain.
+const char *gone_likely_cause(const struct weir_gone *gone);
+
 // Prints the notice on standard error, also with --quiet, unless it equals the previous notice.
 // The caller keeps *previous, which starts as 0.
 void gone_say(const struct weir_gone *gone, uint64_t *previous);

@@ -254,7 +254,8 @@ static enum run_outcome fail_gone(struct connect_run *run, const struct weir_gon
     enum run_outcome outcome =
         gone_append_text(&text, gone) != 0
             ? run_check_node(run, ERR_MEMORY)
-            : run_fail(run, RUN_GONE, "%.*s%s", (int)text.length, (const char *)text.data, sequel);
+            : run_fail(run, RUN_GONE, "%.*s%s%s", (int)text.length, (const char *)text.data,
+                       gone_likely_cause(gone), sequel);
     buffer_deinit(&text);
     return outcome;
 }
@@ -282,7 +283,7 @@ static enum run_outcome check_history(struct outbound *out)
         }
         if (tells_of_loss(notice)) {
             outcome = fail_gone(run, notice->mark->gone,
-                                ", so the tables stay as they are. To rebuild them from the "
+                                ". So the tables stay as they are. To rebuild them from the "
                                 "remaining events, add --on-gone continue");
         }
     }

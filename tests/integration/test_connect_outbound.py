@@ -275,7 +275,7 @@ def a_follower_is_stuck_at_a_misfit_until_it_fits(folder: str) -> None:
 
 
 @slow_test
-def the_expiry_of_other_events_does_not_stop_it(folder: str) -> None:
+def a_wider_policy_stops_it_only_for_events_that_it_has_not_passed(folder: str) -> None:
     node = Server(folder)
     projection = projected(folder, node)
     node.produce("/b", "other")
@@ -283,6 +283,10 @@ def the_expiry_of_other_events_does_not_stop_it(folder: str) -> None:
     node.weir("retention", "set", "/**", "--age", "1s", "--yes")
     wait_until(lambda: not node.events(), "the removal", WAIT_SECONDS)
     projection.once(says="0 stored")
+
+    node.produce("/b", "removed while it is stopped")  # the policy records only its pattern
+    wait_until(lambda: not node.events(), "the removal", WAIT_SECONDS)
+    projection.once(status=GONE, says="may be gone. Likely cause: a policy")
 
 
 @slow_test
