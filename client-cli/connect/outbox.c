@@ -410,7 +410,10 @@ static enum run_outcome recover_from_restore(struct outbox *outbox,
     } else if (!is_in_step(record, batch)) {
         run_say(run, "the database was restored: rows that waited at its backup may arrive twice");
     }
-    return commit_batch(outbox, record, batch);
+    // The replaced cluster may have stored one more batch than it has retired.
+    struct outbox_record raised = *record;
+    raised.batch++;
+    return commit_batch(outbox, &raised, batch);
 }
 
 // Brings the table and its record to weir's position. A process that has had the outbox does not

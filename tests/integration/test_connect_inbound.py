@@ -295,6 +295,20 @@ def a_restored_weir_gets_the_missing_rows_again(folder: str) -> None:
 
 
 @slow_test
+def a_second_restore_to_an_unretired_batch_loses_no_row(folder: str) -> None:
+    shop = Shop(folder)
+    shop.send(1)
+    older = shop.back_up_weir()
+    shop.send_without_retiring(1)
+    newer = shop.back_up_weir()
+    restore(shop.node, older)
+    shop.send(1, *CONTINUE)
+    restore(shop.node, newer)
+    shop.once(*CONTINUE)
+    shop.expect_each_once()
+
+
+@slow_test
 def a_restored_weir_stops_if_the_missing_rows_were_deleted(folder: str) -> None:
     shop = Shop(folder)
     shop.send(1)
