@@ -262,6 +262,24 @@ static enum run_outcome fail_gone(struct connect_run *run, const struct weir_gon
 
 // --- Starting ----------------------------------------------------------------------------------
 
+// A rebuild at the wrong address would replace the tables with another cluster's events.
+static enum run_outcome check_same_history(struct outbound *out)
+{
+    struct connect_run *run = out->run;
+    const struct connect_position *position = &out->position;
+    const char *carried;
+    if (!position->cursor || strcmp(position->cluster, run->node.cluster.id) == 0 ||
+        weir_cursor_carry(run->node.weir, position->cluster, position->cursor, &carried) !=
+            ERR_FOREIGN ||
+        carried) {
+        return RUN_OK;
+    }
+    return run_fail(run, RUN_STOP,
+                    "the tables were filled from another cluster (%s), so they stay as they are. "
+                    "Check the node's address. If that cluster is gone, add --on-gone continue",
+                    position->cluster);
+}
+
 // Fails if any event of the patterns was removed. The node ignores attributes when it judges
 // removals, so no event needs to be sent.
 static enum run_outcome check_history(struct outbound *out)
@@ -330,7 +348,10 @@ static enum run_outcome store_start(struct outbound *out, const char *cursor)
         return store_batch(out, &(struct sink_batch){.starts_over = true}, cursor);
     }
     bool needs_history = is_projection(out) && !out->run->options->continues_after_gone;
-    enum run_outcome outcome = needs_history ? check_history(out) : RUN_OK;
+    enum run_outcome outcome = needs_history ? check_same_history(out) : RUN_OK;
+    if (needs_history && outcome == RUN_OK) {
+        outcome = check_history(out);
+    }
     return outcome == RUN_OK ? replace_position(out, cursor) : outcome;
 }
 

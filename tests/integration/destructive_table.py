@@ -234,7 +234,7 @@ CONNECTORS = [
         wrong_node="refused", clone="refused: ab, to do x", restored="refused: ab, to do x"),
     Row(Projection, "weir project {projection} --rebuild --once", "done: abcd, to do -",
         "weir project --name {name} -n {ns} --to sqlite:{path}.new --once", "refused",
-        wrong_node="done: -, to do cd", clone="done: ax, to do -", restored="done: ax, to do -"),
+        wrong_node="refused", clone="done: ax, to do -", restored="done: ax, to do -"),
     Row(Posted, "weir connect {webhook} --once", "done: abcd, to do -",
         "weir connect {webhook} -n {ns}/below --once", "refused",
         wrong_node="done", clone="done: abx, to do -", restored="done: abx, to do -"),

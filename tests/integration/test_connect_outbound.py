@@ -221,7 +221,9 @@ def a_restore_stops_it_only_if_it_is_ahead(folder: str) -> None:
     ahead.node = start(folder, "foreign")
     ahead.once("--on-restore", "continue", status=FAILED, says="--rebuild")
     ahead.node.produce("/a/1", "foreign")
-    ahead.once("--rebuild")
+    ahead.once("--rebuild", status=FAILED, says="another cluster")
+    expect_equal(ahead.rows(), ["one", "lost", "new"])
+    ahead.once("--rebuild", "--on-gone", "continue")
     expect_equal(ahead.rows(), ["foreign"])
 
 
