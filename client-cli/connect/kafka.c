@@ -38,8 +38,8 @@ static void note_error(rd_kafka_t *client, int err, const char *text, void *cont
     }
     // Without the timings at its end, a repeated complaint is printed only once.
     const char *timings = strstr(text, " (after ");
-    (void)reason_set(&kafka->trouble, ERR_IO, "%.*s",
-                     timings ? (int)(timings - text) : REASON_LENGTH_MAX, text);
+    snprintf(kafka->trouble, sizeof kafka->trouble, "%.*s",
+             timings ? (int)(timings - text) : KAFKA_TROUBLE_SIZE - 1, text);
     // A connection that breaks during a login has the same codes as a refusal.
     if ((err == RD_KAFKA_RESP_ERR__AUTHENTICATION && !strstr(text, "Local: ")) ||
         (err == RD_KAFKA_RESP_ERR__SSL && strstr(text, "certificate verify failed"))) {
@@ -55,11 +55,11 @@ enum run_outcome kafka_check_health(struct kafka *kafka)
     }
     if (kafka->health == RUN_STOP) {
         return run_fail(kafka->run, RUN_STOP, "cannot log in to Kafka: %s; check --kafka-config",
-                        kafka->trouble.text);
+                        kafka->trouble);
     }
     if (kafka->health == RUN_OUTAGE) {
         return run_fail(kafka->run, RUN_OUTAGE, "cannot reach Kafka: %s",
-                        kafka->trouble.text[0] ? kafka->trouble.text : "the connection was closed");
+                        kafka->trouble[0] ? kafka->trouble : "the connection was closed");
     }
     return RUN_OK;
 }
@@ -281,8 +281,13 @@ static enum run_outcome fill_config(struct kafka *kafka, rd_kafka_conf_t *config
         {"client.id", "weir"},
         {"allow.auto.create.topics", "false"},
         {"socket.nagle.disable", "true"},
+        // Newer versions would close the connection when one of our short waits ends.
+        {"socket.max.fails", "0"},
         {0},
     };
+    // Before version 2.0, the host's name is not checked by default. A build without TLS refuses.
+    (void)kafka->api.rd_kafka_conf_set(config, "ssl.endpoint.identification.algorithm", "https",
+                                       NULL, 0);
     set_properties(kafka, config, defaults);
     set_properties(kafka, config, role->defaults);
     const char *path = kafka->run->options->kafka_config;
@@ -354,7 +359,7 @@ enum run_outcome kafka_connect(struct kafka *kafka, struct connect_run *run,
     read_identity(kafka);
     kafka->api.rd_kafka_poll(kafka->client, 0);
     kafka->health = RUN_OK; // the addresses that were tried in vain no longer matter
-    reason_clear(&kafka->trouble);
+    kafka->trouble[0] = '\0';
     return RUN_OK;
 }
 

@@ -57,6 +57,7 @@ enum {
     KAFKA_PARTITIONS_MAX = 4000, // their offsets fit a position
     KAFKA_CLUSTER_SIZE = 128,
     KAFKA_TOPIC_SIZE = 250,
+    KAFKA_TROUBLE_SIZE = 768, // the cause is in the middle, so it must not be shortened
 };
 
 struct kafka_property {
@@ -95,8 +96,8 @@ struct kafka {
     char cluster[KAFKA_CLUSTER_SIZE];
     char identity[KAFKA_CLUSTER_SIZE + KAFKA_TOPIC_SIZE]; // CLUSTER/TOPIC
 
-    enum run_outcome health; // of the connections
-    struct reason trouble;   // librdkafka's last complaint about them
+    enum run_outcome health;          // of the connections
+    char trouble[KAFKA_TROUBLE_SIZE]; // librdkafka's last complaint about them
 
     struct instant recount_at; // when kafka_count_partitions is due
     int32_t partitions_count;

@@ -10,9 +10,10 @@ import shutil
 from typing import Any
 
 import link_tools
+from certificates import Authority
 from connectors import WAIT_SECONDS, Connector, manual_section, once
 from kafka_server import Kafka, Record
-from weir_test import Server, expect, expect_equal, free_port, main, test, wait_until
+from weir_test import Process, Server, expect, expect_equal, free_port, main, test, wait_until
 
 FAILED, SKIPPED, GONE = 1, 8, 12
 SKIP = ("--on-misfit", "skip")
@@ -120,6 +121,32 @@ def records_keep_their_keys_headers_times_and_nulls(folder: str) -> None:
 
 
 @test
+def compressed_records_with_repeated_headers_arrive(folder: str) -> None:
+    node, texts = Server(folder), ["x" * 500_000, "small"]
+    headers = [("hop", b"1"), ("hop", b"2")]
+    for codec in "gzip", "snappy", "lz4":
+        topic = kafka().create_topic(config={"compression.type": codec})
+        kafka().produce(topic, [Record(text.encode(), headers=headers) for text in texts])
+        says("2 stored", node, *from_(topic), "--reset")
+    expect(stored(node) == 3 * texts, "other data")
+
+
+@test
+def a_slow_answer_does_not_end_the_connection(folder: str) -> None:
+    node, topic = Server(folder), kafka().create_topic()
+    file = pathlib.Path(folder, "kafka.properties")
+    file.write_text("fetch.wait.max.ms=2500", encoding="ascii")  # other requests wait for a fetch
+    put(topic, "old")
+    source = Connector(node, *from_(topic), "--kafka-config", str(file))
+    link_tools.wait_for(node, "/in", ["old"])
+    kafka().add_partitions(topic, 2)
+    put(topic, "new", partition=1)
+    wait_until(lambda: stored(node) == ["old", "new"], "the new partition", 2 * WAIT_SECONDS)
+    source.stop()
+    expect("cannot reach" not in source.stderr.text(), "a false outage", source.stderr.text())
+
+
+@test
 def only_committed_records_arrive_and_nothing_echoes(folder: str) -> None:
     node, topic = Server(folder), kafka().create_topic()
     put(topic, "first")
@@ -216,6 +243,19 @@ def logins_come_from_the_file_and_stay_secret(folder: str) -> None:
         file.write_text(f"{login}sasl.username=weir\nacks=0\n{line}", encoding="utf-8")
         expect("sesame" not in says(words, node, *arguments, status=status), "it shows the secret")
     says("/TOPIC", node, *to("a/b"), status=FAILED)
+
+
+@test
+def the_certificate_of_another_host_is_refused(folder: str) -> None:
+    node, authority = Server(folder), Authority(f"{folder}/authority")
+    certificate, key = authority.sign("broker", "DNS:other.example")
+    address, file = f"127.0.0.1:{free_port()}", pathlib.Path(folder, "kafka.properties")
+    files = "-cert", certificate, "-key", key
+    broker = Process(["openssl", "s_server", "-www", "-accept", address, *files])
+    broker.stdout.wait_line("ACCEPT", WAIT_SECONDS)
+    file.write_text(f"security.protocol=ssl\nssl.ca.location={authority.file}", encoding="utf-8")
+    arguments = "connect", "out", "-n", "/out", "--to", f"kafka://{address}/topic"
+    says("certificate verify failed", node, *arguments, "--kafka-config", str(file), status=FAILED)
 
 
 @test
