@@ -132,6 +132,9 @@ def misfits_are_named_and_skipped_only_on_request(folder: str) -> None:
         (misfit,) = node.weir("produce", "--json", "-", stdin=line).lines
         ids += node.produce("/mail/a", *numbers(20))
         expect_said(node, arguments, FAILED, misfit, reason)
+        count = rabbit().count("misfits")
+        expect_said(node, arguments, FAILED, misfit, reason)
+        expect_equal(rabbit().count("misfits"), count, "another attempt sends no later event")
         skipping = (*arguments, "--on-misfit", "skip")
         expect_said(node, skipping, SKIPPED, misfit, "20 stored", "1 skipped")
         expect_equal(first_arrivals(rabbit().take("misfits")), ids, reason)
