@@ -12,7 +12,7 @@
 #include "proto/text/json_members.h"
 #include "proto/text/json_writer.h"
 
-#define RIGHTS_ADVICE "The token needs `weir access change NAME --connector %s'"
+#define RIGHTS_ADVICE "The token needs --connector %s as well as its other rights"
 
 enum { TRIM_INTERVAL = 100, TRIM_KEEPS = 10 };
 
