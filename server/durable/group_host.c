@@ -307,7 +307,7 @@ static void take_tuning(struct hosting *hosting)
     subscription_fold_definition(hosting->durable->fold, &definition);
     if (definition.concurrency < hosting->definition.concurrency ||
         definition.ack_wait_ms < hosting->definition.ack_wait_ms) {
-        holders_unseat_waiting(hosting);
+        hosting->has_lower_limits = true;
     }
     hosting->definition.concurrency = definition.concurrency;
     hosting->definition.ack_wait_ms = definition.ack_wait_ms;

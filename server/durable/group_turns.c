@@ -6,6 +6,10 @@
 
 static void run_turn(struct hosting *hosting)
 {
+    if (hosting->has_lower_limits) {
+        hosting->has_lower_limits = false;
+        holders_unseat_waiting(hosting);
+    }
     host_skip_removals(hosting);
     if (!handover_begin_turn(hosting) || !host_turn(hosting)) {
         return;

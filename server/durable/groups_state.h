@@ -270,8 +270,9 @@ struct hosting {
     uint32_t retry_removals_count; // being written, also for earlier generations
 
     // leases (holders.h)
-    bool has_leased;     // a TAKE, SETTLE or PENDING has come
-    struct tree holders; // by number
+    bool has_leased;       // a TAKE, SETTLE or PENDING has come
+    bool has_lower_limits; // since its last turn
+    struct tree holders;   // by number
     uint32_t holders_count;
     uint32_t passive_count;         // of the holders
     uint32_t named_count;           // of the passive holders
