@@ -723,7 +723,7 @@ enum run_outcome amqp_sink_open(struct connect_run *run, struct sink **sink_out)
         .events_max = EVENTS_MAX,
         .write = sink_write,
         .idle = sink_idle,
-        .close = sink_close,
+        .disconnect = sink_close,
     };
     self->run = run;
     self->round_size = 1;

@@ -36,7 +36,7 @@ struct database {
                               struct database_row parameters, database_row_found *found,
                               void *context);
 
-    // Prepares exactly one statement, which lasts until `close`.
+    // Prepares exactly one statement, which lasts until `disconnect`.
     enum run_outcome (*prepare)(struct database *database, const char *sql, size_t *statement_out);
 
     // Prepares the fastest way to insert rows with all columns: COPY in PostgreSQL. `table` is a
@@ -45,7 +45,7 @@ struct database {
                                        size_t columns_count, size_t *statement_out);
 
     // Runs a statement inside a transaction, now or by `flush`, and discards its rows. It buffers
-    // at most about 1 MiB. Only `queue`, `flush`, `rollback` and `close` may follow.
+    // at most about 1 MiB. Only `queue`, `flush`, `rollback` and `disconnect` may follow.
     enum run_outcome (*queue)(struct database *database, size_t statement,
                               struct database_row parameters, size_t tag);
     enum run_outcome (*flush)(struct database *database);
@@ -54,7 +54,7 @@ struct database {
     // Abandons the queue and the transaction, if any. On success run->failure is unchanged.
     enum run_outcome (*rollback)(struct database *database);
 
-    void (*close)(struct database *database);
+    void (*disconnect)(struct database *database);
 };
 
 // Opens or creates the file of run->options->url. Keeps `run`.

@@ -374,10 +374,9 @@ static enum run_outcome follow_source(struct inbound *inbound)
     return check != RUN_OK ? check : run_fail(inbound->run, outcome, "%s", failure);
 }
 
-static enum run_outcome attempt_copy(struct connect_run *run, void *context)
+static enum run_outcome attempt_copy(struct inbound *inbound)
 {
-    struct inbound *inbound = context;
-    inbound->run = run;
+    struct connect_run *run = inbound->run;
     enum run_outcome outcome = inbound->open(run, &inbound->source);
     if (outcome != RUN_OK) {
         return outcome;
@@ -385,15 +384,22 @@ static enum run_outcome attempt_copy(struct connect_run *run, void *context)
     inbound->source->has_resumed = inbound->has_resumed;
     outcome = follow_source(inbound);
     inbound->has_resumed = inbound->source->has_resumed;
-    inbound->source->close(inbound->source);
+    inbound->source->disconnect(inbound->source);
     inbound->source = NULL;
     return outcome;
 }
 
 int inbound_main(const struct cli *cli, const struct connect_options *options, source_open *open)
 {
-    struct inbound inbound = {.open = open, .records_max = RUN_BATCH_EVENTS_MAX};
-    int status = run_main(cli, options, attempt_copy, &inbound);
+    struct connect_run run;
+    struct inbound inbound = {.run = &run, .open = open, .records_max = RUN_BATCH_EVENTS_MAX};
+    int status = run_open(&run, cli, options);
+    if (status == 0) {
+        while (run_begin_attempt(&run)) {
+            run_end_attempt(&run, attempt_copy(&inbound));
+        }
+        status = run_close(&run);
+    }
     connect_position_deinit(&inbound.position);
     buffer_deinit(&inbound.batch.drafts);
     buffer_deinit(&inbound.batch.attributes);

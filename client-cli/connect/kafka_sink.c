@@ -356,7 +356,7 @@ enum run_outcome kafka_sink_open(struct connect_run *run, struct sink **sink_out
         .resume = sink_resume,
         .write = sink_write,
         .idle = sink_idle,
-        .close = sink_close,
+        .disconnect = sink_close,
     };
     *sink_out = &self->sink;
     return RUN_OK;

@@ -333,7 +333,7 @@ enum run_outcome kafka_source_open(struct connect_run *run, struct source **sour
         .next = source_next,
         .describe = source_describe,
         .position = source_position,
-        .close = source_close,
+        .disconnect = source_close,
     };
     *source_out = &self->source;
     return RUN_OK;

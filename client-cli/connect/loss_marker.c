@@ -42,19 +42,14 @@ void loss_marker_set(struct weir *weir, const struct connect_options *options)
     }
 }
 
-static void note_found(void *context, const struct weir_definition *definition)
-{
-    *(bool *)context = true;
-}
-
 int loss_marker_check(const struct cli *cli, struct weir *weir,
                       const struct connect_options *options, bool accepts_loss)
 {
     char name[MARKER_SIZE];
     snprintf(name, sizeof name, MARKER_FORMAT, options->name);
-    bool is_found = false;
-    int status = definition_find(cli, weir, name, note_found, &is_found);
-    if (status != 0 || !is_found) {
+    const struct weir_definition *found;
+    int status = definition_find(cli, weir, name, &found);
+    if (status != 0 || !found) {
         return status;
     }
     if (!accepts_loss) {

@@ -44,6 +44,7 @@ struct reading {
 };
 
 struct outbound {
+    struct connect_run *run;
     sink_open *open;
     struct connect_position position; // as it is stored
     char *goal;                       // the cursor at which --once ends
@@ -53,7 +54,6 @@ struct outbound {
     struct batch batch;
 
     // During an attempt.
-    struct connect_run *run;
     struct sink *sink;
     uint64_t definition;
     struct reading reading;
@@ -701,10 +701,9 @@ static enum run_outcome handle_idle(struct outbound *out, const char *cursor)
 
 // --- The loop ----------------------------------------------------------------------------------
 
-static enum run_outcome attempt_outbound(struct connect_run *run, void *context)
+static enum run_outcome attempt_outbound(struct outbound *out)
 {
-    struct outbound *out = context;
-    out->run = run;
+    struct connect_run *run = out->run;
     enum run_outcome outcome = out->open(run, &out->sink);
     if (outcome != RUN_OK) {
         return outcome;
@@ -719,14 +718,16 @@ static enum run_outcome attempt_outbound(struct connect_run *run, void *context)
             outcome = out->batch.count > 0 ? write_batch(out, cursor) : handle_idle(out, cursor);
         }
     }
-    out->sink->close(out->sink);
+    out->sink->disconnect(out->sink);
     out->sink = NULL;
     return outcome;
 }
 
 int outbound_main(const struct cli *cli, const struct connect_options *options, sink_open *open)
 {
+    struct connect_run run;
     struct outbound out = {
+        .run = &run,
         .open = open,
         .refresh_at = instant_add(clock_now(), duration_ms(REFRESH_MS)),
         .limit = RUN_BATCH_EVENTS_MAX,
@@ -736,7 +737,13 @@ int outbound_main(const struct cli *cli, const struct connect_options *options, 
         cli_say("out of memory");
         return STATUS_NO_RESOURCES;
     }
-    int status = run_main(cli, options, attempt_outbound, &out);
+    int status = run_open(&run, cli, options);
+    if (status == 0) {
+        while (run_begin_attempt(&run)) {
+            run_end_attempt(&run, attempt_outbound(&out));
+        }
+        status = run_close(&run);
+    }
     connect_position_deinit(&out.position);
     buffer_deinit(&out.batch.arena);
     free(out.batch.events);

@@ -292,7 +292,7 @@ static enum run_outcome format_batch(struct connect_run *run, struct outbox_batc
     return RUN_OK;
 }
 
-// Begins a transaction, which `close` rolls back after a failure. The record's texts are valid
+// Begins a transaction, which `disconnect` rolls back after a failure. The record's texts are valid
 // until the next query.
 static enum run_outcome lock_record(struct outbox *outbox, struct outbox_record *record)
 {
@@ -664,7 +664,7 @@ static void outbox_close(struct source *source)
 {
     struct outbox *outbox = (struct outbox *)source;
     if (outbox->database) {
-        outbox->database->close(outbox->database);
+        outbox->database->disconnect(outbox->database);
     }
     buffer_deinit(&outbox->answer.texts);
     buffer_deinit(&outbox->rows.texts);
@@ -690,7 +690,7 @@ enum run_outcome outbox_source_open(struct connect_run *run, struct source **sou
         .describe = outbox_describe,
         .position = outbox_position,
         .stored = outbox_stored,
-        .close = outbox_close,
+        .disconnect = outbox_close,
     };
     enum run_outcome outcome = postgres_open(run, &outbox->database);
     if (outcome == RUN_OK) {

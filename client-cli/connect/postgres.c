@@ -755,7 +755,7 @@ enum run_outcome postgres_open(struct connect_run *run, struct database **databa
         .queue = postgres_queue,
         .flush = postgres_flush,
         .rollback = postgres_rollback,
-        .close = postgres_close,
+        .disconnect = postgres_close,
     };
     enum run_outcome outcome = connect_to_server(postgres);
     if (!outcome) {

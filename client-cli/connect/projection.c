@@ -596,7 +596,7 @@ static void projection_close(struct sink *sink)
 {
     struct projection *projection = (struct projection *)sink;
     if (projection->database) {
-        projection->database->close(projection->database);
+        projection->database->disconnect(projection->database);
     }
     projection_file_deinit(&projection->file);
     parameter_values_deinit(&projection->values);
@@ -643,7 +643,7 @@ enum run_outcome projection_sink_open(struct connect_run *run, struct sink **sin
         .events_max = run->options->file && !is_sqlite ? POSTGRES_EVENTS_MAX : RUN_BATCH_EVENTS_MAX,
         .load = projection_load,
         .write = projection_write,
-        .close = projection_close,
+        .disconnect = projection_close,
     };
     *sink_out = &projection->sink;
     return RUN_OK;

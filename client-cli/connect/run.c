@@ -54,12 +54,15 @@ struct run_state {
     struct run_bookmark bookmark;
     struct run_bookmark saved; // has no cursor if there was no bookmark
     struct run_trouble trouble;
+    struct unit_status unit;
     struct reporter *reporter;
     struct run_counts counts;
     struct progress progress;
     uint64_t attempt_events;  // handled in this attempt
     uint64_t advanced_events; // the same, at the last run_advance
     bool has_worked;
+    bool has_ended;
+    int status; // once it has ended
 };
 
 // --- Failures ----------------------------------------------------------------------------------
@@ -378,15 +381,9 @@ static enum run_outcome open_node(struct connect_run *run)
     return RUN_OK;
 }
 
-static enum run_outcome attempt_once(struct connect_run *run, run_attempt *attempt, void *context)
+static enum run_outcome close_node(struct connect_run *run, enum run_outcome outcome)
 {
     struct run_state *state = run->state;
-    progress_init(&state->progress, run->cli->connection.is_quiet, clock_now());
-    state->attempt_events = state->advanced_events = 0;
-    enum run_outcome outcome = open_node(run);
-    if (outcome == RUN_OK) {
-        outcome = attempt(run, context);
-    }
     if (outcome == RUN_OK && state->bookmark.is_behind) {
         outcome = move_bookmark(run);
     }
@@ -442,31 +439,49 @@ static uint32_t next_backoff_ms(struct run_trouble *trouble)
     return trouble->backoff_ms;
 }
 
-static int repeat_attempts(struct connect_run *run, run_attempt *attempt, void *context)
+static void end_run(struct run_state *state, int status)
+{
+    state->has_ended = true;
+    state->status = status;
+}
+
+void run_end_attempt(struct connect_run *run, enum run_outcome outcome)
 {
     struct run_state *state = run->state;
-    do {
-        enum run_outcome outcome = attempt_once(run, attempt, context);
-        if (*run->cli->signal) {
-            break;
-        }
+    outcome = close_node(run, outcome);
+    state->trouble.outages += outcome == RUN_OUTAGE;
+    int status = judge_failure(run, outcome);
+    if (*run->cli->signal) {
+        end_run(state, cli_status_of_signal(run->cli));
+    } else if (outcome == RUN_OK) {
+        end_run(state, state->counts.misfits > 0 ? STATUS_SKIPPED : STATUS_OK);
+    } else if (status != 0) {
+        (void)last_error_take(); // the last report has only the final failure
+        run_say(run, "%s", run->failure);
+        end_run(state, status);
+    } else if (outcome == RUN_CONFLICT) {
+        stand_by(run);
+    } else {
+        report_failure(run);
+    }
+    if (!state->has_ended && run_pause(run, next_backoff_ms(&state->trouble)) != RUN_OK) {
+        end_run(state, cli_status_of_signal(run->cli));
+    }
+}
+
+bool run_begin_attempt(struct connect_run *run)
+{
+    struct run_state *state = run->state;
+    while (!state->has_ended) {
+        progress_init(&state->progress, run->cli->connection.is_quiet, clock_now());
+        state->attempt_events = state->advanced_events = 0;
+        enum run_outcome outcome = open_node(run);
         if (outcome == RUN_OK) {
-            return state->counts.misfits > 0 ? STATUS_SKIPPED : STATUS_OK;
+            return true;
         }
-        state->trouble.outages += outcome == RUN_OUTAGE;
-        int status = judge_failure(run, outcome);
-        if (status != 0) {
-            (void)last_error_take(); // the last report has only the final failure
-            run_say(run, "%s", run->failure);
-            return status;
-        }
-        if (outcome == RUN_CONFLICT) {
-            stand_by(run);
-        } else {
-            report_failure(run);
-        }
-    } while (run_pause(run, next_backoff_ms(&state->trouble)) == RUN_OK);
-    return cli_status_of_signal(run->cli);
+        run_end_attempt(run, outcome);
+    }
+    return false;
 }
 
 static enum reporter_ending ending_of(int status)
@@ -477,12 +492,10 @@ static enum reporter_ending ending_of(int status)
     return status == STATUS_OK || status == STATUS_SKIPPED ? REPORTER_FINISHED : REPORTER_FAILED;
 }
 
-int run_main(const struct cli *cli, const struct connect_options *options, run_attempt *attempt,
-             void *context)
+int run_open(struct connect_run *run, const struct cli *cli, const struct connect_options *options)
 {
     assert(strlen(options->name) <= LINK_NAME_BYTES_MAX);
-    struct run_state state = {0};
-    struct connect_run run = {
+    *run = (struct connect_run){
         .cli = cli,
         .options = options,
         .node = {.options = &cli->connection,
@@ -490,27 +503,41 @@ int run_main(const struct cli *cli, const struct connect_options *options, run_a
                  .wake_fd = cli->wake_fd,
                  .first = SIZE_MAX}, // each connection adds 1 beforehand
         .starts_over = options->starts_over,
-        .state = &state,
     };
-    if (link_end_check_files(&run.node) != 0) {
-        run_say(&run, "%s", run.node.failure);
+    if (link_end_check_files(&run->node) != 0) {
+        cli_say("%s: %s", options->name, run->node.failure);
         return STATUS_FAILURE;
     }
-    snprintf(state.bookmark.name, sizeof state.bookmark.name, PROCESSOR_BOOKMARK_PREFIX "%s",
-             options->name);
-    struct unit_status unit = UNIT_STATUS_INIT;
-    state.reporter = reporter_open(&(struct reporter_config){.connection = &cli->connection,
-                                                             .bookmark = state.bookmark.name,
-                                                             .unit = &unit,
-                                                             .pace_ms = RUN_RECHECK_MS});
-    int status = repeat_attempts(&run, attempt, context);
-    if (state.bookmark.is_behind) {
-        move_bookmark_at_exit(&run);
+    struct run_state *state = run->state = malloc(sizeof *state);
+    if (!state) {
+        cli_say("out of memory");
+        return STATUS_NO_RESOURCES;
     }
-    reporter_close(state.reporter, ending_of(status));
-    clear_bookmark(&state.bookmark);
-    clear_bookmark(&state.saved);
-    cli_remark(cli, "%s: %" PRIu64 " stored, %" PRIu64 " ignored, %" PRIu64 " skipped",
-               options->name, state.counts.stored, state.counts.ignored, state.counts.misfits);
+    *state = (struct run_state){.unit = UNIT_STATUS_INIT};
+    snprintf(state->bookmark.name, sizeof state->bookmark.name, PROCESSOR_BOOKMARK_PREFIX "%s",
+             options->name);
+    state->reporter = reporter_open(&(struct reporter_config){.connection = &cli->connection,
+                                                              .bookmark = state->bookmark.name,
+                                                              .unit = &state->unit,
+                                                              .pace_ms = RUN_RECHECK_MS});
+    return 0;
+}
+
+int run_close(struct connect_run *run)
+{
+    struct run_state *state = run->state;
+    assert(state->has_ended);
+    int status = state->status;
+    if (state->bookmark.is_behind) {
+        move_bookmark_at_exit(run);
+    }
+    reporter_close(state->reporter, ending_of(status));
+    clear_bookmark(&state->bookmark);
+    clear_bookmark(&state->saved);
+    cli_remark(run->cli, "%s: %" PRIu64 " stored, %" PRIu64 " ignored, %" PRIu64 " skipped",
+               run->options->name, state->counts.stored, state->counts.ignored,
+               state->counts.misfits);
+    free(state);
+    run->state = NULL;
     return status;
 }

@@ -52,11 +52,19 @@ enum run_outcome run_pause(struct connect_run *run, uint32_t ms) MUST_CHECK;
 
 // --- For loops ---
 
-// Repeats `attempt` after an outage, conflict or misfit, with backoff and a new `node`. Prints and
-// reports the failures. RUN_OK means that --once has caught up. Returns the exit status.
-typedef enum run_outcome run_attempt(struct connect_run *run, void *context);
-int run_main(const struct cli *cli, const struct connect_options *options, run_attempt *attempt,
-             void *context);
+// Returns 0, or prints the cause and returns the exit status.
+int run_open(struct connect_run *run, const struct cli *cli,
+             const struct connect_options *options) MUST_CHECK;
+
+// Connects `node`, and waits out its outages. Returns false when the run has ended.
+bool run_begin_attempt(struct connect_run *run);
+
+// Prints and reports a failure, and pauses if another attempt follows: after an outage, conflict or
+// misfit. RUN_OK means that --once has caught up.
+void run_end_attempt(struct connect_run *run, enum run_outcome outcome);
+
+// Frees a run that has ended, and returns its exit status.
+int run_close(struct connect_run *run);
 
 // Turns the result of a link_end function on `node` into an outcome.
 enum run_outcome run_check_node(struct connect_run *run, int result) MUST_CHECK;
@@ -82,5 +90,5 @@ struct run_counts {
 void run_note_stored(struct connect_run *run, struct run_counts counts);
 
 // Call it after each batch and each idle wait. Ends the failure. The bookmark follows the cursor
-// within RUN_RECHECK_MS if it has changed, and before run_main returns. NULL keeps the last cursor.
+// within RUN_RECHECK_MS if it has changed, and at the end of the run. NULL keeps the last cursor.
 enum run_outcome run_advance(struct connect_run *run, const char *cursor) MUST_CHECK;

@@ -44,7 +44,7 @@ struct sink {
     // Optional. Called about once a second without events, for heartbeats.
     enum run_outcome (*idle)(struct sink *sink);
 
-    void (*close)(struct sink *sink);
+    void (*disconnect)(struct sink *sink);
 };
 
 // Connects. The sink keeps `run`. A failure leaves nothing to close.

@@ -43,7 +43,7 @@ struct source {
     // Optional. That position is now durable.
     enum run_outcome (*stored)(struct source *source);
 
-    void (*close)(struct source *source);
+    void (*disconnect)(struct source *source);
 };
 
 // Connects. The source keeps `run`. A failure leaves nothing to close.

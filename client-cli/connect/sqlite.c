@@ -362,7 +362,7 @@ enum run_outcome sqlite_open(struct connect_run *run, struct database **database
         .queue = sqlite_queue,
         .flush = sqlite_flush,
         .rollback = sqlite_rollback,
-        .close = sqlite_close,
+        .disconnect = sqlite_close,
     };
     enum run_outcome outcome = open_file(sqlite);
     if (outcome != RUN_OK) {

@@ -72,7 +72,6 @@ struct webhook {
     struct group_member member;
     struct weir_definition definition; // for a new subscription
     struct weir_attach_options attach;
-    const char *changed_option; // in which the existing subscription differs; or NULL
     uint32_t ack_wait_ms;
     bool has_backoff;
     bool has_all_places;
@@ -398,25 +397,12 @@ static void show_outage(struct webhook *webhook)
 
 // --- The subscription --------------------------------------------------------------------------
 
-static void on_tuning(void *context, const struct weir_definition *actual)
+static void on_tuning(struct webhook *webhook, const struct weir_definition *actual)
 {
-    struct webhook *webhook = context;
     webhook->ack_wait_ms = actual->ack_wait_ms > 0 ? actual->ack_wait_ms : ACK_WAIT_DEFAULT_MS;
     webhook->has_backoff =
         actual->retry_delay_ms > 0 || webhook->definition.retry_delay_ms == WEIR_NO_RETRY_DELAY;
     webhook->extend_at = clock_now();
-}
-
-static void on_definition(void *context, const struct weir_definition *actual)
-{
-    struct webhook *webhook = context;
-    const struct weir_definition selection = {
-        .patterns = webhook->definition.patterns,
-        .patterns_count = webhook->definition.patterns_count,
-        .order = webhook->definition.order,
-    };
-    webhook->changed_option = definition_difference(&selection, actual);
-    on_tuning(webhook, actual);
 }
 
 // An existing subscription with other patterns would send events that the receiver must not see.
@@ -424,11 +410,22 @@ static void on_definition(void *context, const struct weir_definition *actual)
 static int check_definition(struct webhook *webhook)
 {
     const char *name = webhook->options->name;
-    int status = definition_find(webhook->cli, webhook->member.weir, name, on_definition, webhook);
-    if (status == 0 && webhook->changed_option) {
+    const struct weir_definition *actual;
+    int status = definition_find(webhook->cli, webhook->member.weir, name, &actual);
+    if (!actual) {
+        return status;
+    }
+    on_tuning(webhook, actual);
+    const struct weir_definition selection = {
+        .patterns = webhook->definition.patterns,
+        .patterns_count = webhook->definition.patterns_count,
+        .order = webhook->definition.order,
+    };
+    const char *changed_option = definition_difference(&selection, actual);
+    if (changed_option) {
         cli_say("subscription \"%s\" already exists with a different %s: choose another name, or "
                 "start over with `weir subscriptions delete %s'",
-                name, webhook->changed_option, name);
+                name, changed_option, name);
         return STATUS_FAILURE;
     }
     return status;
@@ -496,6 +493,8 @@ static void on_notice(struct webhook *webhook, const struct weir_notice *notice)
     if (group_member_notice(&webhook->member, notice, &status)) {
         // The unit must not restart the connector, which would create a deleted subscription again.
         begin_ending(webhook, status == STATUS_NOT_FOUND ? STATUS_FAILURE : status);
+    } else if (webhook->member.generation.has_tuning) {
+        on_tuning(webhook, &webhook->member.generation.tuning);
     } else if (kind == WEIR_NOTICE_ATTACHED) {
         on_attached(webhook);
     } else if (kind == WEIR_NOTICE_DISCONNECTED && !note_node_outage(webhook)) {
@@ -637,8 +636,7 @@ static int attach_and_follow(struct webhook *webhook)
         (status = group_member_attach(member, &webhook->attach))) {
         return status;
     }
-    member->generation.found = on_tuning;
-    member->generation.context = webhook;
+    member->follows_tuning = true;
     member->is_standby = true;
     member->asked = &options->webhook.definition.definition;
     outage_report_init(&webhook->report, member->weir, options);

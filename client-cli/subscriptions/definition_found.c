@@ -13,8 +13,7 @@ struct search {
     const struct cli *cli;
     struct weir *weir;
     struct weir_bytes name;
-    definition_found *found;
-    void *context;
+    const struct weir_definition **definition_out;
 };
 
 // A page of subscriptions behind that name, up to ours. 0 or the exit status; *last_out: where the
@@ -37,7 +36,7 @@ static int search_page(const struct search *search, struct weir_bytes after,
         int order = memcmp(row->name.data, name.data, shorter);
         buffer_clear(last_out);
         if (order == 0 && row->name.length == name.length) {
-            search->found(search->context, row->definition);
+            *search->definition_out = row->definition;
             return 0;
         }
         if (order > 0 || (order == 0 && row->name.length > name.length)) {
@@ -54,9 +53,10 @@ static int search_page(const struct search *search, struct weir_bytes after,
 }
 
 int definition_find(const struct cli *cli, struct weir *weir, const char *name,
-                    definition_found *found, void *context)
+                    const struct weir_definition **definition_out)
 {
-    struct search search = {cli, weir, weir_text(name), found, context};
+    struct search search = {cli, weir, weir_text(name), definition_out};
+    *definition_out = NULL;
     struct weir_bytes after = search.name;
     struct buffer last = {0};
     do { // all but the last character

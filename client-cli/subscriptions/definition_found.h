@@ -4,12 +4,10 @@
 #include "client-cli/common/command.h"
 #include "client/weir.h"
 
-typedef void definition_found(void *context, const struct weir_definition *definition);
-
-// Looks the subscription up and calls `found` with its definition, if there is one. 0 or the exit
-// status, after saying why.
+// Finds the subscription's definition, which is valid until the next call of the client, or NULL.
+// Returns 0, or prints the cause and returns the exit status.
 int definition_find(const struct cli *cli, struct weir *weir, const char *name,
-                    definition_found *found, void *context);
+                    const struct weir_definition **definition_out);
 
 // The first option whose value is not what the subscription has; NULL: none. Where it starts was
 // decided when it was created, and options that were not given ask for nothing.

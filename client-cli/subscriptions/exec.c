@@ -390,22 +390,12 @@ static uint32_t events_max(const struct exec_options *options)
     return (uint32_t)(options->in_flight > 0 ? options->in_flight : options->jobs);
 }
 
-static void on_tuning(void *context, const struct weir_definition *definition)
+static void on_tuning(struct exec *exec, const struct weir_definition *definition)
 {
-    struct exec *exec = context;
     exec->ack_wait_ms = definition->ack_wait_ms;
     exec->attempts = definition->attempts;
     exec->has_backoff = definition->retry_delay_ms > 0;
     exec->extend_at = clock_now();
-}
-
-static void on_definition(void *context, const struct weir_definition *definition)
-{
-    struct exec *exec = context;
-    on_tuning(exec, definition);
-    exec->key = definition->key;
-    exec->is_key_assumed = false;
-    replier_check(&exec->replier, definition);
 }
 
 // The key of the subscription, or the one that it will have. 0 or the exit status.
@@ -416,8 +406,14 @@ static int ask_key(struct exec *exec)
     if (!exec->options->is_existing) {
         replier_check(&exec->replier, &exec->options->definition.definition);
     }
-    int status = definition_find(exec->cli, exec->member.weir, exec->options->subscription,
-                                 on_definition, exec);
+    const struct weir_definition *found;
+    int status = definition_find(exec->cli, exec->member.weir, exec->options->subscription, &found);
+    if (found) {
+        on_tuning(exec, found);
+        exec->key = found->key;
+        exec->is_key_assumed = false;
+        replier_check(&exec->replier, found);
+    }
     if (status == 0 && exec->replier.err != 0) {
         cli_say("%s", exec->replier.reason.text);
         return exec->replier.err == WEIR_ERR_INVALID ? STATUS_USAGE : STATUS_FAILURE;
@@ -646,6 +642,8 @@ static void turn(struct exec *exec)
         int status;
         if (group_member_notice(&exec->member, notice, &status)) {
             finish(exec, status);
+        } else if (exec->member.generation.has_tuning) {
+            on_tuning(exec, &exec->member.generation.tuning);
         } else if (is_attached) {
             on_attached(exec, is_created);
         } else if (exec->member.is_standing_by) {
@@ -724,8 +722,7 @@ static int attach_and_follow(struct exec *exec)
         exec->attach.in_flight = exec->key == WEIR_KEY_NONE ? events_max(options) : 1;
         status = group_member_attach(&exec->member, &exec->attach);
     }
-    exec->member.generation.found = on_tuning;
-    exec->member.generation.context = exec;
+    exec->member.follows_tuning = true;
     exec->member.is_standby = options->is_standby;
     exec->member.asked = &options->definition.definition;
     if (status == 0 && open_signals(exec->signal_fd) < 0) {

@@ -24,9 +24,12 @@ static void take(struct generation *generation, const char *name, const struct w
     generation->ticket = 0;
     if (result->err == 0 && weir_result_subscription(result, &row) == 0) {
         note(generation, name, row->generation);
-        if (generation->found) {
-            generation->found(generation->context, row->definition);
-        }
+        generation->tuning = (struct weir_definition){
+            .attempts = row->definition->attempts,
+            .ack_wait_ms = row->definition->ack_wait_ms,
+            .retry_delay_ms = row->definition->retry_delay_ms,
+        };
+        generation->has_tuning = true;
     }
 }
 
@@ -39,6 +42,7 @@ void generation_ask(struct generation *generation, struct weir *weir, const char
 void generation_notice(struct generation *generation, struct weir *weir, const char *name,
                        const struct weir_notice *notice)
 {
+    generation->has_tuning = false;
     if (notice->kind == WEIR_NOTICE_ATTACHED) {
         note(generation, name, notice->attached->generation);
     } else if (notice->kind == WEIR_NOTICE_MARK && notice->mark->kind == WEIR_MARK_MOVED) {

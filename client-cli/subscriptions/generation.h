@@ -5,12 +5,11 @@
 #include "client/weir.h"
 
 struct generation {
-    struct weir_id id; // of the subscription that it is attached to; zeros: not yet
-    uint64_t ticket;   // of the question which one holds now; 0: none is open
-    bool is_due;       // it is to be asked
-    // If not NULL, gets the definition of each answer, whose options may have been changed.
-    void (*found)(void *context, const struct weir_definition *definition);
-    void *context;
+    struct weir_id id;             // of the subscription that it is attached to; zeros: not yet
+    uint64_t ticket;               // of the question which one holds now; 0: none is open
+    bool is_due;                   // it is to be asked
+    bool has_tuning;               // the last notice was an answer, and has filled `tuning`
+    struct weir_definition tuning; // only the attempts, the ack wait and the retry delay
 };
 
 // Takes every notice of a client whose attachments are all to the subscription `name`, and says it

@@ -70,9 +70,12 @@ void group_member_close(struct group_member *member)
     wakes_close(&member->wakes);
 }
 
-static void compare(void *context, const struct weir_definition *actual)
+static void compare(const struct group_member *member)
 {
-    const struct group_member *member = context;
+    const struct weir_definition *actual;
+    if (definition_find(member->cli, member->weir, member->name, &actual) != 0 || !actual) {
+        return;
+    }
     const char *option = definition_difference(member->asked, actual);
     if (option) {
         cli_say("subscription \"%s\" already exists with a different %s, which is kept; "
@@ -92,7 +95,7 @@ static void on_joined(struct group_member *member)
                    member->name);
     }
     if (member->asked && definition_difference(member->asked, &nothing)) {
-        (void)definition_find(member->cli, member->weir, member->name, compare, member);
+        compare(member);
     }
 }
 
@@ -108,7 +111,7 @@ static void on_attached(struct group_member *member, const struct weir_attached 
     } else if (member->is_lost) {
         cli_remark(cli, "connected again, continuing with subscription \"%s\"", member->name);
     }
-    if (member->generation.found && (member->is_lost || member->is_standing_by)) {
+    if (member->follows_tuning && (member->is_lost || member->is_standing_by)) {
         generation_ask(&member->generation, member->weir, member->name);
     }
     if (member->is_standing_by) {

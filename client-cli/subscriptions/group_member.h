@@ -27,7 +27,8 @@ struct group_member {
     int signal_fd;
     struct weir_attach_options attach; // of the first place
     bool is_standby;     // set by the caller: if the group has no room, ask again until it has
-    bool is_standing_by; // it has no place for that reason
+    bool follows_tuning; // set by the caller: ask for the options again after a reconnection
+    bool is_standing_by; // it has no place, because the group has no room
     bool has_created;    // the subscription
     bool is_full;        // fewer places than it asked for, and that was said
     bool is_leaving;

@@ -261,26 +261,14 @@ static int turn(struct replay *replay, int *status_out)
     return group_member_notice(&replay->member, notice, status_out) ? STEP_DONE : 0;
 }
 
-struct reading {
-    const char *name;
-    bool is_other;
-};
-
-static void note_reading(void *context, const struct weir_definition *definition)
-{
-    struct reading *reading = context;
-    reading->is_other = definition->patterns_count > 0 || definition->names_count != 1 ||
-                        strcmp(definition->names[0], reading->name) != 0;
-}
-
 // Somebody's own subscription may have that name: its events are not ours to acknowledge. 0 or the
 // exit status.
 static int check_progress(const struct replay *replay)
 {
-    struct reading reading = {.name = replay->parked_name};
-    int status = definition_find(replay->cli, replay->member.weir, replay->progress.text,
-                                 note_reading, &reading);
-    if (status == 0 && reading.is_other) {
+    const struct weir_definition *found;
+    int status = definition_find(replay->cli, replay->member.weir, replay->progress.text, &found);
+    if (found && (found->patterns_count > 0 || found->names_count != 1 ||
+                  strcmp(found->names[0], replay->parked_name) != 0)) {
         cli_say("a replay keeps its position in a subscription called \"%s\", but one of that name "
                 "exists and reads other events; nothing was replayed",
                 replay->progress.text);
@@ -393,12 +381,6 @@ static int only_say(struct replay *replay, struct output *output)
 
 // --- Both --------------------------------------------------------------------------------------
 
-static void on_definition(void *context, const struct weir_definition *definition)
-{
-    (void)definition;
-    *(bool *)context = true;
-}
-
 // Whether there is anything to put back; if not, a name that nobody knows is an error. 0 or the
 // exit status.
 static int look(struct replay *replay, bool *has_parked_out)
@@ -409,15 +391,15 @@ static int look(struct replay *replay, bool *has_parked_out)
     const struct weir_event *event;
     const char *name = replay->options->name;
     uint64_t ticket = 0;
-    bool is_known = false;
+    const struct weir_definition *found;
     int err = weir_last(replay->member.weir, 1, &options, &ticket);
     int status = cli_result(replay->cli, replay->member.weir, err, ticket, &result);
     *has_parked_out = status == 0 && weir_result_event(result, &event) == 0;
     if (status != 0 || *has_parked_out) {
         return status;
     }
-    status = definition_find(replay->cli, replay->member.weir, name, on_definition, &is_known);
-    if (status == 0 && !is_known) {
+    status = definition_find(replay->cli, replay->member.weir, name, &found);
+    if (status == 0 && !found) {
         cli_say("there is no subscription \"%s\", and no parked events have that name", name);
         return STATUS_NOT_FOUND;
     }
