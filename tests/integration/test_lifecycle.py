@@ -236,7 +236,7 @@ def the_systemd_units_are_valid_and_hardened(_):
         raise Skip("systemd-analyze is not installed")
     units = sorted(glob.glob(os.path.join(ROOT, "deploy", "systemd", "*.service")))
     names = [os.path.basename(unit) for unit in units]
-    expected = ["backup@", "export@", "link@", "prepare@", "server", "server@"]
+    expected = "backup@ connect@ export@ link@ prepare@ project@ server server@".split()
     expect_equal(names, [f"weir-{name}.service" for name in expected])
     for unit in units:
         result = subprocess.run(
