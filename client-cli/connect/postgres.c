@@ -376,7 +376,7 @@ static enum run_outcome postgres_prepare(struct database *database, const char *
         api.PQsendPrepare(postgres->connection, name_statement(statement, name), sql, 0, NULL);
     enum run_outcome outcome = finish_command(postgres, check_call(postgres, sent), NULL, NULL);
     if (outcome) {
-        return outcome == RUN_MISFIT ? RUN_STOP : outcome; // a bad literal is no event's fault
+        return outcome == RUN_MISFIT ? RUN_STOP : outcome; // no event has caused this error
     }
     *statement_out = statement;
     return RUN_OK;

@@ -1,4 +1,4 @@
-// What the loops and adapters of a connector share: outcomes, retries and the connection to weir.
+// The outcomes, retries and connection to weir that a connector's loops and adapters share.
 //
 // A connector works in attempts. Each connects to both sides and reads the stored position, so an
 // outage, an unknown outcome and a restart all take the same path.
