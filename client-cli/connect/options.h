@@ -21,7 +21,7 @@ struct connect_options {
     const char *file;         // of a projection
     const char *table;        // the ready-made table or the outbox: [a-z_][a-z0-9_]{0,47}
     uint64_t keep_sent_ms;    // of an outbox
-    const char *into;         // the prefix of new events' namespaces; "" if there is none
+    const char *into;         // the prefix of new events' namespaces; may be empty
     bool appends_key;         // --key-in-namespace
     const char *kafka_config; // a file of librdkafka's properties
     const char *remote_ca;    // a file of authorities, for RabbitMQ and webhooks

@@ -32,7 +32,7 @@ struct parameter {
 int parameter_take(const char **rest, struct parameter *parameter_out,
                    struct reason *reason) MUST_CHECK;
 
-// Returns the value of the attribute `type`. Its data is NULL if there is none.
+// Returns the value of the attribute `type`. Its data is NULL if the event has no type.
 struct bytes parameter_type_of(const struct weir_event *event);
 
 // Memory that is reused from event to event. Zero-initialised is valid.
