@@ -36,6 +36,11 @@ def the_examples_of_programs_print_what_the_page_shows(folder: str) -> None:
 
 
 @test
+def the_examples_of_signed_programs_print_what_the_page_shows(folder: str) -> None:
+    run_page(folder, "signed-programs.md")
+
+
+@test
 def the_examples_of_redis_print_what_the_page_shows(folder: str) -> None:
     run_page(folder, "redis.md")
 
