@@ -1,36 +1,20 @@
 // weir-server: reads its configuration, raises its limits, and runs.
 #include <argp.h>
-#include <fcntl.h>
-#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "server/admin_token.h"
 #include "server/config/cgroup.h"
 #include "server/config/config.h"
-#include "server/net/tls.h"
+#include "server/process.h"
 #include "server/receive_backup.h"
 #include "server/repair.h"
 #include "server/run.h"
+#include "server/server.h"
 #include "server/temporary_directory.h"
 
 enum { EXIT_USAGE = 2, FILES_ENOUGH = 1000000 };
-
-// The next file that is opened gets the lowest free number. If that is the one of standard error,
-// what is logged goes into the data.
-static void fill_standard_files(void)
-{
-    int fd;
-    do {
-        fd = open("/dev/null", O_RDWR);
-    } while (fd >= 0 && fd <= STDERR_FILENO);
-    if (fd >= 0) {
-        close(fd);
-    }
-}
 
 // Every connection is an open file: as many as the system allows without asking.
 static uint64_t raise_files_max(void)
@@ -45,36 +29,6 @@ static uint64_t raise_files_max(void)
         limit.rlim_cur = before;
     }
     return limit.rlim_cur < FILES_ENOUGH ? limit.rlim_cur : FILES_ENOUGH;
-}
-
-static unsigned count_cores(void)
-{
-    cpu_set_t cores;
-    if (sched_getaffinity(0, sizeof cores, &cores) == 0) {
-        return (unsigned)CPU_COUNT(&cores);
-    }
-    long count = sysconf(_SC_NPROCESSORS_ONLN);
-    return count > 0 ? (unsigned)count : 1;
-}
-
-// What the files that the configuration names hold is a part of it.
-static int check_files(const struct config *config, struct reason *reason)
-{
-    struct tls_context *tls = NULL;
-    if (config->tls_certificate_file[0] != '\0' &&
-        tls_context_new(config->tls_certificate_file, config->tls_key_file, &tls, reason) != 0) {
-        return ERR_INVALID;
-    }
-    tls_context_free(tls);
-    uint8_t hash[HMAC_LENGTH];
-    if (config_has_admin_token(config) && admin_token_read(config, hash, reason) != 0) {
-        return ERR_INVALID;
-    }
-    uint8_t secret[CONFIG_SECRET_BYTES_MAX];
-    size_t length;
-    int err = config_read_secret(config, secret, &length, reason);
-    explicit_bzero(secret, sizeof secret);
-    return err;
 }
 
 // Runs at exit, because --help and --version end the program inside argp.
@@ -108,12 +62,12 @@ int main(int argc, char **argv)
 {
     static struct config config;
     struct reason reason = {0};
-    fill_standard_files();
+    process_fill_standard_files();
     if (atexit(check_output) != 0) {
         return EXIT_FAILURE;
     }
     argp_err_exit_status = EXIT_USAGE;
-    struct machine machine = {.cores = count_cores(), .files_max = raise_files_max()};
+    struct machine machine = {.cores = process_count_cores(), .files_max = raise_files_max()};
     if (config_load(&config, argc, argv, environ, &reason) != 0) {
         if (reason.text[0] != '\0') {
             fprintf(stderr, "weir-server: %s\n", reason.text);
@@ -125,7 +79,7 @@ int main(int argc, char **argv)
     if (config.receives_backup) {
         return receive_backup(&config);
     }
-    if (check_files(&config, &reason) != 0) {
+    if (server_check_files(&config, &reason) != 0) {
         fprintf(stderr, "weir-server: %s\n", reason.text);
         return EXIT_USAGE;
     }

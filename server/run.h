@@ -1,4 +1,4 @@
-// Builds a node from its configuration, runs it until it is told to stop, and takes it apart.
+// Runs a node as the whole process, until a signal stops it.
 #pragma once
 
 struct config;

@@ -1,8 +1,6 @@
-// What the main thread does while a node runs: it waits for signals and for the net, tells systemd
-// that everything is alive, and returns freed memory to the system.
+// Watches a running node for stalls and fatal errors, and stops it in good order.
 #pragma once
 
-#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -13,6 +11,8 @@ struct node;
 struct store;
 struct store_threads;
 
+enum { SUPERVISOR_PERIOD_MS_DEFAULT = 10000 };
+
 struct supervisor {
     struct net *net;
     struct certificate_watch *certificate_watch; // NULL: no certificate
@@ -20,25 +20,27 @@ struct supervisor {
     struct store *store;
     struct store_threads *threads;
     struct logger *logger;
-    uint64_t memory_budget_bytes;
-    int64_t stop_delay_ms; // how long the node goes on serving after the signal to stop
-    int signal_fd;
-    int started_fd; // tells the thread `start` that the start is over
-    bool is_starting;
-    pthread_t start;
+    int64_t stop_delay_ms; // how long the node goes on serving after supervisor_stop
+    int64_t period_ms;     // between two checks
+    bool is_watched;       // by systemd, which restarts a node that hangs
+
+    int64_t next_ms; // of the next check
+    bool is_stopping;
+    bool has_complained_of_loop;
+    bool has_complained_of_disk;
+    int refusal; // of the store, as last logged
 };
 
-// Blocks the signals that the supervisor takes, in this thread and those that it will start. From
-// here until supervisor_end_start, SIGTERM and SIGINT end the process at once, with 0, whatever the
-// start is waiting for. ERR_IO.
-int supervisor_init(struct supervisor *supervisor);
-// Before the first client is served: from here on signals wait for supervisor_run.
-void supervisor_end_start(struct supervisor *supervisor);
-void supervisor_deinit(struct supervisor *supervisor);
-
-// Why supervisor_run has returned.
-enum supervisor_end {
-    SUPERVISOR_STOPPED, // a signal asked for it, and every loop has ended
-    SUPERVISOR_FATAL,   // the store cannot commit any more; it is logged
+enum supervisor_event {
+    SUPERVISOR_READABLE, // the caller's descriptor
+    SUPERVISOR_ALIVE,    // every loop has answered in the last period
+    SUPERVISOR_STOPPED,  // every loop has ended
 };
-enum supervisor_end supervisor_run(struct supervisor *supervisor);
+
+// Watches the node and `fd` (-1: none) until the next event. If the store cannot commit any more,
+// it logs why and ends the process with status 1.
+enum supervisor_event supervisor_wait(struct supervisor *supervisor, int fd);
+
+// Logs `cause`, waits for the stop delay and for requests under way, and tells the loops to end.
+// Call it at most once.
+void supervisor_stop(struct supervisor *supervisor, const char *cause);

@@ -24,6 +24,7 @@ struct logger {
     struct logger_part parts[LOGGER_PARTS_MAX];
     unsigned parts_count;
     bool is_journal;
+    struct logger_sink sink;
     int fd;
     char *path; // NULL: stderr
 };
@@ -67,10 +68,12 @@ int logger_open(const struct logger_config *config, struct logger **logger_out,
     if (logger->parts_count > 0) {
         memcpy(logger->parts, config->parts, logger->parts_count * sizeof *config->parts);
     }
-    if (strcmp(config->dest, "journal") == 0) {
-        logger->is_journal = true;
-    } else if (strcmp(config->dest, "stderr") == 0) {
-        logger->is_journal = stderr_is_journal();
+    bool is_journal = strcmp(config->dest, "journal") == 0;
+    bool is_stderr = is_journal || strcmp(config->dest, "stderr") == 0;
+    if (is_stderr && config->sink != NULL) {
+        logger->sink = *config->sink;
+    } else if (is_stderr) {
+        logger->is_journal = is_journal || stderr_is_journal();
     } else {
         logger->path = strdup(config->dest);
         int err = logger->path == NULL ? reason_set(reason, ERR_MEMORY, "out of memory")
@@ -191,10 +194,14 @@ void logger_write_list(void *context, enum log_level level, const char *part, co
     errno = saved; // for %m
     message_format_list(line + length, sizeof line - 1 - length, format, arguments);
     utf8_clean(line + length); // it may quote clients and other nodes
-    length += strlen(line + length);
-    line[length++] = '\n';
-    ssize_t done = write(logger->fd, line, length);
-    (void)done; // there is nobody to tell
+    if (logger->sink.write != NULL) {
+        logger->sink.write(logger->sink.context, level, part, line + length);
+    } else {
+        length += strlen(line + length);
+        line[length++] = '\n';
+        ssize_t done = write(logger->fd, line, length);
+        (void)done; // there is nobody to tell
+    }
     errno = saved;
 }
 

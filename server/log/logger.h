@@ -18,12 +18,19 @@ struct logger_part {
     enum log_level level;
 };
 
+// Gets each message without its time and newline, on any thread.
+struct logger_sink {
+    void (*write)(void *context, enum log_level level, const char *part, const char *text);
+    void *context;
+};
+
 struct logger_config {
     enum log_level level;            // of parts that have none of their own
     const struct logger_part *parts; // copied
     unsigned parts_count;
     const char *dest; // "stderr" (the journal's form when stderr is the journal), "journal" (the
                       // same, always), or the path of a file that is appended to; copied
+    const struct logger_sink *sink; // replaces stderr and the journal, unless NULL; copied
 };
 
 struct logger;

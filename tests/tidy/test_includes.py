@@ -183,6 +183,7 @@ PUBLIC_HEADERS = ("client/weir.h", "client/weir/")
 SERVER_ROOT_FILES = {
     f"server/{name}.{ending}"
     for name in ("main", "run", "node_storage", "backup_intake", "receive_backup", "supervisor")
+    + ("process", "server")
     + ("admin_token", "certificate_watch", "process_memory", "temporary_directory", "turn")
     + ("repair",)
     for ending in "ch"
