@@ -27,6 +27,9 @@
 
 enum { SIGNAL_PARENT_DIED = SIGUSR1, REPORT_FD = 3, STATUS_CANNOT_RUN = 127 };
 
+// The bytes on REPORT_FD: at most one proof, then the end, which a struct keeper_report follows.
+enum { MESSAGE_PROOF = 1, MESSAGE_END };
+
 // Returns the parent of the process, or 0 if the process is gone.
 static pid_t read_parent(pid_t pid)
 {
@@ -89,6 +92,8 @@ struct running_pipeline {
     int feed_fd;
     uint64_t stop_timeout_ms;
     bool is_stopping;
+    bool awaits_signal; // from `weir exec`, as the proof of a handler
+    struct instant good_at;
     struct instant terminate_at; // for the main stage
     struct instant kill_at;
     struct keeper_report report;
@@ -176,6 +181,7 @@ static void begin_stop(struct running_pipeline *running)
         return;
     }
     running->is_stopping = true;
+    running->good_at = INSTANT_NEVER;
     int64_t timeout_ms = (int64_t)running->stop_timeout_ms;
     running->kill_at = instant_add(clock_now(), duration_ms(timeout_ms));
     running->terminate_at = clock_now();
@@ -229,6 +235,24 @@ static void reap_stages(struct running_pipeline *running)
     }
 }
 
+static void send_message(uint8_t message)
+{
+    (void)!write(REPORT_FD, &message, 1);
+}
+
+// `number` is the signal that was just taken. Another one may have overtaken that of the proof.
+static void check_proof(struct running_pipeline *running, int number)
+{
+    sigset_t pending;
+    bool has_signal = number == TRIAL_SIGNAL_PASSED ||
+                      (sigpending(&pending) == 0 && sigismember(&pending, TRIAL_SIGNAL_PASSED));
+    if (running->awaits_signal ? has_signal : instant_reached(running->good_at, clock_now())) {
+        running->awaits_signal = false;
+        running->good_at = INSTANT_NEVER;
+        send_message(MESSAGE_PROOF);
+    }
+}
+
 // Returns when all stages have ended, or must be killed.
 static void watch_stages(struct running_pipeline *running, const sigset_t *signals)
 {
@@ -243,13 +267,15 @@ static void watch_stages(struct running_pipeline *running, const sigset_t *signa
                 (void)kill(pids[STAGE_MAIN], SIGTERM); // it has not made its group yet
             }
         }
-        int64_t ms = clock_timeout_ms(instant_earlier(running->terminate_at, running->kill_at));
+        struct instant next = instant_earlier(running->terminate_at, running->kill_at);
+        int64_t ms = clock_timeout_ms(instant_earlier(next, running->good_at));
         struct timespec timeout = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
         int number = sigtimedwait(signals, NULL, ms < 0 ? NULL : &timeout);
         if (number == SIGNAL_PARENT_DIED) {
             return;
         }
         reap_stages(running);
+        check_proof(running, number);
         if (number == SIGTERM) {
             begin_stop(running);
         }
@@ -275,12 +301,16 @@ static void become_keeper(pid_t parent, int report_fd)
 }
 
 static _Noreturn void run_keeper(const struct pipeline *pipeline, char *const *environment,
-                                 uint64_t stop_timeout_ms, const sigset_t *signals)
+                                 struct keeper_times times, const sigset_t *signals)
 {
     struct running_pipeline running = {
         .input_fd = -1,
         .feed_fd = -1,
-        .stop_timeout_ms = stop_timeout_ms,
+        .stop_timeout_ms = times.stop_timeout_ms,
+        .awaits_signal = pipeline->is_handler,
+        .good_at = pipeline->is_handler
+                       ? INSTANT_NEVER
+                       : instant_add(clock_now(), duration_ms((int64_t)times.warm_up_ms)),
         .terminate_at = INSTANT_NEVER,
         .kill_at = INSTANT_NEVER,
         .report = {.stage = STAGE_MAIN, .wait_status = W_EXITCODE(0, SIGKILL)},
@@ -289,6 +319,7 @@ static _Noreturn void run_keeper(const struct pipeline *pipeline, char *const *e
         watch_stages(&running, signals);
     } else {
         cli_say("cannot start a process: %s", strerror(errno));
+        running.report.stage = STAGES_COUNT;
         running.report.wait_status = W_EXITCODE(STATUS_CANNOT_RUN, 0);
     }
     bool loses_lines = running.pids[STAGE_OUTPUT] > 0 && running.report.stage == STAGE_MAIN &&
@@ -299,6 +330,7 @@ static _Noreturn void run_keeper(const struct pipeline *pipeline, char *const *e
     }
     kill_descendants(NULL, 0);
     close_input(&running);
+    send_message(MESSAGE_END);
     (void)!write(REPORT_FD, &running.report, sizeof running.report);
     _exit(STATUS_OK);
 }
@@ -306,10 +338,11 @@ static _Noreturn void run_keeper(const struct pipeline *pipeline, char *const *e
 // --- In the parent -----------------------------------------------------------------------------
 
 int keeper_start(struct keeper *keeper, const struct pipeline *pipeline, char *const *environment,
-                 uint64_t stop_timeout_ms, struct reason *reason)
+                 struct keeper_times times, struct reason *reason)
 {
     assert(keeper->pid == 0 && pipeline->stages[STAGE_MAIN].path);
-    static const int numbers[] = {SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGNAL_PARENT_DIED};
+    static const int numbers[] = {
+        SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGNAL_PARENT_DIED, TRIAL_SIGNAL_PASSED};
     sigset_t signals;
     sigset_t before;
     sigemptyset(&signals);
@@ -325,7 +358,7 @@ int keeper_start(struct keeper *keeper, const struct pipeline *pipeline, char *c
     pid_t pid = fork();
     if (pid == 0) {
         become_keeper(parent, ends[1]);
-        run_keeper(pipeline, environment, stop_timeout_ms, &signals);
+        run_keeper(pipeline, environment, times, &signals);
     }
     int error = errno;
     (void)sigprocmask(SIG_SETMASK, &before, NULL);
@@ -342,6 +375,13 @@ void keeper_stop(const struct keeper *keeper)
 {
     assert(keeper->pid > 0);
     (void)kill(keeper->pid, SIGTERM);
+}
+
+bool keeper_take_proof(const struct keeper *keeper)
+{
+    assert(keeper->pid > 0);
+    uint8_t message;
+    return read(keeper->fd, &message, 1) == 1 && message == MESSAGE_PROOF;
 }
 
 struct keeper_report keeper_finish(struct keeper *keeper)

@@ -168,14 +168,22 @@ static int check_signature(struct bytes text, struct bytes encoded,
     return 0;
 }
 
-int manifest_verify(const struct weir_event *event, const struct manifest_policy *policy,
+struct signed_parts signed_parts_of_event(const struct weir_event *event)
+{
+    return (struct signed_parts){
+        .signature = find_attribute(event, SIGNATURE_ATTRIBUTE),
+        .manifest = find_attribute(event, MANIFEST_ATTRIBUTE),
+        .file = bytes_from(event->data),
+    };
+}
+
+int manifest_verify(struct signed_parts parts, const struct manifest_policy *policy,
                     struct manifest *manifest_out, struct program_version *version_out,
                     struct reason *reason)
 {
     assert(policy->cluster[0] && policy->name[0]);
-    struct bytes text = find_attribute(event, MANIFEST_ATTRIBUTE);
-    int err =
-        check_signature(text, find_attribute(event, SIGNATURE_ATTRIBUTE), policy->trusted, reason);
+    struct bytes text = parts.manifest;
+    int err = check_signature(text, parts.signature, policy->trusted, reason);
     if (err != 0) {
         return err;
     }
@@ -192,12 +200,11 @@ int manifest_verify(const struct weir_event *event, const struct manifest_policy
         return reason_set(reason, ERR_DENIED, "it was signed for another program, %s", name);
     }
     char digest[DIGEST_TEXT_SIZE];
-    if (digest_format(bytes_from(event->data), digest) != 0 ||
-        digest_format(text, version_out->digest) != 0) {
+    if (digest_format(parts.file, digest) != 0 || digest_format(text, version_out->digest) != 0) {
         return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
     }
     const char *signed_digest = manifest_get(manifest_out, MANIFEST_SHA256);
-    if (signed_digest ? strcmp(digest, signed_digest) != 0 : event->data.length > 0) {
+    if (signed_digest ? strcmp(digest, signed_digest) != 0 : parts.file.length > 0) {
         return reason_set(reason, ERR_DENIED, "its data is not the file that was signed");
     }
     return 0;

@@ -77,8 +77,17 @@ struct manifest_policy {
     const char *name;
 };
 
-// Checks the event's signature, cluster, name and data. ERR_DENIED or ERR_MEMORY with a reason; the
+// Views of the parts of a version. A missing part is empty.
+struct signed_parts {
+    struct bytes signature;
+    struct bytes manifest;
+    struct bytes file;
+};
+
+struct signed_parts signed_parts_of_event(const struct weir_event *event);
+
+// Checks the signature, cluster, name and file. ERR_DENIED or ERR_MEMORY with a reason; the
 // outputs are then undefined.
-int manifest_verify(const struct weir_event *event, const struct manifest_policy *policy,
+int manifest_verify(struct signed_parts parts, const struct manifest_policy *policy,
                     struct manifest *manifest_out, struct program_version *version_out,
                     struct reason *reason) MUST_CHECK;

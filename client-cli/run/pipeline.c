@@ -48,11 +48,14 @@ static void add_subscription(struct stage *stage, const char *name, const char *
 }
 
 static void add_handler(struct pipeline *pipeline, const struct manifest *manifest,
-                        const struct connection_options *connection)
+                        enum trial trial, const struct connection_options *connection)
 {
+    static const char *const TRIALS[] = {
+        [TRIAL_WATCH] = "watch", [TRIAL_EXIT] = "exit", [TRIAL_RETURN] = "return"};
     struct stage *stage = &pipeline->stages[STAGE_MAIN];
     begin_weir_command(stage, "exec", manifest, connection);
     add_subscription(stage, pipeline->subscription, manifest_get(manifest, MANIFEST_ON), manifest);
+    add_option(stage, "--x-trial", TRIALS[trial]);
     add_option(stage, "--jobs", manifest_get(manifest, MANIFEST_JOBS));
     add_option(stage, "--timeout", manifest_get(manifest, MANIFEST_TIMEOUT));
     if (manifest_get(manifest, MANIFEST_REPLY)) {
@@ -88,10 +91,10 @@ static void add_line_stages(struct pipeline *pipeline, const struct manifest *ma
 }
 
 int pipeline_init(struct pipeline *pipeline, const struct manifest *manifest, const char *program,
-                  const struct connection_options *connection)
+                  enum trial trial, const struct connection_options *connection)
 {
-    *pipeline = (struct pipeline){0};
     bool is_handler = manifest_get(manifest, MANIFEST_ON);
+    *pipeline = (struct pipeline){.is_handler = is_handler};
     const char *pattern = manifest->values[is_handler ? MANIFEST_ON : MANIFEST_INPUT];
     char digest[DIGEST_TEXT_SIZE];
     int err = digest_format(bytes_of_text(pattern), digest);
@@ -101,7 +104,7 @@ int pipeline_init(struct pipeline *pipeline, const struct manifest *manifest, co
     snprintf(pipeline->subscription, sizeof pipeline->subscription, "run.%.64s.%.8s",
              manifest->values[MANIFEST_NAME], digest);
     if (is_handler) {
-        add_handler(pipeline, manifest, connection);
+        add_handler(pipeline, manifest, trial, connection);
     } else {
         add_line_stages(pipeline, manifest, connection);
         pipeline->stages[STAGE_MAIN].path = program;

@@ -4,9 +4,10 @@
 
 #include "client-cli/common/connection_options.h"
 #include "client-cli/run/manifest.h"
+#include "client-cli/subscriptions/trial.h"
 
 enum stage_role { STAGE_INPUT, STAGE_MAIN, STAGE_OUTPUT, STAGES_COUNT };
-enum { STAGE_ARGUMENTS_MAX = 32 };
+enum { STAGE_ARGUMENTS_MAX = 34 };
 
 struct stage {
     const char *path; // of the executable; NULL: the pipeline does not have this stage
@@ -17,10 +18,11 @@ struct stage {
 // It points into itself and into the arguments of pipeline_init.
 struct pipeline {
     struct stage stages[STAGES_COUNT];
+    bool is_handler; // the main stage is `weir exec`
     char subscription[PROGRAM_NAMESPACE_SIZE];
     char reply_option[PATTERN_BYTES_MAX + 16];
 };
 
-// `program` is the path of the program's file. ERR_MEMORY.
+// `program` is the path of the program's file. `trial` applies to a handler. ERR_MEMORY.
 int pipeline_init(struct pipeline *pipeline, const struct manifest *manifest, const char *program,
-                  const struct connection_options *connection) MUST_CHECK;
+                  enum trial trial, const struct connection_options *connection) MUST_CHECK;

@@ -72,7 +72,7 @@ static void note_version(struct publication *publication, const struct weir_even
         publication->claimed_max = claimed;
     }
     if (claimed > publication->own_max &&
-        manifest_verify(event, &policy, &manifest, &version, NULL) == 0) {
+        manifest_verify(signed_parts_of_event(event), &policy, &manifest, &version, NULL) == 0) {
         publication->own_max = version.number;
     }
 }
@@ -174,6 +174,12 @@ static int publish_next_version(struct publication *publication)
                 publication->namespace, publication->claimed_max);
     } else if (is_removal && publication->claimed_max == 0) {
         cli_say("this node has no earlier version of %s: check the name", name);
+    }
+    if (publication->claimed_max > 0 && manifest_get(publication->manifest, MANIFEST_FROM)) {
+        cli_remark(publication->cli,
+                   "--from applies only to a new subscription: if %s has run with this pattern, it "
+                   "goes on where it stopped; `weir subscriptions reset' moves it",
+                   name);
     }
     return STATUS_OK;
 }

@@ -1,16 +1,18 @@
 // The options of `weir run`. `add` checks them as `weir exec` would, so that a mistake shows where
 // it is made, and not later on every machine that serves the program.
 
+#include "client-cli/common/ambiguous_id.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/run/pipeline.h"
+#include "client-cli/run/program_list.h"
 #include "client-cli/run/publish.h"
 #include "client-cli/run/serve.h"
 #include "client-cli/subscriptions/exec_options.h"
 #include "proto/model/glob.h"
 #include "proto/text/calendar.h"
 
-enum run_action { ACTION_ADD, ACTION_REMOVE, ACTION_SERVE };
+enum run_action { ACTION_ADD, ACTION_REMOVE, ACTION_SERVE, ACTION_LIST };
 
 static const struct action actions[] = {
     [ACTION_ADD] = {"add", "NAME FILE --sign-key FILE", "store a signed version of a program"},
@@ -18,10 +20,11 @@ static const struct action actions[] = {
                        "store a signed version that stops a program"},
     [ACTION_SERVE] = {"serve", "NAME... --trust FILE",
                       "run the newest trusted version of each program"},
+    [ACTION_LIST] = {"list", "[NAME...]", "show the programs, and their last state on each host"},
     {0},
 };
 
-enum { STOP_TIMEOUT_DEFAULT_MS = 10000 };
+enum { STOP_TIMEOUT_DEFAULT_MS = 10000, WARM_UP_DEFAULT_MS = 10000 };
 
 static const struct option_group handler_group = {"To run the program once for each event",
                                                   FOR(ACTION_ADD)};
@@ -34,6 +37,8 @@ struct run_options {
     enum run_action action;
     const char *key_path;
     const char *program_path;
+    const char *from_id; // as it was typed
+    enum format format;
     struct manifest manifest;
     struct serve_options serve; // its names are those of every action
 };
@@ -83,7 +88,8 @@ static void add_name(struct serve_options *serve, const char *name, struct optio
 static void parse_operand(void *input, const char *argument, struct option_parser *parser)
 {
     struct run_options *options = input;
-    if (parser->action == ACTION_SERVE || options->serve.names_count == 0) {
+    if (parser->action == ACTION_SERVE || parser->action == ACTION_LIST ||
+        options->serve.names_count == 0) {
         add_name(&options->serve, argument, parser);
     } else if (parser->action == ACTION_ADD && !options->program_path) {
         options->program_path = argument;
@@ -99,7 +105,8 @@ static void check_handler(const struct run_options *options, struct option_parse
 {
     struct cli scratch = {0};
     struct pipeline pipeline;
-    if (pipeline_init(&pipeline, &options->manifest, "program", &scratch.connection) != 0) {
+    if (pipeline_init(&pipeline, &options->manifest, "program", TRIAL_NONE, &scratch.connection) !=
+        0) {
         argp_failure(parser->state, STATUS_FAILURE, 0, "%s", err_text(ERR_MEMORY));
     }
     struct stage *stage = &pipeline.stages[STAGE_MAIN];
@@ -139,7 +146,8 @@ static void check_lines(const struct run_options *options, struct option_parser 
 static void check_add(const struct run_options *options, struct option_parser *parser)
 {
     const char *handler = option_given(parser, &handler_group);
-    const char *lines = option_given(parser, &lines_group);
+    const char *lines =
+        option_value(parser, "output") ? "--output" : option_given(parser, &lines_group);
     const char *events = option_given(parser, &events_group);
     if (!options->program_path) {
         option_refuse(parser, "missing FILE: the program to add");
@@ -168,10 +176,31 @@ static void check_add(const struct run_options *options, struct option_parser *p
     }
 }
 
+// The meaning of --output depends on the action, which is known only after the options.
+static void apply_output(struct run_options *options, struct option_parser *parser)
+{
+    static const struct option_row format_row = {
+        AS_FORMAT(struct run_options, format, report_formats)};
+    const char *text = option_value(parser, "output");
+    if (!text) {
+        return;
+    }
+    parser->label = "--output";
+    if (parser->action == ACTION_LIST) {
+        option_store(&format_row, options, text, parser);
+    } else {
+        set_field(options, MANIFEST_OUTPUT, option_namespace(text, parser), parser->label, parser);
+    }
+}
+
 static void check_action(void *input, struct option_parser *parser)
 {
     struct run_options *options = input;
     options->action = (enum run_action)parser->action;
+    apply_output(options, parser);
+    if (parser->action == ACTION_LIST) {
+        return;
+    }
     if (options->serve.names_count == 0) {
         option_refuse(parser, "missing NAME of a program");
     }
@@ -232,15 +261,25 @@ static void set_reply_errors(void *input, const char *text, struct option_parser
     set_field(input, MANIFEST_REPLY_ERRORS, "yes", parser->label, parser);
 }
 
-static void set_output(void *input, const char *text, struct option_parser *parser)
+static void check_output(void *input, const char *text, struct option_parser *parser)
 {
-    set_field(input, MANIFEST_OUTPUT, option_namespace(text, parser), parser->label, parser);
+    if (strcmp(text, "json") != 0 && strcmp(text, "human") != 0) {
+        (void)option_namespace(text, parser);
+    }
 }
 
 static void set_from(void *input, const char *text, struct option_parser *parser)
 {
-    if (strcmp(text, "beginning") != 0 && strcmp(text, "end") != 0) {
-        option_refuse(parser, "--from: '%s' is not beginning or end; for a time, use --since",
+    struct run_options *options = input;
+    struct weir_id id;
+    char digits[WEIR_ID_TEXT_SIZE];
+    if (weir_id_parse(text, &id, NULL) == 0) {
+        options->from_id = text;
+        weir_id_format(definition_options_start_id(text, "--from", parser), digits);
+        text = digits;
+    } else if (strcmp(text, "beginning") != 0 && strcmp(text, "end") != 0) {
+        option_refuse(parser,
+                      "--from: '%s' is not beginning, end or an event ID; for a time, use --since",
                       text);
     }
     set_field(input, MANIFEST_FROM, text, parser->label, parser);
@@ -295,11 +334,12 @@ static const struct option_row rows[] = {
     {"input", 0, "PATTERN", &lines_group,
      "Write matching events to its standard input. It gets the data of each, and a newline",
      .set = set_input, .complete = COMPLETE_NAMESPACE, .is_usual = true},
-    {"output", 0, "NS", &lines_group, "Store each line of its standard output as an event",
-     .set = set_output, .complete = COMPLETE_NAMESPACE, .is_usual = true},
+    {"output", 'o', "NS|FORMAT", NULL, "Store the program's lines in NS, or list as json",
+     .actions = FOR(ACTION_ADD) | FOR(ACTION_LIST), .complete = COMPLETE_NAMESPACE,
+     .set = check_output, .is_once = true, .is_usual = true},
     {"from", 0, "WHERE", &events_group,
-     "Start at the beginning of the log (the default), or at its end when the program is first "
-     "served",
+     "Start at the beginning of the log (the default), at an event ID, or at the end when the "
+     "program is first served",
      .set = set_from, .choices = start_choices},
     {"since", 0, "TIME", &events_group,
      "Start at a time: now, 10m (ago), yesterday or 2026-11-21T10:00:00Z", .set = set_since},
@@ -308,14 +348,17 @@ static const struct option_row rows[] = {
      "is namespace, N (the first N components of the namespace), attribute:NAME, or none (default: "
      "none)",
      .set = set_group_key, .choices = group_key_choices},
-    {"trust", 0, "FILE", &serve_group,
-     "Run versions that these public keys (PEM) signed; repeatable", .set = add_trust,
-     .complete = COMPLETE_FILE, .is_usual = true},
+    {"trust", 0, "FILE", NULL, "Accept versions that these public keys (PEM) signed; repeatable",
+     .set = add_trust, .actions = FOR(ACTION_SERVE) | FOR(ACTION_LIST), .complete = COMPLETE_FILE,
+     .is_usual = true},
     {"state-dir", 0, "DIR", &serve_group,
      "Keep the programs and their version numbers here (default: weir/run in $XDG_STATE_HOME or "
      "~/.local/state)",
      AS_TEXT(struct run_options, serve.state_dir), .complete = COMPLETE_DIRECTORY,
      .is_usual = true},
+    {"warm-up", 0, "DURATION", &serve_group,
+     "A version without --on is good once it has run this long (default: 10s)",
+     AS_DURATION(struct run_options, serve.warm_up_ms, 1, INT32_MAX)},
     {"stop-timeout", 0, "DURATION", &serve_group,
      "Kill a program that takes longer to stop (default: 10s)",
      AS_DURATION(struct run_options, serve.stop_timeout_ms, 1, INT32_MAX)},
@@ -331,7 +374,7 @@ static const struct syntax run_syntax = {
     .description = "Distribute small programs through the log, and keep them running. `add' and "
                    "`remove' store a signed version in /programs/NAME. Only `serve' runs anything: "
                    "the highest version that a trusted key has signed for this name and cluster, "
-                   "and never a lower one afterwards.",
+                   "or the last good one if that fails at its start.",
     .notes = "`serve' restarts a program with growing pauses, replaces it when a new version "
              "comes, and records starts and exits in /programs/NAME/state. Programs run with its "
              "user and environment, without a sandbox. The first SIGINT or SIGTERM stops them; the "
@@ -341,18 +384,26 @@ static const struct syntax run_syntax = {
                  "weir run add upper ./upper.sh --on /upper --reply --sign-key me.pem",
                  "weir run add mail ./mail.sh --on '/orders/*' --since now --sign-key me.pem",
                  "weir run add calc ./calc.sh --input /in --output /out --sign-key me.pem",
-                 "weir run serve --trust me.pub upper calc",
+                 "weir run serve --trust me.pub upper calc", "weir run list",
                  "weir run remove calc --sign-key me.pem"},
 };
 
 static int run_action(struct cli *cli, int argc, char **argv)
 {
     struct run_options options = {
-        .serve = {.stop_timeout_ms = STOP_TIMEOUT_DEFAULT_MS},
+        .format = FORMAT_HUMAN,
+        .serve = {.warm_up_ms = WARM_UP_DEFAULT_MS, .stop_timeout_ms = STOP_TIMEOUT_DEFAULT_MS},
     };
     command_parse(&command_run, cli, argc, argv, &options);
-    return options.action == ACTION_SERVE
-               ? serve_programs(cli, &options.serve)
+    if (options.action == ACTION_LIST) {
+        return list_programs(cli, &options.serve, options.format);
+    }
+    if (options.action == ACTION_SERVE) {
+        return serve_programs(cli, &options.serve);
+    }
+    int status = ambiguous_id_check(cli, "--from", options.from_id);
+    return status != 0
+               ? status
                : publish_program(cli, &options.manifest, options.program_path, options.key_path);
 }
 

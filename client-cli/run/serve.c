@@ -30,7 +30,6 @@ struct serve {
     struct served_program programs[SERVE_PROGRAMS_MAX];
     size_t programs_count;
     bool is_caught_up;
-    bool is_disconnected;
     struct losses losses;
 };
 
@@ -60,6 +59,10 @@ static void reap_keepers(struct serve *serve)
             continue;
         }
         struct served_program *program = &serve->programs[tags[i]];
+        if (keeper_take_proof(&program->keeper)) {
+            served_program_on_proof(program);
+            continue;
+        }
         wakes_remove(&serve->host.wakes, program->keeper.fd);
         struct keeper_report report = keeper_finish(&program->keeper);
         if (report.stage == STAGES_COUNT) { // we have inherited its processes
@@ -104,10 +107,10 @@ static int handle_notice(struct serve *serve, const struct weir_notice *notice)
     } else if (notice->kind == WEIR_NOTICE_DISCONNECTED &&
                losses_is_news(&serve->losses, notice->connection)) {
         cli_remark(serve->host.cli, "%s; connecting again", notice->connection->text);
-        serve->is_disconnected = true;
-    } else if (notice->kind == WEIR_NOTICE_CONNECTED && serve->is_disconnected) {
+        serve->host.is_disconnected = true;
+    } else if (notice->kind == WEIR_NOTICE_CONNECTED && serve->host.is_disconnected) {
         cli_remark(serve->host.cli, "connected again");
-        serve->is_disconnected = false;
+        serve->host.is_disconnected = false;
         serve->losses = (struct losses){0};
     }
     return 0;
@@ -191,6 +194,9 @@ static int connect_and_serve(struct serve *serve)
     if (state_dir_pin_cluster(&host->dir, host->cluster, &reason) != 0) {
         return say_failure(&reason);
     }
+    for (size_t i = 0; i < serve->programs_count; i++) {
+        served_program_load_good(&serve->programs[i]);
+    }
     return follow_versions(serve);
 }
 
@@ -240,7 +246,7 @@ int serve_programs(const struct cli *cli, const struct serve_options *options)
     }
     serve->host.cli = cli;
     serve->host.wakes.fd = -1;
-    serve->host.stop_timeout_ms = options->stop_timeout_ms;
+    serve->host.times = (struct keeper_times){options->warm_up_ms, options->stop_timeout_ms};
     struct reason reason;
     int status = prepare_serve(serve, options, &reason) != 0 ? say_failure(&reason)
                                                              : connect_and_serve(serve);

@@ -12,6 +12,7 @@ struct serve_options {
     const char *trust_paths[TRUSTED_KEYS_MAX];
     size_t trust_paths_count;
     const char *state_dir; // NULL: the default
+    uint64_t warm_up_ms;
     uint64_t stop_timeout_ms;
     bool allows_root;
 };

@@ -4,6 +4,7 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/wakes.h"
 #include "client-cli/run/keeper.h"
+#include "client-cli/run/signed_program.h"
 #include "client-cli/run/state_dir.h"
 #include "proto/base/instant.h"
 
@@ -16,7 +17,8 @@ struct program_host {
     struct trusted_keys trusted;
     char cluster[WEIR_UUID_TEXT_SIZE];
     char *const *environment;
-    uint64_t stop_timeout_ms;
+    struct keeper_times times;
+    bool is_disconnected;
 };
 
 struct served_program {
@@ -27,15 +29,18 @@ struct served_program {
     int lock_fd;
 
     // The highest trusted version that the log has delivered.
-    struct program_version newest;
-    struct manifest manifest;
-    struct buffer file;
+    struct signed_program newest;
     bool is_decided; // served_program_decide has seen this version
 
-    struct program_version remembered; // as in the state directory; only this version may start
+    struct program_version remembered; // as in the state directory; nothing starts without it
+    struct program_version removal;    // the highest trusted one; no lower version is a fallback
+    struct signed_program good;        // the last version that proved good here, or empty
+    bool has_failed; // the newest version failed at its start, so the good one starts instead
 
     struct keeper keeper;
-    uint64_t running_number; // the version that the keeper runs
+    struct signed_program running; // the version that the keeper runs
+    uint64_t failed_number;        // of the version that it stands in for; 0: none
+    bool is_proven;                // since the keeper started
     bool is_stopping;
     struct instant started_at;
     struct instant start_at; // INSTANT_NEVER: no start is planned
@@ -47,6 +52,9 @@ struct served_program {
 int served_program_open(struct served_program *program, struct program_host *host, const char *name,
                         uint64_t tag, struct reason *reason) MUST_CHECK;
 void served_program_close(struct served_program *program);
+
+// Reads and verifies the last good version, or reports why not. The host must know its cluster.
+void served_program_load_good(struct served_program *program);
 
 // Takes an event of the program's namespace as the newest version, or reports why not. Nothing is
 // started yet. ERR_MEMORY with a reason.
@@ -62,6 +70,9 @@ struct instant served_program_start_if_due(struct served_program *program);
 
 // Asks the program to stop, and cancels its next start.
 void served_program_stop(struct served_program *program);
+
+// Saves the running version as the last good one.
+void served_program_on_proof(struct served_program *program);
 
 // Records the end of the keeper, and plans the restart.
 void served_program_on_exit(struct served_program *program, struct keeper_report report);

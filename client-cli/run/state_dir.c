@@ -1,5 +1,6 @@
-// The directory has the file `cluster`, and NAME.lock, NAME.version and NAME.program for each
-// program. A file that cannot be read is an error: taking it for missing would allow old versions.
+// The directory has the file `cluster`, and NAME.lock, NAME.version, NAME.good and NAME.program for
+// each program. A file that cannot be read is an error: taking it for missing would allow old
+// versions.
 
 #include "client-cli/run/state_dir.h"
 
@@ -197,4 +198,35 @@ void state_dir_delete_program(const struct state_dir *dir, const char *name)
     char path[STATE_PATH_SIZE];
     format_path(dir, name, ".program", path);
     (void)unlink(path);
+}
+
+int state_dir_read_good(const struct state_dir *dir, const char *name, struct buffer *out,
+                        struct reason *reason)
+{
+    char path[STATE_PATH_SIZE];
+    format_path(dir, name, ".good", path);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return errno == ENOENT ? 0 : fail_on_file(reason, "read", path);
+    }
+    size_t bytes_max = EVENT_DATA_BYTES_CEILING + 2 * sizeof(struct manifest);
+    int err = read_whole(fd, bytes_max, out) ? 0 : fail_on_file(reason, "read", path);
+    close(fd);
+    return err;
+}
+
+int state_dir_write_good(const struct state_dir *dir, const char *name, struct bytes record,
+                         struct reason *reason)
+{
+    char path[STATE_PATH_SIZE];
+    format_path(dir, name, ".good", path);
+    return replace_file(path, record, 0600, reason);
+}
+
+int state_dir_delete_good(const struct state_dir *dir, const char *name, struct reason *reason)
+{
+    char path[STATE_PATH_SIZE];
+    format_path(dir, name, ".good", path);
+    bool is_gone = unlink(path) == 0 ? sync_parent(path) : errno == ENOENT;
+    return is_gone ? 0 : fail_on_file(reason, "delete", path);
 }

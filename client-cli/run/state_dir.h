@@ -40,3 +40,15 @@ int state_dir_write_program(const struct state_dir *dir, const char *name, struc
 
 // Deletes the executable file, if there is one.
 void state_dir_delete_program(const struct state_dir *dir, const char *name);
+
+// Appends the record of the last good version, or nothing if there is none. ERR_IO.
+int state_dir_read_good(const struct state_dir *dir, const char *name, struct buffer *out,
+                        struct reason *reason) MUST_CHECK;
+
+// Replaces that record, durably. ERR_IO.
+int state_dir_write_good(const struct state_dir *dir, const char *name, struct bytes record,
+                         struct reason *reason) MUST_CHECK;
+
+// Deletes that record, durably, if there is one. ERR_IO.
+int state_dir_delete_good(const struct state_dir *dir, const char *name,
+                          struct reason *reason) MUST_CHECK;

@@ -58,6 +58,7 @@ struct exec {
     bool is_over; // nothing is taken any more
     int status;
     bool has_said_twice;
+    enum trial trial;
     struct weir_attach_options attach;
     enum weir_key key;   // of the subscription
     bool is_key_assumed; // it was not there yet: what the options say
@@ -182,11 +183,24 @@ static void on_replied(struct exec *exec, struct job **place, int err, const cha
     settle_job(exec, place, err != 0 ? reason : NULL);
 }
 
+static void judge_trial(struct exec *exec, struct job *job, bool has_failed)
+{
+    if (exec->trial != TRIAL_NONE && !has_failed) {
+        exec->trial = TRIAL_NONE;
+        (void)kill(getppid(), TRIAL_SIGNAL_PASSED);
+    } else if (exec->trial == TRIAL_EXIT || exec->trial == TRIAL_RETURN) {
+        job->is_abandoned |= exec->trial == TRIAL_RETURN;
+        finish(exec, TRIAL_STATUS_FAILED);
+    }
+}
+
 // The command has ended; `failure` is NULL if it succeeded.
 static void conclude_job(struct exec *exec, struct job **place, const char *failure)
 {
     const struct reply_options *reply = &exec->options->reply;
-    if (!reply->is_on || (failure && (!reply->has_errors || exec->signal_number != 0))) {
+    judge_trial(exec, *place, failure != NULL);
+    bool is_returned = exec->signal_number != 0 || exec->trial == TRIAL_RETURN;
+    if (!reply->is_on || (failure && (!reply->has_errors || is_returned))) {
         settle_job(exec, place, failure);
         return;
     }
@@ -306,21 +320,6 @@ static void take_no_more(struct exec *exec)
     group_member_finish(&exec->member);
 }
 
-// What no event can help: the command itself cannot be run.
-static bool is_of_command(int error)
-{
-    return error == ENOENT || error == EACCES || error == ENOEXEC || error == ENOTDIR ||
-           error == ELOOP || error == ENAMETOOLONG || error == EPERM || error == EINVAL;
-}
-
-// What may be over soon, and is not the event's fault: the program is being replaced, or this
-// machine has too many processes or open files, or too little memory or disk space.
-static bool is_passing(int error)
-{
-    return error == ETXTBSY || error == EAGAIN || error == ENOMEM || error == EMFILE ||
-           error == ENFILE || error == ENOSPC;
-}
-
 static void start_later(struct exec *exec, struct job *job, int error)
 {
     if (exec->start_at.ns == 0) { // said once, until it works
@@ -337,7 +336,7 @@ static void start(struct exec *exec, uint64_t index, struct job *job)
     job->output_max = weir_data_bytes_max(exec->member.weir);
     int error =
         job_start(job, &exec->member.wakes, exec->options->command, exec->options->timeout_ms);
-    if (is_passing(error)) {
+    if (program_may_start_later(error)) {
         start_later(exec, job, error);
         return;
     }
@@ -355,7 +354,7 @@ static void start(struct exec *exec, uint64_t index, struct job *job)
     snprintf(reason, sizeof reason, "cannot run %.100s: %s%s", exec->options->command[0],
              strerror(error),
              error == ENOEXEC ? " (a script begins with a line such as #!/bin/sh)" : "");
-    if (!is_of_command(error)) {
+    if (!program_is_unusable(error)) {
         utf8_clean(reason);
         conclude_job(exec, &exec->running[index], reason);
         return;
@@ -363,7 +362,7 @@ static void start(struct exec *exec, uint64_t index, struct job *job)
     struct weir_reason better;
     cli_say("%s", program_check(exec->options->command[0], &better) ? reason : better.text);
     group_member_unread(&exec->member, job->place, job->id);
-    finish(exec, STATUS_FAILURE);
+    finish(exec, exec->trial == TRIAL_RETURN ? TRIAL_STATUS_FAILED : STATUS_FAILURE);
     free_slot(exec, &exec->running[index]);
 }
 
@@ -752,7 +751,7 @@ static int run(struct cli *cli, int argc, char **argv)
     }
     if (!program_check(options.command[0], &reason)) {
         cli_say("%s", reason.text);
-        return STATUS_FAILURE;
+        return options.trial == TRIAL_RETURN ? TRIAL_STATUS_FAILED : STATUS_FAILURE;
     }
     int refusal =
         ambiguous_id_check(cli, options.definition.start, options.definition.start_id_text);
@@ -766,6 +765,7 @@ static int run(struct cli *cli, int argc, char **argv)
     }
     exec->cli = cli;
     exec->options = &options;
+    exec->trial = options.trial;
     exec->replier.options = &options.reply;
     list_init(&exec->waiting);
     backlog_init(&exec->backlog, options.stops_when_empty ? options.subscription : NULL);

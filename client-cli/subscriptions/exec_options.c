@@ -75,6 +75,9 @@ static void set_command(void *input, const char *text, struct option_parser *par
     parser->state->next = parser->state->argc;
 }
 
+static const struct option_choice trial_choices[] = {
+    {"watch", TRIAL_WATCH}, {"exit", TRIAL_EXIT}, {"return", TRIAL_RETURN}, {0}};
+
 static const struct option_row rows[] = {
     {"subscription", 0, "NAME", NULL,
      "The durable subscription to take events from; created if it does not exist",
@@ -111,6 +114,7 @@ static const struct option_row rows[] = {
     {"reply-type", 0, "TYPE", &reply_group,
      "Give replies this attribute content-type, such as application/json",
      AS_TEXT(struct exec_options, reply.type), .set = check_reply_type},
+    {"x-trial", 0, "MODE", NULL, NULL, AS_CHOICE(struct exec_options, trial, trial_choices)},
     {0},
 };
 

@@ -4,6 +4,7 @@
 #include "client-cli/common/connection_options.h"
 #include "client-cli/subscriptions/definition_options.h"
 #include "client-cli/subscriptions/replier.h"
+#include "client-cli/subscriptions/trial.h"
 
 enum { EXEC_JOBS_MAX = 1024 };
 
@@ -18,6 +19,7 @@ struct exec_options {
     uint64_t timeout_ms;     // 0: none
     bool stops_when_empty;
     bool is_standby;
+    enum trial trial;
     struct reply_options reply;
     char **command; // NULL at the end; NULL: not given
 };

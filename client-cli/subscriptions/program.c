@@ -113,3 +113,15 @@ bool program_check(const char *name, struct weir_reason *reason)
     }
     return false;
 }
+
+bool program_is_unusable(int error)
+{
+    return error == ENOENT || error == EACCES || error == ENOEXEC || error == ENOTDIR ||
+           error == ELOOP || error == ENAMETOOLONG || error == EPERM || error == EINVAL;
+}
+
+bool program_may_start_later(int error)
+{
+    return error == ETXTBSY || error == EAGAIN || error == ENOMEM || error == EMFILE ||
+           error == ENFILE || error == ENOSPC;
+}

@@ -275,7 +275,7 @@ HARMLESS = {
     "only reads": """
         weir get, weir last, weir trace, weir namespaces, weir status, weir ping, weir help,
         weir version,
-        weir followers, weir top,
+        weir followers, weir top, weir run list,
         weir completion, weir blob get, weir subscriptions list, weir subscriptions show,
         weir retention list, weir cluster status, weir cluster verify, weir access list,
         weir access derive, weir link list, POST /erasures/{id},

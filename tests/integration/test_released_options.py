@@ -32,6 +32,7 @@ ACTIONS = {
 # 1.0.0 refused these.
 NEW_LINES = {
     "cluster rescue --force",
+    "run --from 1.1 --version",
     "subscriptions create s --dry-run",
     "subscriptions create s --yes",
     "subscriptions reset s --from end --dry-run",

@@ -197,6 +197,149 @@ def a_program_starts_at_the_end_or_at_a_time_and_has_a_group_key(folder):
 
 
 @test
+def a_program_starts_at_an_id(folder: str) -> None:
+    site = Site(folder)
+    start = ("--from", site.server.produce("/in", "a", "b", "c")[1])
+    site.add("on", "cat\n", "--on", "/in", "--reply=/on", *start)
+    site.add("lines", "cat\n", "--input", "/in", "--output", "/lines", *start)
+    serve = site.serve("on", "lines")
+    expect_equal([site.wait_data(name, 2) for name in ("/on", "/lines")], [["b", "c"]] * 2)
+    stop(serve)
+    again = site.add("on", "cat\n", "--on", "/in", *start)
+    expect("only to a new subscription" in again.stderr, "no remark", again)
+    site.add("on", "cat\n", "--on", "/in", "--from", "2020-11", status=2)
+
+
+def add_version(site: Site, script: str, *options: str, key: str = "me") -> int:
+    return int(site.add("job", script, *options, key=key).stdout.split()[-1])
+
+
+@test
+def the_list_has_the_highest_version_and_the_last_state_of_each_host(folder: str) -> None:
+    site = Site(folder)
+
+    def listed(keys: str, *options: str) -> list[list[object]]:
+        rows = site.server.weir("run", "list", "-o", "json", *options).json_lines()
+        return [[row.get(key) for key in keys.split()] for row in rows]
+
+    expect_equal(listed("name"), [])
+    site.store("job", site.signed(WAIT, key="other"))
+    mine = add_version(site, WAIT)
+    site.add("gone", WAIT)
+    site.remove("gone")
+    for host, state in (("b\x1b", "started"), ("a", "started"), ("a", "exited"), ("c" * 99, "x")):
+        data = json.dumps({"host": host, "state": state, "version": 7})
+        site.server.produce("/programs/job/state", data, "junk", "{}", "")
+    expect_equal(
+        listed("name removed host state"),
+        [
+            ["gone", True, None, None],
+            ["job", False, "a", "exited"],
+            ["job", False, "b\x1b", "started"],
+        ],
+    )
+    expect_equal(listed("newest_version version", "job"), [[FUTURE, 7]] * 2)
+    expect_equal(listed("newest_version", "job", "--trust", site.path("me.pub")), [[mine]] * 2)
+    expect("b\\x1b" in site.server.weir("run", "list").stdout, "the host is not escaped")
+    site.server.weir("run", "list", "typo", status=5)
+
+
+@test
+def a_broken_handler_leaves_its_events_to_the_last_good_version(folder: str) -> None:
+    site = Site(folder)
+    options = ("--on", "/in", "--reply", "--reply-errors")
+
+    def ask(data: str, status: int = 0) -> str:
+        words = ("request", "-n", "/in", "--timeout", "30s", "-d", data)
+        return site.server.weir(*words, status=status).stdout.strip()
+
+    good = add_version(site, "grep -q ok && echo old $WEIR_ATTEMPT\n", *options)
+    serve = site.serve("job")
+    expect_equal(ask("ok"), "old 1")
+    broken = add_version(site, "if then\n", *options)
+    serve.stderr.wait_line(f"started version {broken}")
+    expect_equal(ask("ok"), "old 1")
+    serve.stderr.wait_line(f"{broken} failed at its start; going back to version {good}")
+    state = site.states("job", 5)[4]
+    expect_equal((state["version"], state["failed_version"]), (good, broken))
+    expect(f"{broken} failed" in site.server.weir("run", "list").stdout, "the list hides it")
+    stop(serve)
+    site.server.weir("rm", "--yes", site.versions("job")[0]["id"])
+    serve = site.serve("job")
+    expect_equal(ask("ok"), "old 1")
+
+    (site.home / "file").write_text("#!/missing/interpreter\n")
+    key = ("--sign-key", site.path("me.pem"))
+    added = site.server.weir("run", "add", "job", site.path("file"), *key, *options)
+    serve.stderr.wait_line(f"{added.stdout.split()[-1]} failed at its start")
+    expect_equal(ask("ok"), "old 1")
+
+    mended = add_version(site, "grep -q ok && echo new\n", *options)
+    serve.stderr.wait_line(f"started version {mended}")
+    for _ in ("before its proof", "after it"):  # a bad event does not count against it
+        ask("bad", status=1)
+        expect_equal(ask("ok"), "new")
+    stop(serve)
+    expect_equal(serve.stderr.text().count(f"{mended} failed"), 1)
+
+
+@test
+def a_backlog_survives_a_broken_version_and_a_bad_event(folder: str) -> None:
+    site = Site(folder)
+    count = 0
+    for script, jobs, events, replies in (
+        ("grep ok", "1", ["ok"], ["ok"]),
+        ("exit 1", "4", ["ok"] * 9, ["ok"] * 9),
+        ("grep -c ok", "1", ["bad", "ok", "ok"], ["1"] * 2),
+    ):
+        site.add("job", f'x=$({script}) && printf "$x"\n', "--on", "/in", "--reply", "-j", jobs)
+        site.server.produce("/in", *events)
+        serve = site.serve("job")
+        expect_equal(site.wait_data("/in/reply", count + len(replies))[count:], replies)
+        count += len(replies)
+        stop(serve)
+
+
+@test
+def only_a_trusted_and_intact_version_that_was_not_removed_is_a_fallback(folder: str) -> None:
+    site = Site(folder)
+    (site.home / "both.pub").write_text("\n".join(site.lines("me.pub") + site.lines("other.pub")))
+
+    def expect_no_fallback(trust: str, text: str) -> None:
+        serve = site.serve("job", "--warm-up", "1h", trust=trust)
+        serve.stderr.wait_line(text)
+        serve.stderr.wait_line("job: the .* process ended")
+        stop(serve)
+        expect("going back" not in serve.stderr.text(), "it went back", serve.stderr.text())
+
+    good = add_version(site, marking("good"), key="other")
+    serve = site.serve("job", "--warm-up", "1ms", trust="both.pub")
+    serve.stderr.wait_line(f"version {good} is good")
+    site.wait_ran("good")
+    stop(serve)
+    site.add("job", "exit 3\n", "--input", "/in", "--output", "/out")
+    serve = site.serve("job", "--warm-up", "1h", trust="both.pub")
+    site.wait_ran("good", "good")
+    stop(serve)
+    expect_no_fallback("me.pub", "last good version .* not signed by a trusted key")
+
+    saved = site.state / "job.good"
+    record = saved.read_bytes()
+    saved.write_bytes(record[:-1])
+    expect_no_fallback("both.pub", "not the file that was signed")
+    saved.write_bytes(record)
+    site.add("job", "head -c 20000000 /dev/zero; exec sleep 300\n", "--output", "/out")
+    expect_no_fallback("both.pub", "the output process ended")
+
+    site.remove("job")
+    site.add("job", "exit 3\n")
+    expect_no_fallback("both.pub", "status 3")
+    expect(not saved.exists(), "the removed version is still saved")
+    quick = add_version(site, "exit 0\n")
+    expect_no_fallback("both.pub", f"version {quick} is good")
+
+
+@test
 def input_that_a_program_leaves_unread_is_reported(folder):
     site = Site(folder)
     site.add("job", "read -r line\n", "--input", "/in")

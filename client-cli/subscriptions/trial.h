@@ -1,0 +1,18 @@
+// How `weir exec` tells its parent, a keeper of `weir run serve`, whether a handler works.
+#pragma once
+
+#include <signal.h>
+
+// A trial ends with TRIAL_SIGNAL_PASSED when a command first succeeds. The modes differ in their
+// reaction to a failure before that.
+enum trial {
+    TRIAL_NONE,
+    TRIAL_WATCH,  // treat the event as usual, and go on
+    TRIAL_EXIT,   // treat the event as usual, and exit with TRIAL_STATUS_FAILED
+    TRIAL_RETURN, // give the event back without an attempt or a reply, and exit likewise
+};
+
+enum {
+    TRIAL_SIGNAL_PASSED = SIGURG, // ignored by default, so harmless if the parent has changed
+    TRIAL_STATUS_FAILED = 75,
+};
