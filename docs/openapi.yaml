@@ -59,6 +59,14 @@ paths:
           in: query
           description: Start this many events before the end.
           schema: {type: integer, minimum: 1, maximum: 65536}
+        - name: until-final
+          in: query
+          description: >-
+            Follow, and end after the first selected event with the attribute final=true.
+            Server-sent events then have an event `end`, and a reconnect gets 204. Any other end
+            cuts the answer off. Not with limit, before, until, latest or backwards, nor with raw
+            over HTTP/1.0.
+          schema: {type: boolean}
         - name: until
           in: query
           description: End with this event. The id need not exist. Not with follow.
@@ -181,6 +189,12 @@ paths:
           in: query
           description: The event that these events follow.
           schema: {$ref: "#/components/schemas/Id"}
+        - name: final
+          in: query
+          description: >-
+            Give the last event the attribute final=true, for readers with until-final. An empty
+            batch stores one empty event.
+          schema: {type: boolean}
         - name: ttl
           in: query
           description: >-

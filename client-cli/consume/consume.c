@@ -210,6 +210,22 @@ static void check_range(const struct options *options, struct option_parser *par
     }
 }
 
+// Refuses the options that could end the read earlier, or leave out or reorder pieces.
+static void check_until_final(const struct options *options, struct option_parser *parser)
+{
+    const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
+    const char *unfit = subscribe->limit > 0        ? "--limit"
+                        : options->has_until        ? "--until"
+                        : subscribe->is_latest      ? "--latest"
+                        : options->is_backwards     ? "--backwards"
+                        : options->durable.name     ? "--subscription"
+                        : options->archive.location ? "--archive"
+                                                    : NULL;
+    if (unfit) {
+        option_refuse(parser, "%s cannot be combined with --until-final", unfit);
+    }
+}
+
 // Returns the first option that needs a node's index or order, or NULL.
 static const char *find_unfit_for_archive(const struct options *options)
 {
@@ -361,6 +377,9 @@ static void check_options(void *input, struct option_parser *parser)
     struct options *options = input;
     struct connection_options *connection = &parser->cli->connection;
     options->has_until = options->until_text != NULL;
+    if (options->consumer.ends_at_final) {
+        check_until_final(options, parser);
+    }
     check_archive(options, parser);
     if (options->archive.is_alone && parser->http_cursors.options[CURSOR_START].label) {
         option_refuse(parser, "only a node can check a cursor from HTTP: leave out --archive-only");
@@ -376,7 +395,8 @@ static void check_options(void *input, struct option_parser *parser)
     }
     check_range(options, parser);
     check_together(options, parser);
-    connection->fails_on_gone |= !connection->has_on_gone && is_single_listing(options);
+    connection->fails_on_gone |=
+        !connection->has_on_gone && (is_single_listing(options) || options->consumer.ends_at_final);
 }
 
 static const struct option_choice restore_choices[] = {{"continue", true}, {"fail", false}, {0}};
@@ -396,7 +416,11 @@ static const struct option_row rows[] = {
      AS_NUMBER(struct options, consumer.subscribe.limit, 1, INT64_MAX), .label = "-l",
      .aliases = {"li"}, .is_usual = true},
     {"until", 0, "ID", NULL, "Stop after this event; the ID need not exist",
-     AS_TEXT(struct options, until_text)},
+     AS_TEXT(struct options, until_text), .aliases = {"un", "unt", "unti"}},
+    {"until-final", 0, NULL, NULL,
+     "Follow, and stop after the first event with the attribute final=true. Any other end is a "
+     "failure, and --on-gone defaults to fail",
+     AS_FLAG(struct options, consumer.ends_at_final), .set = set_tail},
     {"attr", 0, "KEY=VALUE", NULL,
      "Only events with this attribute; repeatable, then they must have all", .set = add_attribute},
     {"parent", 'P', "ID", NULL, "Only the children of this event, such as its replies",

@@ -21,11 +21,13 @@
 #include "client-cli/common/losses.h"
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/progress.h"
+#include "client-cli/common/views.h"
 #include "client-cli/common/wakes.h"
 #include "client-cli/consume/cursor_file.h"
 #include "client-cli/consume/mark_line.h"
 #include "client-cli/consume/read_start.h"
 #include "client-cli/consume/restored_cursor.h"
+#include "proto/text/final.h"
 
 enum {
     TAG_SIGNAL,
@@ -61,7 +63,7 @@ struct consumer {
     bool tracks_pipe;        // there is a cursor file, and standard output is a pipe
     size_t pipe_room;        // bytes that a write may have; 0: not measured since the last flush
     bool has_caught_up;
-    bool has_written_end; // of an export
+    bool has_written_end; // of an export, or the final event
     bool has_said_reads;
     bool is_leaving;       // at a notice that the subscription's cursor has passed, but we have not
     bool is_lost;          // the connection, and that was said
@@ -227,7 +229,11 @@ static enum step print(struct consumer *consumer, const struct weir_event *event
     if (is_left_out(consumer, event->name)) {
         return STEP_ON;
     }
-    int err = print_event(&consumer->output, consumer->options->format, event);
+    enum format format = consumer->options->format;
+    bool is_final =
+        consumer->options->ends_at_final && final_is_among(bytes_from(event->attributes));
+    bool is_blank_end = is_final && format == FORMAT_RAW && event->data.length == 0;
+    int err = is_blank_end ? 0 : print_event(&consumer->output, format, event);
     if (err != 0) {
         char id[WEIR_ID_TEXT_SIZE];
         weir_id_format(event->id, id);
@@ -235,6 +241,10 @@ static enum step print(struct consumer *consumer, const struct weir_event *event
         return done(consumer, STATUS_FAILURE);
     }
     consumer->printed++;
+    if (is_final) {
+        consumer->has_written_end = flush(consumer) == STEP_ON;
+        return consumer->has_written_end ? done(consumer, STATUS_OK) : STEP_DONE;
+    }
     return is_time_to_flush(consumer) ? flush(consumer) : STEP_ON;
 }
 
@@ -316,6 +326,9 @@ static enum step on_nothing_there(struct consumer *consumer)
     }
     if (subscribe->start == WEIR_START_BEGINNING && consumer->cursor.length == 0) {
         say_nothing_matches(consumer);
+    } else if (consumer->options->ends_at_final) {
+        progress_clear(&consumer->progress);
+        cli_remark(consumer->cli, "waiting for new events; earlier final events do not count");
     } else if (weir_last(consumer->weir, 1, &options, &consumer->match_ticket) != 0) {
         return out_of_memory(consumer);
     }
@@ -762,8 +775,10 @@ int consumer_run(const struct cli *cli, const struct consumer_options *options)
     if (status == 0 && consumer.weir) {
         status = consume(&consumer);
     }
-    if (status == 0 && options->is_export && !consumer.has_written_end) {
-        cli_say("the export is not complete: the reader of standard output has gone");
+    if (status == 0 && (options->is_export || options->ends_at_final) &&
+        !consumer.has_written_end) {
+        cli_say("the %s is not complete: the reader of standard output has gone",
+                options->is_export ? "export" : "content");
         status = STATUS_FAILURE;
     }
     if (options->printed_out) {

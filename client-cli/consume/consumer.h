@@ -11,6 +11,7 @@ struct consumer_options {
     struct read_options *read;               // replaces subscribe.after; NULL: none
     enum format format;
     bool reconnects;
+    bool ends_at_final;           // it succeeds only once it has printed a final event
     bool continues_after_restore; // also if the cursor file is ahead of the backup
     bool says_heartbeats;
     bool prints_all_marks; // as JSON lines between the events

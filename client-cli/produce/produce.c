@@ -15,6 +15,7 @@
 #include "client-cli/produce/produce_input.h"
 #include "proto/base/limits.h"
 #include "proto/model/ttl.h"
+#include "proto/text/final.h"
 #include "proto/text/parse.h"
 
 enum {
@@ -36,6 +37,7 @@ struct options {
     const char *json;
     const char *encoding;
     bool is_copy;
+    bool is_final; // the last event also gets the entry after attributes.count
     bool skips_bad_lines;
     uint64_t in_flight_max;
     uint64_t connect_timeout_ms;
@@ -70,6 +72,20 @@ static void check_conditions(const struct options *options, struct option_parser
     }
 }
 
+static void prepare_final(struct options *options, struct option_parser *parser)
+{
+    struct attribute_options *attributes = &options->attributes;
+    if (!options->name) {
+        option_refuse(parser, "--final needs -n NS, the namespace of the final event");
+    }
+    if (attributes->count == ATTRIBUTES_MAX) {
+        option_refuse(parser, "--final adds an attribute: give at most %d --attr",
+                      ATTRIBUTES_MAX - 1);
+    }
+    const struct attribute final = final_attribute();
+    attributes->list[attributes->count] = attribute_to(&final);
+}
+
 static void check_together(void *input, struct option_parser *parser)
 {
     struct options *options = input;
@@ -94,6 +110,9 @@ static void check_together(void *input, struct option_parser *parser)
     check_conditions(options, parser);
     if (!options->name && !options->json) {
         option_refuse(parser, "missing namespace: -n NS");
+    }
+    if (options->is_final) {
+        prepare_final(options, parser);
     }
 }
 
@@ -143,7 +162,8 @@ static const struct option_row rows[] = {
      "event without a body)",
      .set = add_data, .is_usual = true},
     {"file", 0, "FILE|-", NULL, "Make one event of a whole file; - is standard input",
-     AS_TEXT(struct options, file), .is_once = true, .complete = COMPLETE_FILE, .is_usual = true},
+     AS_TEXT(struct options, file), .aliases = {"f", "fi"}, .is_once = true,
+     .complete = COMPLETE_FILE, .is_usual = true},
     {"lines", 0, "FILE|-", NULL, "Make an event of each line, as soon as it arrives",
      AS_TEXT(struct options, lines), .is_once = true, .complete = COMPLETE_FILE, .is_usual = true},
     {"json", 0, "FILE|-", NULL,
@@ -155,6 +175,10 @@ static const struct option_row rows[] = {
      .label = "-P"},
     {"attr", 0, "KEY=VALUE", NULL, "Give the events an attribute; repeatable",
      AS_ATTRIBUTES(struct options, attributes), .is_usual = true},
+    {"final", 0, NULL, NULL,
+     "Give the last event the attribute final=true, for `weir consume --until-final'. With --lines "
+     "or --json, that is an extra, empty event, once every line is stored",
+     AS_FLAG(struct options, is_final)},
     {"ttl", 0, "DURATION", NULL,
      "Remove the events after this time, such as 7d. They may go a little later (with --json: "
      "those without ttl_ms). While access is on, the token needs the right --trim",
@@ -243,6 +267,7 @@ static void fill_drafts(const struct options *options, struct weir_draft *drafts
             .ttl_ms = options->ttl_ms,
         };
     }
+    drafts[count - 1].attributes_count += options->is_final;
 }
 
 // Whether libweir takes them, before anything is connected. 0, or the exit status after saying what
@@ -366,6 +391,21 @@ static int produce_and_warn(struct producer *producer, const char *name,
     return status;
 }
 
+// Ends a stream whose lines gave `status`, and returns the exit status.
+static int produce_final(struct producer *producer, const struct weir_draft *final, int status)
+{
+    // Ctrl-C also ends the writer of a pipe, which looks like the end of the input.
+    if (status == 0 && *producer->cli->signal) {
+        status = cli_status_of_signal(producer->cli);
+    }
+    if (status != 0) {
+        cli_say(
+            "the content is not complete, so it has no final event, and its readers still wait");
+        return status;
+    }
+    return produce_drafts(producer, final, 1);
+}
+
 static int produce(const struct cli *cli, const struct options *options,
                    const struct weir_draft *drafts, size_t count)
 {
@@ -390,6 +430,9 @@ static int produce(const struct cli *cli, const struct options *options,
             .in_flight_max = options->in_flight_max,
         };
         status = produce_input_run(&input, &producer, &name, &names_several);
+        if (options->is_final) {
+            status = produce_final(&producer, &drafts[0], status);
+        }
     } else if (status == 0) {
         status = produce_and_warn(&producer, options->name, drafts, count);
     }

@@ -52,6 +52,7 @@ integration_tests = {
   'export': 180,
   'filters': 120,
   'follower_reports': 300,
+  'final': 120,
   'followers': 180,
   'follower_views': 120,
   'foreign_cluster': 120,

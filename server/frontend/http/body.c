@@ -7,6 +7,7 @@
 
 #include "proto/model/ttl.h"
 #include "proto/text/event_json.h"
+#include "proto/text/final.h"
 #include "proto/text/json_scan.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cloud_event.h"
@@ -19,7 +20,8 @@ struct splitter {
     const struct produce_options *options;
     struct http_body *body;
     struct buffer attributes; // encoded, for the next event
-    struct buffer data;       // of an array's element
+    struct buffer data;       // of an array's element, or a copy of the last event
+    size_t last_offset;       // of the last event in body->events
     struct cloud_event cloud_event;
 };
 
@@ -47,6 +49,7 @@ static int refuse_batch(struct http *http, const char *item, size_t number)
 static int add_event(struct splitter *splitter, struct bytes name, struct bytes data)
 {
     struct http_body *body = splitter->body;
+    splitter->last_offset = body->events.length;
     int err = event_append(&body->events, name, data, buffer_bytes(&splitter->attributes));
     if (err != 0) {
         return err;
@@ -62,6 +65,59 @@ static int add_event(struct splitter *splitter, struct bytes name, struct bytes 
 static int add_data(struct splitter *splitter, struct bytes data)
 {
     return add_event(splitter, buffer_bytes(&splitter->options->name), data);
+}
+
+static int add_as_final(struct splitter *splitter, const struct event *event)
+{
+    struct attribute attributes[ATTRIBUTES_MAX];
+    struct bytes rest = event->attributes;
+    size_t count = 0;
+    int err = attributes_begin(&rest, &count);
+    if (count >= ATTRIBUTES_MAX) {
+        return http_answer_problem(
+            splitter->http, &HTTP_BAD_REQUEST,
+            "more than %d attributes, together with final; nothing was stored", ATTRIBUTES_MAX);
+    }
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        err = attributes_next(&rest, &attributes[i]);
+    }
+    if (err != 0) {
+        return err;
+    }
+    if (!final_is_among(event->attributes)) {
+        attributes[count++] = final_attribute();
+    }
+    // The parent and the time to live are already in the list.
+    err = set_attributes(splitter, attributes, count, (struct event_id){0}, 0);
+    return err != 0 ? err : add_event(splitter, event->name, event->data);
+}
+
+// Only the end of the body shows which event is the last, so that event is encoded again.
+static int mark_last_event(struct splitter *splitter)
+{
+    struct http_body *body = splitter->body;
+    if (body->count == 0 && splitter->options->name.length == 0) {
+        return http_answer_problem(
+            splitter->http, &HTTP_BAD_REQUEST,
+            "final: the body has no event; for an empty one, POST to /events/NAMESPACE");
+    }
+    int err = body->count == 0 ? add_data(splitter, bytes_of_text("")) : 0;
+    if (err != 0) {
+        return err;
+    }
+    size_t offset = splitter->last_offset;
+    buffer_clear(&splitter->data);
+    err = buffer_append(&splitter->data,
+                        bytes_of(body->events.data + offset, body->events.length - offset));
+    if (err != 0) {
+        return err;
+    }
+    body->events.length = offset;
+    body->count--;
+    struct bytes copy = buffer_bytes(&splitter->data);
+    struct event last;
+    err = event_next(&copy, &last);
+    return err != 0 ? err : add_as_final(splitter, &last);
 }
 
 // --- Lines -------------------------------------------------------------------------------------
@@ -379,6 +435,9 @@ int http_body_read(struct http_body *body, struct http *http, const struct produ
     }
     if (err == 0) {
         err = split_text(&splitter, text);
+    }
+    if (err == 0 && options->is_final) {
+        err = mark_last_event(&splitter);
     }
     if (err == 0 && options->format == BODY_EVENT && !options->has_split) {
         body->resembles = guess_format(http_header_find(&request->head, "content-type"), text);

@@ -280,6 +280,7 @@ static int read_parameters(struct http *http, struct produce_options *options,
         return http_answer_problem(http, &HTTP_BAD_PARAMETER, "parent: %s", reason.text);
     }
     int err = http_number_read(http, target, "replicas", 1, REPLICAS_MAX, &options->replicas);
+    err = err != 0 ? err : http_strict_flag_read(http, target, "final", &options->is_final);
     err = err != 0 ? err : read_ttl(http, target, &options->ttl_ms);
     err = err != 0 ? err : http_after_read(http, target, &options->cursor, &options->after);
     while (err == 0 && (attribute = http_parameter_next(target, "attr", attribute)) != NULL) {

@@ -19,6 +19,7 @@ struct produce_options {
     enum body_format format;
     bool has_split;
     bool is_gzip;
+    bool is_final;      // the last event gets the attribute final=true
     struct buffer name; // empty if the request names no namespace
     struct event_id parent;
     struct attribute attributes[ATTRIBUTES_MAX];

@@ -351,6 +351,34 @@ static int read_last_event_id(struct reading *reading, struct bytes id)
     return err;
 }
 
+// Only the final event may end such a read successfully, so all other ends are refused.
+static int read_until_final(struct reading *reading)
+{
+    struct http_stream_options *options = &reading->options;
+    struct request_subscribe *subscribe = reading->subscribe;
+    int err =
+        http_flag_read(reading->http, reading->target, "until-final", &options->ends_at_final);
+    if (err != 0 || !options->ends_at_final) {
+        return err;
+    }
+    if (options->limit > 0 || !event_id_is_none(subscribe->before_id) || subscribe->is_latest ||
+        reading->is_backwards) {
+        return refuse_read(
+            reading,
+            "until-final: it cannot be combined with limit, before, until, latest or backwards");
+    }
+    if (subscribe->end == END_CURSOR) {
+        return refuse_read(reading, "Last-Event-ID: it is from a read without until-final");
+    }
+    if (options->format == HTTP_RAW && reading->http->is_1_0) {
+        return refuse_read(reading, "until-final: HTTP/1.0 cannot show that a raw answer was cut "
+                                    "off; use HTTP/1.1 (in nginx: proxy_http_version 1.1)");
+    }
+    options->is_followed = true;
+    subscribe->end = END_NEVER;
+    return 0;
+}
+
 // --- How it comes ------------------------------------------------------------------------------
 
 int http_read_data_form(struct http *http, struct http_target *target, bool *embeds_json_out)
@@ -389,7 +417,8 @@ static struct bytes whole_blob(const struct reading *reading)
 {
     const struct request_subscribe *subscribe = reading->subscribe;
     bool is_range = subscribe->start != START_BEGINNING || subscribe->number_min > 0 ||
-                    reading->options.limit > 0 || !event_id_is_none(subscribe->before_id);
+                    reading->options.limit > 0 || reading->options.ends_at_final ||
+                    !event_id_is_none(subscribe->before_id);
     bool is_filtered =
         subscribe->is_latest || subscribe->attributes_count > 0 || subscribe->timestamp_min_ms > 0;
     if (is_range || is_filtered || subscribe->entries_count != 1) {
@@ -447,6 +476,7 @@ static int read_request(struct reading *reading, struct http_request *asked)
     err = err != 0 ? err : read_end_id(reading);
     err = err != 0 ? err : read_latest(reading);
     err = err != 0 ? err : read_last_event_id(reading, find_last_event_id(target, &asked->head));
+    err = err != 0 ? err : read_until_final(reading);
     err = err != 0 ? err : http_parameters_end(http, target);
     return err != 0 ? err : choose_format(reading, &asked->head);
 }

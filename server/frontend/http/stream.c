@@ -12,6 +12,7 @@
 #include "proto/model/kept_notice.h"
 #include "proto/model/slice.h"
 #include "proto/text/event_text.h"
+#include "proto/text/final.h"
 #include "proto/text/subscription_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/backwards.h"
@@ -61,7 +62,13 @@ struct http_stream {
     struct event event;
     struct event_text text;
     bool is_within; // the event's data is not at its end
+    bool is_final;  // the answer ends after this event
 };
+
+static bool has_written_final(const struct http_stream *stream)
+{
+    return stream->is_final && !stream->is_within;
+}
 
 static void put_off_telling(struct http *http)
 {
@@ -175,7 +182,7 @@ static void end_with_id(struct http_stream *stream, struct json_writer *to)
 {
     json_write(to, "id: ");
     put_cursor(stream, to);
-    if (stream->options.limit > 0) {
+    if (stream->options.limit > 0 || stream->is_final) {
         json_write_format(to, ".%" PRIu64, stream->left);
     }
     if (stream->end.length > 0) {
@@ -238,6 +245,10 @@ static void put_place(struct http_stream *stream, enum place place, struct json_
             put_cursor_key(stream, to);
         }
     } else if (place == PLACE_END) {
+        if (stream->is_final) { // an EventSource cannot tell the end from a failure
+            json_write(to, "event: end\ndata: {");
+            put_cursor_key(stream, to);
+        }
         json_write(to, "id: ");
         put_cursor(stream, to);
         json_write(to, ".0\n\n"); // no more events
@@ -276,6 +287,8 @@ static bool next_event(struct http_stream *stream, int *err)
         *err = slice_next(&stream->slices, slice);
     }
     *err = *err != 0 ? *err : event_next(&slice->events, &stream->event);
+    stream->is_final =
+        *err == 0 && stream->options.ends_at_final && final_is_among(stream->event.attributes);
     return *err == 0;
 }
 
@@ -327,7 +340,7 @@ static bool is_cursor_line_due(const struct http_stream *stream)
 static void put_events(struct http_stream *stream, struct json_writer *to)
 {
     size_t full = to->out->length < HTTP_OUT_BYTES ? HTTP_OUT_BYTES : to->out->length + 1;
-    while (to->err == 0 && to->out->length < full) {
+    while (to->err == 0 && to->out->length < full && !has_written_final(stream)) {
         size_t before = to->out->length;
         if (stream->is_within) {
             continue_event(stream, to);
@@ -411,7 +424,7 @@ static void end_badly(struct http *http, enum wire_error code, struct bytes text
         }
     }
     http_piece_end(http, &to);
-    if (stream->options.format == HTTP_SSE) {
+    if (stream->options.format == HTTP_SSE && !stream->options.ends_at_final) {
         http_end(http);
     } else {
         http_cut(http);
@@ -582,7 +595,7 @@ static void continue_raw(struct http *http)
     stream->is_within = state == HTTP_RAW_WRITING;
     if (err != 0 || state == HTTP_RAW_DAMAGED) {
         http_cut(http);
-    } else if (state == HTTP_RAW_WHOLE) {
+    } else if (state == HTTP_RAW_WHOLE || has_written_final(stream)) {
         http_end(http);
     }
 }
@@ -603,6 +616,12 @@ bool http_stream_make_more(struct http *http)
     }
     struct json_writer to = http_piece(http);
     put_events(stream, &to);
+    if (has_written_final(stream)) {
+        put_place(stream, PLACE_END, &to);
+        http_piece_end(http, &to);
+        http_end(http);
+        return true;
+    }
     if (to.err == 0 && !stream->is_within && stream->slice.events.length == 0 &&
         stream->slices.length == 0) {
         to.err = give_back(http);

@@ -14,9 +14,10 @@ enum http_format {
 
 struct http_stream_options {
     enum http_format format;
-    bool is_followed; // it goes on with new events
-    bool has_cursors; // each event has the key "cursor"
-    bool embeds_json; // data that is JSON is written as a value
+    bool is_followed;   // it goes on with new events
+    bool ends_at_final; // with is_followed: the first final event is the last
+    bool has_cursors;   // each event has the key "cursor"
+    bool embeds_json;   // data that is JSON is written as a value
     bool continues_on_gone;
     uint64_t heartbeat_ms;
     uint64_t limit;    // events; 0: none

@@ -72,8 +72,9 @@ def isolate(case: Case) -> None:
 
 
 def shorten_waits(query: dict[str, Any]) -> None:
-    if str(query.get("follow")).lower() in ("", "1", "true"):
-        del query["follow"]
+    for name in ("follow", "until-final"):
+        if str(query.get(name)).lower() in ("", "1", "true"):
+            del query[name]
     if "reply" in query:
         query["timeout"] = "1ms"
     if re.fullmatch(r"([0-9]+(ms|[smhdw]))+", str(query.get("wait"))):
