@@ -146,6 +146,10 @@ start_wait_ms: 5000
 # WEIR_STOP_DELAY_MS]
 stop_delay_ms: 0
 
+# A namespace, such as /nodes, in which the node stores an event when it starts and when it stops.
+# Empty: none. [WEIR_LIFECYCLE_EVENTS]
+lifecycle_events: ''
+
 # --- Memory and threads ------------------------------------------------------------------------
 
 # Memory for caches and buffers in MiB, 1 to 16777216; a value below 64 is raised to 64.

@@ -27,6 +27,7 @@
 #include "server/config/memory_budget.h"
 #include "server/log/logger.h"
 #include "server/net/net.h"
+#include "server/parent_watch.h"
 #include "server/process_memory.h"
 #include "server/repair.h"
 #include "server/server.h"
@@ -124,7 +125,8 @@ static void on_alarm(int number)
     _exit(0);
 }
 
-static void stop_in_time(struct supervisor *supervisor, const char *signal_name)
+static void stop_in_time(struct supervisor *supervisor, const struct config *config,
+                         const char *signal_name)
 {
     struct sigaction second = {.sa_handler = on_second_signal};
     struct sigaction over = {.sa_handler = on_alarm};
@@ -139,7 +141,9 @@ static void stop_in_time(struct supervisor *supervisor, const char *signal_name)
     sigaction(SIGALRM, &over, NULL);
     setitimer(ITIMER_REAL, &time_left, NULL);
     sigemptyset(&signals);
-    sigaddset(&signals, SIGTERM);
+    if (config->parent == 0) { // a child may get SIGTERM from its parent, and from the watch
+        sigaddset(&signals, SIGTERM);
+    }
     sigaddset(&signals, SIGINT);
     pthread_sigmask(SIG_UNBLOCK, &signals, NULL);
     supervisor_stop(supervisor, signal_name);
@@ -155,7 +159,7 @@ static void reopen_log(struct supervisor *supervisor)
     }
 }
 
-static void take_signals(struct supervisor *supervisor, int signal_fd)
+static void take_signals(struct supervisor *supervisor, const struct config *config, int signal_fd)
 {
     struct signalfd_siginfo info;
     while (read(signal_fd, &info, sizeof info) == (ssize_t)sizeof info) {
@@ -163,7 +167,7 @@ static void take_signals(struct supervisor *supervisor, int signal_fd)
             reopen_log(supervisor);
             certificate_watch_reload(supervisor->certificate_watch);
         } else if (!supervisor->is_stopping) {
-            stop_in_time(supervisor, info.ssi_signo == SIGTERM ? "SIGTERM" : "SIGINT");
+            stop_in_time(supervisor, config, info.ssi_signo == SIGTERM ? "SIGTERM" : "SIGINT");
         }
     }
 }
@@ -240,7 +244,7 @@ static void serve_until_stopped(struct supervisor *supervisor, const struct conf
     for (;;) {
         switch (supervisor_wait(supervisor, signal_fd)) {
         case SUPERVISOR_READABLE:
-            take_signals(supervisor, signal_fd);
+            take_signals(supervisor, config, signal_fd);
             break;
         case SUPERVISOR_ALIVE:
             tell_systemd(supervisor);
@@ -262,6 +266,9 @@ int run(const struct config *config, const struct machine *machine, char *const 
     int err = signals_init(&signals) != 0
                   ? reason_set(&reason, ERR_IO, "cannot set up signal handling")
                   : server_open_log(config, NULL, &options.logger, &reason);
+    if (err == 0) {
+        err = parent_watch_start(config, &reason);
+    }
     if (err == 0) {
         err = server_open(&options, &server, &reason);
     }

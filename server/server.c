@@ -25,6 +25,7 @@
 #include "server/frontend/frontend.h"
 #include "server/frontend/http/settings.h"
 #include "server/frontend/resp/settings.h"
+#include "server/lifecycle.h"
 #include "server/log/logger.h"
 #include "server/net/net.h"
 #include "server/net/tls.h"
@@ -79,6 +80,9 @@ struct server {
 
 int server_check_files(const struct config *config, struct reason *reason)
 {
+    if (lifecycle_check(config, reason) != 0) {
+        return ERR_INVALID;
+    }
     struct tls_context *tls = NULL;
     if (config->tls_certificate_file[0] != '\0' &&
         tls_context_new(config->tls_certificate_file, config->tls_key_file, &tls, reason) != 0) {
@@ -503,7 +507,11 @@ static void wait_alone(struct server *server)
 int server_start(struct server *server, struct reason *reason)
 {
     assert(!server->has_started);
-    int err = net_start(server->net, reason);
+    int err = lifecycle_open(server->config, &server->storage, server->node,
+                             &server->supervisor.lifecycle, reason);
+    if (err == 0) {
+        err = net_start(server->net, reason);
+    }
     if (err != 0) {
         return err;
     }
@@ -548,6 +556,7 @@ int server_close(struct server *server, struct reason *reason)
                                    "stopped without closing the store, which does not respond",
                                    reason);
     }
+    lifecycle_close(server->supervisor.lifecycle);
     for (unsigned i = 0; i < server->loops_count; i++) {
         if (server->services[i] != NULL) {
             service_free(server->services[i]);

@@ -22,7 +22,7 @@ struct server_options {
     bool needs_own_socket; // fail, instead of warning, if the data directory cannot have a socket
 };
 
-// Checks the certificate, the token and the secret that the configuration names. ERR_INVALID.
+// Checks the certificate, token, secret and namespace that the configuration names. ERR_INVALID.
 int server_check_files(const struct config *config, struct reason *reason) MUST_CHECK;
 
 // Opens the configured log, and writes the configuration's warnings to it. `sink` may be NULL.

@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "server/lifecycle.h"
 #include "server/log/logger.h"
 #include "server/net/net.h"
 #include "server/session/cluster_view.h"
@@ -50,7 +51,8 @@ static void drain_requests(struct supervisor *supervisor)
     int64_t earliest_ms = now_ms() + supervisor->stop_delay_ms;
     struct reason fatal;
     while (now_ms() < earliest_ms + DRAIN_MS_MAX && !net_is_fatal(supervisor->net, &fatal) &&
-           (now_ms() < earliest_ms || node_requests_under_way(supervisor->node) > 0)) {
+           (now_ms() < earliest_ms || node_requests_under_way(supervisor->node) > 0 ||
+            lifecycle_is_busy(supervisor->lifecycle))) {
         (void)poll(NULL, 0, DRAIN_STEP_MS);
     }
     hand_over_lead(supervisor->node, earliest_ms + RESIGN_MS_MAX);
@@ -62,6 +64,7 @@ void supervisor_stop(struct supervisor *supervisor, const char *cause)
     supervisor->is_stopping = true;
     atomic_store(&supervisor->node->is_draining, true);
     logger_write(supervisor->logger, LOG_INFO, "server", "%s: stopping", cause);
+    lifecycle_stop(supervisor->lifecycle);
     drain_requests(supervisor);
     net_shut_down(supervisor->net);
 }

@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 struct certificate_watch;
+struct lifecycle;
 struct logger;
 struct net;
 struct node;
@@ -16,6 +17,7 @@ enum { SUPERVISOR_PERIOD_MS_DEFAULT = 10000 };
 struct supervisor {
     struct net *net;
     struct certificate_watch *certificate_watch; // NULL: no certificate
+    struct lifecycle *lifecycle;                 // NULL: no lifecycle events
     struct node *node;
     struct store *store;
     struct store_threads *threads;

@@ -230,6 +230,12 @@ static const struct setting SETTINGS[CONFIG_KEYS] = {
                               .initial = "0",
                               .max = 600000,
                               AT(stop_delay_ms)},
+    [CONFIG_LIFECYCLE_EVENTS] = {.name = "lifecycle_events",
+                                 .environment = "WEIR_LIFECYCLE_EVENTS",
+                                 .kind = KIND_TEXT,
+                                 .initial = "",
+                                 .max = NAMESPACE_BYTES_MAX,
+                                 AT(lifecycle_events)},
     [CONFIG_MAX_MEMORY_MB] = {.name = "max_memory_mb",
                               .environment = "WEIR_MAX_MEMORY_MB",
                               .flag = "-M, --max-memory",
@@ -321,22 +327,6 @@ static const struct setting SETTINGS[CONFIG_KEYS] = {
 static void *value_of(const struct config *config, enum config_key key)
 {
     return (char *)(uintptr_t)config + SETTINGS[key].offset;
-}
-
-int config_parse_time(const char *text, uint64_t *ms_out, struct reason *reason)
-{
-    size_t digits = strspn(text, "0123456789");
-    const char *name = text + digits;
-    uint64_t unit = strcmp(name, "ms") == 0  ? 1
-                    : strcmp(name, "s") == 0 ? 1000
-                    : strcmp(name, "m") == 0 ? 60000
-                                             : 0;
-    if (digits == 0 || digits > 9 || unit == 0) {
-        return reason_set(reason, ERR_INVALID,
-                          "'%.40s' is not a time; use for example 500ms, 5s or 2m", text);
-    }
-    *ms_out = strtoull(text, NULL, 10) * unit;
-    return 0;
 }
 
 static int parse_time(const struct setting *setting, const char *text, uint64_t *ms_out,

@@ -54,6 +54,7 @@ enum config_key {
     CONFIG_FOLLOWER_TIMEOUT,
     CONFIG_START_WAIT_MS,
     CONFIG_STOP_DELAY_MS,
+    CONFIG_LIFECYCLE_EVENTS,
     CONFIG_MAX_MEMORY_MB,
     CONFIG_RECENT_CACHE_MB,
     CONFIG_IO_THREADS,
@@ -130,6 +131,7 @@ struct config {
     uint64_t follower_timeout_ms;
     uint64_t start_wait_ms;
     uint64_t stop_delay_ms;
+    char lifecycle_events[NAMESPACE_BYTES_MAX + 1]; // empty: none
     uint64_t max_memory_mb;
     bool is_memory_auto;      // config_fit_memory may lower max_memory_mb
     uint64_t recent_cache_mb; // or CONFIG_AUTO
@@ -149,6 +151,7 @@ struct config {
 
     // What only flags say.
     char file[CONFIG_PATH_BYTES_MAX + 1]; // --config or WEIR_CONFIG; empty: none
+    int parent;                           // the server stops when this process ends; 0: none
     bool check_only;
     bool drop_torn_log;
     bool accept_loss;

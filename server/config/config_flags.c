@@ -4,6 +4,7 @@
 
 #include "server/config/config_flags.h"
 
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -32,6 +33,7 @@ enum {
     FLAG_RECEIVE_BACKUP,
     FLAG_JOIN,
     FLAG_TEMPORARY,
+    FLAG_PARENT,
 };
 
 enum { VALUE_BYTES_MAX = CONFIG_PATH_BYTES_MAX + 64 }; // and what is too long is said by config_set
@@ -41,6 +43,7 @@ static const struct argp_option OPTIONS[] = {
     {"temporary", FLAG_TEMPORARY, NULL, 0,
      "For tests: keep the events in a new directory in $TMPDIR, and remove it when the server ends",
      1},
+    {"parent", FLAG_PARENT, "PID", 0, "Stop when the parent process, which has this id, ends", 1},
     {"actor-id", 'A', "ID", 0, "This node's number in its cluster, 1 to 65535 (a free one)", 1},
     {"max-memory", 'M', "MB", 0,
      "Memory for caches and buffers, at least 64 (512, or half of a lower cgroup limit)", 1},
@@ -138,6 +141,18 @@ static int copy_path(char out[CONFIG_PATH_BYTES_MAX + 1], const char *text, stru
         return reason_set(reason, ERR_INVALID, "the path is empty or too long");
     }
     memcpy(out, text, strlen(text) + 1);
+    return 0;
+}
+
+static error_t parse_parent(struct flags *flags, const char *text)
+{
+    char *end;
+    long pid = strtol(text, &end, 10);
+    if (*end != '\0' || pid < 1 || pid > INT_MAX) {
+        reason_set(flags->reason, ERR_INVALID, "--parent: '%.40s' is not a process id", text);
+        return EINVAL;
+    }
+    flags->config->parent = (int)pid;
     return 0;
 }
 
@@ -265,6 +280,8 @@ static error_t parse_flag(int flag, char *text, struct argp_state *state)
     case FLAG_TEMPORARY:
         config->is_temporary = true;
         return 0;
+    case FLAG_PARENT:
+        return parse_parent(flags, text);
     case FLAG_JOIN:
         config->joins = true;
         return 0;

@@ -63,6 +63,7 @@ static const char *text_of(const struct config *config, enum config_key key)
            : key == CONFIG_ADMIN_TOKEN_FILE     ? config->admin_token_file
            : key == CONFIG_TLS_CERTIFICATE_FILE ? config->tls_certificate_file
            : key == CONFIG_TLS_KEY_FILE         ? config->tls_key_file
+           : key == CONFIG_LIFECYCLE_EVENTS     ? config->lifecycle_events
            : key == CONFIG_ADVERTISE            ? config->advertise
            : key == CONFIG_CLUSTER_SECRET_FILE  ? config->cluster_secret_file
                                                 : config->log_dest;

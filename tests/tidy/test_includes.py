@@ -185,7 +185,7 @@ SERVER_ROOT_FILES = {
     for name in ("main", "run", "node_storage", "backup_intake", "receive_backup", "supervisor")
     + ("process", "server")
     + ("admin_token", "certificate_watch", "process_memory", "temporary_directory", "turn")
-    + ("repair",)
+    + ("lifecycle", "parent_watch", "repair")
     for ending in "ch"
 }
 
