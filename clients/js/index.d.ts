@@ -700,3 +700,29 @@ export class ErrorReply extends WeirError {
 }
 /** A blob is incomplete or damaged, or its content changed during `putBlob`. */
 export class BadBlob extends WeirError {}
+
+export interface NodeOptions {
+  /** The data directory. Without it, the data is temporary, and a random token protects it. */
+  directory?: string;
+  /** The keys of weir.yaml, such as `{ max_memory_mb: 64 }`. */
+  settings?: Record<string, unknown>;
+  /** Turns access on, which a directory remembers. */
+  adminToken?: string;
+  /** The path of weir-server, if it is not in PATH. */
+  program?: string;
+}
+
+/** The client of a child process. Further clients need its `url` and `token`. */
+export interface LocalNode extends Weir {
+  readonly url: string;
+  readonly token: string | undefined;
+  readonly pid: number;
+  /** Stops the node and waits for its end. Rejects with a WeirError if the node has failed. */
+  stop(): Promise<void>;
+}
+
+/**
+ * Runs a node on a free loopback port, until `stop` or the end of this process. Rejects with a
+ * WeirError that has the server's message if it does not start. Only for Node.js.
+ */
+export function startNode(options?: NodeOptions): Promise<LocalNode>;

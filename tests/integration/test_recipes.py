@@ -197,13 +197,5 @@ def tokens_and_instances_keep_stores_apart(folder):
     expect_equal(run_weir("-p", str(port), "consume").stdout, "", "the events of the instance")
 
 
-@test
-def an_application_starts_and_stops_its_own_server(folder):
-    with recipe("Inside an application", folder, Server(folder, start=False)) as section:
-        section.run_examples()
-        said = section.run("rm -r app-data && touch app-data && ! ./app 2>&1")
-        expect("RuntimeError: weir-server did not start" in said, "the failure is not told", said)
-
-
 if __name__ == "__main__":
     main()

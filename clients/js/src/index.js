@@ -1,3 +1,4 @@
+export { startNode } from "./local_node.js";
 export { Weir } from "./weir.js";
 export { Aggregate } from "./aggregate.js";
 export { deriveToken } from "./derive.js";

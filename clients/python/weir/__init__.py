@@ -21,6 +21,7 @@ from ._errors import (
     WeirError,
 )
 from ._events import Event, NewEvent, Produced, Removal, pattern_of
+from ._local_node import LocalNode, local_node
 from ._managing import Change, Namespace, NewToken, Policy, PolicyPreview, Subscription, Token
 from ._reading import AsyncEvents
 from ._transacting import Append, Check, Committed, Part, PartResult, Trim
@@ -46,6 +47,7 @@ __all__ = [
     "Job",
     "LeaseLost",
     "Loaded",
+    "LocalNode",
     "Namespace",
     "NewEvent",
     "NewToken",
@@ -68,5 +70,6 @@ __all__ = [
     "Weir",
     "WeirError",
     "derive_token",
+    "local_node",
     "pattern_of",
 ]
