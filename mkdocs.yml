@@ -86,6 +86,7 @@ nav:
       - Configuration: configuration.md
       - HTTP: http.md
       - libweir: client.md
+      - A node inside an application: embedding.md
       - Protocol: protocol.md
       - MeiliES clients: meilies.md
       - EventflowDB clients: eventflowdb.md

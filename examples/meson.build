@@ -17,3 +17,4 @@ examples += executable(
   include_directories: root_include,
   c_args: '-Wno-strict-aliasing', # libev's headers
 )
+examples += executable('embed', files('embed.c'), dependencies: [libweir, libweir_server])

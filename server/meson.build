@@ -440,3 +440,5 @@ server = executable(
   dependencies: [net, frontend, node, config, logger, storage, model, base, systemd],
   install: true,
 )
+
+subdir('embed')

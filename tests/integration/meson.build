@@ -47,6 +47,7 @@ integration_tests = {
   'destructive_commands': 600,
   'directory': 180,
   'done_by': 240,
+  'embed': 240,
   'example': 180,
   'examples': 240,
   'export': 180,
@@ -210,11 +211,12 @@ integration_tests = {
 unsanitized = ['install', 'packages', 'release', 'released_library', 'released_options',
                'released_tests', 'site']
 # These also run with the thread sanitizer.
-threaded = ['bad_input', 'blobs', 'boundary', 'crowding', 'examples', 'follower_reports', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'links', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'replication', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'tls', 'transactions', 'transactions_json', 'trimming']
+threaded = ['bad_input', 'blobs', 'boundary', 'crowding', 'embed', 'examples', 'follower_reports', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'latest', 'lifecycle', 'links', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'replication', 'replies', 'restart', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'tls', 'transactions', 'transactions_json', 'trimming']
 # These run in a plain `tests/run`, with only the packages of `deploy/install-deps --quick-tests`.
 smoke = ['access', 'backup', 'bank', 'cluster_cli', 'consistency', 'derived_tokens', 'example', 'filters', 'http_manage', 'http_produce', 'http_read', 'http_workers', 'lifecycle', 'numbered_http', 'patterns', 'policies', 'produce', 'python_workers', 'queue_restarts', 'redis_groups', 'redis_keys', 'removal_cli', 'restart', 'rolling_restart', 'subscriptions', 'tls_client']
 
 bucket_tool = executable('bucket_tool', files('bucket_tool.c'), dependencies: [cli])
+embed_tool = executable('embed_tool', files('embed_tool.c'), dependencies: [libweir_static, libweir_server])
 
 foreach name, seconds : integration_tests
   suites = name in smoke ? ['integration', 'smoke'] : ['integration']
@@ -227,7 +229,7 @@ foreach name, seconds : integration_tests
     env: {'WEIR_BUILD': meson.project_build_root()},
     protocol: 'tap',
     suite: suites,
-    depends: [server, weir, examples, bucket_tool, split_backup, name == 'llhttp' ? [http_unit_programs, http_fuzzer] : []],
+    depends: [server, weir, examples, bucket_tool, embed_tool, split_backup, name == 'llhttp' ? [http_unit_programs, http_fuzzer] : []],
     timeout: seconds,
   )
 endforeach

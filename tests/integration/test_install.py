@@ -88,6 +88,16 @@ def write(path, text):
 
 
 @test
+def an_application_with_a_node_is_built_with_what_is_installed(folder):
+    installed = install(folder)
+    source, program = os.path.join(ROOT, "examples", "embed.c"), os.path.join(folder, "embed")
+    flags = installed.flags("--cflags", "--libs", package="weir-server")
+    call("cc", "-std=gnu17", *FLAGS, source, "-o", program, *flags)
+    env = {"LD_LIBRARY_PATH": installed.libraries}
+    expect(call(program, os.path.join(folder, "data"), "x", env=env), "no ID was printed")
+
+
+@test
 def programs_are_built_with_what_is_installed(folder):
     installed = install(folder)
     server = Server(folder)

@@ -16,7 +16,8 @@ from debian_packages import call, make_packages
 from weir_test import ENVIRONMENT, ROOT, Skip, expect, expect_equal, main, test
 
 GIVEN = os.environ.get("WEIR_PACKAGES")
-NAMES = ["libweir-dev", "libweir-json0", "libweir0", "weir", "weir-server"]
+NAMES = ["libweir-dev", "libweir-json0", "libweir-server-dev", "libweir-server0", "libweir0"]
+NAMES += ["weir", "weir-server"]
 
 # In a mount namespace: an empty folder, the commands to run in the view, and the packages.
 VIEW = """
@@ -85,7 +86,7 @@ test -x /usr/share/weir/run-link
 dpkg-query -W -f '${Depends}' weir-server | grep -qw procps # for ExecReload
 dpkg-query -W -f '${Depends}' weir | grep -qw ca-certificates
 
-dpkg --purge weir-server weir libweir-dev libweir-json0 libweir0
+dpkg --purge weir-server weir libweir-dev libweir-json0 libweir0 libweir-server-dev libweir-server0
 test -z "$(ls -d /etc/weir /usr/bin/weir* /etc/systemd/system/weir-server@* 2>/dev/null)"
 grep -qxF "stop weir-server@*.service" /run/calls
 grep -qxF "stop weir-link@*.service" /run/calls

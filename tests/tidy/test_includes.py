@@ -113,6 +113,10 @@ TABLE = {
         "server/session/service.h",
         "server/turn.h",
     ],
+    "server/embed": BASE
+    + OS
+    + ["server/config/", "server/log/"]
+    + ["server/process.h", "server/server.h", "server/supervisor.h"],
     "server": PROTO + TEXT + OS + ["storage/", "replication/", "server/"],
     "client": PROTO + ["client/core/"],
     "client/core": PROTO + ["client/weir.h", "client/weir/"],
