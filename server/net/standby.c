@@ -4,6 +4,7 @@
 #include "server/net/standby.h"
 
 #include <assert.h>
+#include <locale.h>
 #include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
@@ -45,6 +46,9 @@ static bool wait_to_take_over(struct standby *standby)
 static void *take_turns(void *context)
 {
     struct standby *standby = context;
+    // Protocols must not follow the locale of an application around the node, such as its decimal
+    // comma. The C locale is a static object, so there is nothing to free.
+    uselocale(newlocale(LC_ALL_MASK, "C", (locale_t)0));
     pthread_mutex_lock(&standby->lock);
     bool is_first = !standby->has_first_thread && !standby->has_ended;
     standby->has_first_thread = true;

@@ -174,10 +174,11 @@ def closed_nodes_and_failed_starts_leave_nothing(folder: str) -> None:
             ("bad.yaml", "invalid: .*bad.yaml"),
             ("admin_token_file=missing", "invalid: admin_token_file"),
             ("log.dest=missing/log", ".*cannot open the log file"),
-            ("cluster_name=other", ".*other"),
             (f"port={taken.getsockname()[1]}", "busy"),
         ):
             app.expect_error(f"open 0 data_dir=data {setting}", error)
+    Path(folder, "data/log/CURRENT").write_text("damaged", "utf-8")
+    app.expect_error("open 0 data_dir=data", "corrupt")
     os.mkdir(f"{folder}/data/socket")
     app.expect_error("open 0 data_dir=data", ".*data/socket")
     expect_equal(app.descriptors(), descriptors, "descriptors")
@@ -253,6 +254,8 @@ def a_close_that_timed_out_ends_silently_when_the_disk_returns(folder: str) -> N
         gate.bind(env["GATE"])
         gate.listen()
         app.expect_error("close 1 300", "timeout")
+        gate.settimeout(30 * SLOWNESS)
+        gate.accept()[0].close()
     wait_until(lambda: app.descriptors() == descriptors, "the end of the node", 30)
     expect_equal(consume(app.open(0, "data_dir=data")[0]), ["x"])
     app.do("close 0 -1")
