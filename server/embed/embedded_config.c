@@ -2,6 +2,7 @@
 // belongs to the application, and would apply to all of its nodes.
 #include "server/embed/embedded_config.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <limits.h>
 #include <string.h>
@@ -94,6 +95,7 @@ static bool wants_tcp(const struct config *config)
 int embedded_config_load(struct config *config, const struct weir_server_options *options,
                          struct reason *reason)
 {
+    assert(config != NULL && options != NULL);
     config_init(config);
     for (size_t i = 0; i < options->settings_count; i++) {
         if (apply_setting(config, options->settings[i], reason) != 0) {
