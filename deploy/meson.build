@@ -112,8 +112,8 @@ endif
 # and that of RocksDB is C++.
 version_defines = {
   'ev.h': ['EV_VERSION_MAJOR', 'EV_VERSION_MINOR'],
-  'http_parser.h': ['HTTP_PARSER_VERSION_MAJOR', 'HTTP_PARSER_VERSION_MINOR'],
-  'llhttp.h': ['LLHTTP_VERSION_MAJOR', 'LLHTTP_VERSION_MINOR'],
+  'http_parser.h': ['HTTP_PARSER_VERSION_MAJOR', 'HTTP_PARSER_VERSION_MINOR', 'HTTP_PARSER_VERSION_PATCH'],
+  'llhttp.h': ['LLHTTP_VERSION_MAJOR', 'LLHTTP_VERSION_MINOR', 'LLHTTP_VERSION_PATCH'],
   'rocksdb/version.h': ['ROCKSDB_MAJOR', 'ROCKSDB_MINOR', 'ROCKSDB_PATCH'],
 }
 has_cpp = add_languages('cpp', required: false, native: false)

@@ -12,11 +12,13 @@ import shutil
 import subprocess
 import tarfile
 import zipfile
+from urllib.parse import unquote
 
 from debian_packages import call, make_packages
 from weir_test import ROOT, Skip, expect, expect_equal, main, slow_test
 
 RELEASE = os.path.join(ROOT, "deploy", "release")
+LIST_CONTENTS = os.path.join(ROOT, "deploy", "list-contents")
 GLIBC = re.compile(r"/(ld-linux[^/]*|lib(c|m|pthread|dl|rt))\.so\.\d+$")
 
 # In namespaces of its own: a root that has only glibc and the unpacked tarball.
@@ -30,6 +32,16 @@ chroot "$root" "$bin/weir" produce --connect-timeout 60s --quiet -n /a -d apple
 chroot "$root" "$bin/weir" consume -n /a --output raw
 kill $!
 wait $!
+"""
+
+# A package whose program needs libtinfo, which weir does not use.
+PACKAGE_OF_BASH = r"""
+umask 022
+mkdir -p $1/DEBIAN $1/etc $1/usr/bin $1/usr/share/doc/weir
+cp /bin/bash $1/usr/bin/$1
+"$2" 1.0 > $1/usr/share/doc/weir/weir.spdx.json
+printf 'Package: %s\nVersion: 1.0\nArchitecture: all\n' $1 > $1/DEBIAN/control
+dpkg-deb -Znone --build $1 .
 """
 
 
@@ -46,6 +58,24 @@ def make_bare_root(root):
 def only_file(folder, pattern):
     [path] = glob.glob(os.path.join(folder, pattern))
     return path
+
+
+def check_spdx(path, top):
+    """Each part has a licence and a package URL, and each bundled library belongs to a part."""
+    with open(path, encoding="utf-8") as file:
+        parts = json.load(file)["packages"]
+    unlisted = set(os.listdir(os.path.join(top, "lib", "weir")))
+    for part in parts:
+        name, [reference] = part["name"], part["externalRefs"]
+        kind = "deb/debian" if "supplier" in part else "generic"
+        url = re.fullmatch(rf"pkg:{kind}/([^+]+)@([^+?]+)(\?.+)?", reference["referenceLocator"])
+        expect(url and reference["referenceType"] == "purl", "no package URL", part)
+        expect_equal((unquote(url[1]), unquote(url[2])), (name, part["versionInfo"]), "package URL")
+        expect(part["licenseDeclared"] not in ("", "NOASSERTION"), "no licence", part)
+        if "supplier" in part:
+            only_file(top, f"share/doc/{name}/copyright")
+            unlisted -= set(map(os.path.basename, call("dpkg-query", "--listfiles", name).split()))
+    expect_equal(unlisted, set(), "libraries that are not listed")
 
 
 @slow_test
@@ -77,11 +107,25 @@ def a_release_is_reproducible_and_its_tarball_needs_only_glibc(folder):
     output = call(*alone, "sh", "-euc", USE, "sh", root, top.removeprefix(root) + "/bin")
     expect("apple" in output.splitlines(), "the event was not read", output)
 
-    with open(only_file(first, "*.spdx.json"), encoding="utf-8") as file:
-        bundled = [part["name"] for part in json.load(file)["packages"] if "supplier" in part]
-    expect(any(name.startswith("librocksdb") for name in bundled), "RocksDB is not listed", bundled)
-    for name in bundled:
-        only_file(top, f"share/doc/{name}/copyright")
+    check_spdx(only_file(first, "*.spdx.json"), top)
+
+
+@slow_test
+def a_library_without_a_known_licence_is_refused(folder):
+    if not all(map(shutil.which, ("dh", "npm", "patchelf"))):
+        raise Skip("needs debhelper, npm and patchelf")
+    if not os.path.exists(os.path.join(ROOT, ".git")):
+        raise Skip("needs a clone of the repository")
+    for name in ("weir", "weir-server"):
+        call("sh", "-euc", PACKAGE_OF_BASH, "sh", name, LIST_CONTENTS, cwd=folder)
+    output = os.path.join(folder, "release")
+    for command, remedy in (
+        ([RELEASE, "--packages", folder, output], "libtinfo6/copyright, and add the licence"),
+        ([LIST_CONTENTS, "1.0", "new", "", "2.0"], "new has no licence: add"),
+    ):
+        ended = subprocess.run(command, capture_output=True, text=True, check=False)
+        expect(ended.returncode == 1 and remedy in ended.stderr, "no refusal", ended)
+    expect(not os.path.exists(output), "the refused release has left files")
 
 
 if __name__ == "__main__":
