@@ -136,6 +136,7 @@ integration_tests = {
   'released': 400,
   'released_cluster': 400,
   'released_library': 240,
+  'released_load': 400,
   'released_members': 120,
   'patterns': 120,
   'policies': 120,
