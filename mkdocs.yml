@@ -51,6 +51,7 @@ nav:
       - Event sourcing: event-sourcing.md
       - Retention: retention.md
       - Programs: programs.md
+      - Serving HTTP: serving.md
       - Signed programs: signed-programs.md
       - Projections and connectors: connectors.md
       - Recipes: recipes.md

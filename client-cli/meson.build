@@ -205,8 +205,9 @@ cli_library = static_library(
   dependencies: [curl_headers, dependency('dl'), libcrypto, libweir_static, os, text, threads, dependency('zlib')],
 )
 subdir('connect')
+subdir('serve')
 cli = declare_dependency(
-  link_with: [connect_library, cli_library],
+  link_with: [serve_library, connect_library, cli_library],
   dependencies: [libweir_static, text, threads, dependency('zlib')],
 )
 

@@ -132,6 +132,7 @@ contents = [
   ['jansson', 'MIT', dependency('jansson').version()],
   ['libev', 'BSD-2-Clause OR GPL-2.0-or-later', versions['ev.h']],
   ['libfyaml', 'MIT', fyaml.version()],
+  ['libmicrohttpd', 'LGPL-2.1-or-later', microhttpd.version()],
   has_llhttp ? ['llhttp', 'MIT', versions['llhttp.h']] : ['http-parser', 'MIT', versions['http_parser.h']],
   ['lz4', 'BSD-2-Clause', lz4.version()],
   ['msgpack-c', 'BSL-1.0', msgpack.version()],

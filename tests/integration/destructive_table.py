@@ -284,6 +284,7 @@ HARMLESS = {
         CH, LISTSTREAMS, LSTREAMS, EVENTCOUNT, EC, EVENTCOUNTEST, ECE, STREAMCOUNT, SC,
         STREAMCOUNTEST, SCE, SIZE, S, UPTIME, UP, VERSION, V, INFO, COMMAND, CONFIG""",
     "only adds; a time to live removes only the new events": """
+        weir serve,
         weir produce, weir request, weir blob put, weir run add, weir access add, POST /events,
         POST /events/{path}, POST /tokens/{name}, PUBLISH, ADD, A, XGROUP CREATECONSUMER""",
     "hands jobs to workers, but finishes none": """

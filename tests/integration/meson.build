@@ -181,6 +181,7 @@ integration_tests = {
   'rolling_restart': 120,
   'run': 120,
   'senders': 240,
+  'serve': 120,
   'session': 60,
   'sick_coordinator': 400,
   'sick_leader': 400,

@@ -11,7 +11,6 @@ import shlex
 import shutil
 from pathlib import Path
 
-from nginx import start_nginx
 from pages import Section, read_page
 from weir_test import CLI, READY, ROOT, SERVER, Process, Server
 from weir_test import expect, expect_equal, free_port, main, run_weir, slow_test, test
@@ -145,26 +144,6 @@ def a_snapshot_replaces_the_events_before_it(folder):
 def a_reference_leads_to_its_event(folder):
     with recipe("References to events", folder, Server(folder)) as section:
         section.run_examples()
-
-
-@test
-def nginx_answers_with_the_reply_of_a_worker(folder):
-    server, port = Server(folder), free_port()
-    with recipe("Serving HTTP", folder, server, other_ports={8080: port}) as section:
-        section.run_examples(end=2)
-        location = section.block("nginx").replace("TOKEN", section.run("cat web.token"))
-        nginx = start_nginx(folder, location, port)
-        section.run_examples(start=2)
-        curl = f"curl -s -w ' %{{http_code}} %{{content_type}}' localhost:{port}/upper"
-        headers = "-H 'Content-Type: application/x-ndjson' -H 'Origin: https://shop.example'"
-        answer = section.run(f"{curl}?attr=a=b {headers} -d again")
-        expect(answer.startswith("AGAIN 200 text/plain"), "the answer differs", answer)
-        expect(not server.events("--attr", "a=b"), "a parameter of the client reached the node")
-        expect(" 403 " in section.run(curl), "GET is not refused")
-        section.run("kill $! && wait")
-        nginx.kill()
-        start_nginx(folder, location.replace("timeout=5s", "timeout=100ms"), port)
-        expect(" 504 " in section.run(f"{curl} -d late"), "a missing worker is not told")
 
 
 @test

@@ -157,6 +157,8 @@ TABLE = {
     + ["proto/model/retry_backoff.h"]  # exec pauses as the coordinator does
     + ["proto/model/tuning_text.h"]  # a surplus consumer stands by
     + ["proto/model/glob.h"],  # exec must not receive its own replies
+    "client-cli/serve": COMMAND
+    + ["client-cli/bench/parse_address.h", "client-cli/connect/library.h", "proto/model/ttl.h"],
     "client-cli/run": COMMAND
     + ["client-cli/subscriptions/"]
     + ["proto/model/glob.h"],  # a program must not read its own output
@@ -213,6 +215,7 @@ LIBRARIES = {
         + ("client-cli/connect/amqp.c",),  # sets up the context that rabbitmq-c creates
         8,
     ),
+    "microhttpd.h": (("client-cli/serve/gateway.c",), 1),
     "curl/": (("client-cli/bucket/http.c",), 1),
     "systemd/": (("server/",), 2),
     "jansson.h": (
@@ -228,11 +231,12 @@ LIBRARIES = {
     "sys/socket.h": (
         ("proto/tls/tls.c", "server/net/", "client/", "examples/", "client-cli/connect/amqp.c")
         + ("client-cli/connect/postgres.c",)  # gives up an address that libpq is trying
+        + ("client-cli/serve/",)
         + ("client-cli/common/unit_status.c",),  # a datagram to systemd
         None,
     ),
     "netinet/": (("server/net/", "client/", "client-cli/connect/amqp.c"), None),
-    "netdb.h": (("server/net/", "client/", "examples/"), None),
+    "netdb.h": (("server/net/", "client/", "examples/", "client-cli/serve/listener.c"), None),
     "sys/epoll.h": (
         ("server/net/greeter.c", "client-cli/bench/bench_loop.c", "client-cli/common/wakes.c"),
         3,

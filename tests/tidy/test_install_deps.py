@@ -45,7 +45,7 @@ CASES = [  # the system, the options, the exit status, a text that is printed, a
     (
         "an installed llhttp that is new enough counts",
         {**FAILING_DEBIAN, "dpkg-query": "echo installed libllhttp-dev 9.10.0-1"},
-        [], 1, " libjansson-dev ", "http",
+        [], 1, " libjansson-dev ", "http-",
     ),
     ("a plain build needs only SQLite", DEBIAN, [], 0, "libsqlite3-dev", "kafka"),
     ("connectors need no servers", DEBIAN, ["--connectors"], 0, "librdkafka-dev", "-server"),
