@@ -124,7 +124,7 @@ integration_tests = {
   'package_processors': 300,
   'package_scenarios': 300,
   'package_transactions': 120,
-  'packages': 120,
+  'packages': 240,
   'redis_bad_days': 120,
   'redis_clients': 180,
   'redis_compared': 180,

@@ -218,6 +218,20 @@ def a_node_joins_a_cluster_and_settings_override_the_file(folder: str) -> None:
 
 
 @test
+def a_close_is_stored_as_a_clean_stop(folder: str) -> None:
+    app = Application(folder)
+    for count in ("1", "3"):
+        [path] = app.open(1, "data_dir=data lifecycle_events=/life")
+        produce(path, "x")  # an empty node holds its start back
+        run_weir("--socket", path, "consume", "-n", "/life", "--tail", "--limit", count)
+        app.do("close 1 -1")
+    app.end()
+    events = [event["attributes"] for event in Server(folder).events("-n", "/life")]
+    expect_equal([event["type"] for event in events], ["started", "stopping"] * 2)
+    expect_equal(events[2]["last_stop"], "clean")
+
+
+@test
 def json_ignores_the_locale_of_the_application(folder: str) -> None:
     characters = "".join(f"<U{code:04X}> \\x{code:02x}\n" for code in range(128))
     Path(folder, "map").write_text(f"CHARMAP\n{characters}END CHARMAP\n", "utf-8")
