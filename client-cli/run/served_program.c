@@ -2,8 +2,9 @@
 // from the verified bytes for every start. A new version starts once the old one has ended.
 //
 // If the newest version fails before it has proved good, the last good one runs instead. If that
-// fails too, the cause is probably an event or the machine, and the newest gets another turn. The
-// fallback comes only from the state directory, so a node cannot choose it.
+// fails too, the cause is probably an event or the machine, and the newest gets another turn. It
+// also gets one after growing pauses, because its failure may have been transient. The fallback
+// comes only from the state directory, so a node cannot choose it.
 
 #include "client-cli/run/served_program.h"
 
@@ -21,6 +22,7 @@
 
 // The pause doubles with each restart. It begins anew after a run as long as the longest pause.
 enum { PAUSE_FIRST_MS = 250, PAUSE_MAX_MS = 60000 };
+enum { RETRY_FIRST_WARM_UPS = 3, RETRY_PAUSE_MAX_MS = 24 * 60 * 60 * 1000 };
 
 int served_program_open(struct served_program *program, struct program_host *host, const char *name,
                         uint64_t tag, struct reason *reason)
@@ -105,11 +107,32 @@ void served_program_load_good(struct served_program *program)
     buffer_deinit(&record);
 }
 
+// The pause begins at the fallback's proof, so retries cannot keep a slow handler from finishing.
+// A version with --input gets only one retry, because each failure loses the lines in its pipe.
+static void plan_retry(struct served_program *program)
+{
+    assert(program->has_failed);
+    bool is_first = program->retry_pause_ms == 0;
+    if (program->retry_at.ns != INSTANT_NEVER.ns ||
+        (!is_first && manifest_get(&program->newest.manifest, MANIFEST_INPUT))) {
+        return;
+    }
+    int64_t pause_ms = is_first ? RETRY_FIRST_WARM_UPS * (int64_t)program->host->times.warm_up_ms
+                                : 2 * program->retry_pause_ms;
+    program->retry_pause_ms = pause_ms < RETRY_PAUSE_MAX_MS ? pause_ms : RETRY_PAUSE_MAX_MS;
+    program->retry_at = instant_add(clock_now(), duration_ms(program->retry_pause_ms));
+    cli_say("%s: trying version %" PRIu64 " again in %" PRId64 " ms", program->name,
+            program->failed_number, program->retry_pause_ms);
+}
+
 void served_program_on_proof(struct served_program *program)
 {
     const struct state_dir *dir = &program->host->dir;
     const struct signed_program *running = &program->running;
     program->is_proven = true;
+    if (program->has_failed) {
+        plan_retry(program);
+    }
     if (program_version_compare(&running->version, &program->good.version) == 0 ||
         program_version_compare(&running->version, &program->removal) < 0) {
         return;
@@ -141,6 +164,22 @@ static void say_ignored(const struct served_program *program, const struct weir_
     cli_say("%s: ignoring event %s: %s", program->name, id, reason->text);
 }
 
+// A removal ends the fallback even if it arrives after a higher version, as from another node.
+static int note_removal(struct served_program *program, const struct program_version *removal,
+                        struct reason *reason)
+{
+    program->removal = *removal;
+    bool is_old = program_version_compare(removal, &program->remembered) <= 0;
+    // A saved version that did not load may be newer than an old removal.
+    if (program_version_compare(&program->good.version, removal) > 0 ||
+        (is_old && program->good.version.number == 0)) {
+        return 0;
+    }
+    signed_program_deinit(&program->good);
+    program->retry_at = clock_now();
+    return state_dir_delete_good(&program->host->dir, program->name, reason);
+}
+
 int served_program_offer(struct served_program *program, const struct weir_event *event,
                          struct reason *reason)
 {
@@ -148,7 +187,11 @@ int served_program_offer(struct served_program *program, const struct weir_event
     int err = verify_version(program, signed_parts_of_event(event), &offered, reason);
     if (err == 0 && !manifest_get(&offered.manifest, MANIFEST_SHA256) &&
         program_version_compare(&offered.version, &program->removal) > 0) {
-        program->removal = offered.version;
+        err = note_removal(program, &offered.version, reason);
+        if (err != 0) {
+            signed_program_deinit(&offered);
+            return err;
+        }
     }
     if (err == 0 && program_version_compare(&offered.version, &program->newest.version) <= 0) {
         err = reason_set(reason, ERR_DENIED, "its version %" PRIu64 " is not newer than %" PRIu64,
@@ -169,17 +212,14 @@ int served_program_offer(struct served_program *program, const struct weir_event
     return 0;
 }
 
-static int remember_newest(struct served_program *program, struct reason *reason)
+static void switch_to_newest(struct served_program *program)
 {
-    const struct state_dir *dir = &program->host->dir;
-    if (program_version_compare(&program->good.version, &program->removal) < 0) {
-        signed_program_deinit(&program->good);
-        int err = state_dir_delete_good(dir, program->name, reason);
-        if (err != 0) {
-            return err;
-        }
+    program->has_failed = false;
+    served_program_stop(program);
+    if (manifest_get(&program->newest.manifest, MANIFEST_SHA256)) {
+        program->start_at = clock_now();
+        program->pause_ms = 0;
     }
-    return state_dir_write_version(dir, program->name, &program->newest.version, reason);
 }
 
 int served_program_decide(struct served_program *program, struct reason *reason)
@@ -201,16 +241,16 @@ int served_program_decide(struct served_program *program, struct reason *reason)
         cli_say("%s: waiting for a version that a trusted key has signed", program->name);
         return 0;
     }
-    int err = order > 0 ? remember_newest(program, reason) : 0;
+    int err = order > 0
+                  ? state_dir_write_version(dir, program->name, &program->newest.version, reason)
+                  : 0;
     if (err != 0) {
         return err;
     }
     program->remembered = program->newest.version;
-    program->has_failed = false;
-    served_program_stop(program);
+    program->retry_pause_ms = 0;
+    switch_to_newest(program);
     if (manifest_get(&program->newest.manifest, MANIFEST_SHA256)) {
-        program->start_at = clock_now();
-        program->pause_ms = 0;
         return 0;
     }
     cli_remark(program->host->cli, "%s: removed by version %" PRIu64, program->name,
@@ -277,7 +317,7 @@ static int start_keeper(struct served_program *program, struct reason *reason)
     return err;
 }
 
-struct instant served_program_start_if_due(struct served_program *program)
+static struct instant start_if_due(struct served_program *program)
 {
     if (program->keeper.pid > 0 || !program->is_decided) {
         return INSTANT_NEVER;
@@ -298,6 +338,18 @@ struct instant served_program_start_if_due(struct served_program *program)
                program->running.version.number);
     record_state(program, "started", "");
     return INSTANT_NEVER;
+}
+
+struct instant served_program_start_if_due(struct served_program *program)
+{
+    // During an outage, a failure of the newest version would not bring the fallback back.
+    if (program->has_failed && program->is_decided && !program->host->is_disconnected) {
+        if (!instant_reached(program->retry_at, clock_now())) {
+            return instant_earlier(program->retry_at, start_if_due(program));
+        }
+        switch_to_newest(program);
+    }
+    return start_if_due(program);
 }
 
 void served_program_stop(struct served_program *program)
@@ -329,7 +381,7 @@ static void judge_start(struct served_program *program, struct keeper_report rep
     uint64_t number = program->running.version.number;
     if (!is_handler && report.stage == STAGE_MAIN && report.wait_status == 0) {
         served_program_on_proof(program);
-    } else if (program->failed_number > 0) {
+    } else if (program->failed_number > 0 && !program->host->is_disconnected) {
         program->has_failed = false;
         if (is_handler && is_own_failure(program, report)) {
             program->pause_ms = 0; // a bad event must not hold up the others
@@ -338,8 +390,8 @@ static void judge_start(struct served_program *program, struct keeper_report rep
                 program->name, number, program->failed_number);
     } else if (is_own_failure(program, report) && has_fallback(program)) {
         program->has_failed = true;
-        cli_say("%s: version %" PRIu64 " failed at its start; going back to version %" PRIu64
-                " until you add a new one",
+        program->retry_at = INSTANT_NEVER;
+        cli_say("%s: version %" PRIu64 " failed at its start; going back to version %" PRIu64,
                 program->name, number, program->good.version.number);
     }
 }

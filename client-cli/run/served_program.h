@@ -36,6 +36,8 @@ struct served_program {
     struct program_version removal;    // the highest trusted one; no lower version is a fallback
     struct signed_program good;        // the last version that proved good here, or empty
     bool has_failed; // the newest version failed at its start, so the good one starts instead
+    struct instant retry_at; // of the newest version, if it has failed; INSTANT_NEVER: not planned
+    int64_t retry_pause_ms;  // before its last retry; 0: it has had none
 
     struct keeper keeper;
     struct signed_program running; // the version that the keeper runs
@@ -57,7 +59,7 @@ void served_program_close(struct served_program *program);
 void served_program_load_good(struct served_program *program);
 
 // Takes an event of the program's namespace as the newest version, or reports why not. Nothing is
-// started yet. ERR_MEMORY with a reason.
+// started yet. ERR_MEMORY, or an error of the state directory, with a reason.
 int served_program_offer(struct served_program *program, const struct weir_event *event,
                          struct reason *reason) MUST_CHECK;
 
@@ -65,13 +67,14 @@ int served_program_offer(struct served_program *program, const struct weir_event
 // been read to its end. ERR_IO with a reason: the version could not be remembered.
 int served_program_decide(struct served_program *program, struct reason *reason) MUST_CHECK;
 
-// Starts the program if that is due. Returns the time of the next start, or INSTANT_NEVER.
+// Starts the program, or ends its fallback, if that is due. Returns when to call it again, or
+// INSTANT_NEVER.
 struct instant served_program_start_if_due(struct served_program *program);
 
 // Asks the program to stop, and cancels its next start.
 void served_program_stop(struct served_program *program);
 
-// Saves the running version as the last good one.
+// Saves the running version as the last good one. For a fallback, plans a retry of the newest.
 void served_program_on_proof(struct served_program *program);
 
 // Records the end of the keeper, and plans the restart.

@@ -254,7 +254,7 @@ def a_broken_handler_leaves_its_events_to_the_last_good_version(folder: str) -> 
         return site.server.weir(*words, status=status).stdout.strip()
 
     good = add_version(site, "grep -q ok && echo old $WEIR_ATTEMPT\n", *options)
-    serve = site.serve("job")
+    serve = site.serve("job", "--warm-up", "1h")
     expect_equal(ask("ok"), "old 1")
     broken = add_version(site, "if then\n", *options)
     serve.stderr.wait_line(f"started version {broken}")
@@ -265,7 +265,7 @@ def a_broken_handler_leaves_its_events_to_the_last_good_version(folder: str) -> 
     expect(f"{broken} failed" in site.server.weir("run", "list").stdout, "the list hides it")
     stop(serve)
     site.server.weir("rm", "--yes", site.versions("job")[0]["id"])
-    serve = site.serve("job")
+    serve = site.serve("job", "--warm-up", "1h")
     expect_equal(ask("ok"), "old 1")
 
     (site.home / "file").write_text("#!/missing/interpreter\n")
@@ -284,6 +284,53 @@ def a_broken_handler_leaves_its_events_to_the_last_good_version(folder: str) -> 
 
 
 @test
+def a_version_that_failed_is_tried_again_with_growing_pauses(folder: str) -> None:
+    site = Site(folder)
+    good = add_version(site, "true\n", "--on", "/in")
+    serve = site.serve("job", "--warm-up", "10ms")
+    site.server.produce("/in", "a")
+    serve.stderr.wait_line(f"version {good} is good", 60)
+    new = add_version(site, "test -e $HOME/mended\n", "--on", "/in")
+
+    def produce_until(text: str) -> None:
+        def is_said() -> bool:
+            site.server.produce("/in", "a")
+            return text in serve.stderr.text()
+
+        wait_until(is_said, text, 60)
+
+    produce_until(f"trying version {new} again in 60 ms")
+    (site.home / "mended").touch()
+    produce_until(f"version {new} is good")
+    stop(serve)
+
+
+@test
+def a_fallback_outlasts_an_outage_but_not_a_removal_that_comes_late(folder: str) -> None:
+    site = Site(folder)
+    good = add_version(site, "echo $$ >> $HOME/pids; [ -e $HOME/stay ] || exit 0\n" + WAIT)
+    serve = site.serve("job", "--warm-up", "1h")
+    serve.stderr.wait_line(f"version {good} is good", 60)
+    stop(serve)
+    site.remove("job")
+    removal = site.versions("job")[-1]
+    site.add("job", "exit 3\n")
+    site.server.weir("rm", "--yes", removal["id"])
+    (site.home / "pids").rename(site.home / "stay")
+    serve = site.serve("job", "--warm-up", "1h")
+    wait_until(lambda: site.lines("pids"), "the fallback runs", 60)
+    site.server.stop()
+    serve.stderr.wait_line("connecting again", 60)
+    os.kill(int(site.lines("pids")[0]), signal.SIGKILL)
+    wait_until(lambda: len(site.lines("pids")) == 2, "the fallback runs again", 60)
+    site.server.start()
+    site.store("job", removal)
+    serve.stderr.wait_line(f"stopped version {good}", 60)
+    expect(not (site.state / "job.good").exists(), "the removed version is still saved")
+    stop(serve)
+
+
+@test
 def a_backlog_survives_a_broken_version_and_a_bad_event(folder: str) -> None:
     site = Site(folder)
     count = 0
@@ -294,7 +341,7 @@ def a_backlog_survives_a_broken_version_and_a_bad_event(folder: str) -> None:
     ):
         site.add("job", f'x=$({script}) && printf "$x"\n', "--on", "/in", "--reply", "-j", jobs)
         site.server.produce("/in", *events)
-        serve = site.serve("job")
+        serve = site.serve("job", "--warm-up", "1h")
         expect_equal(site.wait_data("/in/reply", count + len(replies))[count:], replies)
         count += len(replies)
         stop(serve)
