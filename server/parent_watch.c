@@ -15,9 +15,9 @@ enum { POLL_MS = 100 }; // if the kernel or a sandbox refuses pidfd_open
 
 static void *watch_parent(void *context)
 {
-    const struct config *config = context;
-    struct pollfd end = {.fd = (int)syscall(SYS_pidfd_open, config->parent, 0), .events = POLLIN};
-    while (getppid() == config->parent) {
+    pid_t parent = (pid_t)(uintptr_t)context; // by value: this thread outlives the configuration
+    struct pollfd end = {.fd = (int)syscall(SYS_pidfd_open, parent, 0), .events = POLLIN};
+    while (getppid() == parent) {
         (void)poll(&end, 1, end.fd < 0 ? POLL_MS : -1);
     }
     kill(getpid(), SIGTERM);
@@ -36,7 +36,7 @@ int parent_watch_start(const struct config *config, struct reason *reason)
                           config->parent);
     }
     pthread_t thread;
-    int cause = pthread_create(&thread, NULL, watch_parent, (void *)(uintptr_t)config);
+    int cause = pthread_create(&thread, NULL, watch_parent, (void *)(uintptr_t)config->parent);
     if (cause != 0) {
         return reason_set(reason, ERR_IO, "--parent: cannot start a thread: %s", strerror(cause));
     }

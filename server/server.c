@@ -384,6 +384,22 @@ static int start_threads(struct server *server, struct reason *reason)
     return 0;
 }
 
+// An application that was killed may be back before its previous child has stopped.
+static int wait_for_lock(struct server *server, struct reason *reason)
+{
+    enum { WAIT_MS = 6000, STEP_MS = 20 }; // a stop takes at most 5 s after its delay
+    const struct config *config = server->config;
+    logger_write(server->logger, LOG_INFO, "server", "waiting for the previous node in %s to stop",
+                 config->data_dir);
+    struct instant end = instant_add(now(), duration_ms((int64_t)config->stop_delay_ms + WAIT_MS));
+    int err = ERR_LOCKED;
+    while (err == ERR_LOCKED && !instant_reached(end, now())) {
+        (void)poll(NULL, 0, STEP_MS);
+        err = node_storage_lock(&server->storage, config, reason);
+    }
+    return err;
+}
+
 static int lock_directory(struct server *server, struct reason *reason)
 {
     const struct config *config = server->config;
@@ -399,7 +415,8 @@ static int lock_directory(struct server *server, struct reason *reason)
                      config->data_dir, (unsigned)server->owner.user);
     }
     WRITE_AS(server->owner);
-    return node_storage_lock(&server->storage, config, reason);
+    err = node_storage_lock(&server->storage, config, reason);
+    return err == ERR_LOCKED && config->parent != 0 ? wait_for_lock(server, reason) : err;
 }
 
 static int open_parts(struct server *server, struct reason *reason)

@@ -92,7 +92,7 @@ fails("settings: .*prot", settings={"prot": 1})
 fails("first argument", settings={"data_dir": "data"})
 fails("install weir-server", program="./missing")
 with check.assertRaisesRegex(weir.WeirError, "status -9"), weir.local_node("data") as node:
-    fails("in use", "data")
+    fails("in use by process", "data")
     os.kill(node.pid, signal.SIGKILL)
 """))
     finish(javascript(folder, """
@@ -100,7 +100,7 @@ await assert.rejects(startNode({ settings: { prot: 1 } }), /settings: .*prot/);
 await assert.rejects(startNode({ settings: { data_dir: "data" } }), /option `directory`/);
 await assert.rejects(startNode({ program: "./missing" }), /install weir-server/);
 const node = await startNode({ directory: "data" });
-await assert.rejects(startNode({ directory: "data" }), /in use/);
+await assert.rejects(startNode({ directory: "data" }), /in use by process/);
 process.kill(node.pid, "SIGKILL");
 await assert.rejects(node.stop(), /SIGKILL/);
 """))
@@ -136,6 +136,18 @@ def a_child_stops_cleanly_after_two_signals(folder: str) -> None:
     server.process.popen.terminate()
     server.process.stderr.wait_line("SIGTERM: stopping")
     server.stop(20)
+
+
+@test
+def a_child_waits_for_the_node_that_still_has_its_directory(folder: str) -> None:
+    old = Server(folder)
+    old.produce("/a", "kept")
+    new = Process([*old.arguments(), f"--parent={os.getpid()}", "--stop-delay=10m"])
+    new.stderr.wait_line("waiting for the previous node", 60)
+    old.stop(20)
+    new.stderr.wait_line("^ready: ", 60)
+    read = ("--socket", f"{old.data}/socket", "consume", "-n", "/a", "--output", "raw")
+    expect_equal(run_weir(*read).lines, ["kept"])
 
 
 @test
