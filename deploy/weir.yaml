@@ -147,6 +147,7 @@ start_wait_ms: 5000
 stop_delay_ms: 0
 
 # A namespace, such as /nodes, in which the node stores an event when it starts and when it stops.
+# Set peers first: a node with events cannot join another cluster.
 # Empty: none. [WEIR_LIFECYCLE_EVENTS]
 lifecycle_events: ''
 

@@ -2,7 +2,8 @@
 // So neither the start nor the stop has to wait for the cluster or for the disk.
 //
 // The first event in a log binds the node to its cluster. An unused node must stay free to join
-// another cluster, so `started` waits until the log has some other event.
+// if it has peers, or a secret with which other machines can dial it. There, `started` waits until
+// the log has some other event.
 #include "server/lifecycle.h"
 
 #include <assert.h>
@@ -33,6 +34,7 @@ struct lifecycle {
     struct logger *logger;
     const char *name;
     const char *last_stop;
+    bool expects_cluster;
     pthread_t thread;
     sem_t ending; // posted by lifecycle_stop and lifecycle_close
     sem_t news;   // posted by the store
@@ -141,7 +143,7 @@ static bool store_event(struct lifecycle *lifecycle, const char *type, struct re
     if (store_refusal(lifecycle->node->store, why_not) != 0) {
         return false;
     }
-    int result = check_used(lifecycle);
+    int result = lifecycle->expects_cluster ? check_used(lifecycle) : 0;
     if (result == NODE_UNUSED) {
         reason_set(why_not, 0, "this node stays free to join a cluster until it has another event");
         return false;
@@ -230,6 +232,7 @@ int lifecycle_open(const struct config *config, const struct node_storage *stora
     lifecycle->node = node;
     lifecycle->logger = storage->logger;
     lifecycle->name = config->lifecycle_events;
+    lifecycle->expects_cluster = storage->has_peers || config->cluster_secret_file[0] != '\0';
     sem_init(&lifecycle->ending, 0, 0);
     sem_init(&lifecycle->news, 0, 0);
     // An empty log counts as clean, even after a crash.

@@ -99,6 +99,17 @@ def the_example_stores_events_that_the_server_reads(folder: str) -> None:
 
 
 @test
+def a_node_stores_its_starts_and_stops(folder: str) -> None:
+    app = Application(folder)
+    for expected in (["started"], ["started", "stopping", "started"]):
+        [path] = app.open(1, "data_dir=a lifecycle_events=/nodes")
+        read = ("consume", "-n", "/nodes", "--tail", "-l", str(len(expected)), "--output", "raw")
+        expect_equal(run_weir("--socket", path, *read).lines, expected)
+        app.do("close 1 60000")
+    app.end()
+
+
+@test
 def only_the_public_names_are_exported(_folder: str) -> None:
     library = os.path.join(BUILD, "server", "embed", "libweir-server.so")
     lines = run_weir("-D", "--defined-only", library, program="nm").lines

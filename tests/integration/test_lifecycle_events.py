@@ -2,6 +2,7 @@
 """The setting lifecycle_events: a node stores its starts and stops."""
 
 import os
+from pathlib import Path
 
 from weir_test import SERVER, Server, expect, expect_equal, main, run_weir, test, wait_until
 
@@ -26,7 +27,7 @@ def wait_writable(server: Server) -> None:
 @test
 def a_start_says_how_the_last_run_ended(folder: str) -> None:
     server = Server(folder, env=ON)
-    server.produce("/a", "a")
+    wait_for(server, ["started none"])
     server.restart()
     history = ["started none", "stopping", "started clean"]
     wait_for(server, history)
@@ -39,16 +40,32 @@ def a_start_says_how_the_last_run_ended(folder: str) -> None:
 @test
 def an_unused_node_can_still_join_and_members_get_its_events(folder: str) -> None:
     os.mkdir(f"{folder}/first")
-    first, second = Server(f"{folder}/first"), Server(folder, env=ON)
+    first, second = Server(f"{folder}/first"), Server(folder)
     first.produce("/a", "a")
-    second.process.stderr.wait_line("the start will be stored later")
+    first.stop()
+    second.env, second.options = ON, [f"--peer-addr=127.0.0.1:{first.port}"]
+    second.restart().process.stderr.wait_line("the start will be stored later")
     second.stop()
     second.process.stderr.wait_line("the start and the stop were not stored")
-    second.options = [f"--peer-addr=127.0.0.1:{first.port}", "--stop-delay=10m"]
+    second.options.append("--stop-delay=10m")
+    first.start()
     second.start()
     wait_for(first, ["started none"])
     second.process.popen.terminate()
     expect_equal(wait_for(first, ["started none", "stopping"])[1]["actor"], "2", "the actor")
+
+
+@test
+def a_node_with_a_secret_stores_its_start_once_it_has_a_member(folder: str) -> None:
+    os.mkdir(f"{folder}/first")
+    secret = Path(folder, "secret")
+    secret.touch(0o600)
+    secret.write_text(os.urandom(32).hex(), encoding="ascii")
+    env = {"WEIR_CLUSTER_SECRET_FILE": str(secret)}
+    first = Server(f"{folder}/first", env={**ON, **env})
+    first.process.stderr.wait_line("the start will be stored later")
+    Server(folder, f"--peer-addr=127.0.0.1:{first.port}", env=env)
+    wait_for(first, ["started none"])
 
 
 @test
