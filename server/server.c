@@ -181,6 +181,9 @@ static int open_net(struct server *server, struct reason *reason)
         .log_context = server->logger,
     };
     int err = net_new(&net, &server->net, reason);
+    if (err != 0) {
+        return err;
+    }
     for (unsigned i = 0; i < config->listen_count && err == 0; i++) {
         char host[CONFIG_ADDRESS_BYTES_MAX + 1];
         uint16_t port = 0;

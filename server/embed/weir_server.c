@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -40,10 +41,12 @@ struct weir_server {
     int err; // of the opening or the closing, once the state is EMBEDDED_ENDED
     struct reason reason;
 
-    pthread_mutex_t lock; // for the fields below; held during on_log
+    pthread_mutex_t lock; // for `state`
     pthread_cond_t changed;
     enum embedded_state state;
-    weir_server_log_fn *on_log;
+
+    pthread_mutex_t log_lock; // held during on_log, which may stall, so the caller never takes it
+    _Atomic(weir_server_log_fn *) on_log;
     void *log_context;
 };
 
@@ -66,9 +69,10 @@ static struct weir_server *embedded_new(const struct weir_server_options *option
     server->machine.files_max = files.rlim_cur / 2; // the application needs descriptors too
     server->machine.cores = process_count_cores();
     server->stop_fd = -1;
-    server->on_log = options->on_log;
+    atomic_init(&server->on_log, options->on_log);
     server->log_context = options->log_context;
     pthread_mutex_init(&server->lock, NULL);
+    pthread_mutex_init(&server->log_lock, NULL);
     pthread_condattr_t monotonic;
     pthread_condattr_init(&monotonic);
     pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
@@ -88,17 +92,19 @@ static void embedded_free(struct weir_server *server)
     logger_close(server->logger);
     pthread_cond_destroy(&server->changed);
     pthread_mutex_destroy(&server->lock);
+    pthread_mutex_destroy(&server->log_lock);
     free(server);
 }
 
 static void forward_log(void *context, enum log_level level, const char *part, const char *text)
 {
     struct weir_server *server = context;
-    pthread_mutex_lock(&server->lock);
-    if (server->on_log != NULL) {
-        server->on_log(server->log_context, (enum weir_server_log_level)level, part, text);
+    pthread_mutex_lock(&server->log_lock);
+    weir_server_log_fn *on_log = atomic_load(&server->on_log);
+    if (on_log != NULL) {
+        on_log(server->log_context, (enum weir_server_log_level)level, part, text);
     }
-    pthread_mutex_unlock(&server->lock);
+    pthread_mutex_unlock(&server->log_lock);
 }
 
 // Returns the previous state.
@@ -290,7 +296,7 @@ static bool wait_for_end(struct weir_server *server, int64_t timeout_ms)
         server->state = EMBEDDED_ABANDONED;
         pthread_detach(server->thread);
     }
-    server->on_log = NULL;
+    atomic_store(&server->on_log, NULL);
     pthread_mutex_unlock(&server->lock);
     return has_ended;
 }

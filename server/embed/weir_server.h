@@ -70,10 +70,11 @@ WEIR_API const char *weir_server_address(const struct weir_server *server, size_
 
 // Answers the accepted requests, stops the node and frees it. NULL is fine. `timeout_ms` should
 // exceed stop_delay_ms by at least 5000; -1 sets no limit. Whatever the result, `server` is invalid
-// afterwards, on_log is not called again, and all acknowledged events are stored.
+// afterwards, the log is disconnected, and all acknowledged events are stored.
 // WEIR_ERR_IO: the node is freed, but the next start must recover its store.
 // WEIR_ERR_TIMEOUT: the time is up, or the disk stalls. The node's threads, memory and lock may
 // remain until the process ends. End it with _exit, because exit handlers may wait for the disk.
+// One last call of on_log may still be under way after this error, so keep log_context valid.
 WEIR_API int weir_server_close(struct weir_server *server, int64_t timeout_ms,
                                struct weir_reason *reason) WEIR_MUST_CHECK;
 

@@ -8,6 +8,22 @@
 #include "server/net/connection.h"
 #include "server/net/net_state.h"
 
+// libev aborts if it cannot open a loop's wake-up descriptor. A loop needs two descriptors; the
+// rest is a margin for files that other threads open meanwhile.
+static bool has_descriptors_for_loop(void)
+{
+    enum { WANTED = 8 };
+    int fds[WANTED];
+    unsigned count = 0;
+    while (count < WANTED && (fds[count] = eventfd(0, EFD_CLOEXEC)) >= 0) {
+        count++;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        close(fds[i]);
+    }
+    return count == WANTED;
+}
+
 int net_new(const struct net_config *config, struct net **net_out, struct reason *reason)
 {
     assert(config->loops_count >= 1 && config->loops_count <= NET_LOOPS_MAX);
@@ -25,7 +41,7 @@ int net_new(const struct net_config *config, struct net **net_out, struct reason
     net->event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     int err = net->event_fd < 0 ? ERR_IO : 0;
     for (unsigned i = 0; i < config->loops_count && err == 0; i++) {
-        err = loop_init(&net->loops[i], net, i);
+        err = has_descriptors_for_loop() ? loop_init(&net->loops[i], net, i) : ERR_IO;
     }
     if (err == 0) {
         err = greeter_init(&net->greeter, net->loops[0].ev);
@@ -34,7 +50,8 @@ int net_new(const struct net_config *config, struct net **net_out, struct reason
         err = dialer_init(&net->dialer, &net->loops[0]);
     }
     if (err != 0) {
-        reason_set(reason, err, "cannot set up the I/O loops: %s", err_text(err));
+        reason_set(reason, err, "cannot set up the I/O loops: %s",
+                   err == ERR_IO ? "raise the limit for open files" : err_text(err));
         net_free(net);
         return err;
     }
@@ -116,7 +133,9 @@ int net_start(struct net *net, struct reason *reason)
             atomic_fetch_sub(&net->running_count, net->config.loops_count - i);
             net_shut_down(net);
             net_join(net);
-            return reason_set(reason, err, "cannot start a thread for an I/O loop");
+            return reason_set(reason, err,
+                              "cannot start a thread for an I/O loop: raise the limits for threads "
+                              "and open files");
         }
     }
     return 0;

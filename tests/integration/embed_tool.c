@@ -3,9 +3,11 @@
 //   open SLOT [KEY=VALUE | CONFIG_FILE]...   answers with the socket and the addresses
 //   close SLOT TIMEOUT_MS
 //   chdir PATH
+//   log block|unblock                        makes the callback wait
 // The log goes to standard error. Slot 0 has no callback.
 #include <assert.h>
 #include <locale.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,9 +18,13 @@
 
 enum { SLOTS_MAX = 4, SETTINGS_MAX = 16 };
 
+static pthread_mutex_t log_gate = PTHREAD_MUTEX_INITIALIZER;
+
 static void on_log(void *context, enum weir_server_log_level level, const char *part,
                    const char *text)
 {
+    pthread_mutex_lock(&log_gate);
+    pthread_mutex_unlock(&log_gate);
     fprintf(context, "log %d %s: %s\n", (int)level, part, text);
 }
 
@@ -46,6 +52,12 @@ static void run_command(char *words, struct weir_server **servers)
     assert(words != NULL);
     if (strcmp(command, "chdir") == 0) {
         puts(chdir(words) == 0 ? "ok" : "error io: chdir");
+        return;
+    }
+    if (strcmp(command, "log") == 0) {
+        int error = strcmp(words, "block") == 0 ? pthread_mutex_lock(&log_gate)
+                                                : pthread_mutex_unlock(&log_gate);
+        puts(error == 0 ? "ok" : "error io: log");
         return;
     }
     unsigned long slot = strtoul(strsep(&words, " "), NULL, 10);

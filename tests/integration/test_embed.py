@@ -289,6 +289,34 @@ def a_close_that_timed_out_ends_silently_when_the_disk_returns(folder: str) -> N
 
 
 @test
+def close_times_out_while_the_callback_is_blocked(folder: str) -> None:
+    app = Application(folder)
+    descriptors = app.descriptors()
+    app.open(1, "data_dir=data")
+    app.do("log block")
+    app.expect_error("close 1 300", "timeout")
+    app.do("log unblock")
+    wait_until(lambda: app.descriptors() == descriptors, "the end of the node", 30)
+    app.end()
+    expect("server: stopped" not in app.stderr.text(), "the callback was called after close")
+
+
+@test
+def a_lack_of_descriptors_is_an_error(folder: str) -> None:
+    app = Application(folder)
+    descriptors = app.descriptors()
+    limits = resource.prlimit(app.pid, resource.RLIMIT_NOFILE)
+    for spare in range(16):
+        resource.prlimit(app.pid, resource.RLIMIT_NOFILE, (len(descriptors) + spare, limits[1]))
+        app.expect_error("open 0 data_dir=data io_threads=4", ".*open files")
+        expect_equal(app.descriptors(), descriptors, "descriptors")
+    resource.prlimit(app.pid, resource.RLIMIT_NOFILE, limits)
+    produce(app.open(0, "data_dir=data")[0], "x")
+    app.do("close 0 -1")
+    app.end()
+
+
+@test
 def a_failed_write_ends_the_process_with_a_message(folder: str) -> None:
     node = Server(folder, start=False)
     app = Application(folder, stalling_disk(folder))
