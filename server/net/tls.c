@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <openssl/err.h>
+#include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -47,6 +48,20 @@ static int check_readable(const char *key, const char *path, struct reason *reas
                                                 key, path, strerror(errno));
 }
 
+// SSL_CTX_use_PrivateKey_file lacks O_CLOEXEC, so a child of an application could inherit the key.
+static bool load_key(SSL_CTX *ssl, const char *path)
+{
+    BIO *file = BIO_new_file(path, "re");
+    if (file == NULL) {
+        return false;
+    }
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(file, NULL, say_no_password, NULL);
+    BIO_free(file);
+    bool is_used = key != NULL && SSL_CTX_use_PrivateKey(ssl, key) == 1;
+    EVP_PKEY_free(key);
+    return is_used;
+}
+
 static int load_files(SSL_CTX *ssl, const char *certificate_file, const char *key_file,
                       struct reason *reason)
 {
@@ -58,7 +73,7 @@ static int load_files(SSL_CTX *ssl, const char *certificate_file, const char *ke
     ERR_clear_error();
     if (SSL_CTX_use_certificate_chain_file(ssl, certificate_file) != 1) {
         const char *why = openssl_reason();
-        if (SSL_CTX_use_PrivateKey_file(ssl, certificate_file, SSL_FILETYPE_PEM) == 1) {
+        if (load_key(ssl, certificate_file)) {
             why = "it holds a private key: are the two files swapped?";
         }
         return reason_set(reason, ERR_INVALID,
@@ -66,7 +81,7 @@ static int load_files(SSL_CTX *ssl, const char *certificate_file, const char *ke
                           "(%s)",
                           certificate_file, why);
     }
-    bool is_key = SSL_CTX_use_PrivateKey_file(ssl, key_file, SSL_FILETYPE_PEM) == 1;
+    bool is_key = load_key(ssl, key_file);
     if (!is_key && ERR_GET_LIB(ERR_peek_last_error()) != ERR_LIB_X509) {
         return reason_set(reason, ERR_INVALID,
                           "tls_key_file: %.100s is not a private key in PEM format without a "

@@ -168,6 +168,28 @@ def the_process_stays_as_it_was(folder: str) -> None:
 
 
 @test
+def a_child_cannot_inherit_the_private_key_while_it_is_read(folder: str) -> None:
+    request = "req -x509 -newkey ed25519 -nodes -subj /CN=weir -keyout /dev/null -out"
+    run_weir(*request.split(), f"{folder}/certificate", program="openssl")
+    key = Path(folder, "key")
+    os.mkfifo(key)
+    app = Application(folder)
+
+    def key_flags() -> list[int]:
+        for file, info in app.read_all("fdinfo/*"):
+            if key.samefile(app.proc / "fd" / file.name):
+                return [field(info, "flags", 8)]
+        return []
+
+    app.popen.stdin.write(b"open 0 tls_certificate_file=certificate tls_key_file=key\n")
+    with key.open("wb"):  # returns when the node opens it too
+        wait_until(key_flags, "the descriptor of the key")
+        expect(key_flags()[0] & os.O_CLOEXEC, "a child would inherit the key")
+    app.stdout.wait_line("error invalid: tls_key_file")
+    app.end()
+
+
+@test
 def closed_nodes_and_failed_starts_leave_nothing(folder: str) -> None:
     app = Application(folder)
     descriptors = app.descriptors()
