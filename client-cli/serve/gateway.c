@@ -229,7 +229,8 @@ static enum MHD_Result take_head(struct connection *connection, const char *meth
         exchange->refusal = request_head_check(head, gateway->options);
     }
     // An early answer closes the connection, so a client that is still sending would miss it.
-    bool skips_body = request_head_find(head, "Expect")[0] || length > EVENT_DATA_BYTES_CEILING;
+    bool skips_body = head->is_ambiguous || request_head_find(head, "Expect")[0] ||
+                      length > EVENT_DATA_BYTES_CEILING;
     return exchange->refusal && skips_body ? queue_answer(connection) : MHD_YES;
 }
 

@@ -98,7 +98,11 @@ int relay_open(struct relay *relay, const struct cli *cli, const struct gateway_
 {
     *relay = (struct relay){.cli = cli, .options = options, .on_end = on_end, .is_connected = true};
     list_init(&relay->early);
-    struct weir_options client = {.reconnect = WEIR_RECONNECT_LATER, .retries = true};
+    // After an outage, all waiting requests are sent at once.
+    uint64_t head_max = HEAD_TARGET_BYTES_MAX + sizeof(struct request_attributes);
+    uint64_t pending_max = (uint64_t)options->buffer_mb_max * MIB + options->waiting_max * head_max;
+    struct weir_options client = {
+        .reconnect = WEIR_RECONNECT_LATER, .retries = true, .pending_bytes_max = pending_max};
     int status = cli_open_with(cli, &client, &relay->weir);
     if (status == 0) {
         status = probe_rights(relay);
@@ -156,7 +160,10 @@ void relay_send(struct relay *relay, struct relay_call *call, const struct reque
     };
     int err = weir_produce(relay->weir, &draft, 1, NULL, &call->ticket);
     if (err != 0) {
-        fail_produce(relay, call, err, weir_reason_text(relay->weir));
+        fail_produce(relay, call, err,
+                     err == WEIR_ERR_BUSY
+                         ? "the node has not taken earlier requests; see `weir status'"
+                         : weir_reason_text(relay->weir));
         return;
     }
     call->state = CALL_SENT;

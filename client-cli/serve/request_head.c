@@ -13,7 +13,7 @@ enum { METHOD_BYTES_MAX = 32, HOST_SIZE = 256 };
 
 static_assert(NAME_LIST_MAX + 4 <= ATTRIBUTES_MAX, "method, path, query and TTL fit too");
 
-static const struct refusal MALFORMED = {400, "the method or the path is not valid\n"};
+static const struct refusal MALFORMED = {400, "the method, the path or a header is not valid\n"};
 static const struct refusal FOREIGN_HOST = {403, "this host name needs weir serve --allow-host\n"};
 static const struct refusal FOREIGN_PAGE = {403, "other sites need weir serve --allow-origin\n"};
 static const struct refusal LONG_TARGET = {414, "the path and query exceed 8 KiB\n"};
@@ -29,8 +29,22 @@ bool name_list_has(const struct name_list *list, const char *name)
     return false;
 }
 
+// libmicrohttpd accepts these headers, and may then take a part of the body for the next request.
+static bool is_ambiguous(const struct request_head *head, const char *name, const char *value)
+{
+    bool is_encoding = strcasecmp(name, "Transfer-Encoding") == 0;
+    if (is_encoding || strcasecmp(name, "Content-Length") == 0) {
+        return (is_encoding ? strcasecmp(value, "chunked") != 0 : value[0] == '\0') ||
+               request_head_find(head, "Transfer-Encoding")[0] ||
+               request_head_find(head, "Content-Length")[0];
+    }
+    return !header_is_token(bytes_of_text(name)) ||
+           (strcasecmp(name, "Host") == 0 && request_head_find(head, name)[0]);
+}
+
 void request_head_add(struct request_head *head, const char *name, const char *value)
 {
+    head->is_ambiguous |= head->fields_count >= HEAD_FIELDS_MAX || is_ambiguous(head, name, value);
     if (head->fields_count < HEAD_FIELDS_MAX) {
         head->fields[head->fields_count] = (struct header){name, value};
     }
@@ -85,8 +99,8 @@ const struct refusal *request_head_check(const struct request_head *head,
     if (head->fields_count > HEAD_FIELDS_MAX || head->fields_bytes > HEAD_FIELDS_BYTES_MAX) {
         return &LONG_HEAD;
     }
-    if (!header_is_token(bytes_of_text(head->method)) || strlen(head->method) > METHOD_BYTES_MAX ||
-        strcmp(head->method, "CONNECT") == 0 ||
+    if (head->is_ambiguous || !header_is_token(bytes_of_text(head->method)) ||
+        strlen(head->method) > METHOD_BYTES_MAX || strcmp(head->method, "CONNECT") == 0 ||
         (head->target[0] != '/' && strcmp(head->target, "*") != 0)) {
         return &MALFORMED;
     }

@@ -13,6 +13,7 @@ struct request_head {
     struct header fields[HEAD_FIELDS_MAX];
     size_t fields_count; // also counts the fields that did not fit
     size_t fields_bytes;
+    bool is_ambiguous; // a proxy could see another host, or another end of the body
 };
 
 struct request_attributes {

@@ -8,9 +8,12 @@ import signal
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
+from cluster import Cluster
 from pages import Section
-from weir_test import Server, expect, expect_equal, free_port, main, test, wait_until
+from small_disk import fill_with_file, small_disk
+from weir_test import Server, expect, expect_equal, free_port, main, slow_test, test, wait_until
 
 PRODUCED = 67
 MIB = 1 << 20
@@ -177,6 +180,65 @@ def large_and_foreign_requests_are_not_stored(folder: str) -> None:
         expect_equal(site.status(headers={"Origin": origin}), 200, origin)
     expect_equal(site.status(headers={"Host": "Shop.example:80", **link}), 200)
     site.stop()
+
+
+@test
+def an_ambiguous_head_is_refused_and_ends_the_connection(folder: str) -> None:
+    site = Site(Server(folder)).echo()
+    for lines in (
+        b"Content-Length: 2\r\ncontent-length: 5",
+        b"Content-Length: 2\r\nTransfer-Encoding: chunked",
+        b"Transfer-Encoding: gzip, chunked",
+        b"Content-Length : 5",
+        b"Host: b.example",
+    ):
+        client = site.raw(b"POST / HTTP/1.1\r\nHost: localhost\r\n%b\r\n\r\n0\r\n\r\n" % lines)
+        expect_equal(client.recv(12), b"HTTP/1.1 400", str(lines))
+        expect(b"Connection: close" in client.makefile("rb").read(), "kept alive", lines)
+    expect_equal(site.node.events("-n", "/web"), [])
+    site.stop()
+
+
+@slow_test
+def the_whole_buffer_can_wait_for_a_node(folder: str) -> None:
+    site = Site(Server(folder), "--timeout", "10m", "--max-waiting", "80")
+    site.node.stop()
+    site.process.stderr.wait_line("reconnecting")
+    waiting = [site.send("POST", body=bytes(MIB)) for _ in range(81)]
+    expect(select.select([each.sock for each in waiting], [], [], 60)[0], "none was refused")
+    site.node.start()
+    site.echo()
+    expect_equal(sorted(each.getresponse().status for each in waiting), [200] * 80 + [503])
+    site.stop()
+
+
+@slow_test
+def a_full_disk_gives_503_until_there_is_room(folder: str) -> None:
+    with small_disk(folder, 64) as disk:
+        site = Site(Server(disk))
+        fill_with_file(site.node, disk)
+        expect_equal(site.status(), 503)
+        Path(disk, "filler").unlink()
+        wait_until(lambda: site.node.weir("produce", "-n/a", status=None).status == 0, "room", 60)
+        expect_equal(site.response_to("done").read(), b"done")
+        site.stop()
+
+
+@slow_test
+def a_reply_arrives_through_another_node_after_a_kill(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        hosts = ",".join(f"127.0.0.1:{cluster[number].port}" for number in (1, 2))
+        cluster[2].stop()
+        site = Site(cluster[3], env={"WEIR_HOST": hosts})
+        cluster[2].start()
+        waiting, request = site.send(), site.take()
+        # Results come in order, so the first request is confirmed after this.
+        expect_equal(site.response_to("before").read(), b"before")
+        cluster[1].kill()
+        site.reply(request, "during")
+        expect_equal(waiting.getresponse().read(), b"during")
+        expect_equal(site.response_to("after").read(), b"after")
+        site.stop()
 
 
 @test
