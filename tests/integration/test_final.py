@@ -9,7 +9,7 @@ from http.client import HTTPConnection, IncompleteRead
 from pathlib import Path
 
 from http_requests import ask, post, refused
-from weir_test import SLOWNESS, Failure, Server, expect, expect_equal, main, test
+from weir_test import SLOWNESS, Failure, Server, expect, expect_equal, main, test, wait_until
 
 READ = ("consume", "-n", "/c", "--until-final", "-o", "raw")
 WRITE = ("produce", "-n", "/c", "--final")
@@ -140,6 +140,36 @@ def removed_pieces_fail_the_read(folder):
     server.weir(*read, status=12)
     ask(server, "GET", TARGET + "&raw&from-number=1", status=410)
     expect_equal(server.weir(*read, "--on-gone", "continue").stdout, "b\n")
+
+
+@test
+def an_expired_beginning_fails_a_fresh_read(folder):
+    server = Server(folder)
+    server.weir("produce", "-n", "/whole", "-d", "w", "--final")
+    server.produce("/c", "a", options=("--ttl", "1s"))
+    server.weir(*WRITE, "-d", "b")
+    wait_until(lambda: pieces(server) == ["b!"], "the expiry", 60)
+    saved = ("--cursor-file", f"{folder}/cursor")
+    for options in (), ("--from", "beginning"), saved, saved:
+        expect_equal(server.weir(*READ, *options, status=12).stdout, "")
+    for query, headers in ("&raw", {}), ("", {}), ("", SSE):
+        ask(server, "GET", TARGET + query, headers=headers, status=410)
+    rest = server.weir(*READ, "--on-gone", "continue")
+    expect(rest.stdout == "b\n" and "are gone" in rest.stderr, "no warning", rest)
+    expect_equal(ask(server, "GET", TARGET + "&raw&on-gone=continue").body, b"b")
+    expect_equal(ask(server, "GET", "/events/whole?until-final&raw").body, b"w")
+
+
+@test
+def under_a_policy_the_first_id_or_number_shows_that_content_is_whole(folder):
+    server = Server(folder)
+    server.produce("/old", "a")
+    server.weir(*WRITE, "-d", "b", "--expect", "none")
+    server.weir("retention", "set", "/*", "--events", "1", "--yes")
+    wait_until(lambda: not server.events("-n", "/old"), "the removal", 60)
+    expect("may be gone" in server.weir(*READ, status=12).stderr, "wrong error")
+    for start in ("--from", server.events("-n", "/c")[0]["id"]), ("--from-number", "1"):
+        expect_equal(server.weir(*READ, *start).stdout, "b\n")
 
 
 @test

@@ -374,9 +374,13 @@ static int read_until_final(struct reading *reading)
         return refuse_read(reading, "until-final: HTTP/1.0 cannot show that a raw answer was cut "
                                     "off; use HTTP/1.1 (in nginx: proxy_http_version 1.1)");
     }
+    if (subscribe->start == START_BEGINNING && subscribe->number_min == 0) {
+        // Unlike a fresh read, a read from the empty cursor is told of earlier removals.
+        err = read_from(reading, bytes_of_text("@"));
+    }
     options->is_followed = true;
     subscribe->end = END_NEVER;
-    return 0;
+    return err;
 }
 
 // --- How it comes ------------------------------------------------------------------------------
