@@ -391,6 +391,27 @@ static int produce_and_warn(struct producer *producer, const char *name,
     return status;
 }
 
+// Only one node keeps plain pieces in order. If another node gets the final event, it must hold
+// all pieces first, or its readers would end without them.
+static int produce_plain_final(struct producer *producer, const struct weir_draft *final)
+{
+    if (producer->has_moved || producer->has_repeated) {
+        cli_say("after the lost connection, pieces may be repeated or out of order, so the content "
+                "has no final event, and its readers still wait; --expect any prevents this");
+        return STATUS_FAILURE;
+    }
+    char cursor[WEIR_ID_TEXT_SIZE + sizeof "@."];
+    snprintf(cursor, sizeof cursor, "@%" PRIu64 ".%u", producer->last.counter,
+             producer->last.actor);
+    const struct producer_options *given = producer->options;
+    struct producer_options options = *given;
+    options.after = cursor;
+    producer->options = &options;
+    int status = produce_drafts(producer, final, 1);
+    producer->options = given;
+    return status;
+}
+
 // Ends a stream whose lines gave `status`, and returns the exit status.
 static int produce_final(struct producer *producer, const struct weir_draft *final, int status)
 {
@@ -403,7 +424,10 @@ static int produce_final(struct producer *producer, const struct weir_draft *fin
             "the content is not complete, so it has no final event, and its readers still wait");
         return status;
     }
-    return produce_drafts(producer, final, 1);
+    bool follows_plain = producer->acknowledged > 0 && producer->version == 0 &&
+                         !producer_has_conditions(producer->options);
+    return follows_plain ? produce_plain_final(producer, final)
+                         : produce_drafts(producer, final, 1);
 }
 
 static int produce(const struct cli *cli, const struct options *options,

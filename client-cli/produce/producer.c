@@ -214,6 +214,10 @@ static void note_mixed(struct producer *producer, const struct weir_produced *pr
 
 static int on_stored(struct producer *producer, const struct weir_produced *produced)
 {
+    producer->has_moved |=
+        producer->acknowledged > 0 && producer->last.actor != produced->first.actor;
+    producer->last = produced->first;
+    producer->last.counter += produced->count - 1;
     producer->acknowledged += produced->count;
     producer->acknowledged_later += producer->said.text[0] != '\0' ? produced->count : 0;
     producer->is_stalled = false;

@@ -67,6 +67,8 @@ struct producer {
     struct instant lost_until; // then it is given up
     uint64_t repeated;         // events that were sent again and may be there twice
     bool has_repeated;         // some, at any time
+    struct weir_id last;       // of the last event that was acknowledged
+    bool has_moved;            // the acknowledged events have several actors
     struct copies *copies;     // that hear of results; NULL: none
     bool is_mixed;             // plain events went to a numbered namespace
     bool has_remarked;         // that something is not ordered after its parent

@@ -8,6 +8,7 @@ import subprocess
 from http.client import HTTPConnection, IncompleteRead
 from pathlib import Path
 
+from cluster import Cluster
 from http_requests import ask, post, refused
 from weir_test import SLOWNESS, Failure, Server, expect, expect_equal, main, test, wait_until
 
@@ -59,6 +60,27 @@ def incomplete_input_gets_no_final_event(folder):
     writer.popen.stdin.close()
     expect(writer.wait() != 0, "an interrupted writer succeeded")
     expect_equal(pieces(server), ["a", "a", "b"])
+
+
+@test
+def a_writer_that_changes_nodes_does_not_mark_half_of_the_content(folder):
+    with Cluster(folder, 2) as cluster:
+        env = {"WEIR_HOST": ",".join(f"127.0.0.1:{cluster[number].port}" for number in (1, 2))}
+        cluster.proxy.part([1], [2])
+        writers = {
+            rest: cluster[1].weir_start(*WRITE, "--lines", "-", stdin=subprocess.PIPE, env=env)
+            for rest in (b"b\n", b"")
+        }
+        for writer in writers.values():
+            writer.popen.stdin.write(b"a\n")
+            writer.stdout.wait_lines(1)
+        cluster[1].kill()
+        for rest, writer in writers.items():
+            writer.stderr.wait_line("connected again", 60)
+            writer.popen.stdin.write(rest)
+            writer.popen.stdin.close()
+            expect(writer.wait(60) != 0, "the writer succeeded", rest)
+        expect_equal(pieces(cluster[2]), ["b"])
 
 
 @test
