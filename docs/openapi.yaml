@@ -65,7 +65,7 @@ paths:
             Follow, and end after the first selected event with the attribute final=true.
             Server-sent events then have an event `end`, and a reconnect gets 204. Any other end
             cuts the answer off. Not with limit, before, until, latest or backwards, nor with raw
-            over HTTP/1.0. A read from the beginning gets 410 if earlier events may be gone.
+            over HTTP/1.0. A beginning that is certainly gone gives 410.
           schema: {type: boolean}
         - name: until
           in: query

@@ -306,6 +306,7 @@ frontend_sources = files(
   'frontend/http/definition.c',
   'frontend/http/event.c',
   'frontend/http/exchange.c',
+  'frontend/http/final_start.c',
   'frontend/http/followers.c',
   'frontend/http/framing.c',
   'frontend/http/gate.c',

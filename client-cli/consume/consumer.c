@@ -679,12 +679,11 @@ static int consume(struct consumer *consumer)
     if (consumer->cursor.length > 0) {
         options.start = WEIR_START_CURSOR;
         options.start_cursor = (const char *)consumer->cursor.data;
-    } else if (consumer->options->ends_at_final && options.start == WEIR_START_BEGINNING &&
-               options.number_min == 0) {
-        options.start = WEIR_START_CURSOR; // a fresh read would not be told of removed pieces
-        options.start_cursor = "@";
     }
     int start_status = read_start_await_id(consumer->cli, consumer->weir, &options);
+    if (start_status == 0 && consumer->options->ends_at_final) {
+        start_status = read_start_check_beginning(consumer->cli, consumer->weir, &options);
+    }
     if (start_status != 0) {
         return unless_reader_left(consumer, start_status);
     }

@@ -6,7 +6,9 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
+#include "client-cli/common/gone_notices.h"
 #include "proto/model/version_vector.h"
 
 enum { ID_WAIT_MS = 5000, REMARK_TIMEOUT_MS = 5000 };
@@ -98,4 +100,56 @@ bool read_start_remark_on_plain(const struct cli *cli, struct weir *weir, const 
                "without these options, or the newest with `weir last'",
                pattern);
     return true;
+}
+
+// Reads and discards at most one event. Returns 0 or the exit status.
+static int probe(const struct cli *cli, struct weir *weir, struct weir_subscribe_options options,
+                 bool *is_uncertain_out)
+{
+    options.stop = WEIR_STOP_NOW;
+    options.limit = 1;
+    const struct weir_notice *notice = NULL;
+    uint64_t subscription;
+    int err = weir_subscribe(weir, &options, &subscription);
+    while (err == 0 && (!notice || notice->kind != WEIR_NOTICE_END)) {
+        err = weir_wait_next(weir, -1, &notice);
+    }
+    if (err == WEIR_WOKEN) {
+        return cli_status_of_signal(cli);
+    }
+    if (options.number_min > 0 && (err != 0 ? err : notice->end->err) == WEIR_ERR_INVALID) {
+        return 0; // it selects several namespaces
+    }
+    if (err != 0) {
+        return cli_failed(weir, err);
+    }
+    const struct weir_end *end = notice->end;
+    // The protocol's error has no flag for this.
+    *is_uncertain_out = end->err == WEIR_ERR_GONE &&
+                        strstr(end->text, "may be gone (the node has no exact record)");
+    if (end->reason != WEIR_END_ERROR || *is_uncertain_out) {
+        return 0;
+    }
+    gone_say_error(end->text);
+    return cli_status(end->err);
+}
+
+int read_start_check_beginning(const struct cli *cli, struct weir *weir,
+                               struct weir_subscribe_options *subscribe)
+{
+    if (subscribe->start != WEIR_START_BEGINNING || subscribe->number_min > 0) {
+        return 0;
+    }
+    struct weir_subscribe_options at_cursor = *subscribe;
+    at_cursor.start = WEIR_START_CURSOR;
+    at_cursor.start_cursor = "@";
+    bool is_uncertain = false;
+    int status = probe(cli, weir, at_cursor, &is_uncertain);
+    if (!is_uncertain) {
+        *subscribe = at_cursor;
+        return status;
+    }
+    struct weir_subscribe_options by_number = *subscribe;
+    by_number.number_min = 1;
+    return probe(cli, weir, by_number, &is_uncertain);
 }

@@ -12,3 +12,9 @@ int read_start_await_id(const struct cli *cli, struct weir *weir,
 // For a read by number that has found nothing. Prints a remark and returns true if the namespace,
 // which `pattern` names exactly, has only plain events. Returns false if the node does not tell.
 bool read_start_remark_on_plain(const struct cli *cli, struct weir *weir, const char *pattern);
+
+// For --until-final. Moves a fresh start to the empty cursor, where it is told of earlier removals,
+// unless the node only knows that events may be gone. Other starts stay as they are. Returns 0, or
+// prints an error and returns the exit status, as for a beginning that is certainly gone.
+int read_start_check_beginning(const struct cli *cli, struct weir *weir,
+                               struct weir_subscribe_options *subscribe);

@@ -183,15 +183,45 @@ def an_expired_beginning_fails_a_fresh_read(folder):
 
 
 @test
-def under_a_policy_the_first_id_or_number_shows_that_content_is_whole(folder):
+def under_a_policy_only_a_certain_removal_fails_a_fresh_read(folder):
     server = Server(folder)
-    server.produce("/old", "a")
-    server.weir(*WRITE, "-d", "b", "--expect", "none")
+    server.weir("produce", "-n", "/cut", "-d", "a", "-d", "b", "--final", "--expect", "any")
     server.weir("retention", "set", "/*", "--events", "1", "--yes")
-    wait_until(lambda: not server.events("-n", "/old"), "the removal", 60)
-    expect("may be gone" in server.weir(*READ, status=12).stderr, "wrong error")
-    for start in ("--from", server.events("-n", "/c")[0]["id"]), ("--from-number", "1"):
-        expect_equal(server.weir(*READ, *start).stdout, "b\n")
+    wait_until(lambda: len(server.events("-n", "/cut")) == 1, "the removal", 60)
+    server.weir("retention", "set", "/*", "--events", "100", "--yes")
+
+    def expect_gone(name):
+        read = ("consume", "-n", name, "--until-final", "--cursor-file", f"{folder}/gone")
+        for query, headers in ("&raw", {}), ("", {}), ("", SSE):
+            expect_equal(server.weir(*read, status=12).stdout, "")
+            ask(server, "GET", f"/events{name}?until-final{query}", headers=headers, status=410)
+
+    saved = (*READ, "--cursor-file", f"{folder}/cursor")
+    early = server.weir_start(*saved)
+    early.stderr.wait_line(".*waiting for new events")
+    server.produce("/c", "a")
+    raw, lines, sse = begin_reads(server)
+    server.weir(*WRITE, "-d", "b")
+    expect_equal(early.wait(), 0)
+    expect_equal(raw.read(), b"ab")
+    expect_equal(json.loads(lines.read().splitlines()[-1])["mark"], "end")
+    for last in re.findall("^id: (.*)", sse.read().decode(), re.M)[:2]:
+        again = ask(server, "GET", TARGET, headers=SSE | {"Last-Event-ID": last})
+        expect(b"event: end" in again.body, "no end", again.body)
+    server.weir(*WRITE, "-d", "next")
+    expect_equal(server.weir(*saved).stdout, "next\n")
+    expect_equal(server.weir(*READ, "-n", "/d*").stdout, "a\nb\n")
+    server.weir("produce", "-n", "/d", "-d", "d", "--final", "--expect", "any")
+    expect_equal(server.weir("consume", "-n", "/d", *READ[3:]).stdout, "d\n")
+    for target in "/events/d?", "/events?namespace=/d*&attr=final=true&":
+        expect_equal(ask(server, "GET", target + "until-final&raw").body, b"d")
+
+    expect_gone("/cut")
+    server.weir("rm", server.events("-n", "/c")[0]["id"], "--yes")
+    expect_gone("/c")
+    server.produce("/brief", "a", options=("--ttl", "1s"))
+    wait_until(lambda: not server.events("-n", "/brief"), "the expiry", 60)
+    expect_gone("/brief")
 
 
 @test

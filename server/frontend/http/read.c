@@ -27,6 +27,7 @@ struct reading {
     struct buffer after;
     uint8_t parent[EVENT_ID_KEY_LENGTH];
     bool is_backwards;
+    bool checks_beginning;
     bool continues_after_restore;
     bool is_over; // the client has all that it asked for
 };
@@ -377,6 +378,7 @@ static int read_until_final(struct reading *reading)
     if (subscribe->start == START_BEGINNING && subscribe->number_min == 0) {
         // Unlike a fresh read, a read from the empty cursor is told of earlier removals.
         err = read_from(reading, bytes_of_text("@"));
+        reading->checks_beginning = true;
     }
     options->is_followed = true;
     subscribe->end = END_NEVER;
@@ -566,6 +568,9 @@ int http_read(struct http *http, struct http_request *asked)
         request.subscribe.limit = reading.options.limit;
         request.subscribe.heartbeat_ms = (uint32_t)reading.options.heartbeat_ms;
         err = http_stream_new(http, &reading.options);
+        if (err == 0 && reading.checks_beginning) {
+            err = http_stream_check_beginning(http, &request);
+        }
         if (err == 0) {
             err = reading.is_backwards ? ask_backwards(&reading, asked->now)
                                        : session_submit(http->session, &request, asked->now);

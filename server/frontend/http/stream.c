@@ -18,6 +18,7 @@
 #include "server/frontend/http/backwards.h"
 #include "server/frontend/http/cursor.h"
 #include "server/frontend/http/event.h"
+#include "server/frontend/http/final_start.h"
 #include "server/frontend/http/raw.h"
 #include "server/frontend/http/routes.h"
 
@@ -53,6 +54,7 @@ struct http_stream {
     struct number_range gaps; // backwards, in a JSON document: from the lowest gap to the highest
     struct number_range missing; // the numbers that a failed subscription has named
     bool is_loss_uncertain;
+    struct http_final_start *final_start; // only for a fresh read with until-final
 
     // What is being written.
     struct block *block; // NULL: nothing
@@ -106,6 +108,13 @@ int http_stream_ask_backwards(struct http *http, struct bytes name, uint64_t fro
     return session_submit(http->session, &request, now);
 }
 
+int http_stream_check_beginning(struct http *http, const struct request *request)
+{
+    struct http_stream *stream = http->kept;
+    stream->final_start = http_final_start_new(request);
+    return stream->final_start == NULL ? ERR_MEMORY : 0;
+}
+
 void http_stream_end(struct http *http)
 {
     struct http_stream *stream = http->kept;
@@ -119,6 +128,7 @@ void http_stream_end(struct http *http)
         block_unref(stream->block);
         kept_notice_deinit(&stream->gone);
         http_backwards_free(stream->backwards);
+        free(stream->final_start);
         free(stream);
     }
 }
@@ -760,6 +770,9 @@ void http_stream_take(struct http *http, struct session_item *item)
 {
     struct http_stream *stream = http->kept;
     const struct reply *head = &item->head;
+    if (stream->final_start != NULL && http_final_start_take(stream->final_start, http, item)) {
+        return;
+    }
     if (head->kind == DELIVERY_SLICES) {
         stream->block = item->block;
         stream->length = item->length;
