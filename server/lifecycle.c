@@ -52,6 +52,10 @@ int lifecycle_check(const struct config *config, struct reason *reason)
     if (namespace_validate(name, &why) != 0) {
         return reason_set(reason, ERR_INVALID, "lifecycle_events: %s", why.text);
     }
+    if (strchr(config->lifecycle_events, '*')) {
+        return reason_set(reason, ERR_INVALID,
+                          "lifecycle_events: this is a pattern; name one namespace, without *");
+    }
     // Without the slash, "false" would turn the events on.
     if (name.data[0] != '/' || namespace_is_system(name)) {
         return reason_set(reason, ERR_INVALID,

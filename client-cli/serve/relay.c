@@ -12,6 +12,8 @@
 
 enum { PROBE_TIMEOUT_MS = 3000 };
 
+static const char UNREACHABLE_CURSOR[] = "@140737488355328.65535";
+
 static const struct refusal TOO_LARGE = {413, "the body is larger than an event may be\n"};
 static const struct refusal NOT_STORED = {503, "the request was not stored: try again later\n"};
 static const struct refusal UNKNOWN = {504, "the request may or may not be stored\n"};
@@ -38,37 +40,33 @@ static int fail_subscription(const struct relay *relay, const struct weir_end *e
     return STATUS_FAILURE;
 }
 
-// A token cannot list its rights, so this sends a transaction whose condition cannot hold. Only a
-// denial counts, because serving needs neither a leader nor transactions.
-static int probe_rights(struct relay *relay)
+// A token cannot list its rights, so this produces after a cursor that no node reaches. The node
+// checks the rights before it waits, and stores nothing. Only a denial counts. The probe has its
+// own connection, so that it is not retried and cannot hold up requests.
+static int probe_rights(const struct cli *cli, const struct gateway_options *options)
 {
-    const char *name = relay->options->name;
+    struct weir *weir = NULL;
+    int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
+    if (status != 0) {
+        return status;
+    }
     const struct weir_draft draft = {
-        .size = sizeof draft, .name = name, .ttl_ms = relay->options->ttl_ms};
-    const struct weir_part parts[] = {
-        {.size = sizeof *parts,
-         .kind = WEIR_PART_CHECK,
-         .name = name,
-         .expect = WEIR_EXPECT_VERSION,
-         .version = UINT64_C(1) << 47},
-        {.size = sizeof *parts, .drafts = &draft, .drafts_count = 1},
-    };
-    const struct weir_produce_options options = {.size = sizeof options,
-                                                 .timeout_ms = PROBE_TIMEOUT_MS};
+        .size = sizeof draft, .name = options->name, .ttl_ms = options->ttl_ms};
+    const struct weir_produce_options never = {
+        .size = sizeof never, .after = UNREACHABLE_CURSOR, .after_timeout_ms = 1};
     struct weir_produced produced = {0};
     uint64_t ticket;
-    int outcome = weir_transact(relay->weir, parts, 2, &options, &ticket);
-    if (outcome == 0) {
-        outcome = weir_wait_produced(relay->weir, ticket, -1, &produced);
-    }
+    int outcome = weir_produce(weir, &draft, 1, &never, &ticket);
     if (outcome != 0) {
-        return fail_wait(relay, outcome);
+        status = cli_failed(weir, outcome);
+    } else if (weir_wait_produced(weir, ticket, PROBE_TIMEOUT_MS, &produced) == WEIR_WOKEN) {
+        status = cli_status_of_signal(cli);
+    } else if (produced.err == WEIR_ERR_DENIED) {
+        cli_say("cannot store requests in %s: %s", options->name, produced.text);
+        status = STATUS_FAILURE;
     }
-    if (produced.err == WEIR_ERR_DENIED) {
-        cli_say("cannot store requests in %s: %s", name, produced.text);
-        return STATUS_FAILURE;
-    }
-    return 0;
+    weir_free(weir);
+    return status;
 }
 
 static int follow_replies(struct relay *relay)
@@ -103,9 +101,9 @@ int relay_open(struct relay *relay, const struct cli *cli, const struct gateway_
     uint64_t pending_max = (uint64_t)options->buffer_mb_max * MIB + options->waiting_max * head_max;
     struct weir_options client = {
         .reconnect = WEIR_RECONNECT_LATER, .retries = true, .pending_bytes_max = pending_max};
-    int status = cli_open_with(cli, &client, &relay->weir);
+    int status = probe_rights(cli, options);
     if (status == 0) {
-        status = probe_rights(relay);
+        status = cli_open_with(cli, &client, &relay->weir);
     }
     return status != 0 ? status : follow_replies(relay);
 }

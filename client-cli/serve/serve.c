@@ -75,6 +75,13 @@ static void set_ttl(void *input, const char *text, struct option_parser *parser)
     }
 }
 
+static void refuse_pattern(const char *option, const char *name, struct option_parser *parser)
+{
+    if (name && strchr(name, '*')) {
+        option_refuse(parser, "%s: '%s' is a pattern; name one namespace, without *", option, name);
+    }
+}
+
 static void complete_options(void *input, struct option_parser *parser)
 {
     struct gateway_options *options = input;
@@ -84,6 +91,8 @@ static void complete_options(void *input, struct option_parser *parser)
     if (!options->listen.port[0]) {
         option_refuse(parser, "missing port: --listen [HOST:]PORT");
     }
+    refuse_pattern("-n", options->name, parser);
+    refuse_pattern("--reply", options->reply_name, parser);
     if (!options->reply_name) {
         snprintf(options->default_reply_name, sizeof options->default_reply_name,
                  "%s" REPLIES_SUFFIX, options->name);

@@ -96,7 +96,7 @@ def a_restored_node_has_no_last_stop(folder: str) -> None:
 
 @test
 def a_bad_namespace_is_refused(folder: str) -> None:
-    for name in ("/$weir/access", "false", "/a\x85"):
+    for name in ("/$weir/access", "false", "/n/**", "/a\x85"):
         env = {"WEIR_LIFECYCLE_EVENTS": name}
         result = run_weir("--check-config", program=SERVER, env=env, status=2)
         expect("lifecycle_events: " in result.stderr, "the setting is not named", result)

@@ -151,7 +151,8 @@ def delay_result(listener: socket.socket, node: Server) -> None:
 def a_reply_may_arrive_before_the_id_of_its_request(folder: str) -> None:
     node = Server(folder)
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        threading.Thread(target=delay_result, args=(listener, node), daemon=True).start()
+        for _ in range(2):  # the check of the rights has its own connection
+            threading.Thread(target=delay_result, args=(listener, node), daemon=True).start()
         site = Site(node, "-p", str(listener.getsockname()[1]))
         response = site.response_to("early", "status=202")
         expect_equal((response.status, response.read()), (202, b"early"))
@@ -308,6 +309,45 @@ def rights_and_the_port_are_checked_at_the_start(folder: str) -> None:
     expect_equal(stored[0]["ttl_ms"], 3600000)
     node.weir("access", "remove", "nothing", env=admin)
     expect_equal((waiting.getresponse().status, site.process.wait()), (504, 1))
+
+
+@test
+def it_starts_again_and_twice_after_a_request(folder: str) -> None:
+    first = Site(Server(folder)).echo()
+    expect_equal(first.status(), 200)
+    first.stop()
+    expect_equal([Site(first.node).status() for _ in range(2)], [200, 200])
+    expect_equal(len(first.node.events("-n", "/web")), 3, "the stored requests")
+
+
+@test
+def it_starts_without_storing_anything(folder: str) -> None:
+    node = Server(folder)
+    before = node.status()["cursor"]
+    Site(node, "--ttl", "1h").stop()
+    expect_equal(node.status()["cursor"], before)
+
+
+@slow_test
+def it_starts_again_and_twice_without_a_majority(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        first = Site(cluster[1])
+        expect_equal(first.response_to("first").read(), b"first")
+        first.stop()
+        cluster[2].kill()
+        cluster[3].kill()
+        for taken in (1, 2):
+            site = Site(cluster[1])
+            site.taken = taken
+            expect_equal(site.response_to("alone").read(), b"alone")
+
+
+@test
+def a_pattern_is_not_taken_for_a_name(folder: str) -> None:
+    node = Server(folder)
+    for names in (["-n/web/*"], ["-n/web", "--reply=/replies/**"]):
+        result = node.weir("serve", *names, f"--listen={node.port}", status=2)
+        expect("is a pattern" in result.stderr, "the cause is missing", result)
 
 
 if __name__ == "__main__":
