@@ -21,11 +21,11 @@
 #include "client-cli/common/losses.h"
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/progress.h"
+#include "client-cli/common/read_start.h"
 #include "client-cli/common/views.h"
 #include "client-cli/common/wakes.h"
 #include "client-cli/consume/cursor_file.h"
 #include "client-cli/consume/mark_line.h"
-#include "client-cli/consume/read_start.h"
 #include "client-cli/consume/restored_cursor.h"
 #include "proto/text/final.h"
 
@@ -680,7 +680,7 @@ static int consume(struct consumer *consumer)
         options.start = WEIR_START_CURSOR;
         options.start_cursor = (const char *)consumer->cursor.data;
     }
-    int start_status = read_start_await_id(consumer->cli, consumer->weir, &options);
+    int start_status = read_start_await_id(consumer->cli, consumer->weir, &options, true);
     if (start_status == 0 && consumer->options->ends_at_final) {
         start_status = read_start_check_beginning(consumer->cli, consumer->weir, &options);
     }

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "client-cli/common/option_values.h"
+#include "client-cli/common/read_start.h"
 #include "client-cli/common/views.h"
 #include "client-cli/common/whole_file.h"
 #include "proto/base/base64.h"
@@ -24,8 +25,9 @@ struct publication {
     struct buffer text;    // of the manifest
     struct weir *weir;
     char namespace[PROGRAM_NAMESPACE_SIZE];
-    uint64_t own_max;     // the highest version that this key has signed
-    uint64_t claimed_max; // the highest version that any event claims
+    uint64_t own_max;         // the highest version that this key has signed
+    uint64_t claimed_max;     // the highest version that any event claims
+    struct manifest previous; // of own_max
 };
 
 // The interpreter is not looked for, because the program runs on other machines.
@@ -74,6 +76,7 @@ static void note_version(struct publication *publication, const struct weir_even
     if (claimed > publication->own_max &&
         manifest_verify(signed_parts_of_event(event), &policy, &manifest, &version, NULL) == 0) {
         publication->own_max = version.number;
+        publication->previous = manifest;
     }
 }
 
@@ -102,6 +105,34 @@ static int read_versions(struct publication *publication)
         }
     }
     return status_of_wait(publication, outcome);
+}
+
+static int await_start(const struct publication *publication)
+{
+    const char *from = manifest_get(publication->manifest, MANIFEST_FROM);
+    struct weir_subscribe_options tail = {.start = WEIR_START_AT_ID, .stop = WEIR_STOP_NEVER};
+    if (!from || weir_id_parse(from, &tail.start_id, NULL) != 0) {
+        return 0;
+    }
+    return read_start_await_id(publication->cli, publication->weir, &tail, false);
+}
+
+// Empty for a removal, and for a program that reads no events.
+static const char *pattern_of(const struct manifest *manifest)
+{
+    return manifest->values[manifest_get(manifest, MANIFEST_ON) ? MANIFEST_ON : MANIFEST_INPUT];
+}
+
+// The previous version may never have run, and then no subscription remembers its start.
+static void inherit_start(struct manifest *manifest, const struct manifest *previous)
+{
+    if (manifest_get(manifest, MANIFEST_FROM) || manifest_get(manifest, MANIFEST_SINCE) ||
+        strcmp(pattern_of(manifest), pattern_of(previous)) != 0) {
+        return;
+    }
+    size_t size = sizeof manifest->values[0];
+    memcpy(manifest->values[MANIFEST_FROM], previous->values[MANIFEST_FROM], size);
+    memcpy(manifest->values[MANIFEST_SINCE], previous->values[MANIFEST_SINCE], size);
 }
 
 static int complete_manifest(struct publication *publication, uint64_t version)
@@ -156,10 +187,15 @@ static int publish_next_version(struct publication *publication)
     const char *name = manifest_get(publication->manifest, MANIFEST_NAME);
     snprintf(publication->namespace, sizeof publication->namespace, PROGRAM_NAMESPACE_PREFIX "%s",
              name);
-    int status = read_versions(publication);
+    int status = await_start(publication);
+    if (status == 0) {
+        status = read_versions(publication);
+    }
     if (status != 0) {
         return status;
     }
+    bool has_own_from = manifest_get(publication->manifest, MANIFEST_FROM) != NULL;
+    inherit_start(publication->manifest, &publication->previous);
     uint64_t now_ms = moment_now_ms();
     uint64_t version = now_ms > publication->own_max ? now_ms : publication->own_max + 1;
     status = store_version(publication, version);
@@ -175,7 +211,7 @@ static int publish_next_version(struct publication *publication)
     } else if (is_removal && publication->claimed_max == 0) {
         cli_say("this node has no earlier version of %s: check the name", name);
     }
-    if (publication->claimed_max > 0 && manifest_get(publication->manifest, MANIFEST_FROM)) {
+    if (publication->claimed_max > 0 && has_own_from) {
         cli_remark(publication->cli,
                    "--from applies only to a new subscription: if %s has run with this pattern, it "
                    "goes on where it stopped; `weir subscriptions reset' moves it",

@@ -11,7 +11,17 @@ import re
 import signal
 import subprocess
 
-from weir_test import Server, Skip, expect, expect_equal, main, run_weir, test, wait_until
+from weir_test import (
+    Server,
+    Skip,
+    expect,
+    expect_equal,
+    main,
+    run_weir,
+    slow_test,
+    test,
+    wait_until,
+)
 
 FUTURE = 1 << 50  # a version above those that `add` takes from the clock
 WAIT = "exec sleep 300\n"
@@ -208,6 +218,35 @@ def a_program_starts_at_an_id(folder: str) -> None:
     again = site.add("on", "cat\n", "--on", "/in", *start)
     expect("only to a new subscription" in again.stderr, "no remark", again)
     site.add("on", "cat\n", "--on", "/in", "--from", "2020-11", status=2)
+
+
+@test
+def a_new_version_keeps_the_start_of_the_same_pattern(folder: str) -> None:
+    site = Site(folder)
+
+    def start_of(*options: str) -> list[str]:
+        site.add("job", "cat\n", *options)
+        manifest = dict(site.versions("job")[-1]["attributes"])["manifest"]
+        return re.findall("^(?:from|since) .*", manifest, re.MULTILINE)
+
+    [since] = start_of("--on=/k", "--since=now")
+    site.store("job", site.signed("cat", key="other", more="on /k\nfrom end\n"))
+    expect_equal([start_of("--on=/k"), start_of("--input=/k")], [[since]] * 2)
+    expect_equal([start_of("--on=/k", "--from=end"), start_of("--on=/k")], [["from end"]] * 2)
+    expect_equal(start_of("--on=/other"), [])
+    start_of("--on=/k", "--from=end")
+    site.remove("job")
+    expect_equal(start_of("--on=/k"), [])
+
+
+@slow_test
+def a_start_ahead_of_the_node_is_refused(folder: str) -> None:
+    site = Site(folder)
+    site.server.produce("/k", "old")
+    result = site.add("job", "cat\n", "--on=/k", "--from=99999999999.1", status=None)
+    expect(result.status != 0 and "has not reached" in result.stderr, "no refusal", result)
+    expect("--after" not in result.stderr, "an option of consume is advised", result)
+    expect_equal(site.versions("job"), [])
 
 
 def add_version(site: Site, script: str, *options: str, key: str = "me") -> int:

@@ -2,7 +2,7 @@
 // later arrival is delivered, so that no late event is missed. If the id is ahead of the node,
 // those arrivals would include events before the id.
 
-#include "client-cli/consume/read_start.h"
+#include "client-cli/common/read_start.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -42,7 +42,7 @@ static int ask_for_counter(const struct cli *cli, struct weir *weir, uint64_t *c
 
 // Only the wait of this request matters: the event may be absent, or hidden from the token.
 static int wait_for_id(const struct cli *cli, struct weir *weir, struct weir_id id,
-                       uint32_t timeout_ms)
+                       uint32_t timeout_ms, bool offers_after)
 {
     char cursor[sizeof "@18446744073709551615.65535"];
     snprintf(cursor, sizeof cursor, "@%" PRIu64 ".%u", id.counter, id.actor);
@@ -60,14 +60,18 @@ static int wait_for_id(const struct cli *cli, struct weir *weir, struct weir_id 
     if (result->err != WEIR_ERR_TIMEOUT) {
         return 0;
     }
-    cli_say("cannot start at %s: the node has not reached this id within %u s. Check the id; to "
-            "wait longer, add --after %s --after-timeout 1h; for new events, use --from end",
-            cursor + 1, timeout_ms / 1000, cursor);
+    struct reason advice = {0};
+    if (offers_after) {
+        reason_set(&advice, 0, "to wait longer, add --after %s --after-timeout 1h; ", cursor);
+    }
+    cli_say("cannot start at %s: the node has not reached this id within %u s. Check the id; "
+            "%sfor new events, use --from end",
+            cursor + 1, timeout_ms / 1000, advice.text);
     return STATUS_TIMED_OUT;
 }
 
 int read_start_await_id(const struct cli *cli, struct weir *weir,
-                        const struct weir_subscribe_options *subscribe)
+                        const struct weir_subscribe_options *subscribe, bool offers_after)
 {
     bool is_included = subscribe->start == WEIR_START_AT_ID;
     if ((!is_included && subscribe->start != WEIR_START_AFTER_ID) ||
@@ -81,7 +85,7 @@ int read_start_await_id(const struct cli *cli, struct weir *weir,
     }
     uint32_t asked_ms = subscribe->after_timeout_ms;
     return wait_for_id(cli, weir, subscribe->start_id,
-                       asked_ms > ID_WAIT_MS ? asked_ms : ID_WAIT_MS);
+                       asked_ms > ID_WAIT_MS ? asked_ms : ID_WAIT_MS, offers_after);
 }
 
 bool read_start_remark_on_plain(const struct cli *cli, struct weir *weir, const char *pattern)

@@ -5,9 +5,9 @@
 
 // For a tail that starts at or after an id. If that id is ahead of the node, waits a few seconds
 // for the node to reach it. Other subscriptions pass at once. Returns 0, or prints an error and
-// returns the exit status.
+// returns the exit status. `offers_after` tells whether the command has the option --after.
 int read_start_await_id(const struct cli *cli, struct weir *weir,
-                        const struct weir_subscribe_options *subscribe);
+                        const struct weir_subscribe_options *subscribe, bool offers_after);
 
 // For a read by number that has found nothing. Prints a remark and returns true if the namespace,
 // which `pattern` names exactly, has only plain events. Returns false if the node does not tell.
