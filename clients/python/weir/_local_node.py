@@ -79,7 +79,7 @@ def _spawn(
             )
         except OSError as error:
             remedy = "install weir-server, or pass its path as `program`"
-            raise WeirError(f"cannot run {command[0]}: {error.strerror}; {remedy}") from error
+            raise WeirError(f"cannot run {command[0]}: {error.strerror}; {remedy}") from None
 
 
 def _read_url(server: subprocess.Popen[str]) -> str:
