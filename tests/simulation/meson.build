@@ -167,6 +167,13 @@ test(
   suite: 'simulation',
 )
 
+test(
+  'tail at a retired node during its rescue',
+  simulation,
+  args: ['--forgetting', '--seed', '9003033'],
+  suite: 'simulation',
+)
+
 # The checkers can fail. Most changes to the server make seeds stale. A search for a cheap bug is
 # then short and sure to succeed. A search for a costly bug is neither, so it has a time limit.
 foreach part : ['1', '2']

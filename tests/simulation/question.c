@@ -211,7 +211,7 @@ void question_choose(struct question *question, struct world *world, struct mach
         .id = id,
         .asked_at = world->schedule.now,
         .was_catching_up = is_catching_up(machine),
-        .actor = machine->identity.actor,
+        .actor = machine->is_up ? node_actor(machine->node) : machine->identity.actor,
     };
     struct request *request = &question->request;
     request->id = id;

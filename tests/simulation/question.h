@@ -22,7 +22,7 @@ struct question {
     struct wanted wanted;
     struct instant asked_at;
     bool was_catching_up;          // the node, when it was asked
-    uint16_t actor;                // of the node then; 0 if it had none
+    uint16_t actor;                // under which the node served then; 0 if it had none
     struct version_vector settled; // it had held this for a moment when it was asked
     struct version_vector floor;   // it serves all of this when it answers
     struct version_vector after;   // and this, or refuses after so long
