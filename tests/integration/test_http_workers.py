@@ -388,6 +388,20 @@ def namespaces_are_added_up_over_several_pages(folder):
 
 
 @test
+def listings_refuse_bad_parameters(folder):
+    """A refusal frees the route's state, and the address sanitizer reports any later use."""
+    server = Server(folder)
+    queries = (f"limit={2**63}", "limit=0", "limit=x", "timeout=x", "wait-for=x", "unknown=1")
+    for path in ("/namespaces/total", "/subscriptions", "/followers", "/tokens", "/namespaces"):
+        for query in queries:
+            target = f"{path}?{query}"
+            ask(server, "GET", target, status=400)
+            expect_equal(ask(server, "HEAD", target, status=None).status, 400, f"HEAD {target}")
+    ask(server, "GET", "/namespaces?linearizable&limit=0", status=400)
+    expect_equal(lines(server, f"/namespaces?limit={2**63 - 1}"), [])
+
+
+@test
 def pages_parents_and_policies_can_be_read(folder):
     server = Server(folder)
     body = "".join(json.dumps({"namespace": f"/n/{i:03}", "data": ""}) + "\n" for i in range(150))

@@ -178,8 +178,11 @@ int http_namespaces(struct http *http, struct http_request *asked)
     listing->left = UINT64_MAX;
     err = err != 0 ? err
                    : http_number_read(http, &asked->target, "limit", 1, INT64_MAX, &listing->left);
+    if (err != 0) {
+        return err; // a refusal has freed `listing`
+    }
     namespaces->page_max = listing->left < PAGE_MAX ? (uint32_t)listing->left : PAGE_MAX;
-    err = err != 0 ? err : http_after_read(http, &asked->target, &cursor, &namespaces->after);
+    err = http_after_read(http, &asked->target, &cursor, &namespaces->after);
     err = err != 0 ? err : http_parameters_end(http, &asked->target);
     if (err == 0) {
         err = session_submit(http->session, &listing->request, asked->now);
