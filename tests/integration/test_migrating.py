@@ -12,8 +12,9 @@ ON_ONE_NODE = ["Bringing your events", "MeiliES", "EventflowDB", "EventStore", "
 
 @test
 def every_section_has_a_test(_):
-    sections = re.findall(r"^## (.*)", read_page(PAGE), re.M)
-    expect_equal({*sections} - {"Words"}, {"flo", *ON_ONE_NODE}, "sections with examples")
+    sections = re.split(r"^## ", read_page(PAGE), flags=re.M)
+    titles = {text.partition("\n")[0] for text in sections if "```" in text}
+    expect_equal(titles, {"flo", *ON_ONE_NODE}, "sections with examples")
 
 
 @test
