@@ -8,7 +8,7 @@ from metrics import scrape
 from redis_cluster import add_when_possible, leader_and_followers
 from resp_client import Resp
 from sick_node import cluster_on_small_disks, fill_disk
-from weir_test import expect, expect_equal, main, run_weir, test, wait_until
+from weir_test import REDUCED, expect, expect_equal, main, run_weir, test, wait_until
 
 FULL = {"WEIR_DISK_RESERVE_MB": str(1 << 30)}  # more than any disk has
 XADD = ("XADD", "/a", "*", "n", 1)
@@ -89,7 +89,8 @@ def a_producer_waits_at_a_full_leader_until_the_third_voter_returns(folder: str)
         wait_for_refusal(other, "disk")
         addresses = ",".join(f"127.0.0.1:{node.port}" for node in (leader, other))
         producer = ("produce", "-n", "/p", "--producer", "p", "-d", "x")
-        run_weir("--host", addresses, *producer, status=7, seconds=60)
+        timeout = ("--timeout", "12s") if REDUCED else ()  # cluster_timeout is doubled too
+        run_weir("--host", addresses, *producer, *timeout, status=7, seconds=60)
         waiting = other.weir_start(*producer, "--timeout", "60s")
         stopped.start()
         expect_equal(waiting.wait(60), 0, "the exit status")
