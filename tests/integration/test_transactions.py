@@ -275,7 +275,7 @@ def random_parts_agree_with_a_model_also_after_deletes_and_restarts(folder):
 
 @test
 def the_most_parts_pass_a_cache_that_is_smaller_than_their_rows(folder):
-    server = Server(folder)
+    server = Server(folder, env={"WEIR_CLUSTER_TIMEOUT": "20s"} if REDUCED else {})
     names = [f"/{'n' * 380}/{n}" for n in range(PARTS_MAX)]
     for version in range(2):
         parts = [append(name, version, b"") for name in names]
