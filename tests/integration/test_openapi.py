@@ -205,7 +205,8 @@ def every_operation_takes_exactly_the_described_parameters(folder):
 def the_declared_defaults_go_with_every_flag(folder):
     """Generated clients send all of them with each request."""
     server = Server(folder)
-    stored = ask(server, "POST", "/events/a?expect=any", "x", status=201).json()
+    # The event is final, or a read with until-final would wait for ever.
+    stored = ask(server, "POST", "/events/a?expect=any&final", "x", status=201).json()
     faults = []
     for (method, path), operation in read_operations(server).items():
         schemas = parameters_in("query", operation)
