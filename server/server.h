@@ -40,7 +40,7 @@ int server_start(struct server *server, struct reason *reason) MUST_CHECK;
 
 // A configured listener, named as by net_listener_name. NULL after the last.
 const char *server_listener(const struct server *server, size_t index);
-// The path of the socket in the data directory. Empty if there is none.
+// Returns the path of the socket in the data directory, or "" if the node has no such socket.
 const char *server_own_socket(const struct server *server);
 
 // After server_start, the caller must call supervisor_wait until it returns SUPERVISOR_STOPPED.

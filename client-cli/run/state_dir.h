@@ -41,7 +41,7 @@ int state_dir_write_program(const struct state_dir *dir, const char *name, struc
 // Deletes the executable file, if there is one.
 void state_dir_delete_program(const struct state_dir *dir, const char *name);
 
-// Appends the record of the last good version, or nothing if there is none. ERR_IO.
+// Appends the record of the last good version, if one was saved. ERR_IO.
 int state_dir_read_good(const struct state_dir *dir, const char *name, struct buffer *out,
                         struct reason *reason) MUST_CHECK;
 
