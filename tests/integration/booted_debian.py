@@ -21,8 +21,10 @@ def make_base(packages: list[Path]) -> None:
     """Makes a system of this machine's release with the packages' dependencies, and keeps it."""
     needed = set(TOOLS)
     for package in packages:
-        depends = call("dpkg-deb", "--field", package, "Depends")
-        needed.update(choice.split()[0] for choice in depends.split(","))
+        for field in ("Depends", "Recommends"):  # apt installs both, and cannot download here
+            choices = call("dpkg-deb", "--field", package, field).strip()
+            needed.update(choice.split()[0] for choice in choices.split(",") if choice)
+    needed -= {package.name.split("_")[0] for package in packages}
     names = ",".join(sorted(needed))
     record = BASE.with_name("included")
     if record.exists() and needed <= set(record.read_text("utf-8").split(",")):
