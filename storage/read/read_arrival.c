@@ -155,6 +155,13 @@ static int arrival_block(struct arrival_step *step)
     return 0;
 }
 
+// A strand may end with a lost range. That has no chunk, but the reader's cursor must pass it too.
+static int pass_upper(struct read *read)
+{
+    int err = version_vector_merge(&read->lower, &read->upper);
+    return err ? err : version_vector_merge(&read->vector, &read->upper);
+}
+
 static int arrival_run(struct arrival_step *step)
 {
     struct read *read = step->read;
@@ -170,6 +177,7 @@ static int arrival_run(struct arrival_step *step)
     if (result >= 0 && read->done) {
         result =
             passage_verify(step->store, step->strands, &step->passage, PASSAGE_END, &read->reason);
+        result = result < 0 ? result : pass_upper(read);
     }
     return result < 0 ? result : arrival_block(step);
 }
@@ -250,6 +258,6 @@ int read_step_arrival(struct store *store, struct read *read)
     }
     read->ordinal = read->ordinal_end + 1;
     read->done = true;
-    int err = version_vector_merge(&read->lower, &read->upper);
-    return err ? err : version_vector_copy(&read->vector, &read->upper);
+    version_vector_clear(&read->vector);
+    return pass_upper(read);
 }

@@ -174,6 +174,13 @@ test(
   suite: 'simulation',
 )
 
+test(
+  'Redis group after the loss of the last events of an actor',
+  simulation,
+  args: ['--seed', '9100845'],
+  suite: 'simulation',
+)
+
 # The checkers can fail. Most changes to the server make seeds stale. A search for a cheap bug is
 # then short and sure to succeed. A search for a costly bug is neither, so it has a time limit.
 foreach part : ['1', '2']

@@ -227,6 +227,29 @@ START_TEST(a_rescue_that_finds_no_branch_lets_the_events_explain_a_hole)
 }
 END_TEST
 
+// The read begins at the chunk before the range, or at the range itself.
+START_TEST(a_read_in_arrival_order_passes_a_lost_range_at_the_head)
+{
+    struct pair pair;
+    struct read read;
+    setup(&pair);
+    produce_chunks(&pair.origin, 1);
+    pull(&pair.origin, 10, &pair.copy);
+    skip_lost(&pair.copy, (struct done_range){ORIGIN, 11, 20});
+    read_init(&read, READ_ARRIVAL);
+    read.ordinal = 1 + (uint64_t)_i;
+    read.ordinal_end = store_port_ordinal(pair.copy.port);
+    ck_assert_int_eq(version_vector_set(&read.lower, ORIGIN, 10 * (uint64_t)_i), 0);
+    ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
+    fixture_read(&pair.copy, &read);
+    ck_assert_int_eq(read.result, 0);
+    ck_assert(read.done);
+    ck_assert_uint_eq(version_vector_get(&read.vector, ORIGIN), 20);
+    read_deinit(&read);
+    teardown(&pair);
+}
+END_TEST
+
 START_TEST(the_ordinal_of_a_lost_range_at_the_head_survives_a_restart)
 {
     struct pair pair;
@@ -587,6 +610,7 @@ static Suite *suite(void)
     suite_add_loop(suite, a_reader_accounts_for_the_removals_before_a_postponed_one, 0, 2);
     suite_add(suite, a_rescued_branch_explains_no_hole);
     suite_add(suite, a_rescue_that_finds_no_branch_lets_the_events_explain_a_hole);
+    suite_add_loop(suite, a_read_in_arrival_order_passes_a_lost_range_at_the_head, 0, 2);
     suite_add(suite, the_ordinal_of_a_lost_range_at_the_head_survives_a_restart);
     suite_add(suite, a_head_inside_an_empty_range_gets_the_rest_of_it);
     suite_add(suite, duplicates_with_other_holes_are_not_forks);
