@@ -159,6 +159,7 @@ integration_tests = {
   'redis_writes': 120,
   'refusals': 60,
   'released_options': 400,
+  'released_projections': 120,
   'released_removals': 120,
   'released_sites': 240,
   'released_tests': 900,

@@ -16,7 +16,7 @@ if __name__ != "__main__":  # weir_test needs a build of this tree, and the scri
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 DATA = os.path.join(ROOT, "tests", "data", "released")
-VERSIONS = sorted(os.listdir(DATA))
+VERSIONS = ("6bf7308", "b3eeece", "3ccab51", "c074c96", "a123281b")  # the oldest first
 FORMAT_1_VERSIONS = ("6bf7308", "b3eeece")  # they cannot read cluster format 2
 FORMAT_2_VERSIONS = ("3ccab51",)  # it cannot read cluster format 3
 EXAMPLES = ("produce", "consume", "respond", "worker")
@@ -29,7 +29,7 @@ NOT_INHERITED = ("CC", "CC_LD", "CFLAGS", "CPPFLAGS", "LDFLAGS", "LANG", "LC_CTY
 def each_version(check, versions=VERSIONS, is_slow=True):
     """Registers a test for each version. A test that uses Programs must be slow.
 
-    Under sanitizers, a slow test runs with only one of the versions.
+    Under sanitizers, a slow test runs with only the newest of the versions.
     """
     for version in versions[-1:] if is_slow and REDUCED else versions:
 

@@ -14,7 +14,8 @@ the same if
   are among those that are printed; "any": something is printed;
 - what is said on stderr is for people: it must be there where an error was explained.
 
-For links, $SITE_PORT is the port of a second cluster, which runs today's server.
+For links, $SITE_PORT is the port of a second cluster, which runs today's server. A step may listen
+at $FREE_PORT.
 """
 
 import json
@@ -23,7 +24,7 @@ import os
 import re
 import subprocess
 
-from weir_test import ENVIRONMENT, SLOWNESS, Server, expect
+from weir_test import ENVIRONMENT, SLOWNESS, Server, expect, free_port
 
 CURSOR = r"@\d+\.\d+(?:[,+]\d+\.\d+)*"
 HTTP_CURSOR = r'(?:(?<="cursor":")|(?<="up_to":")|(?<=^id: ))c[\w.-]+'
@@ -91,7 +92,7 @@ def play(steps, port, weir, server, folder):
     os.symlink(server, os.path.join(programs, "weir-server"))
     env = {
         **ENVIRONMENT, "WEIR_HOST": "127.0.0.1", "WEIR_PORT": str(port), "LC_ALL": "C.UTF-8",
-        "PATH": f"{programs}:{os.environ['PATH']}",
+        "PATH": f"{programs}:{os.environ['PATH']}", "FREE_PORT": str(free_port()),
     }  # fmt: skip
     if any("$SITE_PORT" in step["run"] for step in steps):
         os.mkdir(os.path.join(folder, "site"))

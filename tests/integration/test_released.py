@@ -11,7 +11,7 @@ import shutil
 
 import session
 from released import DATA, VERSIONS, Programs, each_recording, each_version, extract
-from weir_test import CLI, SERVER, Server, event_key, expect, expect_equal, main
+from weir_test import CLI, SERVER, Server, event_key, expect, expect_equal, main, test
 
 # Wrong results that were corrected since: (command, what differs): why.
 LAG = "the lag counted events that the subscription does not want"
@@ -78,6 +78,11 @@ def check_data(folder, version, name):
     shutil.rmtree(os.path.join(server.data, "index"))
     server.start()
     check_events(server, expected + server.events("-n", "/new"))
+
+
+@test
+def every_recorded_version_is_tested(_):
+    expect_equal(sorted(VERSIONS), sorted(os.listdir(DATA)), "VERSIONS in released.py")
 
 
 @each_recording

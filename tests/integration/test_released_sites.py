@@ -6,7 +6,7 @@ of its 400 events, a backup with three points, and an archive of 2,000 of 2,100 
 removed the archived clicks. There are also a transaction, a parked event, and a Redis stream with
 gaps and pending entries. events.json has the events, except those of /ready and /.links.
 
-released_application.py describes application.tar.xz.
+released_application.py describes application.tar.xz, which later versions have too.
 """
 
 import contextlib
@@ -18,7 +18,7 @@ import time
 
 from cluster import Cluster, Member
 from http_requests import ask
-from released import extract
+from released import VERSIONS, each_version, extract
 from released_application import ACCOUNT, load_balance, write_notices
 from resp_client import Resp
 from sick_node import adjustable_env, set_clock_offset
@@ -156,27 +156,31 @@ def the_archive_is_replayed_continued_and_imported(folder):
     expect_equal(numbers(node.start()), clicks, "imported clicks")
 
 
-@test
-def an_earlier_point_is_restored(folder):
-    backup = os.path.join(extract(VERSION, folder, "application"), "backup")
+def each_application(check):
+    return each_version(check, VERSIONS[VERSIONS.index(VERSION) :], is_slow=False)
+
+
+@each_application
+def an_earlier_point_is_restored(folder, version):
+    backup = os.path.join(extract(version, folder, "application"), "backup")
     [generation] = run_weir("backup", "--list", backup, "--output", "json").json_lines()
     node = restore(folder, backup, "--until", generation["first_point"])
     expect_equal(numbers(node, "-n", ACCOUNT), [1, 2, 3], "amounts")
 
 
-@test
-def the_snapshot_is_used_and_the_processor_continues(folder):
-    server = Server(extract(VERSION, folder, "application"))
+@each_application
+def the_snapshot_is_used_and_the_processor_continues(folder, version):
+    server = Server(extract(version, folder, "application"))
     expect_equal(load_balance(server), (10, [4]), "the balance and the amounts that were read")
     expect_equal(numbers(server, "-n", "/notices"), [1, 2, 3], "recorded notices")
     wait_until(lambda: 4 in write_notices(server), "the processor has caught up", 30)
     expect_equal(numbers(server, "-n", "/notices"), [1, 2, 3, 4], "notices")
 
 
-@test
-def a_derived_token_keeps_its_rights_and_its_maker_signs_more(folder):
+@each_application
+def a_derived_token_keeps_its_rights_and_its_maker_signs_more(folder, version):
     """Derived tokens expire, so the clock is set to a minute after the recording."""
-    tokens = json.loads(read(extract(VERSION, folder, "application"), "tokens.json"))
+    tokens = json.loads(read(extract(version, folder, "application"), "tokens.json"))
     env = adjustable_env(folder)
     set_clock_offset(env, tokens["made_seconds"] + 60 - int(time.time()))
     server = Server(folder, env=env)
