@@ -273,6 +273,7 @@ paths:
             The limits apply to the unpacked body, which may have about 260,000 blocks. Other
             encodings get 501.
           schema: {type: string, enum: [gzip, x-gzip]}
+        - $ref: "#/components/parameters/lastId"
         - name: Idempotency-Key
           in: header
           description: >-
@@ -320,6 +321,11 @@ paths:
           description: The split body had no events. With reply, the data of the reply.
           headers:
             Weir-Id: &reply_id {description: The reply., schema: {$ref: "#/components/schemas/Id"}}
+            Weir-Last-Id: &last_id
+              description: >-
+                The last event of this write and its cluster, as ID@CLUSTER, for the next write. Of
+                two values from one cluster, keep the greater string.
+              schema: {type: string}
             Weir-Parent: &request_id
               description: The request that the reply answers.
               schema: {$ref: "#/components/schemas/Id"}
@@ -328,12 +334,17 @@ paths:
             "*/*": {}
         "201":
           description: The events are on disk.
+          headers: &written {Weir-Last-Id: *last_id}
           content: &produced {application/json: {schema: {$ref: "#/components/schemas/Produced"}}}
-        "202": {description: Fewer nodes than replicas have the events so far., content: *produced}
+        "202":
+          description: Fewer nodes than replicas have the events so far.
+          headers: *written
+          content: *produced
         "502":
           description: The data of a reply that has the attribute error.
           headers:
             Weir-Id: *reply_id
+            Weir-Last-Id: *last_id
             Weir-Parent: *request_id
             Weir-Error:
               description: The first 256 bytes of the attribute, percent-encoded.
@@ -444,6 +455,7 @@ paths:
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
         - {name: Content-Encoding, in: header, schema: {type: string, enum: [gzip, x-gzip]}}
+        - $ref: "#/components/parameters/lastId"
         - name: Idempotency-Key
           in: header
           description: >-
@@ -465,7 +477,10 @@ paths:
         "200":
           description: The transaction has no events. Its conditions hold, and its trims are done.
           content: &transacted {application/json: {schema: {$ref: "#/components/schemas/Transacted"}}}
-        "201": {description: A majority of the nodes has the events on disk., content: *transacted}
+        "201":
+          description: A majority of the nodes has the events on disk.
+          headers: *written
+          content: *transacted
         default: *problem
 
   /event/{id}:
@@ -1301,6 +1316,17 @@ components:
         it --read rather than --consume.
 
   parameters:
+    lastId:
+      name: Weir-Last-Id
+      in: header
+      description: >-
+        This header from the answer to your previous write, at any node. The new events get higher
+        ids. A node that lacks that write first waits for it, for a quarter of cluster_timeout at
+        most. It ignores an empty value, an implausible counter, and the id of another cluster,
+        also of the one from which it was restored. A malformed value gets 400.
+      schema:
+        type: string
+        examples: ["0000000000000000104500002@00010203-0405-0607-0809-0a0b0c0d0e0f"]
     namespace:
       name: namespace
       in: query

@@ -93,6 +93,7 @@ wire_sources = files(
   'wire/frame.c',
   'wire/numbered_fields.c',
   'wire/pack.c',
+  'wire/produce_tail.c',
   'wire/peer_decode.c',
   'wire/peer_encode.c',
   'wire/reply_decode.c',

@@ -13,6 +13,7 @@
 #include "proto/model/policy.h"
 #include "proto/model/subscription_definition.h"
 #include "proto/model/tuning.h"
+#include "proto/model/uuid.h"
 #include "proto/model/version_vector.h"
 
 enum request_kind {
@@ -58,6 +59,7 @@ enum feature {
     FEATURE_ACCOUNTED = 1 << 5, // gets `accounted` and `replayed` in a subscription's messages
     FEATURE_TRANSACTIONS = 1 << 6, // a node that announces it knows the parts of step.h
     FEATURE_PROGRESS = 1 << 7,     // gets a PONG with id 0 while one of its frames arrives slowly
+    FEATURE_LAST_ID = 1 << 9,      // a node that announces it reads the last id of a produce
 };
 
 enum { TOKEN_LENGTH = 32 };
@@ -77,12 +79,21 @@ struct request_after {
     uint32_t timeout_ms; // 0: the node's default (1 s)
 };
 
+// The last event that the client has written, at any node. New events are placed after it.
+struct last_id {
+    struct uuid cluster;
+    struct event_id id; // may be none; to be checked
+};
+
+enum { LAST_ID_LENGTH = sizeof(struct uuid) + EVENT_ID_KEY_LENGTH }; // as encoded
+
 struct request_produce {
     struct request_after after;
     uint32_t events_count;
     struct bytes events; // encoded events back to back (event.h)
     uint32_t replicas;   // answered when so many nodes hold it durably, this one included; 0: 1
     uint32_t replicas_timeout_ms; // then it is answered anyway; 0: the default (5 s)
+    struct last_id last_id;
 };
 
 struct request_numbered {
@@ -94,6 +105,7 @@ struct request_numbered {
     // events are those of the appending steps, so they may be absent or have several namespaces.
     // A transaction may also have a key.
     struct bytes steps;
+    struct last_id last_id;
 };
 
 struct request_version {

@@ -32,7 +32,7 @@ int reply_encode(const struct reply *reply, struct buffer *out) MUST_CHECK;
 // separately (never copied): REQUEST_PRODUCE, REPLY_EVENTS, DELIVERY_CHUNKS, DELIVERY_SLICES,
 // DELIVERY_ASSIGNED, DELIVERY_ASSIGNED_CHUNKS, REPLY_TAKEN, REPLY_PENDING.
 // The event views of the struct are ignored. Behind the events of a produce comes what
-// request_encode_tail appends: nothing, unless it waits for replicas. ERR_MEMORY leaves `out` as it
+// request_encode_tail appends: its replicas and its last id, if any. ERR_MEMORY leaves `out` as it
 // was.
 int request_encode_head(const struct request *request, size_t events_length,
                         struct buffer *out) MUST_CHECK;

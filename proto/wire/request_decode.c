@@ -11,6 +11,7 @@
 #include "proto/wire/lease_requests.h"
 #include "proto/wire/message.h"
 #include "proto/wire/numbered_fields.h"
+#include "proto/wire/produce_tail.h"
 #include "proto/wire/removal_requests.h"
 
 _Static_assert(PATTERNS_TOTAL_MAX == PATTERNS_MAX, "a request holds as many as a filter takes");
@@ -309,6 +310,7 @@ static void unpack_produce(struct unpack *unpack, struct request_produce *produc
     produce->events = unpack_bin(unpack, "events");
     produce->replicas = 0;
     produce->replicas_timeout_ms = 0;
+    produce->last_id = (struct last_id){0};
 }
 
 static void unpack_numbered(struct unpack *unpack, struct request_numbered *numbered)
@@ -318,6 +320,7 @@ static void unpack_numbered(struct unpack *unpack, struct request_numbered *numb
     numbered->events_count = unpack_u32(unpack, "the number of events");
     numbered->events = unpack_bin(unpack, "events");
     numbered->steps = bytes_of(NULL, 0);
+    numbered->last_id = (struct last_id){0};
 }
 
 static void unpack_version(struct unpack *unpack, struct request_version *version)
@@ -734,11 +737,7 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
         request->hello.token = bytes_of(token, token ? TOKEN_LENGTH : 0);
         taken = 1;
     } else if (request->kind == REQUEST_PRODUCE && more >= 1) {
-        request->produce.replicas = unpack_u32(unpack, "replicas");
-        if (more >= 2) {
-            request->produce.replicas_timeout_ms = unpack_u32(unpack, "the replicas' timeout");
-        }
-        taken = more < 2 ? more : 2;
+        taken = unpack_produce_tail(unpack, more, &request->produce);
     } else if (request->kind == REQUEST_ATTACH && more >= 1) {
         request->attach.client = unpack_text(unpack, "the client");
         if (more >= 2) {
@@ -749,8 +748,7 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
         request->subscribe.accounted = unpack_bin(unpack, "accounted");
         taken = 1;
     } else if (request->kind == REQUEST_NUMBERED && more >= 1) {
-        request->numbered.steps = unpack_bin(unpack, "steps");
-        taken = 1;
+        taken = unpack_numbered_tail(unpack, more, &request->numbered);
     } else if (request->kind == REQUEST_SUBSCRIPTIONS && more >= 1) {
         taken = unpack_subscriptions_tail(unpack, more, &request->subscriptions);
     } else if (request->kind == REQUEST_REMOVE && more >= 1) {

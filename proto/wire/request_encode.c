@@ -7,6 +7,7 @@
 #include "proto/wire/envelope.h"
 #include "proto/wire/message.h"
 #include "proto/wire/numbered_fields.h"
+#include "proto/wire/produce_tail.h"
 #include "proto/wire/removal_requests.h"
 
 static const uint8_t EMPTY_MAP[] = {0x80};
@@ -163,6 +164,9 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
 // Elements behind the events of a produce.
 static uint32_t produce_tail_elements(const struct request_produce *produce)
 {
+    if (!event_id_is_none(produce->last_id.id)) {
+        return 3;
+    }
     if (produce->replicas_timeout_ms > 0) {
         return 2;
     }
@@ -177,6 +181,9 @@ static void pack_produce_tail(struct pack *pack, const struct request_produce *p
     }
     if (elements >= 2) {
         pack_uint(pack, produce->replicas_timeout_ms);
+    }
+    if (elements >= 3) {
+        pack_last_id(pack, &produce->last_id);
     }
 }
 
@@ -193,7 +200,8 @@ static size_t produce_tail_length(const struct request_produce *produce)
 {
     uint32_t elements = produce_tail_elements(produce);
     return (elements >= 1 ? number_length(produce->replicas) : 0) +
-           (elements >= 2 ? number_length(produce->replicas_timeout_ms) : 0);
+           (elements >= 2 ? number_length(produce->replicas_timeout_ms) : 0) +
+           (elements >= 3 ? 2 + LAST_ID_LENGTH : 0);
 }
 
 static void pack_produce_head(struct pack *pack, const struct request *request, struct buffer *out,
@@ -220,14 +228,18 @@ static void pack_credit(struct pack *pack, const struct request *request, struct
 
 static void pack_numbered(struct pack *pack, const struct request *request, struct buffer *out)
 {
-    bool has_steps = request->numbered.steps.length > 0;
-    pack_envelope(pack, request, out, has_steps);
+    bool has_last_id = !event_id_is_none(request->numbered.last_id.id);
+    bool has_steps = has_last_id || request->numbered.steps.length > 0;
+    pack_envelope(pack, request, out, has_last_id ? 2 : has_steps);
     pack_after(pack, &request->numbered.after);
     pack_conditions(pack, &request->numbered.conditions);
     pack_uint(pack, request->numbered.events_count);
     pack_bin(pack, request->numbered.events);
     if (has_steps) {
         pack_bin(pack, request->numbered.steps);
+    }
+    if (has_last_id) {
+        pack_last_id(pack, &request->numbered.last_id);
     }
 }
 

@@ -8,6 +8,7 @@
 
 #include "proto/model/event.h"
 #include "server/durable/attachments_state.h"
+#include "server/session/missing_causes.h"
 
 // What a coordinator may send beyond the credit that the client has left: one delivery may begin
 // with little credit, and slices that are divided have more heads than were counted.
@@ -189,8 +190,14 @@ static bool slices_count(struct bytes slices, uint64_t *count_out)
     return *count_out > 0;
 }
 
-static struct block *copy_slices(struct bytes slices, uint64_t count)
+// Copies valid slices for a client. They may have overtaken replication, so produces wait for them.
+static struct block *relay_slices(struct service *service, struct bytes slices, uint64_t count)
 {
+    struct slice slice;
+    for (struct bytes rest = slices; rest.length > 0 && slice_next(&rest, &slice) == 0;) {
+        const struct event_id last = {slice.first + slice.count - 1, slice.actor};
+        missing_causes_note_relayed(service, last);
+    }
     struct block *block = block_new(BLOCK_SLICES, slices.length);
     if (block) {
         memcpy(block->data, slices.data, slices.length);
@@ -222,7 +229,7 @@ static void take_assigned(struct attachment *attachment, const struct reply *rep
     struct letter *letter = letter_new(LETTER_ASSIGNED);
     attachment->recipient.credit -= (int64_t)slices.length;
     if (letter) {
-        letter->block = copy_slices(slices, count);
+        letter->block = relay_slices(attachment->attachments->service, slices, count);
     }
     if (!letter || !letter->block) {
         letter_free(letter);
@@ -347,7 +354,8 @@ static int take_call_reply(struct peer_forwards *peer, struct lease_call *call,
         peer_forwards_request_close(peer, REFUSAL_MALFORMED, "malformed events for a worker");
         return ERR_INVALID;
     }
-    lease_call_take_reply(call, reply, has_events ? copy_slices(slices, count) : NULL);
+    struct service *service = peer->attachments->service;
+    lease_call_take_reply(call, reply, has_events ? relay_slices(service, slices, count) : NULL);
     return 0;
 }
 

@@ -299,11 +299,13 @@ static struct router_link *leader_link(const struct router *router, const struct
     return view->series->phase == SERIES_FOLLOWING ? view->link : NULL;
 }
 
-// The highest counter in this node's log. It covers `after`, the parents and the connection's
-// earlier plain produces, because the session's loop saw those before it sent the request.
+// The highest counter in this node's log, or of a skipped cause. It covers `after`, the parents and
+// the connection's earlier plain produces, which the session's loop saw before it sent the request.
 static uint64_t highest_counter(const struct service *service)
 {
-    return version_vector_highest(store_port_vector(service->port));
+    uint64_t held = version_vector_highest(store_port_vector(service->port));
+    uint64_t skipped = atomic_load(&service->node->causes.skipped);
+    return held > skipped ? held : skipped;
 }
 
 static bool has_room(const struct router_link *link, const struct numbered_request *request)
@@ -527,6 +529,7 @@ static void give_up_on_heads(struct router *router, const char *cause)
     {
         struct numbered_request *request = numbered_request_of(link);
         if (request->fails_alone) {
+            missing_causes_note_relayed(router->service, request->head);
             router_finish_request(router, request);
             continue;
         }

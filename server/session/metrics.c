@@ -18,6 +18,8 @@ static void add_loop(struct node_metrics *sums, const struct loop_metrics *loop)
         sums->bytes_sent[i] += counter_read(&loop->traffic[i].bytes_sent);
     }
     sums->conflicts += counter_read(&loop->conflicts);
+    sums->relayed_skipped += counter_read(&loop->relayed_skipped);
+    sums->last_ids_skipped += counter_read(&loop->last_ids_skipped);
     latency_add(&sums->plain_produces, &loop->plain_produces);
     latency_add(&sums->numbered_produces, &loop->numbered_produces);
 }

@@ -18,6 +18,8 @@ struct loop_metrics {
         atomic_uint_fast64_t bytes_sent;
     } traffic[PROTOCOLS_COUNT];
     atomic_uint_fast64_t conflicts;
+    atomic_uint_fast64_t relayed_skipped; // see missing_causes.h
+    atomic_uint_fast64_t last_ids_skipped;
     struct latency_recorder plain_produces;
     struct latency_recorder numbered_produces;
 };
@@ -30,6 +32,8 @@ struct node_metrics {
     uint64_t bytes_received[PROTOCOLS_COUNT];
     uint64_t bytes_sent[PROTOCOLS_COUNT];
     uint64_t conflicts;
+    uint64_t relayed_skipped;
+    uint64_t last_ids_skipped;
     struct refusal_counts refusals;
     struct latency_totals plain_produces;
     struct latency_totals numbered_produces;

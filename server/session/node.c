@@ -40,6 +40,7 @@ int node_new(const struct node_config *config, struct node **node_out)
     node->services_max = config->services_max;
     node->resident_bytes = config->resident_bytes;
     pthread_mutex_init(&node->why_lock, NULL);
+    missing_causes_init(&node->causes, config->started);
     atomic_init(&node->view.may_produce, true);
     atomic_init(&node->view.refusal_summary, "does not accept new events");
     atomic_init(&node->view.compress, config->compress);
@@ -62,6 +63,7 @@ void node_free(struct node *node)
         identity = previous;
     }
     pthread_mutex_destroy(&node->why_lock);
+    missing_causes_deinit(&node->causes);
     buffer_deinit(&node->cluster_alarms);
     access_unref(node->access);
     free(node->services);

@@ -13,6 +13,7 @@
 #include "server/session/cluster_view.h"
 #include "server/session/former_clusters.h"
 #include "server/session/metrics.h"
+#include "server/session/missing_causes.h"
 #include "server/session/produce_pace.h"
 #include "server/session/refusals.h"
 #include "server/session/token_log.h"
@@ -49,6 +50,7 @@ struct node {
     // other nodes, [true], have a budget of their own, so that they hold up no others.
     atomic_uint_fast64_t append_bytes[2];
     struct produce_pace pace;
+    struct missing_causes causes;
     struct step_budget step_budget;
     uint32_t after_timeout_ms;
     uint32_t cluster_timeout_ms;

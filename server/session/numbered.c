@@ -190,7 +190,7 @@ static void submit_produce(struct session *session, uint64_t id,
     request->queued.memory_bytes = numbered->events.length + REQUEST_OVERHEAD_BYTES +
                                    steps_memory_bytes(numbered->steps, draft.steps_count);
     request->queued.may_wait = true;
-    produce_enqueue(&request->queued, &numbered->after, &draft);
+    produce_enqueue(&request->queued, &numbered->after, &numbered->last_id, &draft);
 }
 
 void numbered_submit(struct session *session, const struct request *request)

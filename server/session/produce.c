@@ -304,7 +304,7 @@ void produce_submit(struct session *session, const struct request *request)
                                "out of memory: nothing was stored");
         return;
     }
-    produce_enqueue(&produce->queued, &request->produce.after, &draft);
+    produce_enqueue(&produce->queued, &request->produce.after, &request->produce.last_id, &draft);
 }
 
 void produces_close(struct session *session)

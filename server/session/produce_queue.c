@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "server/session/cause_wait.h"
 #include "server/session/node.h"
 #include "server/session/numbered_request.h"
 #include "server/session/produce_check.h"
@@ -53,6 +54,7 @@ static void produce_discard(struct queued_produce *queued)
 {
     list_remove(&queued->link);
     wait_free(queued->wait);
+    cause_wait_remove(queued);
     produce_discharge(queued);
     if (queued->append) {
         free(queued);
@@ -220,6 +222,28 @@ static void produce_resolved(struct waiter *waiter, int result)
     produces_advance(session);
 }
 
+static void causes_resolved(struct waiter *waiter, int result)
+{
+    (void)result;
+    produces_advance(waiter->session);
+}
+
+// The outcomes are those of cause_wait_advance. After an error, the produce is refused.
+static int await_causes(struct queued_produce *queued)
+{
+    int result = cause_wait_advance(queued);
+    if (result == 0) {
+        cause_wait_remove(queued);
+    } else if (result == ERR_CLOSED) {
+        produces_refuse_next(queued->session);
+        produce_refuse(queued, WIRE_SHUTTING_DOWN, "nothing was stored: " TEXT_NODE_STOPPING);
+    } else if (result < 0) {
+        produces_refuse_next(queued->session);
+        produce_refuse(queued, WIRE_BUSY, "out of memory: nothing was stored");
+    }
+    return result;
+}
+
 // The first produce that must wait for events becomes a waiter.
 void produces_advance(struct session *session)
 {
@@ -245,7 +269,11 @@ void produces_advance(struct session *session)
                 continue;
             }
         }
-        if (waits_for_other_kind(queued)) {
+        int outcome = queued->causes && !is_stopped ? await_causes(queued) : 0;
+        if (outcome < 0) {
+            continue;
+        }
+        if (outcome == CAUSE_WAITING || waits_for_other_kind(queued)) {
             return;
         }
         launch_late(queued);
@@ -275,24 +303,29 @@ static int add_wait(struct queued_produce *queued, const struct request_after *a
 }
 
 void produce_enqueue(struct queued_produce *queued, const struct request_after *after,
-                     const struct produce_draft *draft)
+                     const struct last_id *last_id, const struct produce_draft *draft)
 {
     struct session *session = queued->session;
     list_init(&queued->link);
     queued->arrived = session->service->now;
     queued->remarks |= draft->has_orphans ? REMARK_NOT_AFTER_PARENT : 0;
+    int err = cause_wait_add(queued, last_id, causes_resolved);
     session->append_bytes += queued->memory_bytes;
     atomic_fetch_add_explicit(&session->service->node->append_bytes[queued->may_wait],
                               queued->memory_bytes, memory_order_relaxed);
     bool awaits_events = after->cursor.length > 0 || draft->has_parents;
-    if (!awaits_events && list_is_empty(&session->produces) && !waits_for_other_kind(queued)) {
+    if (!err && !awaits_events && !queued->causes && list_is_empty(&session->produces) &&
+        !waits_for_other_kind(queued)) {
         launch_produce(queued);
         return;
     }
-    int err = awaits_events ? add_wait(queued, after, draft) : 0;
+    if (!err && awaits_events) {
+        err = add_wait(queued, after, draft);
+    }
     if (err == ERR_INVALID) {
         produce_refuse(queued, WIRE_INVALID_CURSOR, TEXT_AFTER_INVALID);
     } else if (err) {
+        produces_refuse_next(session);
         produce_refuse(queued, wire_error_of(err), "out of memory: nothing was stored");
     } else {
         list_append(&session->produces, &queued->link);

@@ -16,6 +16,7 @@ struct queued_produce {
     struct list_node link; // of the session's queue; after the launch, its owner may use it
     struct session *session;
     struct produce_wait *wait;
+    struct cause_wait *causes;
     struct append *append; // of a plain produce; NULL: it is for the leader
     uint64_t id;
     struct instant arrived;
@@ -41,7 +42,7 @@ bool produce_is_allowed_numbered(struct session *session, uint64_t id);
 // Takes a validated produce, charges its memory, and launches it now or later: hands it to the
 // store, or to its loop's outbox for the router. Otherwise it answers the request with an error.
 void produce_enqueue(struct queued_produce *queued, const struct request_after *after,
-                     const struct produce_draft *draft);
+                     const struct last_id *last_id, const struct produce_draft *draft);
 
 // Returns the produce's memory to the budgets. Does not free it.
 void produce_discharge(struct queued_produce *queued);

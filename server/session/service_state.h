@@ -89,6 +89,12 @@ struct service {
 // The node's vector as cursor; the view stays valid until the next turn.
 struct bytes service_cursor(struct service *service);
 
+// Returns the events for which no request needs to wait.
+static inline const struct version_vector *service_arrived(const struct service *service)
+{
+    return store_port_vector(service->port);
+}
+
 // Asks for another turn.
 static inline void service_wake(struct service *service)
 {

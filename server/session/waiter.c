@@ -50,7 +50,7 @@ bool waiter_is_covered(const struct waiter *waiter)
     if (waiter->need.count == 0 || IS_PLANTED(PLANTED_AFTER_IGNORED)) {
         return true;
     }
-    return version_vector_includes(store_port_vector(service->port), &waiter->need) &&
+    return version_vector_includes(service_arrived(service), &waiter->need) &&
            !(waiter->needs_removals && store_port_reaches_branch(service->port, &waiter->need));
 }
 

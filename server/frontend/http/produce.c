@@ -8,6 +8,7 @@
 #include "server/frontend/http/body.h"
 #include "server/frontend/http/conditions.h"
 #include "server/frontend/http/cursor.h"
+#include "server/frontend/http/last_id_header.h"
 #include "server/frontend/http/notes.h"
 #include "server/frontend/http/reply_wait.h"
 #include "server/frontend/http/routes.h"
@@ -42,6 +43,7 @@ static struct request request_of(const struct http *http, const struct produce_o
             .kind = REQUEST_NUMBERED,
             .id = http->request_id,
             .numbered = {.after = options->after,
+                         .last_id = options->last_id,
                          .events_count = body->count,
                          .events = buffer_bytes(&body->events),
                          .conditions = conditions->asked},
@@ -51,6 +53,7 @@ static struct request request_of(const struct http *http, const struct produce_o
         .kind = REQUEST_PRODUCE,
         .id = http->request_id,
         .produce = {.after = options->after,
+                    .last_id = options->last_id,
                     .events_count = body->count,
                     .events = buffer_bytes(&body->events),
                     .replicas = (uint32_t)options->replicas,
@@ -178,6 +181,7 @@ static void put_verdict(const struct produce_verdict *verdict, struct json_write
 static void answer_stored(struct http *http, const struct reply_produced *produced,
                           const struct produce_verdict *verdict, struct bytes cursor)
 {
+    http_last_id_add(http, produced->first, produced->count);
     if (http->reply_wait != NULL) {
         bool is_repeat = verdict != NULL && verdict->outcome == OUTCOME_REPEATED;
         http_reply_wait_begin(http, produced->first, is_repeat);

@@ -12,6 +12,7 @@
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cloud_event.h"
 #include "server/frontend/http/conditions.h"
+#include "server/frontend/http/last_id_header.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/parameter.h"
 
@@ -293,6 +294,7 @@ int produce_options_read(struct produce_options *options, struct http *http,
                          struct http_request *request)
 {
     if (read_format(http, options, request) != 0 ||
+        http_last_id_read(http, &request->head, &options->last_id) != 0 ||
         check_header_parameters(http, &request->target) != 0) {
         return HTTP_ANSWERED;
     }
@@ -323,6 +325,9 @@ int produce_options_read_for_parts(struct produce_options *options, struct http 
 {
     const struct http_head *head = &request->head;
     options->format = BODY_PARTS;
+    if (http_last_id_read(http, head, &options->last_id) != 0) {
+        return HTTP_ANSWERED;
+    }
     for (unsigned i = 0; i < head->headers_count; i++) {
         if (http_name_is(head->headers[i].name, "content-encoding") &&
             read_encoding(http, options, &head->headers[i]) != 0) {

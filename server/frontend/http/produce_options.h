@@ -31,13 +31,14 @@ struct produce_options {
     uint64_t replicas;  // 0 if not given
     struct buffer cursor;
     struct request_after after;
+    struct last_id last_id;
     const struct http_parameter *reply; // NULL if not given
 };
 
 // Takes all remaining parameters, and refuses unknown ones. HTTP_ANSWERED, ERR_MEMORY.
 int produce_options_read(struct produce_options *options, struct http *http,
                          struct http_request *request) MUST_CHECK;
-// The same for a transaction, which has only `after` and `is_gzip`.
+// The same for a transaction, which has only `after`, `last_id` and `is_gzip`.
 int produce_options_read_for_parts(struct produce_options *options, struct http *http,
                                    struct http_request *request) MUST_CHECK;
 void produce_options_deinit(struct produce_options *options);

@@ -9,6 +9,7 @@
 #include "server/frontend/http/body.h"
 #include "server/frontend/http/conditions.h"
 #include "server/frontend/http/cursor.h"
+#include "server/frontend/http/last_id_header.h"
 #include "server/frontend/http/notes.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
@@ -27,6 +28,7 @@ static struct request request_of(const struct http *http, const struct produce_o
         .kind = REQUEST_NUMBERED,
         .id = http->request_id,
         .numbered = {.after = options->after,
+                     .last_id = options->last_id,
                      .steps = buffer_bytes(&transaction->json.steps),
                      .events_count = transaction->json.events_count,
                      .events = buffer_bytes(&transaction->json.events),
@@ -193,6 +195,7 @@ static void answer_stored(struct http *http, const struct reply *reply)
         http_cut(http); // it is stored: no other answer would be true
     } else {
         unsigned status = transaction->json.events_count > 0 ? 201 : 200;
+        http_last_id_add(http, verdict->first, verdict->count);
         http_answer(http, status, "application/json", buffer_bytes(&body));
     }
     buffer_deinit(&body);

@@ -11,6 +11,12 @@ static void assert_same_bytes(struct bytes a, struct bytes b)
     ck_assert(bytes_equal(a, b));
 }
 
+static void assert_same_last_id(const struct last_id *a, const struct last_id *b)
+{
+    ck_assert_int_eq(event_id_compare(a->id, b->id), 0);
+    ck_assert(uuid_equal(&a->cluster, &b->cluster));
+}
+
 static void assert_same_after(const struct request_after *a, const struct request_after *b)
 {
     assert_same_bytes(a->cursor, b->cursor);
@@ -214,6 +220,7 @@ static void assert_same_numbered(const struct request_numbered *a, const struct 
     assert_same_bytes(a->events, b->events);
     assert_same_conditions(&a->conditions, &b->conditions);
     assert_same_bytes(a->steps, b->steps);
+    assert_same_last_id(&a->last_id, &b->last_id);
 }
 
 static void assert_same_page(const struct request_page *a, const struct request_page *b)
@@ -238,6 +245,7 @@ static void assert_same_produce_request(const struct request *a, const struct re
     assert_same_bytes(a->produce.events, b->produce.events);
     ck_assert_uint_eq(a->produce.replicas, b->produce.replicas);
     ck_assert_uint_eq(a->produce.replicas_timeout_ms, b->produce.replicas_timeout_ms);
+    assert_same_last_id(&a->produce.last_id, &b->produce.last_id);
 }
 
 static void assert_same_cluster_request(const struct request *a, const struct request *b)

@@ -224,6 +224,18 @@ static void sample_neighbor(struct sample *sample, struct request_neighbor *neig
     neighbor->entries_count = filter(sample, neighbor->entries);
 }
 
+static struct last_id last_id(struct sample *sample)
+{
+    struct last_id last = {0};
+    if (toss(sample)) {
+        last.id = (struct event_id){.counter = number32(sample), .actor = 7};
+        for (size_t i = 0; i < sizeof last.cluster.bytes; i++) {
+            last.cluster.bytes[i] = (uint8_t)number32(sample);
+        }
+    }
+    return last;
+}
+
 static void sample_produce(struct sample *sample, struct request_produce *produce)
 {
     *produce = (struct request_produce){
@@ -232,6 +244,7 @@ static void sample_produce(struct sample *sample, struct request_produce *produc
         .events = bytes_up_to(sample, 65536),
         .replicas = toss(sample) ? number32(sample) : 0,
         .replicas_timeout_ms = toss(sample) ? number32(sample) : 0,
+        .last_id = last_id(sample),
     };
 }
 
@@ -280,6 +293,7 @@ static void sample_numbered(struct sample *sample, struct request_numbered *numb
     numbered->events = bytes_up_to(sample, 65536);
     sample_conditions(sample, &numbered->conditions);
     numbered->steps = bytes_up_to(sample, 300);
+    numbered->last_id = last_id(sample);
 }
 
 static void sample_page(struct sample *sample, struct request_page *page)

@@ -150,13 +150,14 @@ END_TEST
 static size_t optional_elements(struct bytes message)
 {
     switch (message.data[1]) {
-    case REQUEST_PRODUCE: // replicas, their timeout
-    case REQUEST_ATTACH:  // client, rights
+    case REQUEST_PRODUCE: // replicas, their timeout, last id
+        return 3;
+    case REQUEST_NUMBERED: // steps, last id
+    case REQUEST_ATTACH:   // client, rights
         return 2;
     case REQUEST_SUBSCRIBE:     // accounted
     case REQUEST_HELLO:         // token
     case REQUEST_SUBSCRIPTIONS: // rights
-    case REQUEST_NUMBERED:      // steps
     case REQUEST_REMOVE:        // clock
     case REQUEST_RETENTION:     // LIST: the client reads done-by
         return 1;

@@ -169,7 +169,7 @@ START_TEST(clients_without_features_get_slices)
     struct reply reply;
     begin(NULL);
     struct request request = {.kind = REQUEST_HELLO, .id = 1};
-    request.hello = (struct request_hello){.version_min = 0, .version_max = 1, .features = 0xf00};
+    request.hello = (struct request_hello){.version_min = 0, .version_max = 1, .features = 0xf0000};
     native_request(&client, &request);
     reply = native_expect(&client, REPLY_HELLO, 1);
     ck_assert_uint_eq(reply.hello.features, 0);

@@ -349,6 +349,7 @@ START_TEST(produces_that_fail_alone_let_the_later_ones_go_on)
     routed_pass_ms(JUST_IN_TIME_MS + A_LITTLE_MORE_MS);
     assert_answer(judged, REPLY_NUMBERED);
     uint64_t sent = routed_produce(1);
+    routed_pass_ms(CLUSTER_TIMEOUT_MS_DEFAULT); // it waits for the missing head
     hand.is_deaf = true;
     routed_submit(1, routed_request(2));
     hand_link_down();

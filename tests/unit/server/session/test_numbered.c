@@ -1,6 +1,7 @@
 // Numbered produces in their session: refusals, rights, and their order with plain produces.
 
 #include "proto/model/format.h"
+#include "server/numbered/router.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/given_access.h"
 #include "tests/unit/server/router_fixture.h"
@@ -196,6 +197,28 @@ START_TEST(upgrade_does_not_let_a_produce_overtake_a_refused_one)
 }
 END_TEST
 
+START_TEST(write_that_is_answered_without_its_head_precedes_later_produces)
+{
+    const struct peer_message verdict = {.kind = PEER_JUDGED,
+                                         .judged.head = {5000, SERIES_ACTOR_MIN}};
+    session_set_failing_alone(routed.clients[0]);
+    routed_follow(1);
+    uint64_t answered = routed_produce(0);
+    ck_assert_int_eq(hand_say(&verdict), 0);
+    routed_pass_ms(ROUTER_TIMEOUT_MS + 300);
+    assert_answer(answered, REPLY_NUMBERED);
+    uint64_t plain = routed_produce_plain(2);
+    routed_produce(1);
+    routed_pass_ms(CLUSTER_TIMEOUT_MS_DEFAULT - 100);
+    assert_unanswered(plain);
+    ck_assert_uint_eq(routed.forwarded_count, 1);
+    routed_pass_ms(100);
+    routed_pass_ms(0);
+    ck_assert_uint_gt(routed.answers[plain].own_head, 5000);
+    ck_assert_uint_ge(routed.forwarded[1].clock, 5000);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/routing/numbered");
@@ -211,6 +234,7 @@ int main(void)
     tcase_add_test(test_case, deep_pipeline_of_small_events_leaves_memory_for_other_connections);
     tcase_add_loop_test(test_case, produce_that_times_out_on_after_stops_the_later_ones, 0, 3);
     tcase_add_test(test_case, upgrade_does_not_let_a_produce_overtake_a_refused_one);
+    tcase_add_test(test_case, write_that_is_answered_without_its_head_precedes_later_produces);
     suite_add_tcase(suite, test_case);
     return check_main(suite);
 }

@@ -1,0 +1,61 @@
+// Events that this node lacks, although new produces must come after them. All loops share this.
+#pragma once
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "proto/base/instant.h"
+#include "proto/model/version_vector.h"
+
+struct service;
+
+enum cause_source {
+    CAUSE_RELAYED, // this node has passed it to a client, or acknowledged it
+    CAUSE_LAST_ID, // a client names it as its last write, which may be untrue
+    CAUSE_SOURCES_COUNT,
+};
+
+enum {
+    LAST_ID_WAIT_MS = 500, // scaled by cluster_timeout
+    CAUSE_GAPS_MAX = 64,   // of each source; a further gap replaces the oldest
+};
+
+// How far last ids may raise the clock. The members share the rate equally.
+#define LAST_ID_ALLOWANCE_AT_START (UINT64_C(1) << 24)
+#define LAST_ID_ALLOWANCE_MAX (UINT64_C(1) << 32)
+#define LAST_ID_ALLOWANCE_PER_MS UINT64_C(4000)
+
+// A strand for which a produce has begun to wait.
+struct cause_gap {
+    struct event_id awaited;
+    uint64_t head; // of the strand at that time
+    struct instant until;
+};
+
+struct missing_causes {
+    atomic_bool has_relayed;      // whether `relayed` has entries
+    atomic_uint_fast64_t skipped; // the highest counter of a skipped cause; new ids lie above it
+    pthread_mutex_t lock;         // for the following fields, and for changes of the two above
+    struct version_vector relayed;
+    struct cause_gap gaps[CAUSE_SOURCES_COUNT][CAUSE_GAPS_MAX];
+    uint64_t allowance;
+    struct instant allowance_at;
+};
+
+void missing_causes_init(struct missing_causes *causes, struct instant now);
+void missing_causes_deinit(struct missing_causes *causes);
+
+// Makes all later produces of this node come after an event that another member has reported. Call
+// it before a client learns of the event. It does nothing if this node has the event.
+void missing_causes_note_relayed(struct service *service, struct event_id id);
+
+// Copies the noted events that this node still lacks. ERR_MEMORY.
+int missing_causes_copy_relayed(struct service *service, struct version_vector *out) MUST_CHECK;
+
+// Returns until when a produce that came at `arrived` waits for a missing event. If that time is
+// reached, the event is skipped and counted, and new ids lie above it unless it is implausible.
+struct instant missing_causes_await(struct service *service, enum cause_source source,
+                                    struct event_id id, struct instant arrived);
+
+// Skips a client's last id in the same way, without any wait.
+void missing_causes_skip_last_id(struct service *service, struct event_id id);
