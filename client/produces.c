@@ -437,12 +437,26 @@ static void fail_denied(struct produces *produces)
     }
 }
 
+// The answer to a repeated request may name older events.
+static void note_stored(struct produces *produces, struct event_id first, uint32_t count)
+{
+    if (event_id_is_none(first) || count == 0) {
+        return;
+    }
+    const struct event_id last = {.counter = first.counter + count - 1, .actor = first.actor};
+    if (event_id_compare(last, produces->last_id) > 0) {
+        produces->last_id = last;
+        produces->is_last_id_here = true;
+    }
+}
+
 static void take_verdict(struct produces *produces, struct outgoing *outgoing,
                          const struct reply_numbered *numbered)
 {
     struct conditional *conditional = outgoing->conditional;
     conditional->verdict = numbered->verdict;
     outgoing->first = numbered->verdict.first;
+    note_stored(produces, outgoing->first, numbered->verdict.count);
     outgoing->remarks = numbered->remarks;
     if (outgoing_is_transaction(outgoing)) {
         int err = parts_take_reply(&conditional->parts, numbered, &outgoing->reason);
@@ -508,6 +522,7 @@ bool produces_answered(struct produces *produces, struct outgoing *outgoing,
         return false;
     }
     outgoing->first = reply->produced.first;
+    note_stored(produces, outgoing->first, reply->produced.count);
     outgoing->nodes_durable = reply->produced.nodes_durable;
     outgoing->remarks = reply->produced.remarks;
     settle(produces, outgoing, 0);
@@ -664,6 +679,7 @@ void produces_note_no_leader(struct outgoing *outgoing, uint32_t node, struct in
 
 void produces_connected(struct produces *produces, uint32_t node, struct instant now)
 {
+    produces->is_last_id_here = false;
     LIST_FOR_EACH(&produces->batches, each)
     {
         struct outgoing *outgoing = outgoing_of(each);

@@ -107,6 +107,8 @@ struct produces {
     uint64_t given_up;         // counts the requests with conditions that ended unanswered
     struct reason told;        // the text of the result that produces_take gave last
     struct weir_part_result *told_parts; // likewise; owned
+    struct event_id last_id;             // the highest that a node has acknowledged
+    bool is_last_id_here; // it was acknowledged on this connection, so it need not be sent
     bool has_key_seed;
     uint8_t key_seed[WEIR_KEY_SEED_SIZE];
 };

@@ -482,7 +482,7 @@ static void send_requests(struct weir *weir, struct core *core)
     }
 }
 
-static int send_batch(struct core *core, const struct outgoing *outgoing)
+static int send_batch(const struct weir *weir, struct core *core, const struct outgoing *outgoing)
 {
     uint64_t tag = (uint64_t)(uintptr_t)outgoing;
     struct produce_options options = {
@@ -491,11 +491,15 @@ static int send_batch(struct core *core, const struct outgoing *outgoing)
         .replicas = outgoing->settings.replicas,
         .replicas_timeout_ms = outgoing->settings.replicas_timeout_ms,
     };
+    if (!weir->produces.is_last_id_here && core_reads_last_id(core)) {
+        options.last_id = (struct last_id){.cluster = weir->cluster, .id = weir->produces.last_id};
+    }
     if (!outgoing->conditional) {
         return core_produce(core, &outgoing->batch, &options, tag);
     }
     struct request_numbered numbered = {
         .after = options.after,
+        .last_id = options.last_id,
         .events_count = outgoing->batch.count,
         .events = buffer_bytes(&outgoing->batch.events),
         .conditions = outgoing->conditional->conditions,
@@ -513,7 +517,7 @@ static void send_batches(struct weir *weir, struct core *core)
         if (!outgoing) {
             return;
         }
-        if (send_batch(core, outgoing) != 0) {
+        if (send_batch(weir, core, outgoing) != 0) {
             return; // too many are under way, or there is no memory now: later
         }
         uint64_t stream_end = weir->stream_sent + core_output(core).length;

@@ -63,7 +63,7 @@ int core_new(const struct core_config *config, struct instant now, struct core *
                   .client_name = bytes_of_text(config->name ? config->name : "libweir"),
                   .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
                               FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS |
-                              (config->continues_on_gone ? FEATURE_GONE : 0),
+                              FEATURE_LAST_ID | (config->continues_on_gone ? FEATURE_GONE : 0),
                   .token = config->token},
     };
     int err =
@@ -206,6 +206,11 @@ bool core_has_transactions(const struct core *core)
     return (core->features & FEATURE_TRANSACTIONS) != 0;
 }
 
+bool core_reads_last_id(const struct core *core)
+{
+    return (core->features & FEATURE_LAST_ID) != 0;
+}
+
 uint64_t core_data_bytes_max(const struct core *core)
 {
     return core->data_bytes_max;
@@ -279,6 +284,7 @@ int core_produce(struct core *core, const struct batch *batch,
     };
     if (options) {
         request.produce.after = options->after;
+        request.produce.last_id = options->last_id;
         request.produce.replicas = options->replicas;
         request.produce.replicas_timeout_ms = options->replicas_timeout_ms;
     }

@@ -105,6 +105,9 @@ uint64_t core_data_bytes_max(const struct core *core);
 // Whether the node has announced them in its hello.
 bool core_has_transactions(const struct core *core);
 
+// Whether a produce may have a last id. Older nodes refuse a transaction that has one.
+bool core_reads_last_id(const struct core *core);
+
 // Requests whose answer is not handed out yet, without subscriptions.
 size_t core_pending(const struct core *core);
 
@@ -121,6 +124,7 @@ struct produce_options {
     struct request_after after;
     uint32_t replicas; // answered when so many nodes hold it durably, this one included: 1
     uint32_t replicas_timeout_ms; // then it is answered anyway, with REMARK_REPLICAS_LATE: 5 s
+    struct last_id last_id;
 };
 
 // `options` NULL: the defaults. The answer's nodes_durable says how many nodes are known to hold

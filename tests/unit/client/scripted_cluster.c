@@ -63,6 +63,7 @@ void cluster_say_hello(struct scripted_cluster *cluster)
                                .hello = {.version = 1,
                                          .server_version = bytes_of_text("weir test"),
                                          .actor = 7,
+                                         .features = cluster->features,
                                          .cluster_name = bytes_of_text("test"),
                                          .cluster = bytes_of(uuid, sizeof uuid),
                                          .node = bytes_of(node, sizeof node),

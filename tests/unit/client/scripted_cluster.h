@@ -13,6 +13,7 @@ struct scripted_cluster {
     char cluster;           // the uuid is sixteen of it
     char node;              // so is that of the node that answers
     struct bytes formers;   // in its hello
+    uint32_t features;      // likewise
     bool may_lack_formers;
     bool tells_seals;
     struct bytes seals;

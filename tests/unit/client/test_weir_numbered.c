@@ -519,6 +519,48 @@ START_TEST(a_part_that_no_leader_would_accept_is_named_at_once)
 }
 END_TEST
 
+static void move_to(const char *address, uint32_t features)
+{
+    cluster_lose(&cluster);
+    cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED);
+    cluster.features = features;
+    cluster_greet(&cluster, address);
+}
+
+// Produces with conditions, lets the node answer, and returns the last id that the client has sent.
+static struct last_id write_numbered(enum produce_outcome outcome, uint64_t number)
+{
+    produce_expecting(number - 1, 0);
+    struct request request = cluster_take(&cluster, REQUEST_NUMBERED);
+    store(request.id, outcome, number);
+    expect_result(0);
+    return request.numbered.last_id;
+}
+
+START_TEST(new_connection_names_the_last_id_until_it_has_a_later_one)
+{
+    begin((struct weir_options){0});
+    write_numbered(OUTCOME_STORED, 5);
+    move_to("b:2", FEATURE_LAST_ID);
+    struct last_id sent = write_numbered(OUTCOME_REPEATED, 2);
+    ck_assert(sent.id.counter == 105 && sent.id.actor == SERIES);
+    ck_assert_int_eq(sent.cluster.bytes[0], cluster.cluster);
+    cluster_produce(&cluster, "/plain");
+    cluster_produce(&cluster, "/plain");
+    struct request plain = cluster_take(&cluster, REQUEST_PRODUCE);
+    ck_assert_uint_eq(plain.produce.last_id.id.counter, 105);
+    cluster_produced(&cluster, plain.id, 110, 2);
+    expect_result(0);
+    expect_result(0);
+    ck_assert(event_id_is_none(write_numbered(OUTCOME_REPEATED, 2).id));
+    move_to("a:1", FEATURE_LAST_ID);
+    ck_assert_uint_eq(write_numbered(OUTCOME_STORED, 20).id.counter, 111);
+    move_to("b:2", 0);
+    ck_assert(event_id_is_none(write_numbered(OUTCOME_STORED, 21).id));
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client/weir_numbered");
@@ -540,5 +582,6 @@ int main(void)
     suite_add(suite, a_transaction_tells_the_effects_of_its_parts_or_the_part_that_failed);
     suite_add(suite, of_unanswered_transactions_only_trims_without_events_are_not_sent_again);
     suite_add(suite, a_part_that_no_leader_would_accept_is_named_at_once);
+    suite_add(suite, new_connection_names_the_last_id_until_it_has_a_later_one);
     return check_main(suite);
 }
