@@ -283,6 +283,7 @@ node_sources = files(
   'session/transaction_check.c',
   'session/version_lookup.c',
   'session/waiter.c',
+  'session/waiter_resolve.c',
 )
 node_library = static_library(
   'weir-server-node',

@@ -100,7 +100,8 @@ void ask_submit(struct session *session, const struct request *request)
         return;
     }
     list_init(&ask->link);
-    waiter_init(&ask->waiter, session, ask_resolved);
+    waiter_init(&ask->waiter, session);
+    ask->waiter.resolve = ask_resolved;
     ask->call = ask_call_new(session, request);
     const struct request_after after = request_after_of(request);
     int err = ask->call ? waiter_take_after(&ask->waiter, &after) : ERR_MEMORY;

@@ -53,7 +53,8 @@ int cause_wait_add(struct queued_produce *queued, const struct last_id *last_id,
     if (!queued->causes) {
         return ERR_MEMORY;
     }
-    waiter_init(&queued->causes->waiter, queued->session, resolve);
+    waiter_init(&queued->causes->waiter, queued->session);
+    queued->causes->waiter.resolve = resolve;
     int err = missing_causes_copy_relayed(service, &queued->causes->missing[CAUSE_RELAYED]);
     if (err || !is_last_id_missing) {
         return err;

@@ -303,7 +303,8 @@ static struct consumer *consumer_new(struct session *session, const struct reque
     consumer->id = request->id;
     consumer->heartbeat_ms = request->attach.heartbeat_ms;
     consumer->heartbeat.expired = heartbeat_expired;
-    waiter_init(&consumer->waiter, session, attach_resolved);
+    waiter_init(&consumer->waiter, session);
+    consumer->waiter.resolve = attach_resolved;
     consumer->last = letter_new(LETTER_DETACH);
     consumer->end = letter_new(LETTER_ENDED);
     consumer->attach = ask_call_new(session, request);

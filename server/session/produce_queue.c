@@ -289,7 +289,8 @@ static int add_wait(struct queued_produce *queued, const struct request_after *a
     if (!wait) {
         return ERR_MEMORY;
     }
-    waiter_init(&wait->waiter, queued->session, produce_resolved);
+    waiter_init(&wait->waiter, queued->session);
+    wait->waiter.resolve = produce_resolved;
     wait->queued = queued;
     queued->wait = wait; // from here on produce_discard frees it
     int err = waiter_take_after(&wait->waiter, after);

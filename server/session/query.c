@@ -403,7 +403,8 @@ static struct query *query_new(struct session *session, const struct request *re
     query->weight = is_small                          ? 1
                     : request->kind == REQUEST_STRAND ? SESSION_QUERIES_WEIGHT / 2
                                                       : SESSION_QUERIES_WEIGHT;
-    waiter_init(&query->waiter, session, query_resolved);
+    waiter_init(&query->waiter, session);
+    query->waiter.resolve = query_resolved;
     list_init(&query->link);
     list_init(&query->queue_link);
     list_append(&session->queries, &query->link);

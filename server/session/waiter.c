@@ -4,22 +4,16 @@
 
 #include "server/session/waiter.h"
 
+#include <assert.h>
+
 #include "proto/base/planted.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 
-static void waiter_expired(struct timer *timer)
+void waiter_init(struct waiter *waiter, struct session *session)
 {
-    struct waiter *waiter = container_of(timer, struct waiter, timer);
-    waiter_stop(waiter);
-    waiter->resolve(waiter, ERR_TIMEOUT);
-}
-
-void waiter_init(struct waiter *waiter, struct session *session,
-                 void (*resolve)(struct waiter *waiter, int result))
-{
-    *waiter = (struct waiter){.session = session, .resolve = resolve};
+    *waiter = (struct waiter){.session = session};
     waiter->timer.expired = waiter_expired;
     list_init(&waiter->link);
 }
@@ -56,6 +50,7 @@ bool waiter_is_covered(const struct waiter *waiter)
 
 int waiter_begin(struct waiter *waiter)
 {
+    assert(waiter->resolve);
     struct service *service = waiter->session->service;
     int err = timer_set(&service->timers, &waiter->timer, waiter->deadline);
     if (err) {
@@ -75,26 +70,4 @@ void waiter_stop(struct waiter *waiter)
     timer_clear(&waiter->session->service->timers, &waiter->timer);
     waiter->session->waiters_count--;
     session_relieve(waiter->session);
-}
-
-void waiters_check(struct service *service)
-{
-    LIST_FOR_EACH(&service->waiters, link)
-    {
-        struct waiter *waiter = container_of(link, struct waiter, link);
-        if (waiter_is_covered(waiter)) {
-            waiter_stop(waiter);
-            waiter->resolve(waiter, 0);
-        }
-    }
-}
-
-void waiters_close(struct service *service)
-{
-    struct list_node *link;
-    while ((link = list_first(&service->waiters)) != NULL) {
-        struct waiter *waiter = container_of(link, struct waiter, link);
-        waiter_stop(waiter);
-        waiter->resolve(waiter, ERR_CLOSED);
-    }
 }

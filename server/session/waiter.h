@@ -20,8 +20,8 @@ struct waiter {
     void (*resolve)(struct waiter *waiter, int result);
 };
 
-void waiter_init(struct waiter *waiter, struct session *session,
-                 void (*resolve)(struct waiter *waiter, int result));
+// The owner then sets `resolve`.
+void waiter_init(struct waiter *waiter, struct session *session);
 void waiter_deinit(struct waiter *waiter); // also while it waits
 
 // Takes what is needed, and until when, from a request. ERR_INVALID: the cursor is none.
@@ -41,6 +41,9 @@ static inline bool waiter_is_waiting(const struct waiter *waiter)
 
 // Resolves those whose need is covered; after the node's vector has grown.
 void waiters_check(struct service *service);
+
+// The callback of a waiter's timer; it resolves with ERR_TIMEOUT.
+void waiter_expired(struct timer *timer);
 
 // Resolves all with ERR_CLOSED.
 void waiters_close(struct service *service);

@@ -498,8 +498,10 @@ static struct subscription *subscription_new(struct session *session, uint64_t i
     list_init(&subscription->reading.share.link);
     place_ticket_init(&subscription->reading.ticket, &subscription->read);
     feed_reader_init(&subscription->live.reader);
-    waiter_init(&subscription->waiter, session, subscription_resolved);
-    waiter_init(&subscription->holes.waiter, session, subscription_holes_resolved);
+    waiter_init(&subscription->waiter, session);
+    subscription->waiter.resolve = subscription_resolved;
+    waiter_init(&subscription->holes.waiter, session);
+    subscription->holes.waiter.resolve = subscription_holes_resolved;
     return subscription;
 }
 
