@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "client/core/core.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -24,6 +25,7 @@ struct reader {
     uint16_t *next;        // by produce: the place after the last event that was read
     uint32_t *writers;     // by writer and machine: its last produce that was read, from 1
     struct happening tick; // of the core
+    struct passed_causes causes;
 };
 
 // Returns the first place from this one on whose event is not removed.
@@ -71,6 +73,10 @@ static void take_event(struct reader *reader, const struct received_event *event
                                         .asked_ns = reader->asked_ns,
                                         .who = "the final reader"};
         removal_book_check_served(world, &serving, event->id.actor, known);
+        const struct passed_cause *passed = passed_causes_take(&reader->causes, world, event->id);
+        if (passed) {
+            causes_judge_reversal(world, reader->machine, serving.who, passed->effect, event->id);
+        }
     }
 }
 
@@ -209,6 +215,7 @@ static void reader_close(struct reader *reader)
     free(reader->read);
     free(reader->next);
     free(reader->writers);
+    passed_causes_deinit(&reader->causes);
 }
 
 // --- The check ---------------------------------------------------------------------------------

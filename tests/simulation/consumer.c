@@ -10,9 +10,11 @@
 #include "tests/simulation/http_gateway.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
+#include "tests/simulation/numbered_client.h"
 #include "tests/simulation/stream.h"
 
 enum { NAP_MS_MIN = 1100, NAP_MS_MAX = 2500 }; // less than what is taken for silence
+enum { NUMBERED_REPLY_MS = 1000 };             // the shortest time between two
 
 struct consumer {
     struct endpoint endpoint;
@@ -37,9 +39,10 @@ struct consumer {
     uint64_t dropped_seals;  // the newest seal of a cursor that it has reduced to its vector
     bool has_met_old_http;   // a node gave it HTTP cursors in the form of version 0.3.0
     uint64_t received;
-    struct instant naps_until; // it reads nothing
-    struct happening next;     // connect, hop, nap
-    struct happening tick;     // of the core
+    struct instant naps_until;        // it reads nothing
+    struct instant numbered_reply_at; // the earliest time for the next
+    struct happening next;            // connect, hop, nap
+    struct happening tick;            // of the core
 };
 
 static struct consumer *consumer_of(struct endpoint *endpoint)
@@ -140,6 +143,21 @@ static void take_gone_error(struct consumer *consumer, const struct reply *reply
     consumer->subscription = 0; // its cursor is older
 }
 
+// Writers at this node answer at once, so that effects race with their causes to the other nodes.
+static void provoke_replies(struct consumer *consumer)
+{
+    struct world *world = consumer->world;
+    for (unsigned i = 0; i < world->producers_count; i++) {
+        producer_reply(world->producers[i], consumer->machine);
+    }
+    if (world->numbered_count > 0 && !world->is_calm &&
+        instant_reached(consumer->numbered_reply_at, world->schedule.now)) {
+        consumer->numbered_reply_at = world_after_ms(world, NUMBERED_REPLY_MS);
+        numbered_client_visit(world->numbered[consumer->index % world->numbered_count],
+                              consumer->machine);
+    }
+}
+
 static void take_notice(struct consumer *consumer, const struct notice *notice)
 {
     struct world *world = consumer->world;
@@ -152,6 +170,9 @@ static void take_notice(struct consumer *consumer, const struct notice *notice)
         while (!world->violation.check && events_next(notice->events, &event) == 0) {
             consumer->received++;
             stream_take(&consumer->stream, &event);
+        }
+        if (world->options.replies) {
+            provoke_replies(consumer);
         }
         break;
     case NOTICE_REFUSED:

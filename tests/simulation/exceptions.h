@@ -20,6 +20,10 @@ enum exception {
     EXCEPTION_SEAL_UNKNOWN,
     EXCEPTION_CLOCK_AHEAD,
     EXCEPTION_ALL_COPIES_DAMAGED,
+    EXCEPTION_CAUSE_GIVEN_UP,
+    EXCEPTION_CAUSE_CUT_OFF,
+    EXCEPTION_CAUSE_SET_ASIDE,
+    EXCEPTION_EFFECT_STORED_AGAIN,
     // Needless notices to readers. If several explain a notice, the earlier ones are counted.
     EXCEPTION_NOTICE_POLICY,
     EXCEPTION_NOTICE_RM_BOUND,

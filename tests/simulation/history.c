@@ -7,6 +7,7 @@
 #include "proto/model/member_event.h"
 #include "proto/model/subscription_event.h"
 #include "tests/simulation/access_book.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/exceptions.h"
 #include "tests/simulation/ledger.h"
@@ -36,6 +37,7 @@ void history_deinit(struct history *history)
     }
     for (uint32_t i = 0; i < history->produces_count; i++) {
         free(history->produces[i].names);
+        version_vector_deinit(&history->produces[i].causes);
     }
     free(history->strands);
     free(history->produces);
@@ -420,5 +422,6 @@ uint32_t history_new_produce(struct history *history, unsigned machine, uint32_t
         .disk_life = history->world->machines[machine]->disk_life,
         .lost_disks = machines_lost_disks(history->world),
     };
+    causes_note_sent(history->world, &history->produces[history->produces_count]);
     return history->produces_count++;
 }

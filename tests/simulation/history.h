@@ -76,6 +76,8 @@ struct history_chunk {
     struct instant last_at;  // and the last machine that did
     uint32_t format;         // of its owner, when that published it
     uint32_t machines;       // that did
+    uint16_t given_up_by;    // a bit for each machine that may show its effects without it
+    bool was_cut_off;        // a machine held it, and then started without it on the same disk
 };
 
 // An event RETIRED. Several members may write one for the same actor.
@@ -131,6 +133,8 @@ struct history_produce {
     bool is_mixed;  // its events have different names
     bool is_judged; // by the leader of a series
     uint8_t *names; // of a transaction's events, by place; owned
+    int64_t sent_ns;
+    struct version_vector causes; // check_causes.h; owned
     // A bit for each place, under any of its ids.
     uint64_t removed[HISTORY_PRODUCE_EVENTS_MAX / 64 + 1];
 };

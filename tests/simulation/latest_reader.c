@@ -7,6 +7,7 @@
 
 #include "client/core/events.h"
 #include "server/session/service_state.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -122,6 +123,7 @@ static void take_event(struct latest_reader *reader, const struct received_event
                                     .asked_ns = reader->looked_at.ns,
                                     .who = "a view"};
     removal_book_check_served(world, &serving, id.actor, known);
+    causes_note_shown(world, serving.machine, id, serving.asked_ns);
     if (reader->start.count > 0 && !event_id_is_none(reader->values[known->name])) {
         world_note(world, RARE_LATEST_CHANGED);
     }

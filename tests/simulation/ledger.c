@@ -105,6 +105,11 @@ void ledger_free(struct ledger *ledger)
     for (uint32_t i = 0; i < ledger->actors; i++) {
         free(ledger->items[i]);
     }
+    for (unsigned i = 0; i < HOSTS_WITH_PATHS_MAX; i++) {
+        for (unsigned key = 0; key < LEDGER_KEYS_MAX; key++) {
+            passed_causes_deinit(&ledger->views[i].first_causes[key]);
+        }
+    }
     free(ledger->items);
     free(ledger->items_capacity);
     free(ledger->open);

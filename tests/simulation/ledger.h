@@ -10,6 +10,7 @@
 #include "proto/model/position.h"
 #include "proto/model/request.h"
 #include "proto/model/subscription_event.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/network.h"
 #include "tests/simulation/wanted.h"
 #include "tests/simulation/world.h"
@@ -127,6 +128,7 @@ struct ledger_view {
     int64_t first_ns[LEDGER_KEYS_MAX];           // when that was
     uint64_t first_by_actor[LEDGER_KEYS_MAX][LEDGER_ACTORS_MAX];
     int64_t first_by_actor_ns[LEDGER_KEYS_MAX][LEDGER_ACTORS_MAX];
+    struct passed_causes first_causes[LEDGER_KEYS_MAX];
 };
 
 // The node to which a node sends the requests of a subscription.

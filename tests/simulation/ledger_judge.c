@@ -157,6 +157,7 @@ static bool judge_event(struct ledger *ledger, const struct ledger_delivery *del
                                         .asked_ns = delivery->asked_ns,
                                         .who = ledger->name};
         removal_book_check_served(ledger->world, &serving, delivery->id.actor, event);
+        causes_note_shown(ledger->world, delivery->coordinator, delivery->id, delivery->asked_ns);
     }
     return ledger_matches(ledger, event);
 }
@@ -322,7 +323,16 @@ static void judge_order(struct ledger *ledger, const struct ledger_delivery *del
     if (view->first_epoch != epoch) {
         memset(view->first_last, 0, sizeof view->first_last);
         memset(view->first_by_actor, 0, sizeof view->first_by_actor);
+        for (unsigned key = 0; key < LEDGER_KEYS_MAX; key++) {
+            passed_causes_deinit(&view->first_causes[key]);
+        }
         view->first_epoch = epoch;
+    }
+    const struct passed_cause *passed =
+        passed_causes_take(&view->first_causes[item->key], ledger->world, delivery->id);
+    if (passed && !is_overtaken_when_done(ledger, delivery, item, passed->at_ns)) {
+        causes_judge_reversal(ledger->world, delivery->coordinator, ledger->name, passed->effect,
+                              delivery->id);
     }
     struct event_id *last = &view->first_last[item->key];
     uint16_t actor = delivery->id.actor;

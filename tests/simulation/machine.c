@@ -18,6 +18,7 @@
 #include "storage/read/readers.h"
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/branch.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/disk_copy.h"
 #include "tests/simulation/ledger.h"
@@ -591,6 +592,7 @@ void machine_crash(struct machine *machine, bool has_power)
     voting_watch_crash(&world->voting, machine->index);
     machine->has_torn_log = !has_power && tears_log(machine);
     machine->is_up = false;
+    causes_note_pause(machine);
     machine_raise_to_held(machine, &machine->held_earlier);
     machine->keeps_power = false;
     clear_steps(machine);
@@ -631,6 +633,7 @@ void machine_freeze(struct machine *machine, int64_t ns)
     struct instant until = world_after(machine->world, ns);
     if (until.ns > machine->frozen_until.ns) {
         machine->frozen_until = until;
+        causes_note_pause(machine);
     }
 }
 
@@ -659,6 +662,7 @@ void machine_thaw(struct machine *machine)
         return;
     }
     machine->frozen_until = schedule->now;
+    causes_note_pause(machine);
     for (size_t i = 0; i < sizeof happenings / sizeof *happenings; i++) {
         if (happening_is_set(happenings[i])) {
             schedule_hasten(schedule, happenings[i], schedule->now);

@@ -40,6 +40,7 @@ simulation = executable(
     'backup.c',
     'branch.c',
     'check_availability.c',
+    'check_causes.c',
     'check_convergence.c',
     'check_disks.c',
     'check_durability.c',

@@ -337,6 +337,7 @@ const char *check_meaning(const char *check)
         {"attempts", "only failures count as attempts, and who is silent gets nothing more"},
         {"availability", "every member takes events"},
         {"bounds", "a group keeps to its limits"},
+        {"causes", "no reader gets an event before one that its writer's node had shown by then"},
         {"convergence", "when faults end all machines come to hold the same"},
         {"damage", "a chunk that rots on one disk is mended from another"},
         {"dialogue", "a client alone with a healthy cluster gets exactly the documented answers"},

@@ -10,6 +10,7 @@
 #include "client/core/events.h"
 #include "proto/model/accounted.h"
 #include "proto/model/numbered.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/exceptions.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -29,6 +30,7 @@ struct number_reader {
     uint64_t highest[NAMES_COUNT]; // the highest number that any read has seen
 
     // the current read
+    int64_t asked_ns;
     uint8_t name;
     uint64_t expected;
     uint64_t left;      // of the limit
@@ -110,6 +112,7 @@ static void take_events(struct number_reader *reader, struct bytes slices)
     struct received_event event;
     events_init(&events, slices, false, NULL, NULL);
     while (events_next(&events, &event) == 0) {
+        causes_note_shown(reader->client.world, reader->client.machine, event.id, reader->asked_ns);
         struct event_number found = {0};
         (void)event_number_of(&event.fields, &found);
         uint64_t number = found.number;
@@ -232,6 +235,7 @@ static void begin_read(struct number_reader *reader)
     request.subscribe.end = random_below(random, 3) ? END_NOW : END_NEVER;
     world_trace(reader->client.world, "reads by number", reader->client.machine, reader->name,
                 reader->expected);
+    reader->asked_ns = reader->client.world->schedule.now.ns;
     plain_client_send(&reader->client, &request);
     buffer_clear(&reader->cursor);
     buffer_clear(&reader->accounted);

@@ -10,6 +10,7 @@
 #include "client/core/events.h"
 #include "proto/model/transaction.h"
 #include "server/session/node.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -429,6 +430,7 @@ static void note_stored(struct numbered_client *client, const struct operation *
     produce->nodes_durable = 1;
     client->recent = first;
     world->history.acked++;
+    causes_note_acknowledged(world, produce);
     world_trace(world, "acked", operation->machine, operation->produce, first.counter);
 }
 
@@ -476,6 +478,7 @@ static void end_scan(struct numbered_client *client, uint32_t index, const struc
         operation->error = WIRE_SHUTTING_DOWN;
         return;
     }
+    scan_note_shown(operation->scan, client->client.world, operation->machine, operation->sent_at);
     struct event_id missing = scan_find_cut(operation->scan, client->client.world);
     if (!event_id_is_none(missing)) {
         char what[100];

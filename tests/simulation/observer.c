@@ -12,6 +12,7 @@
 #include "storage/keys.h"
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/branch.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/exceptions.h"
 #include "tests/simulation/ledger.h"
@@ -181,6 +182,9 @@ static void take_chunk(struct machine *machine, const struct chunk_header *heade
                         machine->index, header->actor, end, header->first, header->prev);
         return;
     }
+    bool is_received =
+        strand->is_series || history_chunk_at(strand, chunk_last(header)) != UINT32_MAX;
+    causes_note_chunk(machine, header->actor, is_received);
     pass_lost(machine, strand, header);
     if (chunk_is_empty(header)) {
         pass_empty(machine, strand, header);
@@ -233,6 +237,9 @@ static bool take_hollow(struct machine *machine, uint16_t actor)
     bool is_hollow = strand_find_from(strands, actor, end + 1, &place) == 0 &&
                      place.first == end + 1 && place.record.is_hollow;
     disk_iterator_close(strands);
+    if (is_hollow) {
+        causes_note_chunk(machine, actor, true);
+    }
     while (is_hollow && *held < strand->chunks_count &&
            strand->chunks[*held].last <= place.record.last) {
         if (!strand->chunks[*held].is_lost) { // otherwise the removal book has it
@@ -478,6 +485,7 @@ void observe_recovery(struct machine *machine)
                         "the ordinals of m%u go back from %" PRIu64 " to %" PRIu64, machine->index,
                         machine->observed, machine->store->published.ordinal);
     }
+    causes_note_start(machine);
     removal_book_begin_life(&machine->world->removals, machine,
                             machine->has_found_loss || branch_is_over(machine));
     machine->observed = machine->store->published.ordinal;

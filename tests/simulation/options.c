@@ -317,6 +317,11 @@ static void choose_clients(struct options *options, enum run_kind kind)
     options->has_dialogue = chance(&random, kind == RUN_NUMBERED     ? 10
                                             : kind == RUN_FORGETTING ? 40
                                                                      : 100);
+    options->replies = !options->is_large && options->nodes > 1 && chance(&random, 50);
+    if (options->replies && kind == RUN_NUMBERED && options->consumers > 0) {
+        options->consumers = 3;
+        options->stable_percent = 30;
+    }
 }
 
 // Few, and only where no scenario or operator needs the machines as they are.

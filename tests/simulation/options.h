@@ -90,6 +90,7 @@ struct options {
     bool redis;              // clients (redis_clients.h)
     bool http;               // every second client speaks it (http_gateway.h)
     bool latest;             // a client keeps a view (latest_reader.h)
+    bool replies;            // writers answer at once to some events that consumers get
     bool is_large;           // many nodes: convergence is measured, there are no faults
     bool has_dialogue;       // in another cluster, after the run (dialogue.h)
     bool is_dialogue;        // this is that cluster: nobody observes its disks and links

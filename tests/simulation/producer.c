@@ -11,6 +11,7 @@
 #include "proto/wire/message.h"
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/branch.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/http_gateway.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -40,7 +41,8 @@ struct producer {
     struct outstanding outstanding[OUTSTANDING_MAX];
     unsigned outstanding_count;
     bool is_stopped;
-    bool is_ready; // hello is answered
+    bool is_ready;    // hello is answered
+    bool has_replied; // in place of its next produce
     struct happening next;
 };
 
@@ -85,6 +87,7 @@ static void check_acked(struct world *world, uint32_t number, const struct reply
     produce->nodes_durable = (uint16_t)told->nodes_durable;
     produce->state = PRODUCE_ACKED;
     world->history.acked++;
+    causes_note_acknowledged(world, produce);
     if (produce->stored != produce->count || event_id_compare(produce->first, told->first) != 0 ||
         told->count != produce->count) {
         world_violation(world, "durability",
@@ -355,6 +358,8 @@ static void on_next(struct happening *happening)
         connect_somewhere(producer);
     } else if (world_chance(world, producer->token ? 5 : 1)) {
         disconnect(producer);
+    } else if (producer->has_replied) {
+        producer->has_replied = false;
     } else if (producer->is_ready && producer->outstanding_count < OUTSTANDING_MAX) {
         produce(producer);
     }
@@ -393,6 +398,15 @@ void producer_start(struct producer *producer)
 void producer_stop(struct producer *producer)
 {
     producer->is_stopped = true;
+}
+
+void producer_reply(struct producer *producer, unsigned machine)
+{
+    if (producer->machine == machine && producer->is_ready && !producer->is_stopped &&
+        !producer->has_replied && producer->outstanding_count < OUTSTANDING_MAX) {
+        producer->has_replied = true;
+        produce(producer);
+    }
 }
 
 bool producers_are_answered(struct world *world)

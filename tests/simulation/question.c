@@ -126,6 +126,7 @@ static void choose_subscription(struct question *question, struct random *random
         .who = question->who,
         .machine = question->machine->index,
         .asked_ns = world->schedule.now.ns,
+        .end = subscribe->end == END_CURSOR ? &question->end : NULL,
     };
 }
 

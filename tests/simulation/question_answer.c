@@ -7,6 +7,7 @@
 #include "client/core/events.h"
 #include "proto/model/glob.h"
 #include "proto/model/namespace_row.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/question.h"
@@ -19,6 +20,7 @@ static void check_not_removed(const struct question *question, struct event_id i
                                     .who = question->who};
     removal_book_check_served(question->world, &serving, id.actor,
                               history_find(&question->world->history, id));
+    causes_note_shown(question->world, serving.machine, id, serving.asked_ns);
     question_check_seal(question, id);
 }
 

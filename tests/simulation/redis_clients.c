@@ -10,6 +10,7 @@
 
 #include "proto/model/token.h"
 #include "tests/simulation/access_book.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/redis_groups.h"
@@ -426,6 +427,7 @@ static void take_added(struct redis_client *client, const struct command *comman
     produce->told = produce->first;
     produce->nodes_durable = 1;
     world->history.acked++;
+    causes_note_acknowledged(world, produce);
     learn(client, command->read.name, (struct redis_known){.added = produce->first});
     voting_watch_answer(&world->voting, operation);
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/exceptions.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
@@ -144,6 +145,7 @@ void redis_entries_check_served(struct world *world, const struct redis_read *re
     for (uint32_t i = 0; i < entries->count; i++) {
         removal_book_check_served(world, &serving, entries->events[i].actor,
                                   history_find(&world->history, entries->events[i]));
+        causes_note_shown(world, server, entries->events[i], serving.asked_ns);
     }
 }
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "client/core/events.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/world.h"
 
@@ -108,6 +109,14 @@ bool scan_take(struct scan *scan, struct world *world, const struct reply *reply
     }
     scan->was_told |= reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_GONE;
     return reply->kind == REPLY_EVENTS || reply->kind == DELIVERY_END;
+}
+
+void scan_note_shown(const struct scan *scan, struct world *world, unsigned machine,
+                     struct instant asked_at)
+{
+    for (unsigned name = 0; name < NAMES_COUNT; name++) {
+        causes_note_shown(world, machine, scan->highest[name], asked_at.ns);
+    }
 }
 
 // --- Judging -----------------------------------------------------------------------------------

@@ -38,6 +38,9 @@ void scan_fill_request(const struct scan *scan, struct request *request);
 
 // Takes a reply other than an error. Returns whether it is the last one.
 bool scan_take(struct scan *scan, struct world *world, const struct reply *reply);
+// Tells the checker of causes about the events of a finished scan.
+void scan_note_shown(const struct scan *scan, struct world *world, unsigned machine,
+                     struct instant asked_at);
 
 // Whether a scan that ended at this time shows that its node did not have this event of a series.
 bool scan_lacks(const struct scan *scan, struct instant ended_at, uint16_t actor,

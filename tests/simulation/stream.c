@@ -6,6 +6,7 @@
 
 #include "client/core/events.h"
 #include "proto/model/gone_notice.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/exceptions.h"
 #include "tests/simulation/http_gateway.h"
 #include "tests/simulation/machine.h"
@@ -79,6 +80,7 @@ void stream_start_over(struct stream *stream)
 {
     stream_deinit(stream);
     stream->fresh_ns = 0;
+    stream->checked_produce = 0;
     stream->may_begin_again = false;
     stream->has_bare_cursor = false;
     stream->last = stream->last_of_series = (struct event_id){0};
@@ -207,6 +209,44 @@ static void check_stable(struct stream *stream, struct event_id id)
     }
 }
 
+// Returns the first event of the strand up to `last` that the reader is still to get, or NULL. The
+// notice of a removed event may come after its effects.
+static const struct history_event *find_awaited(struct stream *stream, struct version_entry last)
+{
+    const struct history_strand *strand = stream->world->history.strands[last.actor];
+    const struct history_event *event = stream_due(stream, last.actor);
+    for (; event && event < strand->events + strand->events_count && event->counter <= last.counter;
+         event++) {
+        if (event->removed_ns == 0 && wanted_has(stream->wanted, event)) {
+            uint32_t index = (uint32_t)(event - strand->events);
+            return machines_have_lost(stream->world, last.actor, index) ? NULL : event;
+        }
+    }
+    return NULL;
+}
+
+static void check_causes(struct stream *stream, struct event_id id,
+                         const struct history_event *event)
+{
+    causes_note_shown(stream->world, stream->machine, id, stream->asked_ns);
+    if (stream->checked_produce == event->produce + 1) {
+        return;
+    }
+    stream->checked_produce = event->produce + 1;
+    const struct version_vector *causes = causes_of(stream->world, event);
+    for (uint32_t i = 0; i < causes->count; i++) {
+        const struct history_event *awaited = find_awaited(stream, causes->entries[i]);
+        if (!awaited) {
+            continue;
+        }
+        const struct event_id cause = {.counter = awaited->counter,
+                                       .actor = causes->entries[i].actor};
+        if (!stream->end || version_vector_covers(stream->end, cause)) {
+            causes_judge_reversal(stream->world, stream->machine, stream->who, id, cause);
+        }
+    }
+}
+
 void stream_end_fresh_start(struct stream *stream)
 {
     if (stream->may_begin_again) {
@@ -264,6 +304,7 @@ void stream_take(struct stream *stream, const struct received_event *event)
         if (stream->is_stable) {
             check_stable(stream, event->id);
         }
+        check_causes(stream, event->id, next);
     }
 }
 

@@ -32,7 +32,9 @@ struct stream {
     bool is_stable;
     bool has_bare_cursor; // its client has dropped the seals of its cursor, or could not get them
     struct event_id last; // in stable order
-    struct event_id last_of_series; // the last event of any series that came
+    struct event_id last_of_series;   // the last event of any series that came
+    const struct version_vector *end; // the cursor at which it asked to end, or NULL
+    uint32_t checked_produce;         // the last produce whose causes were checked, from 1
 };
 
 // The index of the first event of the strand that a start includes; 0 for the end. `cursor`: that

@@ -22,6 +22,7 @@ struct upkeep;
 struct admin;
 struct tokens;
 struct access_book;
+struct cause_book;
 struct latest_reader;
 struct number_reader;
 struct numbered_client;
@@ -76,6 +77,7 @@ struct world {
     struct admin *admin;
     struct tokens *tokens;
     struct access_book *access;
+    struct cause_book *causes;
     struct machine *trial; // beside them, from a backup; or NULL
     struct machine *lone;  // the only member, when it was put back to a backup
     struct history history;

@@ -7,6 +7,7 @@
 #include "tests/simulation/access_book.h"
 #include "tests/simulation/admin.h"
 #include "tests/simulation/ambush.h"
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/consumer.h"
 #include "tests/simulation/latest_reader.h"
 #include "tests/simulation/ledger.h"
@@ -52,6 +53,7 @@ struct world *world_new(const struct options *options, bool is_traced)
     world->consumers_count = options->consumers;
     world->admin = admin_new(world);
     world->access = access_book_new(world);
+    world->causes = cause_book_new(world);
     world->tokens = tokens_new(world);
     for (unsigned i = 0; i < options->nodes; i++) {
         world->machines[i] = machine_new(world, i);
@@ -120,6 +122,7 @@ void world_free(struct world *world)
     free(world->numbered);
     admin_free(world->admin);
     access_book_free(world->access);
+    cause_book_free(world->causes);
     free(world->machines);
     free(world->producers);
     free(world->consumers);
