@@ -159,6 +159,8 @@ static bool judge_event(struct ledger *ledger, const struct ledger_delivery *del
         removal_book_check_served(ledger->world, &serving, delivery->id.actor, event);
         causes_note_shown(ledger->world, delivery->coordinator, delivery->id, delivery->asked_ns);
     }
+    // A worker cannot tell that its own node has only forwarded the event.
+    causes_note_shown(ledger->world, delivery->machine, delivery->id, delivery->asked_ns);
     return ledger_matches(ledger, event);
 }
 
