@@ -112,3 +112,4 @@ nav:
           - internals/decisions/09-numbered-events.md
           - internals/decisions/10-removals.md
           - internals/decisions/11-derived-tokens.md
+          - internals/decisions/12-causal-order.md

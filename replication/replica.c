@@ -310,6 +310,7 @@ static void on_message(struct replica *replica, link_id id, const struct peer_me
     case PEER_FORWARD_END:
     case PEER_NUMBERED:
     case PEER_JUDGED:
+    case PEER_CAUSES:
     case PEER_REMOVALS:
     case PEER_POLICIES:
         return;

@@ -13,6 +13,7 @@
 
 #include "proto/base/planted.h"
 #include "server/cluster/access.h"
+#include "server/cluster/cause_watch.h"
 #include "server/cluster/cluster.h"
 #include "server/cluster/lost_changes.h"
 #include "server/cluster/lost_commands.h"
@@ -47,7 +48,8 @@ static void advance_all_subscriptions(struct service *service)
 
 static void adopt_chunks(struct service *service)
 {
-    uint64_t ordinal = store_port_ordinal(service->port);
+    const struct causal_view *causal = store_port_causal(service->port);
+    uint64_t ordinal = causal->ordinal;
     uint64_t tails_version = store_port_tails_version(service->port);
     bool has_new_tails = tails_version != service->tails_version;
     bool has_news = ordinal != service->ordinal || has_new_tails;
@@ -59,7 +61,8 @@ static void adopt_chunks(struct service *service)
         feed_restart(&service->feed);
         advance_all_subscriptions(service);
     }
-    if (has_news) {
+    if (has_news || causal->version != service->causal_version) {
+        service->causal_version = causal->version;
         waiters_check(service);
     }
 }
@@ -232,6 +235,9 @@ static void give_back_append(struct service *service, struct append *append)
     case APPEND_OF_DECISION:
         cluster_decision_appended(service->cluster, append);
         break;
+    case APPEND_OF_CAUSE_WATCH:
+        cause_watch_appended(append);
+        break;
     case APPEND_OF_SPARE:
         cluster_spare_appended(service->cluster, append);
         break;
@@ -260,16 +266,29 @@ static void give_back_append(struct service *service, struct append *append)
     }
 }
 
-// Reads the frontier and the seals; before the port is refreshed.
-static void latch_frontier(struct service *service)
+// Reads the seals, and returns the cluster's frontier; before the port is refreshed.
+static uint64_t latch_frontier(struct service *service)
 {
     const struct cluster_view *view = &service->node->view;
     uint64_t frontier = atomic_load(&view->frontier);
     service->is_in_touch = atomic_load(&view->is_in_touch);
     uint32_t digest = atomic_load(&view->seals_digest);
-    service->is_frontier_new |= frontier != service->frontier || digest != service->seals.digest;
-    service->frontier = frontier;
+    service->is_frontier_new |= digest != service->seals.digest;
     service->seals = (struct known_seals){digest, atomic_load(&view->seals_newest)};
+    return frontier;
+}
+
+// Stable order must not pass an event that is held back. An empty range may begin below the
+// previous frontier, but has no events there.
+static void set_frontier(struct service *service, uint64_t frontier)
+{
+    uint64_t held_first = store_port_causal(service->port)->held_first;
+    if (held_first > 0) {
+        uint64_t limit = held_first > service->frontier ? held_first - 1 : service->frontier;
+        frontier = frontier < limit ? frontier : limit;
+    }
+    service->is_frontier_new |= frontier != service->frontier;
+    service->frontier = frontier;
 }
 
 static void run_turn(struct service *service, struct instant now)
@@ -280,7 +299,7 @@ static void run_turn(struct service *service, struct instant now)
     list_init(&numbered);
     service->now = now;
     service_adopt_access(service);
-    latch_frontier(service);
+    uint64_t frontier = latch_frontier(service);
     atomic_store_explicit(&service->is_catching_up,
                           atomic_load(&service->node->view.is_catching_up), memory_order_release);
     if (service->cluster) {
@@ -289,6 +308,7 @@ static void run_turn(struct service *service, struct instant now)
         mailbox_take_returned(service, &numbered);
     }
     store_port_refresh(service->port);
+    set_frontier(service, frontier);
     read_places_begin_turn(&service->places);
     while ((append = store_port_take_append(service->port)) != NULL) {
         give_back_append(service, append);

@@ -19,11 +19,15 @@ static int adopt_vector_locked(struct store_port *port)
     const struct store *store = port->store;
     struct sealed_tails tails = {0};
     if (sealed_tails_find_locked(store, &tails) ||
+        causal_view_copy(&port->next_causal, &store->published.causal) ||
         strand_ends_copy(&port->ends, &store->published.ends) ||
         version_vector_copy(&port->vector, &store->published.vector)) {
         sealed_tails_deinit(&tails);
         return ERR_MEMORY;
     }
+    const struct causal_view previous = port->causal;
+    port->causal = port->next_causal;
+    port->next_causal = previous;
     port->tails_version += tails.counters != port->tails.counters ||
                            !version_vector_equal(&tails.firsts, &port->tails.firsts);
     sealed_tails_deinit(&port->tails);
@@ -60,6 +64,7 @@ int store_port_open(struct store *store, store_wake *wake, void *context,
     if (result != 0) {
         version_vector_deinit(&port->vector);
         strand_ends_deinit(&port->ends);
+        causal_view_deinit(&port->next_causal);
         free(port);
         return result;
     }
@@ -85,6 +90,8 @@ void store_port_close(struct store_port *port)
            port->appends_done.first == NULL && port->reads_done.first == NULL);
     version_vector_deinit(&port->vector);
     strand_ends_deinit(&port->ends);
+    causal_view_deinit(&port->causal);
+    causal_view_deinit(&port->next_causal);
     sealed_tails_deinit(&port->tails);
     free(port);
 }
@@ -100,7 +107,7 @@ void store_port_refresh(struct store_port *port)
     }
     port->gone_serial = store->published.gone_serial;
     port->fatal = store->published.fatal;
-    bool is_outdated = port->ordinal != store->published.ordinal ||
+    bool is_outdated = port->causal.version != store->published.causal.version ||
                        port->seals_version != store->published.seals_version;
     if (is_outdated && adopt_vector_locked(port)) {
         port->wake(port->context); // no memory now: once more
@@ -143,6 +150,11 @@ uint64_t store_port_ordinal(const struct store_port *port)
     return port->ordinal;
 }
 
+const struct causal_view *store_port_causal(const struct store_port *port)
+{
+    return &port->causal;
+}
+
 uint64_t store_port_gone_serial(const struct store_port *port)
 {
     return port->gone_serial;
@@ -158,7 +170,7 @@ void store_append(struct store_port *port, struct append *append)
     append->port = port;
     append->result = 0;
     bool takes_first = append->kind == APPEND_ACTOR || append->kind == APPEND_HOLLOW ||
-                       append->kind == APPEND_REPAIR;
+                       append->kind == APPEND_REPAIR || append->kind == APPEND_SKIP_CAUSE;
     append->first = takes_first ? append->first : 0;
     append->head = 0;
     append_list_add(&port->submitted, append);
@@ -203,6 +215,47 @@ struct block *store_news(struct store_port *port, uint64_t ordinal)
 {
     struct block *block = store_recent(port, ordinal);
     return block || ordinal > port->ordinal ? block : recent_find(&port->store->news, ordinal);
+}
+
+static size_t skip_chunks(const struct block *block, size_t offset, uint64_t count)
+{
+    for (; count > 0; count--) {
+        struct chunk_header header;
+        assert(offset < block->length);
+        chunk_header_load(block->data + offset, &header);
+        offset += CHUNK_HEADER_LENGTH + (size_t)header.encoded_length;
+    }
+    return offset;
+}
+
+bool store_find_shown(struct store_port *port, uint64_t ordinal, struct shown_chunks *chunks_out)
+{
+    struct delivery_run run;
+    if (ordinal > port->causal.ordinal ||
+        !delivery_map_find(&port->store->delivery_map, ordinal, &run)) {
+        return false;
+    }
+    uint64_t arrival = run.arrival + (ordinal - run.ordinal);
+    struct block *cached = store_recent(port, arrival);
+    struct block *block = cached ? cached : store_news(port, arrival);
+    if (!block) {
+        return false;
+    }
+    size_t offset = run.arrival >= block->ordinal_first
+                        ? skip_chunks(block, run.offset, arrival - run.arrival)
+                        : skip_chunks(block, 0, arrival - block->ordinal_first);
+    uint64_t run_last = run.ordinal + run.count - 1;
+    uint64_t count =
+        (run_last < port->causal.ordinal ? run_last : port->causal.ordinal) + 1 - ordinal;
+    bool takes_rest = arrival + count >= block->ordinal_first + block->chunks;
+    *chunks_out = (struct shown_chunks){
+        .block = block,
+        .offset = offset,
+        .end = takes_rest ? block->length : skip_chunks(block, offset, count),
+        .arrival = arrival,
+        .is_stale = !cached,
+    };
+    return true;
 }
 
 void store_read(struct store_port *port, struct read *read)

@@ -28,7 +28,7 @@ void sealed_tails_deinit(struct sealed_tails *tails)
     version_vector_deinit(&tails->served);
 }
 
-static void cut_tails(const struct sealed_tails *tails, struct version_vector *vector)
+void sealed_tails_cut(const struct sealed_tails *tails, struct version_vector *vector)
 {
     for (uint32_t i = 0; i < tails->firsts.count; i++) {
         const struct version_entry *first = &tails->firsts.entries[i];
@@ -43,21 +43,22 @@ int sealed_tails_find_locked(const struct store *store, struct sealed_tails *tai
 {
     assert(tails->firsts.count == 0);
     const struct version_vector *held = &store->published.vector;
+    const struct version_vector *shown = &store->published.causal.shown;
     for (uint32_t i = 0; i < store->published.after_seals.count; i++) {
         const struct version_entry *first = &store->published.after_seals.entries[i];
         uint64_t last = version_vector_get(held, first->actor);
         if (last < first->counter) {
             continue;
         }
-        tails->counters += last - first->counter + 1;
+        tails->counters += last + version_vector_get(shown, first->actor);
         if (version_vector_set(&tails->firsts, first->actor, first->counter)) {
             return ERR_MEMORY;
         }
     }
-    if (tails->firsts.count > 0 && version_vector_copy(&tails->served, held)) {
+    if (tails->firsts.count > 0 && version_vector_copy(&tails->served, shown)) {
         return ERR_MEMORY;
     }
-    cut_tails(tails, &tails->served);
+    sealed_tails_cut(tails, &tails->served);
     return 0;
 }
 
@@ -74,7 +75,7 @@ int sealed_tails_find(struct store *store, struct sealed_tails *tails)
 
 const struct version_vector *store_port_served(const struct store_port *port)
 {
-    return port->tails.firsts.count > 0 ? &port->tails.served : &port->vector;
+    return port->tails.firsts.count > 0 ? &port->tails.served : &port->causal.shown;
 }
 
 uint64_t store_port_tails_version(const struct store_port *port)
@@ -84,5 +85,5 @@ uint64_t store_port_tails_version(const struct store_port *port)
 
 void store_port_cut_tails(const struct store_port *port, struct version_vector *vector)
 {
-    cut_tails(&port->tails, vector);
+    sealed_tails_cut(&port->tails, vector);
 }

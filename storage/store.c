@@ -40,6 +40,7 @@ static struct store *store_new(const struct store_config *config, struct disk *l
     rwlock_init_writer_first(&store->repair_lock);
     pthread_mutex_init(&store->publishing, NULL);
     pthread_mutex_init(&store->published.lock, NULL);
+    delivery_map_init(&store->delivery_map);
     damage_init(&store->damage);
     hole_marks_init(&store->hole_marks, config->seed);
     store->gone = gone_new(config->seed);
@@ -77,6 +78,8 @@ void store_abandon(struct store *store)
     version_vector_deinit(&store->published.vector);
     version_vector_deinit(&store->published.after_seals);
     strand_ends_deinit(&store->published.ends);
+    causal_view_deinit(&store->published.causal);
+    delivery_map_deinit(&store->delivery_map);
     recent_deinit(&store->news);
     recent_deinit(&store->recent);
     pthread_mutex_destroy(&store->published.lock);
@@ -100,6 +103,13 @@ int store_open(const struct store_config *config, struct disk *log, struct disk 
         return reason_set(reason, ERR_MEMORY, "out of memory: cannot open the log");
     }
     int result = store_recover(store, recovery_out, &lost, reason);
+    if (result == 0) {
+        result = commit_load_holdback(store);
+        if (result != 0) {
+            reason_set(reason, result, "cannot read which events wait for their causes: %s",
+                       err_text(result));
+        }
+    }
     if (result == 0) {
         result = store_count_system_events(store);
         if (result != 0) {

@@ -14,6 +14,7 @@
 #include "proto/model/event_id.h"
 #include "proto/model/filter.h"
 #include "proto/model/version_vector.h"
+#include "storage/causal/view.h"
 #include "storage/removal/gone_view.h"
 
 struct data_dir;
@@ -92,10 +93,24 @@ void store_port_close(struct store_port *port); // nothing may be outstanding
 // (vector, ordinal, fatal error) changes only here.
 void store_port_refresh(struct store_port *port);
 
-// Everything that was visible at the last refresh: as a set, and as the arrival ordinal of its
+// Everything that was stored at the last refresh: as a set, and as the arrival ordinal of its
 // newest chunk (0: none). Every chunk of an ordinal up to it is in the vector and no other.
 const struct version_vector *store_port_vector(const struct store_port *port);
 uint64_t store_port_ordinal(const struct store_port *port);
+
+// The part of those events that is visible, because its causes are. This node's own events are
+// visible at once, unless earlier ones are held back, which it must have fetched from a peer.
+const struct causal_view *store_port_causal(const struct store_port *port);
+
+static inline const struct version_vector *store_port_shown(const struct store_port *port)
+{
+    return &store_port_causal(port)->shown;
+}
+
+// A trim hides events at once, although its slot, with the events that replace them, may be held
+// back. Returns an id up to which the series must become visible to end that for all matching
+// namespaces, or the none id. Does not read the disk, so it may return an id needlessly.
+struct event_id store_port_held_back_trim(struct store_port *port, const struct filter *filter);
 
 // The serial number of the newest removal or loss, as of the last refresh; 0 if there was none.
 // When it changes, blocks that were taken from the store earlier may contain removed events.
@@ -187,6 +202,8 @@ enum append_kind {
                     // is held
     APPEND_VOTE, // `bytes` as in CHUNKS, or none, and `records`: both or neither. Chunks that are
                  // held already are no error
+    APPEND_SKIP_CAUSE, // no event waits for those of `actor` from `first` to `last`, until that
+                       // strand grows; STORE_DUPLICATE if it has reached `first`
 };
 
 // Kept for the cluster, durable once the append is completed. An empty value removes the key. One
@@ -218,6 +235,8 @@ struct append {
     bool *is_pipeline_refused;
     // CHUNKS, REPAIR: includes the removals that explain the holes in thin chunks; may be NULL
     const struct version_vector *removals;
+    // CHUNKS, VOTE: includes the causes of the chunks and of the recorded slot; may be NULL
+    const struct version_vector *causes;
     bool has_ttl;   // PRODUCE, CHUNKS, VOTE: some events may have a time to live
     uint32_t owner; // the submitter's: whose it is
     // results
@@ -328,6 +347,19 @@ struct block *store_recent(struct store_port *port, uint64_t ordinal);
 // removals have taken some of their events.
 struct block *store_news(struct store_port *port, uint64_t ordinal);
 
+// Chunks of one published block that follow each other in the order of delivery.
+struct shown_chunks {
+    struct block *block;
+    size_t offset;
+    size_t end;
+    uint64_t arrival; // the ordinal of the first chunk, as for store_recent
+    bool is_stale;    // only store_news has the block
+};
+
+// Finds the chunks from this delivery ordinal on, and gives the caller a reference to their block.
+// Returns false if they are not cached, or not visible yet.
+bool store_find_shown(struct store_port *port, uint64_t ordinal, struct shown_chunks *chunks_out);
+
 enum read_kind {
     READ_CANONICAL,  // events in canonical order: above `lower`, inside `upper`, after `position`
     READ_ARRIVAL,    // chunks in order of arrival: ordinals ordinal .. ordinal_end
@@ -421,7 +453,6 @@ struct read {
     size_t bytes_max;    // CANONICAL, ARRIVAL: about how many bytes in this step
     bool slices_only;    // CANONICAL, ARRIVAL: the reader of these takes no encoded chunks
     bool skips_index;    // CANONICAL: the bounds are so narrow that a scan is cheaper
-    bool expects_none;   // ARRIVAL: the first step asks the index whether any event matches
     bool takes_halves;   // STRAND: also of a produce whose rest is hollow, and what follows
     bool tells_hollow;   // STRAND: a step that meets a hollow range first brings `hollow` alone
     bool tells_events;   // TALLY: see struct tally
@@ -604,11 +635,11 @@ void store_release_stubs(struct store *store);
 // next refresh. Any thread. ERR_MEMORY.
 int store_hide_tail(struct store *store, uint16_t actor, uint64_t seal) MUST_CHECK;
 
-// Returns store_port_vector without the hidden events: the upper bound of every read for a client.
+// Returns store_port_shown without the hidden events: the upper bound of every read for a client.
 const struct version_vector *store_port_served(const struct store_port *port);
 
 // Returns a number that changes whenever the set of hidden events does. It is 0 until an event is
-// hidden. A reader that follows the order of arrival must then go on from its cursor instead.
+// hidden. A reader that follows the order of delivery must then go on from its cursor instead.
 uint64_t store_port_tails_version(const struct store_port *port);
 
 // Lowers the vector so that it includes no hidden event.

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "proto/model/chunk.h"
+#include "storage/causal/delivery_map.h"
 #include "storage/damage.h"
 #include "storage/disk/disk.h"
 #include "storage/heads.h"
@@ -146,6 +147,8 @@ struct store_port {
     struct strand_ends ends;
     uint64_t ordinal;
     uint64_t gone_serial;
+    struct causal_view causal;
+    struct causal_view next_causal; // scratch
     struct sealed_tails tails;
     uint64_t tails_version;
     uint64_t seals_version; // the published one that `tails` is up to date with
@@ -163,6 +166,7 @@ struct store {
     struct index *index;
     struct recent recent;
     struct recent news; // see store_news
+    struct delivery_map delivery_map;
     struct damage damage;
 
     struct commit *commit;   // commit/commit.h
@@ -190,6 +194,7 @@ struct store {
         pthread_mutex_t lock;
         struct store_port *ports;
         struct version_vector vector;
+        struct causal_view causal;
         struct strand_ends ends;
         uint32_t scrub_actor; // where the scrub goes on after a start
         uint64_t scrub_last;

@@ -60,6 +60,17 @@ static int find_announced(const struct cluster_table *table, struct version_vect
     return 0;
 }
 
+// The node may hold some of its events back until their causes arrive. ERR_MEMORY.
+static int add_held(const struct cluster_table *table, struct version_vector *awaited)
+{
+    for (size_t i = 0; table->members_count > 1 && i < table->members_count; i++) {
+        if (version_vector_raise(awaited, table->members[i].actor, table->members[i].held)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
 static void judge_members(const struct cluster_table *table, bool is_fetching,
                           struct freshness_report *report)
 {
@@ -143,6 +154,9 @@ static int compare_members(const struct cli *cli, struct weir *weir,
         judge_members(&table, announced->count > 0, report);
         report->hides_events = hides_events(&table);
     }
+    if (err == 0) {
+        err = add_held(&table, announced);
+    }
     cluster_table_deinit(&table);
     return err != 0 ? say_error(err) : 0;
 }
@@ -188,7 +202,12 @@ static int await_announced(const struct cli *cli, struct weir *weir,
     if (!result || result->err == 0 || result->err == WEIR_ERR_NOT_FOUND) {
         return status;
     }
-    return name_missing(cli, weir, announced, report);
+    bool is_late = result->err == WEIR_ERR_TIMEOUT;
+    status = name_missing(cli, weir, announced, report);
+    if (is_late && report->text[0] == '\0') {
+        add_problem(report, "this node holds events back until their causes have arrived");
+    }
+    return status;
 }
 
 static int examine_node(const struct cli *cli, struct weir *weir, struct freshness_report *report)

@@ -35,6 +35,7 @@ enum peer_message_kind {
     PEER_JUDGED = 115,   // the leader's answer
     PEER_REMOVALS = 116, // which removals explain the holes in the chunks that follow
     PEER_POLICIES = 117, // the sender's retention policies, or a receipt for the receiver's
+    PEER_CAUSES = 118,   // the possible causes of the events that follow
 };
 
 enum { PEER_VERSION_MIN = 1, PEER_VERSION_MAX = 1 };
@@ -62,6 +63,7 @@ enum peer_ability {
     PEER_TELLS_POLICIES = 1 << 12,     // sends and takes POLICIES; of each link alone
     PEER_KNOWS_FOLLOWERS = 1 << 13,    // answers a forwarded FOLLOWER or REPORT; likewise
     PEER_KNOWS_TUNING = 1 << 14,       // and the backoff of subscriptions; version_gate.c
+    PEER_TELLS_CAUSES = 1 << 15,       // sends and takes CAUSES; of each link alone
 };
 #define PEER_ABILITIES ((uint32_t)(PEER_READS_CHUNK_1 | PEER_READS_LZ4 | PEER_COORDINATES))
 #define PEER_READS_ALL_FORMATS ((uint32_t)(PEER_READS_FORMAT_2 | PEER_READS_FORMAT_3))
@@ -181,10 +183,6 @@ struct peer_lost {
     uint64_t first;
     uint64_t last;
     struct hash128 hash; // of the chunk that ended there: the next one names it
-};
-
-struct peer_removals {
-    struct bytes vector; // encoded; it includes the events of those removals
 };
 
 struct peer_policies {
@@ -364,7 +362,7 @@ struct peer_message {
         struct peer_voting voting;
         struct peer_numbered numbered;
         struct peer_judged judged;
-        struct peer_removals removals;
+        struct bytes vector; // REMOVALS, CAUSES: encoded; it raises the link's earlier vectors
         struct peer_policies policies;
     };
 };

@@ -173,6 +173,17 @@ void version_vector_cut(struct version_vector *vector, const struct version_vect
     vector->count = kept;
 }
 
+void version_vector_drop_covered(struct version_vector *vector, const struct version_vector *other)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < vector->count; i++) {
+        if (vector->entries[i].counter > version_vector_get(other, vector->entries[i].actor)) {
+            vector->entries[kept++] = vector->entries[i];
+        }
+    }
+    vector->count = kept;
+}
+
 int version_vector_merge_up_to(struct version_vector *to, const struct version_vector *from,
                                uint64_t counter)
 {

@@ -48,6 +48,9 @@ int version_vector_merge(struct version_vector *to, const struct version_vector 
 // Pointwise minimum into `vector`, which loses the actors that `bound` lacks.
 void version_vector_cut(struct version_vector *vector, const struct version_vector *bound);
 
+// Removes the entries that `other` covers.
+void version_vector_drop_covered(struct version_vector *vector, const struct version_vector *other);
+
 // Raises `to` by the events of `from` whose counter is at most `counter`. ERR_MEMORY.
 int version_vector_merge_up_to(struct version_vector *to, const struct version_vector *from,
                                uint64_t counter) MUST_CHECK;

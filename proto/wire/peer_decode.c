@@ -414,12 +414,12 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
     case PEER_POLICIES:
         unpack_policies(unpack, &message->policies);
         return;
+    case PEER_CAUSES:
     case PEER_REMOVALS:
-        message->removals.vector = unpack_bin(unpack, "removals");
+        message->vector = unpack_bin(unpack, "cursor");
         return;
     case PEER_JUDGED:
         unpack_judged(unpack, id, &message->judged);
-        return;
     }
 }
 
@@ -450,6 +450,7 @@ static const struct {
     [PEER_JUDGED - PEER_HELLO] = {"judged", 4 + VERDICT_ELEMENTS},
     [PEER_REMOVALS - PEER_HELLO] = {"removals", 1},
     [PEER_POLICIES - PEER_HELLO] = {"policies", 3},
+    [PEER_CAUSES - PEER_HELLO] = {"causes", 1},
 };
 
 // What earlier versions leave out of it. Returns how many elements there are.

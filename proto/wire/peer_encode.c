@@ -152,6 +152,12 @@ static void pack_forward_end(struct pack *pack, const struct peer_forward_end *e
     pack_uint(pack, end->received);
 }
 
+static void pack_chunks(struct pack *pack, const struct peer_chunks *chunks)
+{
+    pack_uint(pack, chunks->actor);
+    pack_bin(pack, chunks->chunks);
+}
+
 static void pack_lost(struct pack *pack, const struct peer_lost *lost)
 {
     pack_uint(pack, lost->actor);
@@ -274,8 +280,7 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         pack_credit(pack, &message->credit);
         return;
     case PEER_CHUNKS:
-        pack_uint(pack, message->chunks.actor);
-        pack_bin(pack, message->chunks.chunks);
+        pack_chunks(pack, &message->chunks);
         return;
     case PEER_HEARTBEAT:
         pack_heartbeat(pack, &message->heartbeat);
@@ -308,8 +313,9 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
     case PEER_POLICIES:
         pack_policies(pack, &message->policies);
         return;
+    case PEER_CAUSES:
     case PEER_REMOVALS:
-        pack_bin(pack, message->removals.vector);
+        pack_bin(pack, message->vector);
         return;
     case PEER_JUDGED:
         pack_judged(pack, &message->judged);
@@ -330,6 +336,7 @@ static uint32_t elements_of(enum peer_message_kind kind)
     case PEER_UNPULL:
     case PEER_FORWARD:
     case PEER_FORWARDED:
+    case PEER_CAUSES:
     case PEER_REMOVALS:
         return 1;
     case PEER_POLICIES:
@@ -391,6 +398,7 @@ static uint64_t id_of(const struct peer_message *message)
     case PEER_REFUSE:
     case PEER_LOST:
     case PEER_VOTING:
+    case PEER_CAUSES:
     case PEER_REMOVALS:
     case PEER_POLICIES:
         break;

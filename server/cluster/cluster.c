@@ -18,64 +18,7 @@
 #include "server/retention/retention.h"
 #include "server/session/service.h"
 
-// Ports change from connection to connection.
-static uint64_t complaint_hash(const char *name, const char *text)
-{
-    const char *port = strrchr(name, ':');
-    struct bytes host = bytes_of(name, port ? (size_t)(port - name) : strlen(name));
-    return hash64_keyed(bytes_of_text(text), hash64(host)) | 1;
-}
-
-void cluster_complain(struct cluster *cluster, const char *name, const char *text)
-{
-    struct instant now = cluster->service->now;
-    uint64_t hash = complaint_hash(name, text);
-    for (uint32_t i = 0; i < COMPLAINTS_MAX; i++) {
-        if (cluster->complaints[i].hash != hash) {
-            continue;
-        }
-        if (instant_reached(instant_add(cluster->complaints[i].at, duration_ms(COMPLAINT_MS)),
-                            now)) {
-            cluster->complaints[i].at = now;
-            service_log(cluster->service, LOG_WARNING, "%s: %s", name, text);
-        }
-        return;
-    }
-    uint32_t place = cluster->complaints_next++ % COMPLAINTS_MAX;
-    cluster->complaints[place].hash = hash;
-    cluster->complaints[place].at = now;
-    service_log(cluster->service, LOG_WARNING, "%s: %s", name, text);
-}
-
 // --- What other loops read ---------------------------------------------------------------------
-
-static void publish_why_not(struct cluster *cluster)
-{
-    struct reason why = {0};
-    struct reason known;
-    if (cluster->failure.text[0] != '\0') {
-        why = cluster->failure;
-    } else if (replica_may_produce(cluster->replica, &why)) {
-        reason_clear(&why);
-    } else if (why.text[0] == '\0') {
-        reason_set(&why, 0, "this node does not accept new events now");
-    }
-    cluster_why_not(cluster->node, &known);
-    // Until a new incarnation is durable, only the foreign stamp tells the next start to draw it.
-    if (why.text[0] == '\0' && !cluster->has_own_directory &&
-        !replica_is_drawing_incarnation(cluster->replica)) {
-        cluster->has_own_directory = true;
-        if (cluster->config.own_directory) {
-            cluster->config.own_directory(cluster->config.save_context);
-        }
-    }
-    bool may_produce = atomic_load(&cluster->node->view.may_produce);
-    if (strcmp(known.text, why.text) != 0 || may_produce != (why.text[0] == '\0')) {
-        atomic_store(&cluster->node->view.refusal_summary,
-                     replica_refusal_summary(cluster->replica));
-        cluster_set_why_not(cluster->node, why.text);
-    }
-}
 
 static uint32_t active_members(const struct cluster *cluster)
 {
@@ -92,7 +35,8 @@ static void wake_services(struct node *node)
     }
 }
 
-// A node has caught up only once its tokens and subscriptions are read from the new events, too.
+// A node has caught up only once its tokens and subscriptions are read from the new events, too,
+// and those events are visible.
 static void publish_catching_up(struct cluster *cluster)
 {
     struct cluster_view *view = &cluster->node->view;
@@ -105,6 +49,7 @@ static void publish_catching_up(struct cluster *cluster)
         cluster->access.is_stale = true;
         cluster_access_turn(cluster);
     }
+    is_catching_up = is_catching_up || (was_catching_up && cluster_holds_history_back(cluster));
     if (is_catching_up != was_catching_up) {
         atomic_store(&view->is_catching_up, is_catching_up);
         wake_services(cluster->node);
@@ -288,7 +233,7 @@ void cluster_fail(struct cluster *cluster, const char *what)
     reason_set(&cluster->failure, 0,
                "this node stopped taking part in its cluster (%s): restart it", what);
     service_log(cluster->service, LOG_ERROR, "%s", cluster->failure.text);
-    publish_why_not(cluster); // groups must write nothing any more
+    cluster_publish_why_not(cluster); // groups must write nothing any more
     cluster_shut_down(cluster);
     cluster_publish_alarms(cluster);
 }
@@ -418,8 +363,9 @@ void cluster_turn(struct cluster *cluster)
     tell_peers(cluster);
     if (!cluster->is_over) {
         publish_catching_up(cluster);
-        publish_why_not(cluster);
+        cluster_publish_why_not(cluster);
         publish_view(cluster);
+        cause_watch_turn(&cluster->cause_watch);
         arm(cluster);
     }
     if (IS_CHECKED) {
@@ -452,6 +398,7 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     list_init(&cluster->peers);
     list_init(&cluster->deferred);
     list_init(&cluster->commands);
+    cause_watch_init(&cluster->cause_watch, service);
     cluster_access_init(&cluster->access, service, cluster, config->access_on);
     cluster->actions = malloc(sizeof *cluster->actions);
     if (!cluster->actions || cluster_make_leader(cluster) ||
@@ -512,7 +459,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
     cluster_tell_surely(cluster, &event);
     atomic_store(&cluster->node->view.has_cluster, true);
     publish_catching_up(cluster);
-    publish_why_not(cluster);
+    cluster_publish_why_not(cluster);
     publish_view(cluster);
     if (timer_set(&service->timers, &cluster->timer, service->now)) {
         service_wake(service);
@@ -533,6 +480,7 @@ void cluster_shut_down(struct cluster *cluster)
         peer_end(container_of(link, struct peer, link), REFUSAL_SHUTDOWN, "this node is stopping");
     }
     timer_clear(&cluster->service->timers, &cluster->timer);
+    cause_watch_stop(&cluster->cause_watch);
     leader_shut_down(cluster->leader);
     cluster_refuse_commands(cluster);
     cluster_access_answer_due(cluster);
@@ -570,6 +518,9 @@ void cluster_free(struct service *service)
     timer_clear(&service->timers, &cluster->timer);
     cluster_actions_clear(cluster);
     cluster_news_deinit(cluster);
+    cause_watch_deinit(&cluster->cause_watch);
+    version_vector_deinit(&cluster->series.causes);
+    version_vector_deinit(&cluster->series.vote_causes);
     cluster_refold_deinit(cluster);
     former_seals_deinit(&cluster->former_seals);
     buffer_deinit(&cluster->lost_changes.events);

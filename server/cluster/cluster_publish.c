@@ -1,4 +1,5 @@
-// Tells the loops which other nodes a request can count on: see cluster_view.h.
+// Tells the loops whether this node may produce, and which other nodes a request can count on: see
+// cluster_view.h.
 
 #include "replication/series_status.h"
 #include "server/cluster/cluster_state.h"
@@ -34,4 +35,60 @@ void cluster_publish_majority(struct cluster *cluster)
     } else if (instant_reached(cluster->majority_until, now)) {
         atomic_store(published, false);
     }
+}
+
+// A new event would have to wait behind them, so its client could not read it.
+static bool holds_own_events_back(const struct cluster *cluster)
+{
+    const struct store_port *port = cluster->service->port;
+    uint16_t actor = node_actor(cluster->node);
+    return version_vector_get(store_port_shown(port), actor) <
+           version_vector_get(store_port_vector(port), actor);
+}
+
+void cluster_publish_why_not(struct cluster *cluster)
+{
+    struct reason why = {0};
+    struct reason known;
+    if (cluster->failure.text[0] != '\0') {
+        why = cluster->failure;
+    } else if (replica_may_produce(cluster->replica, &why)) {
+        reason_clear(&why);
+        if (holds_own_events_back(cluster)) {
+            reason_set(&why, 0,
+                       "this node has fetched its own events from a peer, and waits for their "
+                       "causes: try again, or use another node");
+        }
+    } else if (why.text[0] == '\0') {
+        reason_set(&why, 0, "this node does not accept new events now");
+    }
+    cluster_why_not(cluster->node, &known);
+    // Until a new incarnation is durable, only the foreign stamp tells the next start to draw it.
+    if (why.text[0] == '\0' && !cluster->has_own_directory &&
+        !replica_is_drawing_incarnation(cluster->replica)) {
+        cluster->has_own_directory = true;
+        if (cluster->config.own_directory) {
+            cluster->config.own_directory(cluster->config.save_context);
+        }
+    }
+    bool may_produce = atomic_load(&cluster->node->view.may_produce);
+    if (strcmp(known.text, why.text) != 0 || may_produce != (why.text[0] == '\0')) {
+        atomic_store(&cluster->node->view.refusal_summary,
+                     replica_refusal_summary(cluster->replica));
+        cluster_set_why_not(cluster->node, why.text);
+    }
+}
+
+bool cluster_holds_history_back(struct cluster *cluster)
+{
+    const struct store_port *port = cluster->service->port;
+    uint64_t held_first = store_port_causal(port)->held_first;
+    if (cluster->caught_up_counter == 0) {
+        cluster->caught_up_counter = version_vector_highest(store_port_vector(port));
+    }
+    if (held_first > 0 && held_first <= cluster->caught_up_counter) {
+        return true;
+    }
+    cluster->caught_up_counter = 0;
+    return false;
 }

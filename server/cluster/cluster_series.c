@@ -67,6 +67,12 @@ void cluster_write_vote(struct cluster *cluster, const struct replica_vote *vote
 {
     struct series_driver *series = &cluster->series;
     assert(!series->is_written);
+    if (version_vector_copy(&series->vote_causes, &series->causes)) {
+        series->append = (struct append){.result = ERR_MEMORY};
+        series->is_written = true;
+        service_wake(cluster->service);
+        return;
+    }
     series->record = (struct append_record){
         .key = bytes_of_text(VOTE_RECORD_KEY),
         .value = vote->record,
@@ -74,6 +80,7 @@ void cluster_write_vote(struct cluster *cluster, const struct replica_vote *vote
     series->append = (struct append){
         .kind = APPEND_VOTE,
         .bytes = vote->chunks,
+        .causes = &series->vote_causes,
         .records = &series->record,
         .records_count = vote->record.length > 0 ? 1 : 0,
         .needs_space = vote->needs_space,

@@ -10,6 +10,7 @@
 #include "proto/model/chunk.h"
 #include "proto/model/policy.h"
 #include "server/cluster/access.h"
+#include "server/cluster/cause_watch.h"
 #include "server/cluster/cluster.h"
 #include "server/cluster/former_seals.h"
 #include "server/cluster/lost_changes.h"
@@ -127,13 +128,15 @@ struct comparison {
 struct series_driver {
     struct append append; // of a vote
     struct append_record record;
-    bool has_proposal;            // of the leader's service; the replica was not told yet
-    struct block *proposal;       // may be NULL
-    bool is_written;              // and the replica was not told yet
-    struct instant want_at;       // the replica is told again that a series is wanted
-    struct instant check_at;      // the replica is told again about the state of the log
-    struct replica_log_state log; // as the replica was told last
-    struct instant refusal_due;   // see store_may_skip_refusal
+    struct version_vector causes;      // of all requests and slots that this node has received
+    struct version_vector vote_causes; // a copy for `append`
+    bool has_proposal;                 // of the leader's service; the replica was not told yet
+    struct block *proposal;            // may be NULL
+    bool is_written;                   // and the replica was not told yet
+    struct instant want_at;            // the replica is told again that a series is wanted
+    struct instant check_at;           // the replica is told again about the state of the log
+    struct replica_log_state log;      // as the replica was told last
+    struct instant refusal_due;        // see store_may_skip_refusal
 
     // cluster_resign.c
     bool is_log_worse;           // the replica was not told yet, because it might resign
@@ -157,6 +160,8 @@ struct cluster {
     struct router *router;
     struct retention *retention;
     struct member_waits member_waits;
+    struct cause_watch cause_watch;
+    uint64_t caught_up_counter; // the log's highest when a new node had fetched all events, or 0
     struct former_seals former_seals;
     struct instant majority_until; // see cluster_publish_majority
     struct cluster_config config;  // `secret` points to the copy below, peers to nowhere
@@ -254,6 +259,8 @@ void cluster_tell_surely(struct cluster *cluster, struct replica_event *event);
 
 // Something that must not be lost is lost: ends all links, refuses produce until a restart.
 void cluster_fail(struct cluster *cluster, const char *what);
+
+// --- cluster_complaints.c ----------------------------------------------------------------------
 
 // A warning about a peer that may come again and again: logged once a minute per host and text.
 void cluster_complain(struct cluster *cluster, const char *name, const char *text);
@@ -569,6 +576,9 @@ static inline void peer_mark_ready(struct peer *peer)
 
 bool cluster_publish_held_by(struct cluster *cluster, uint32_t members); // true: it has changed
 void cluster_publish_majority(struct cluster *cluster);
+void cluster_publish_why_not(struct cluster *cluster);
+// For a new node that has fetched the log: whether some of those events are not visible yet.
+bool cluster_holds_history_back(struct cluster *cluster);
 
 // --- cursor_gate.c -------------------------------------------------------------------------------
 

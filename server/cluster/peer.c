@@ -109,7 +109,7 @@ static bool take_unqueued(struct peer *peer, struct peer_item *item_out)
            (peer_next_numbered(peer, item_out) || take_bulk(peer, item_out));
 }
 
-bool peer_take(struct peer *peer, struct peer_item *item_out)
+static bool take_next(struct peer *peer, struct peer_item *item_out)
 {
     struct list_node *link = list_first(&peer->parcels);
     free(peer->taken);
@@ -122,6 +122,24 @@ bool peer_take(struct peer *peer, struct peer_item *item_out)
     peer->parcels_bytes -= peer->taken->bytes - slot_length(&peer->taken->message);
     peer->slots_bytes -= slot_length(&peer->taken->message);
     *item_out = (struct peer_item){.head = peer->taken->message};
+    return true;
+}
+
+bool peer_take(struct peer *peer, struct peer_item *item_out)
+{
+    if (peer->causes_out.has_postponed) {
+        peer->causes_out.has_postponed = false;
+        *item_out = peer->causes_out.postponed;
+        return true;
+    }
+    if (!take_next(peer, item_out)) {
+        return false;
+    }
+    if (peer_prepend_causes(peer, item_out)) {
+        block_unref(item_out->block);
+        peer_end(peer, 0, "out of memory");
+        return false;
+    }
     return true;
 }
 
@@ -138,6 +156,7 @@ bool peer_has_ended(const struct peer *peer)
 bool peer_is_idle(const struct peer *peer)
 {
     return list_is_empty(&peer->parcels) && peer_out_is_idle(peer) &&
+           !peer->causes_out.has_postponed &&
            !(peer->routed && router_link_has_message(peer->routed));
 }
 
@@ -179,7 +198,7 @@ static void send_hello(struct peer *peer)
                              PEER_READS_ALL_FORMATS | PEER_READS_ACCOUNTED |
                              PEER_JUDGES_TRANSACTIONS | PEER_KNOWS_SAFEGUARDS |
                              PEER_TELLS_POLICIES | PEER_KNOWS_FOLLOWERS | PEER_KNOWS_TUNING |
-                             (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
+                             PEER_TELLS_CAUSES | (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
                 .server_version = bytes_of_text("weir " WEIR_VERSION),
                 .cluster_name = bytes_of_text(identity->cluster_name),
                 .cluster = identity->cluster,
@@ -388,6 +407,7 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor,
                          peer->hello->message.hello.abilities);
     peer->is_up = true;
+    cause_watch_note_link(&peer->cluster->cause_watch);
     cluster_update_cursor_gate(peer->cluster);
     peer_tell_policies(peer); // before the first note, for which the other side's keeper waits
     if (cluster_tell(peer->cluster, &event)) {
@@ -444,7 +464,9 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
     case PEER_POLICIES:
         return peer_take_policies(peer, message);
     case PEER_REMOVALS:
-        return peer_take_removals(peer, &message->removals);
+        return peer_take_vector(peer, message->vector, &peer->in.removals);
+    case PEER_CAUSES:
+        return peer_take_vector(peer, message->vector, &peer->in.causes);
     case PEER_PULL:
         err = peer_pull(peer, &message->pull);
         break;
@@ -525,6 +547,8 @@ int peer_submit(struct peer *peer, const struct peer_message *message, struct by
     peer->heard = now;
     if (message->kind == PEER_REFUSE) {
         take_refusal(peer, &message->refuse);
+    } else if (peer_note_slot_causes(peer, message)) {
+        peer_end(peer, 0, "out of memory");
     } else if (peer->state == PEER_LINKED) {
         err = take_linked(peer, message);
     } else if (peer->state == PEER_HELLO_DUE && message->kind == PEER_HELLO) {

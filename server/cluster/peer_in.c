@@ -23,6 +23,7 @@ struct arrived_frame {
     uint64_t last;
     uint32_t events;
     struct version_vector removals;
+    struct version_vector causes;
     uint8_t chunks[];
 };
 
@@ -118,6 +119,7 @@ void peer_chunks_appended(struct append *append)
         counter_add(&metrics->traffic[PROTOCOL_PEER].events_received, applied.events);
     }
     version_vector_deinit(&arrival->removals);
+    version_vector_deinit(&arrival->causes);
     free(arrival);
     if (!peer->is_closed && peer->state == PEER_LINKED) {
         tell_applied(peer, &applied);
@@ -181,8 +183,12 @@ static int append_chunks(struct peer *peer, const struct peer_chunks *chunks,
                          const struct replica_applied *applied, struct chunks_traits traits)
 {
     struct version_vector removals = {0};
+    struct version_vector causes = {0};
+    version_vector_drop_covered(&peer->in.causes, store_port_shown(peer->cluster->service->port));
     struct arrived_frame *arrival = malloc(sizeof *arrival + chunks->chunks.length);
-    if (!arrival || (traits.has_holes && version_vector_copy(&removals, &peer->in.removals))) {
+    if (!arrival || version_vector_copy(&causes, &peer->in.causes) ||
+        (traits.has_holes && version_vector_copy(&removals, &peer->in.removals))) {
+        version_vector_deinit(&causes);
         free(arrival);
         peer_end(peer, 0, "out of memory");
         return ERR_MEMORY;
@@ -194,6 +200,7 @@ static int append_chunks(struct peer *peer, const struct peer_chunks *chunks,
         .last = applied->last,
         .events = applied->events,
         .removals = removals,
+        .causes = causes,
     };
     memcpy(arrival->chunks, chunks->chunks.data, chunks->chunks.length);
     arrival->append = (struct append){
@@ -202,6 +209,7 @@ static int append_chunks(struct peer *peer, const struct peer_chunks *chunks,
         .events = applied->events,
         .is_half = peer_tells_lost(peer),
         .removals = &arrival->removals,
+        .causes = &arrival->causes,
         .has_ttl = traits.has_ttl,
     };
     struct chunk_header header;
@@ -235,20 +243,19 @@ int peer_check_slot(struct peer *peer, const struct peer_voting *voting)
     return traits.has_holes ? refuse(peer, REFUSAL_MALFORMED, "a slot contains a thin chunk") : 0;
 }
 
-int peer_take_removals(struct peer *peer, const struct peer_removals *removals)
+int peer_take_vector(struct peer *peer, struct bytes encoded, struct version_vector *to)
 {
     struct version_vector vector = {0};
-    struct bytes rest = removals->vector;
-    int err = version_vector_decode(&rest, &vector);
+    int err = version_vector_decode(&encoded, &vector);
     if (err == 0) {
-        err = version_vector_merge(&peer->in.removals, &vector);
+        err = version_vector_merge(to, &vector);
     }
     version_vector_deinit(&vector);
     if (err == ERR_MEMORY) {
         peer_end(peer, 0, "out of memory");
         return err;
     }
-    return err ? refuse(peer, REFUSAL_MALFORMED, "the vector of removals is malformed") : 0;
+    return err ? refuse(peer, REFUSAL_MALFORMED, "a vector of removals or causes is malformed") : 0;
 }
 
 // Whether the chunks begin a series whose predecessor is not complete here.

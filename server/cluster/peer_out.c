@@ -1,5 +1,5 @@
 // Chunks to a peer. Each strand that it pulls has a position: what it holds or was sent. While that
-// is behind, the strand is read from the disk, strands in turn, one read at a time. Once it is
+// is behind, the strand is read from the disk, strands in step, one read at a time. Once it is
 // level the strand is live: chunks are taken by reference from the blocks that commits publish,
 // walked in order of arrival. The walk never has to be right: a chunk is sent only if it follows
 // the position, and a strand whose next chunk the walk has missed is read from the disk again.
@@ -18,7 +18,7 @@
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/peer_state.h"
 
-enum { PULL_RETRY_MS = 1000 };
+enum { PULL_RETRY_MS = 1000, READS_PER_TURN = 4 };
 
 static struct store_port *port_of(const struct peer *peer)
 {
@@ -242,8 +242,8 @@ void peer_send_removals(struct peer *peer, const struct read *read)
         version_vector_encode(&read->removals, &vector)) {
         peer_end(peer, 0, "out of memory");
     } else {
-        peer_send(peer, &(struct peer_message){.kind = PEER_REMOVALS,
-                                               .removals = {.vector = buffer_bytes(&vector)}});
+        peer_send(peer,
+                  &(struct peer_message){.kind = PEER_REMOVALS, .vector = buffer_bytes(&vector)});
     }
     buffer_deinit(&vector);
 }
@@ -311,8 +311,26 @@ void peer_chunks_read(struct read *read)
     peer_landed(peer);
 }
 
+static struct pull *lowest_to_read(const struct peer_out *out)
+{
+    struct pull *lowest = NULL;
+    for (uint32_t i = 0; i < out->count; i++) {
+        struct pull *pull = &out->pulls[i];
+        if (pull->state == PULL_READS && (!lowest || pull->position < lowest->position)) {
+            lowest = pull;
+        }
+    }
+    return lowest;
+}
+
+// The receiver can show events only as far as its lowest strand has come, so most reads keep the
+// strands in step. The other reads go round, or a long backlog would hold up the tokens, removals
+// and copies of the strands that are further ahead.
 static struct pull *next_to_read(struct peer_out *out)
 {
+    if (++out->reads_count % READS_PER_TURN != 0) {
+        return lowest_to_read(out);
+    }
     for (uint32_t i = 0; i < out->count; i++) {
         out->turn = (out->turn + 1) % out->count;
         if (out->pulls[out->turn].state == PULL_READS) {
@@ -360,6 +378,7 @@ static void item_fill(struct peer *peer, struct pull *pull, uint64_t last, struc
     metrics_count_sent(peer->cluster->service, PROTOCOL_PEER, item->block, item->offset,
                        item->length);
     pull->position = last;
+    peer->out.last_sent = last;
     peer->out.credit -= (int64_t)item->length;
     item->head = (struct peer_message){.kind = PEER_CHUNKS, .chunks = {.actor = pull->actor}};
 }

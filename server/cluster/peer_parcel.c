@@ -101,8 +101,9 @@ static void pack_message(struct packer *packer, struct peer_message *message)
     case PEER_POLICIES:
         pack(packer, &message->policies.changes);
         return;
+    case PEER_CAUSES:
     case PEER_REMOVALS:
-        pack(packer, &message->removals.vector);
+        pack(packer, &message->vector);
         return;
     case PEER_JUDGED:
         pack(packer, &message->judged.text);

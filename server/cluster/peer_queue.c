@@ -1,5 +1,5 @@
 // Queues a link's messages, and ends and frees the link. The files that handle messages call this
-// file, which calls none of them but peer_out.c.
+// file, which calls none of them but peer_out.c and peer_causes.c.
 
 #include <stdlib.h>
 
@@ -89,6 +89,7 @@ void peer_end(struct peer *peer, uint32_t refusal, const char *text)
     peer->routed = NULL;
     peer_forwards_ended(&peer->forwards);
     peer_out_stop(peer);
+    peer_drop_postponed(peer);
     timer_clear(&peer->cluster->service->timers, &peer->timer);
     peer_mark_ready(peer);
     service_wake(peer->cluster->service); // for the turn that tells the replica
@@ -121,6 +122,7 @@ void peer_release(struct peer *peer)
     peer->cluster->peers_count--;
     peer_clear_queue(peer);
     peer_out_deinit(peer);
+    peer_causes_deinit(peer);
     buffer_deinit(&peer->in.scratch);
     version_vector_deinit(&peer->in.removals);
     buffer_deinit(&peer->alarms);

@@ -55,7 +55,9 @@ struct peer_out {
     uint32_t live_count;
     uint32_t waits_count;
     uint32_t turn; // whose turn it is to be read
+    uint32_t reads_count;
     int64_t credit;
+    uint64_t last_sent; // the last counter of the newest CHUNKS
 
     uint64_t ordinal;    // live: everything up to it was looked at
     struct block *block; // live: being looked through
@@ -94,6 +96,15 @@ struct peer_in {
     uint32_t durable_count;
     struct buffer scratch;          // bodies
     struct version_vector removals; // all that REMOVALS has named on this link
+    struct version_vector causes;   // the same for CAUSES; visible ones may be left out
+};
+
+struct peer_causes_out {
+    struct version_vector told;
+    struct version_vector news; // scratch
+    struct buffer encoded;      // of the last CAUSES
+    bool has_postponed;
+    struct peer_item postponed; // the message that must follow that CAUSES
 };
 
 struct peer {
@@ -150,6 +161,7 @@ struct peer {
 
     struct peer_in in;
     struct peer_out out;
+    struct peer_causes_out causes_out;
     struct peer_forwards forwards;
     bool is_chunks_turn; // else what is forwarded goes first
 
@@ -230,7 +242,8 @@ int peer_make_proof(const struct peer *peer, bool by_dialer, uint8_t mac[HMAC_LE
 // Validates the chunks of a slot. An error ends the link.
 int peer_check_slot(struct peer *peer, const struct peer_voting *voting) MUST_CHECK;
 int peer_take_chunks(struct peer *peer, const struct peer_chunks *chunks) MUST_CHECK;
-int peer_take_removals(struct peer *peer, const struct peer_removals *removals) MUST_CHECK;
+// Merges the encoded vector of a REMOVALS or CAUSES into `to`. An error ends the link.
+int peer_take_vector(struct peer *peer, struct bytes encoded, struct version_vector *to) MUST_CHECK;
 void peer_return_credit(struct peer *peer); // what has become due in this turn
 
 // --- peer_out.c --------------------------------------------------------------------------------
@@ -245,6 +258,15 @@ bool peer_next_chunks(struct peer *peer, struct peer_item *item_out);
 bool peer_out_is_idle(const struct peer *peer);
 void peer_out_stop(struct peer *peer); // gives up what is not sent
 void peer_out_deinit(struct peer *peer);
+
+// --- peer_causes.c -----------------------------------------------------------------------------
+
+// If the item needs a CAUSES first, postpones it and puts that CAUSES in its place. ERR_MEMORY.
+int peer_prepend_causes(struct peer *peer, struct peer_item *item) MUST_CHECK;
+// Passes the link's causes on to the series if the message has events for it. ERR_MEMORY.
+int peer_note_slot_causes(struct peer *peer, const struct peer_message *message) MUST_CHECK;
+void peer_drop_postponed(struct peer *peer);
+void peer_causes_deinit(struct peer *peer);
 
 // --- peer_chunk.c ------------------------------------------------------------------------------
 

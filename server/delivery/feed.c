@@ -23,7 +23,7 @@ enum {
 void feed_init(struct feed *feed, struct store_port *port, struct step_budget *budget,
                size_t bytes_max, uint64_t seed)
 {
-    uint64_t ordinal = store_port_ordinal(port) + 1;
+    uint64_t ordinal = store_port_causal(port)->ordinal + 1;
     *feed = (struct feed){
         .port = port,
         .budget = budget,
@@ -45,7 +45,7 @@ void feed_deinit(struct feed *feed)
 {
     assert(feed->readers_count == 0 && feed->chunks.bytes == 0);
     filter_table_deinit(&feed->table);
-    block_unref(feed->current.source);
+    block_unref(feed->current.source.block);
     buffer_deinit(&feed->current.scratch);
     buffer_deinit(&feed->chunks.body);
     version_vector_deinit(&feed->head.passed);
@@ -59,8 +59,8 @@ void feed_deinit(struct feed *feed)
 
 static void close_block(struct feed *feed)
 {
-    block_unref(feed->current.source);
-    feed->current.source = NULL;
+    block_unref(feed->current.source.block);
+    feed->current.source.block = NULL;
 }
 
 static void leave_gap(struct feed *feed, uint64_t ordinal_next)
@@ -80,7 +80,7 @@ static void leave_gap(struct feed *feed, uint64_t ordinal_next)
 
 void feed_restart(struct feed *feed)
 {
-    feed->restart_ordinal = store_port_ordinal(feed->port) + 1;
+    feed->restart_ordinal = store_port_causal(feed->port)->ordinal + 1;
 }
 
 // --- One chunk ---------------------------------------------------------------------------------
@@ -90,23 +90,18 @@ static size_t encoded_length(const struct chunk_header *header)
     return CHUNK_HEADER_LENGTH + (size_t)header->encoded_length;
 }
 
-// Returns false if the store has no block that begins at the head.
+// Returns false if the store does not have the chunk at the head in memory.
 static bool open_block(struct feed *feed)
 {
-    struct feed_chunk *current = &feed->current;
-    struct block *cached = store_recent(feed->port, feed->head.ordinal);
-    current->source = cached ? cached : store_news(feed->port, feed->head.ordinal);
-    current->offset = 0;
-    current->is_stale = !cached;
-    current->gone_serial = store_port_gone_serial(feed->port);
-    return current->source && current->source->ordinal_first == feed->head.ordinal;
+    feed->current.gone_serial = store_port_gone_serial(feed->port);
+    return store_find_shown(feed->port, feed->head.ordinal, &feed->current.source);
 }
 
 // Decodes the chunk at the head, and looks its events up. ERR_MEMORY, ERR_CORRUPT.
 static int begin_chunk(struct feed *feed, int64_t *work)
 {
     struct feed_chunk *current = &feed->current;
-    const uint8_t *encoded = current->source->data + current->offset;
+    const uint8_t *encoded = current->source.block->data + current->source.offset;
     chunk_header_load(encoded, &current->header);
     *work -= CHUNK_WORK;
     if (filter_table_is_empty(&feed->table)) {
@@ -136,10 +131,12 @@ static struct live_chunk *keep_chunk(struct feed *feed, bool needs_source)
     if (!chunk) {
         return NULL;
     }
-    chunk->is_stale = current->is_stale;
+    chunk->arrival = current->source.arrival;
+    chunk->is_stale = current->source.is_stale;
     chunk->gone_serial = current->gone_serial;
     if (needs_source) {
-        live_chunk_keep_source(chunk, current->source, current->offset);
+        live_chunk_keep_source(chunk, current->source.block, current->source.offset,
+                               current->source.end);
     }
     if (current->body.length > 0 && live_chunk_keep_body(chunk, current->body)) {
         live_chunk_unref(chunk);
@@ -196,8 +193,9 @@ static int end_chunk(struct feed *feed)
     if (header->actor >= SERIES_ACTOR_MIN) {
         feed->is_inside_slot = header->open > 0;
     }
-    current->offset += encoded_length(header);
-    if (current->offset == current->source->length) {
+    current->source.arrival++;
+    current->source.offset += encoded_length(header);
+    if (current->source.offset == current->source.end) {
         close_block(feed);
     }
     return 0;
@@ -245,7 +243,7 @@ static void remind_idle_readers(struct feed *feed)
 // Returns false if the feed has caught up.
 static bool match_chunk(struct feed *feed, int64_t *work)
 {
-    uint64_t ordinal_end = store_port_ordinal(feed->port) + 1;
+    uint64_t ordinal_end = store_port_causal(feed->port)->ordinal + 1;
     if (!feed_is_confirming(feed)) {
         if (feed->restart_ordinal > 0) {
             leave_gap(feed, feed->restart_ordinal);
@@ -257,7 +255,7 @@ static bool match_chunk(struct feed *feed, int64_t *work)
         if (feed->chunks.bytes > feed->bytes_max) {
             give_up_oldest(feed, work);
         }
-        if (feed->readers_count == 0 || (!feed->current.source && !open_block(feed)) ||
+        if (feed->readers_count == 0 || (!feed->current.source.block && !open_block(feed)) ||
             begin_chunk(feed, work) != 0) {
             leave_gap(feed, ordinal_end);
             return true;

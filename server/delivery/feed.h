@@ -1,11 +1,14 @@
 // The feed of one loop: it matches each new chunk once against the filters of all readers, keeps
 // the matches until they are taken, and wakes only the readers that have some.
 //
+// All ordinals here count the chunks in the order of delivery (struct causal_view).
+//
 // feed.c follows the log, feed_reader.c keeps the readers, and feed_take.c makes their blocks.
 #pragma once
 
 #include "server/delivery/match_queue.h"
 #include "server/delivery/selection.h"
+#include "storage/store.h"
 
 struct step_budget;
 
@@ -23,9 +26,7 @@ struct feed_reader {
 
 // The chunk that is being matched. That may take several turns.
 struct feed_chunk {
-    struct block *source; // NULL between blocks
-    size_t offset;
-    bool is_stale;
+    struct shown_chunks source; // from this chunk on; its block is NULL between runs of chunks
     uint64_t gone_serial;
     struct chunk_header header;
     struct buffer scratch;
@@ -151,6 +152,8 @@ int feed_take_slices(struct feed *feed, const struct feed_reader *reader,
 enum { FEED_NOT_CACHED = 1 };
 int feed_take_chunks(struct feed *feed, const struct feed_reader *reader,
                      struct feed_item *item_out) MUST_CHECK;
+
+bool feed_is_cached(struct feed *feed, const struct feed_reader *reader); // its next chunk
 
 // --- Canonical order ---------------------------------------------------------------------------
 

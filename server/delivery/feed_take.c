@@ -135,26 +135,25 @@ int feed_take_slices(struct feed *feed, const struct feed_reader *reader,
 
 // Takes over the reference. The item ends where chunks of users and of the system alternate, and
 // has no events if it covers the latter. ERR_MEMORY.
-static int take_published(struct feed *feed, struct block *block, uint64_t ordinal,
+static int take_published(struct feed *feed, struct shown_chunks chunks, uint64_t ordinal,
                           struct feed_item *item_out)
 {
-    struct feed_item item = {.part.block = block, .ordinal_next = ordinal, .passed = &feed->passed};
+    struct block *block = chunks.block;
+    size_t offset = chunks.offset;
+    struct feed_item item = {.part = {.block = block, .offset = offset},
+                             .ordinal_next = ordinal,
+                             .passed = &feed->passed};
     bool is_system = false;
-    size_t offset = 0;
     version_vector_clear(&feed->passed);
-    for (uint64_t at = block->ordinal_first; offset < block->length; at++) {
+    while (offset < chunks.end) {
         struct chunk_header header;
         chunk_header_load(block->data + offset, &header);
-        if (at == ordinal) {
+        if (offset == chunks.offset) {
             is_system = header.flags & CHUNK_HAS_SYSTEM;
-            item.part.offset = offset;
-        } else if (at > ordinal && is_system != (bool)(header.flags & CHUNK_HAS_SYSTEM)) {
+        } else if (is_system != (bool)(header.flags & CHUNK_HAS_SYSTEM)) {
             break;
         }
         offset += CHUNK_HEADER_LENGTH + (size_t)header.encoded_length;
-        if (at < ordinal) {
-            continue;
-        }
         if (version_vector_raise(&feed->passed, header.actor, chunk_last(&header))) {
             block_unref(block);
             return ERR_MEMORY;
@@ -172,6 +171,27 @@ static int take_published(struct feed *feed, struct block *block, uint64_t ordin
     return 0;
 }
 
+static bool find_cached(struct feed *feed, uint64_t ordinal, struct shown_chunks *chunks_out)
+{
+    if (!store_find_shown(feed->port, ordinal, chunks_out)) {
+        return false;
+    }
+    if (chunks_out->is_stale) {
+        block_unref(chunks_out->block);
+    }
+    return !chunks_out->is_stale;
+}
+
+bool feed_is_cached(struct feed *feed, const struct feed_reader *reader)
+{
+    struct shown_chunks chunks;
+    if (!find_cached(feed, reader->ordinal, &chunks)) {
+        return false;
+    }
+    block_unref(chunks.block);
+    return true;
+}
+
 int feed_take_chunks(struct feed *feed, const struct feed_reader *reader,
                      struct feed_item *item_out)
 {
@@ -180,14 +200,18 @@ int feed_take_chunks(struct feed *feed, const struct feed_reader *reader,
     struct live_chunk *next =
         reader->match < queue->end ? match_queue_at(queue, reader->match)->chunk : NULL;
     if (!next || next->before.ordinal != reader->ordinal || live_chunk_is_stale(next, feed->port)) {
-        struct block *cached = store_recent(feed->port, reader->ordinal);
-        return cached ? take_published(feed, cached, reader->ordinal, item_out) : FEED_NOT_CACHED;
+        struct shown_chunks cached;
+        return find_cached(feed, reader->ordinal, &cached)
+                   ? take_published(feed, cached, reader->ordinal, item_out)
+                   : FEED_NOT_CACHED;
     }
-    if (next->source->length <= SMALL_BLOCK_BYTES_MAX &&
+    if (next->source_end - next->source_offset <= SMALL_BLOCK_BYTES_MAX &&
         queue->end - reader->match >= SMALL_BLOCKS_MIN) {
         return feed_take_slices(feed, reader, item_out);
     }
-    return take_published(feed, block_ref(next->source), reader->ordinal, item_out);
+    const struct shown_chunks chunks = {block_ref(next->source), next->source_offset,
+                                        next->source_end};
+    return take_published(feed, chunks, reader->ordinal, item_out);
 }
 
 // --- Canonical order ---------------------------------------------------------------------------

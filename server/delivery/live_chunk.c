@@ -54,11 +54,13 @@ void live_chunk_unref(struct live_chunk *chunk)
     free(chunk);
 }
 
-void live_chunk_keep_source(struct live_chunk *chunk, struct block *source, size_t offset)
+void live_chunk_keep_source(struct live_chunk *chunk, struct block *source, size_t offset,
+                            size_t end)
 {
-    assert(!chunk->source && offset < source->length);
+    assert(!chunk->source && offset < end && end <= source->length);
     chunk->source = block_ref(source);
     chunk->source_offset = offset;
+    chunk->source_end = end;
     count_bytes(chunk, CHUNK_HEADER_LENGTH + (size_t)chunk->header.encoded_length);
 }
 
@@ -128,7 +130,7 @@ bool live_chunk_is_stale(struct live_chunk *chunk, struct store_port *port)
 {
     uint64_t serial = store_port_gone_serial(port);
     if (!chunk->is_stale && chunk->gone_serial != serial) {
-        struct block *cached = store_recent(port, chunk->before.ordinal);
+        struct block *cached = store_recent(port, chunk->arrival);
         chunk->is_stale = !cached;
         chunk->gone_serial = serial;
         block_unref(cached);

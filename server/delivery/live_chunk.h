@@ -8,7 +8,7 @@
 
 struct store_port;
 
-// A place in the order of arrival. A reader that has no match between `first` and `ordinal` can
+// A place in the order of delivery. A reader that has no match between `first` and `ordinal` can
 // skip to it from any ordinal in that range.
 struct arrival_point {
     uint64_t first;               // every chunk from this ordinal on was matched
@@ -30,11 +30,13 @@ struct live_chunk {
     uint32_t references;
     size_t bytes;
     struct arrival_point before; // its vector points into this allocation
+    uint64_t arrival;            // its ordinal in the store's cache
     struct chunk_header header;
     uint64_t gone_serial; // it has no event that a removal up to this serial takes
     bool is_stale;        // it may have removed events, so it only shows whom it concerns
     struct block *source; // the published block; NULL unless it is needed
     size_t source_offset;
+    size_t source_end;   // of the chunks there that are delivered right after it
     struct block *slice; // all of its events as one slice; NULL until it is decoded
     uint32_t *offsets;   // of each event in `slice`, and of the end
 };
@@ -45,7 +47,8 @@ struct live_chunk *live_chunk_new(struct live_chunks *owner, const struct arriva
 void live_chunk_unref(struct live_chunk *chunk); // NULL is fine
 
 // Keeps a reference to the published block, in which the chunk begins at `offset`.
-void live_chunk_keep_source(struct live_chunk *chunk, struct block *source, size_t offset);
+void live_chunk_keep_source(struct live_chunk *chunk, struct block *source, size_t offset,
+                            size_t end);
 
 // Copies the decoded body. ERR_MEMORY.
 int live_chunk_keep_body(struct live_chunk *chunk, struct bytes body) MUST_CHECK;

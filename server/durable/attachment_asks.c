@@ -16,7 +16,7 @@ enum {
 // Raises each entry that has reached the hidden events after a seal to their end. ERR_MEMORY.
 static int pass_hidden_events(const struct store_port *port, struct version_vector *cursor)
 {
-    const struct version_vector *held = store_port_vector(port);
+    const struct version_vector *held = store_port_shown(port);
     for (uint32_t i = 0; i < held->count; i++) {
         const struct version_entry *entry = &held->entries[i];
         uint64_t served = version_vector_get(store_port_served(port), entry->actor);

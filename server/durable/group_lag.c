@@ -375,7 +375,7 @@ static int prepare_unfinished(struct lag_count *count, const struct unfinished_q
         const struct version_entry *bound = &query->upper->entries[i];
         count->lacks_events |=
             bound->counter > version_vector_get(&read->lower, bound->actor) &&
-            bound->counter > version_vector_get(store_port_vector(port), bound->actor);
+            bound->counter > version_vector_get(store_port_shown(port), bound->actor);
     }
     return query->patterns_count > 0
                ? filter_new(query->patterns, query->patterns_count, &read->filter, &read->reason)

@@ -95,6 +95,11 @@ static void end_read(struct retries *retries, int err)
     retries->has_failed = err != 0;
     retries->has_more = err || !has_reached_end(&retries->read);
     retries->read_at = instant_add(service->now, duration_ms(err ? HOST_RETRY_MS : 0));
+    store_port_cut_tails(service->port, &retries->stored);
+    if (!retries->has_more && !version_vector_includes(&retries->read_up_to, &retries->stored)) {
+        retries->has_more = true;
+        retries->read_at = instant_add(service->now, duration_ms(HELD_BACK_PAUSE_MS));
+    }
     read_deinit(&retries->read);
     host_mark(hosting);
 }
@@ -127,7 +132,9 @@ static void begin_read(struct retries *retries)
     read->slices_only = true;
     read->bytes_max = BLOCK_BYTES_MAX;
     read->events_max = RETRIES_OPEN_MAX - retries->count;
-    if (version_vector_copy(&read->lower, &retries->read_up_to) ||
+    bool has_arrivals = retries->arrivals != durable_retry_arrivals(hosting->durable);
+    if ((has_arrivals && version_vector_copy(&retries->stored, store_port_vector(service->port))) ||
+        version_vector_copy(&read->lower, &retries->read_up_to) ||
         version_vector_copy(&read->upper, store_port_served(service->port))) {
         end_read(retries, ERR_MEMORY);
         return;

@@ -5,8 +5,9 @@
 
 enum {
     RETRIES_OPEN_MAX = 1024,
-    REMOVAL_PAUSE_MS = 20, // copies that are finished meanwhile share a removal
-    CHECK_PAUSE_MS = 1000, // between looks for open copies that somebody else has removed
+    REMOVAL_PAUSE_MS = 20,   // copies that are finished meanwhile share a removal
+    HELD_BACK_PAUSE_MS = 10, // between reads while copies may wait for their causes
+    CHECK_PAUSE_MS = 1000,   // between looks for open copies that somebody else has removed
 };
 
 struct retries {
@@ -15,6 +16,7 @@ struct retries {
     struct read read;
     struct version_vector read_up_to; // the group has had the copies up to here
     uint64_t arrivals;                // of its slot, when the last read began
+    struct version_vector stored;     // includes those arrivals, which may still be held back
     bool is_reading;
     bool has_more;   // the last read did not reach the end
     bool has_failed; // the last read

@@ -108,6 +108,7 @@ bool retries_can_be_read(const struct hosting *hosting)
 void retries_free(struct retries *retries)
 {
     version_vector_deinit(&retries->read_up_to);
+    version_vector_deinit(&retries->stored);
     free(retries);
 }
 

@@ -107,8 +107,9 @@ static size_t views_length(const struct peer_message *message)
                message->numbered.steps.length;
     case PEER_POLICIES:
         return message->policies.changes.length;
+    case PEER_CAUSES:
     case PEER_REMOVALS:
-        return message->removals.vector.length;
+        return message->vector.length;
     case PEER_JUDGED:
         return message->judged.text.length + message->judged.results.length;
     case PEER_HEARTBEAT:

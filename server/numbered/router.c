@@ -489,6 +489,10 @@ static void finish_held(struct router *router)
         if (held.counter < request->head.counter) {
             return;
         }
+        if (!version_vector_covers(store_port_shown(router->service->port), request->head)) {
+            router->held_at = router->service->now; // its causes keep arriving, or are given up
+            return;
+        }
         enum trims_wait wait = router_await_trims(router, request, held);
         if (wait == TRIMS_WAIT_FIRST) {
             return;

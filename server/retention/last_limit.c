@@ -154,11 +154,22 @@ static int remove_due(struct enforcement *enforcement, struct event_writer *writ
     }
 }
 
+// An event that is held back must not replace the last visible event of its namespace.
+static int begin_scan(struct enforcement *enforcement, struct version_vector *lower)
+{
+    int err = enforcement_begin_scan(enforcement, true, lower);
+    if (err == 0) {
+        version_vector_cut(&enforcement->scan.reading.read.upper,
+                           store_port_shown(enforcement->retention->service->port));
+    }
+    return err;
+}
+
 int last_limit_step(struct enforcement *enforcement, struct event_writer *writer)
 {
     struct last_limit *last = &enforcement->last;
     if (last->stage == LAST_BEGINNING) {
-        if (enforcement_begin_scan(enforcement, true, &last->followed)) {
+        if (begin_scan(enforcement, &last->followed)) {
             return ERR_MEMORY;
         }
         last->stage = LAST_FOLLOWING;
@@ -189,7 +200,7 @@ int last_limit_count(struct enforcement *enforcement)
     struct bytes name;
     int result = 0;
     if (enforcement->scan.state == SCAN_IDLE) {
-        result = enforcement_begin_scan(enforcement, true, &enforcement->counted);
+        result = begin_scan(enforcement, &enforcement->counted);
     }
     if (result == 0 && !newest_events_shrink(&last->table, TABLES_BYTES_MAX)) {
         tally_scan_stop(&enforcement->scan);

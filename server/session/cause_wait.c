@@ -20,7 +20,7 @@ struct cause_wait {
 static bool lacks_last_id(const struct service *service, const struct last_id *last_id)
 {
     const struct event_id id = last_id->id;
-    if (id.actor == 0 || version_vector_covers(service_arrived(service), id)) {
+    if (id.actor == 0 || version_vector_covers(store_port_shown(service->port), id)) {
         return false;
     }
     const struct identity *identity = node_identity(service->node);
@@ -71,7 +71,7 @@ static int await_source(struct queued_produce *queued, enum cause_source source)
     for (uint32_t i = missing->count; i > 0; i--) {
         const struct version_entry entry = missing->entries[i - 1];
         const struct event_id id = {.counter = entry.counter, .actor = entry.actor};
-        struct instant until = version_vector_covers(service_arrived(service), id)
+        struct instant until = version_vector_covers(store_port_shown(service->port), id)
                                    ? service->now
                                    : missing_causes_await(service, source, id, queued->arrived);
         if (instant_reached(until, service->now)) {

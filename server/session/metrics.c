@@ -22,6 +22,7 @@ static void add_loop(struct node_metrics *sums, const struct loop_metrics *loop)
     sums->last_ids_skipped += counter_read(&loop->last_ids_skipped);
     latency_add(&sums->plain_produces, &loop->plain_produces);
     latency_add(&sums->numbered_produces, &loop->numbered_produces);
+    sums->causes_skipped += counter_read(&loop->causes_skipped);
 }
 
 void metrics_read(struct service *service, struct node_metrics *metrics_out)

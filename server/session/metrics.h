@@ -22,6 +22,7 @@ struct loop_metrics {
     atomic_uint_fast64_t last_ids_skipped;
     struct latency_recorder plain_produces;
     struct latency_recorder numbered_produces;
+    atomic_uint_fast64_t causes_skipped; // gaps that cause_watch.h has given up
 };
 
 // The sums of all loops, and the numbers of the log that a status does not have.
@@ -37,6 +38,7 @@ struct node_metrics {
     struct refusal_counts refusals;
     struct latency_totals plain_produces;
     struct latency_totals numbered_produces;
+    uint64_t causes_skipped;
     struct latency_totals syncs;
     uint64_t commit_ms; // the duration of the running commit so far, or 0
     uint64_t disk_reserve_bytes;

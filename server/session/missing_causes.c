@@ -107,7 +107,7 @@ static struct instant join_gap(struct service *service, enum cause_source source
     struct duration timeout = node_timeout(
         service->node, source == CAUSE_LAST_ID ? LAST_ID_WAIT_MS : CLUSTER_TIMEOUT_MS_DEFAULT);
     struct instant until = instant_add(arrived, timeout);
-    uint64_t head = version_vector_get(service_arrived(service), id.actor);
+    uint64_t head = version_vector_get(store_port_shown(service->port), id.actor);
     struct cause_gap *gap = find_gap(service->node->causes.gaps[source], id.actor);
     if (!gap_includes(gap, id, head)) {
         *gap = (struct cause_gap){.awaited = id, .head = head, .until = until};
@@ -121,7 +121,7 @@ void missing_causes_note_relayed(struct service *service, struct event_id id)
 {
     struct missing_causes *causes = &service->node->causes;
     if (id.actor == 0 || id.counter > COUNTER_MAX ||
-        version_vector_covers(service_arrived(service), id)) {
+        version_vector_covers(store_port_shown(service->port), id)) {
         return;
     }
     pthread_mutex_lock(&causes->lock);
@@ -140,7 +140,7 @@ int missing_causes_copy_relayed(struct service *service, struct version_vector *
     pthread_mutex_lock(&causes->lock);
     for (uint32_t i = causes->relayed.count; i > 0; i--) {
         struct version_entry entry = causes->relayed.entries[i - 1];
-        if (version_vector_get(service_arrived(service), entry.actor) >= entry.counter) {
+        if (version_vector_get(store_port_shown(service->port), entry.actor) >= entry.counter) {
             forget_relayed(causes, entry.actor);
         }
     }

@@ -324,7 +324,7 @@ bool session_lacks_own_writes(const struct session *session)
 {
     const struct event_id head = session->numbered_head;
     return head.counter > 0 &&
-           !version_vector_covers(store_port_vector(session->service->port), head);
+           !version_vector_covers(store_port_shown(session->service->port), head);
 }
 
 void session_inherit_writes(struct session *session, const struct session *earlier)

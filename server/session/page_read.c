@@ -120,10 +120,12 @@ static int prepare_read(const struct page_read *page, struct read *read, enum re
     return filter_new_with(&entry, 1, &numbers, &read->filter, &reason);
 }
 
-// Sets `out` to the series' events in `held` up to an id, which need not exist. ERR_MEMORY.
-static int vector_through(const struct version_vector *held, struct event_id id,
+// Sets `out` to the series' events up to an id, which need not exist. Like the rows, it includes
+// held-back events, so a caller that shows the page must wait for the rows' ids. ERR_MEMORY.
+static int vector_through(const struct store_port *port, struct event_id id,
                           struct version_vector *out)
 {
+    const struct version_vector *held = store_port_vector(port);
     version_vector_clear(out);
     for (uint32_t i = 0; i < held->count; i++) {
         struct version_entry entry = held->entries[i];
@@ -133,6 +135,7 @@ static int vector_through(const struct version_vector *held, struct event_id id,
             return ERR_MEMORY;
         }
     }
+    store_port_cut_tails(port, out);
     return 0;
 }
 
@@ -141,7 +144,7 @@ static int start_at(struct page_read *page, struct read *read, const struct serv
                     struct event_id id)
 {
     id.actor--;
-    if (vector_through(store_port_served(service->port), id, &page->before)) {
+    if (vector_through(service->port, id, &page->before)) {
         return ERR_MEMORY;
     }
     return version_vector_copy(&read->lower, &page->before);
@@ -170,8 +173,7 @@ static int take_rows(struct page_read *page, struct read *read, const struct ser
     struct event_id begin = number_lookup_id(&page->rows);
     struct event_id end = number_lookup_end_id(&page->rows);
     if (prepare_read(page, read, READ_CANONICAL, window->first) ||
-        start_at(page, read, service, begin) ||
-        vector_through(store_port_served(service->port), end, &read->upper)) {
+        start_at(page, read, service, begin) || vector_through(service->port, end, &read->upper)) {
         return ERR_MEMORY;
     }
     uint64_t numbers = window->last - window->first + 1;

@@ -23,7 +23,7 @@ static bool lacks_parent(const struct service *service, const struct event *even
 {
     struct event_id parent = event_parent(event);
     return !event_id_is_none(parent) &&
-           !version_vector_covers(store_port_vector(service->port), parent);
+           !version_vector_covers(store_port_shown(service->port), parent);
 }
 
 static void note_parent(struct service *service, const struct event *event,

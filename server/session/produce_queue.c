@@ -195,7 +195,7 @@ static void launch_late(struct queued_produce *queued)
 static bool wait_is_settled(struct queued_produce *queued, int result)
 {
     struct produce_wait *wait = queued->wait;
-    const struct version_vector *here = store_port_vector(queued->session->service->port);
+    const struct version_vector *here = store_port_shown(queued->session->service->port);
     if (result == ERR_CLOSED) {
         produce_refuse(queued, WIRE_SHUTTING_DOWN, "nothing was stored: " TEXT_NODE_STOPPING);
         return false;

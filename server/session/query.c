@@ -70,7 +70,7 @@ void queries_close(struct session *session)
     LIST_FOR_EACH(&session->queries, link)
     {
         struct query *query = container_of(link, struct query, link);
-        if (!query->is_running) {
+        if (!query->is_running || waiter_is_waiting(&query->waiter)) {
             query_end(query);
         }
     }
@@ -85,25 +85,6 @@ static void query_launch(struct query *query)
     }
     session_launched(query->session);
     service_read(query->session->service, &query->read, READ_OF_QUERY);
-}
-
-// What is visible at this moment bounds the whole query. ERR_MEMORY.
-static int query_prepare(struct query *query)
-{
-    const struct service *service = query->session->service;
-    query->read.filter = query->filter ? filter_ref(query->filter) : NULL;
-    query->read.ordinal_end = service->ordinal;
-    query->gone_serial = store_port_gone_serial(service->port);
-    query->read.view.began_serial = query->gone_serial;
-    query->read.slices_only = true;
-    query->read.tells_versions =
-        query->read.counts_keys ||
-        (query->kind == REQUEST_NAMESPACES && session_takes_numbers(query->session) &&
-         service_may_hold_numbers(service));
-    // A backup gets the events after a seal too, because they may not be stored again yet.
-    return version_vector_copy(&query->read.upper, query->kind == REQUEST_STRAND
-                                                       ? store_port_vector(service->port)
-                                                       : store_port_served(service->port));
 }
 
 void queries_start(struct session *session)
@@ -201,26 +182,6 @@ static void answer_not_found(struct query *query)
     }
 }
 
-// Whether a removal has come during the query and may have taken its events. A trim often shares a
-// slot with newer events, which lie outside the query's bounds, so the query begins again.
-static bool has_met_removal(const struct query *query)
-{
-    struct store_port *port = query->session->service->port;
-    const struct version_vector none = {0};
-    uint64_t serial = query->gone_serial;
-    return serial != store_port_gone_serial(port) &&
-           store_port_may_be_gone(port, query->filter, &none, store_port_served(port), &serial);
-}
-
-// By now the port has every removal that was acknowledged before the request. The query may
-// therefore ignore later ones, which would otherwise overtake it again.
-static int query_prepare_again(struct query *query)
-{
-    int err = query_prepare(query);
-    query->as_of_serial = query->gone_serial;
-    return err;
-}
-
 // Positive: the reply is complete. ERR_BUSY: it is empty, but perhaps only because of trims.
 static int last_advance(struct query *query)
 {
@@ -229,7 +190,7 @@ static int last_advance(struct query *query)
         return outcome;
     }
     uint64_t count = newest_slices_count(&query->last.gathered);
-    if (count >= query->last.events_max || !has_met_removal(query)) {
+    if (count >= query->last.events_max || !query_has_met_removal(query)) {
         return outcome;
     }
     if (query->restarts++ == RESTARTS_MAX) {
@@ -261,7 +222,7 @@ static void page_completed(struct query *query)
         query->as_of_serial = query->read.view.hides_by;
     }
     int outcome = page_read_advance(&query->page, &query->read, query->session->service);
-    if (outcome > 0 && page_read_lacks_newest(&query->page) && has_met_removal(query)) {
+    if (outcome > 0 && page_read_lacks_newest(&query->page) && query_has_met_removal(query)) {
         if (query->restarts++ == RESTARTS_MAX) {
             query_refuse(query, WIRE_BUSY, TEXT_TRIMS_ARE_FASTER);
             return;
@@ -290,7 +251,7 @@ static void page_completed(struct query *query)
 static bool neighbor_restart(struct query *query)
 {
     if (query->kind != REQUEST_NEIGHBOR || query->read.direction < 0 ||
-        query->restarts == RESTARTS_MAX || !has_met_removal(query)) {
+        query->restarts == RESTARTS_MAX || !query_has_met_removal(query)) {
         return false;
     }
     query->restarts++;
@@ -343,36 +304,15 @@ static void query_succeeded(struct query *query)
     }
 }
 
-// What its session may read may have changed meanwhile.
-static bool is_allowed(const struct query *query)
+static void take_result(struct query *query)
 {
-    if (query->kind == REQUEST_VERSION) {
-        return version_lookup_is_allowed(&query->version, query->session);
-    }
-    return !query->session->rights || !query->filter ||
-           access_covers(query->session, query->filter);
-}
-
-// Of GET, whose event has come without a filter.
-static bool is_shown(const struct query *query)
-{
-    struct bytes rest = query->read.block ? block_bytes(query->read.block) : (struct bytes){0};
-    struct slice slice;
-    struct event event;
-    return query->kind != REQUEST_GET || slice_next(&rest, &slice) ||
-           event_next(&slice.events, &event) || access_shows(query->session, &event);
-}
-
-void query_completed(struct read *read)
-{
-    struct query *query = container_of(read, struct query, read);
     struct session *session = query->session;
     int result = query->read.result;
     if (session->is_closed) {
         query_end(query);
-    } else if (!is_allowed(query)) {
+    } else if (!query_is_allowed(query)) {
         query_refuse(query, WIRE_DENIED, "this token has no right to read that any more");
-    } else if (result == STORE_NOT_FOUND || (result == 0 && !is_shown(query))) {
+    } else if (result == STORE_NOT_FOUND || (result == 0 && !query_is_shown(query))) {
         if (!neighbor_restart(query)) {
             answer_not_found(query);
         }
@@ -381,8 +321,32 @@ void query_completed(struct read *read)
     } else {
         query_succeeded(query);
     }
+}
+
+// Goes on after the wait for a held-back event; `result` is that of the waiter.
+static void query_continue(struct waiter *waiter, int result)
+{
+    struct query *query = container_of(waiter, struct query, waiter);
+    struct session *session = query->session;
+    if (result == 0) {
+        take_result(query);
+    } else if (result == ERR_CLOSED) {
+        query_refuse(query, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+    } else {
+        query_refuse(query, WIRE_BUSY, "out of memory");
+    }
     if (!session->is_closed) {
         queries_start(session);
+    }
+}
+
+void query_completed(struct read *read)
+{
+    struct query *query = container_of(read, struct query, read);
+    struct session *session = query->session;
+    int result = waiter_await_held_back(&query->waiter, query_find_awaited(query), query_continue);
+    if (result != WAITER_WAITS) {
+        query_continue(&query->waiter, result);
     }
     session_landed(session);
 }

@@ -21,6 +21,7 @@ struct query {
     uint64_t gone_serial;  // when the bounds were set
     uint32_t restarts;     // LAST, PAGE, NEIGHBOR
     uint64_t as_of_serial; // the same; see gone_view_pin
+    uint64_t trim_serial;  // the newest serial when it began to wait for a held-back trim, or 0
     union {
         struct version_lookup version;
         struct page_read page;
@@ -33,3 +34,25 @@ struct query {
 // with a reason; ERR_MEMORY.
 int query_fill(struct query *query, const struct request *request,
                struct reason *reason) MUST_CHECK;
+
+// --- query_bounds.c ----------------------------------------------------------------------------
+
+// What is visible at this moment bounds the whole query. ERR_MEMORY.
+int query_prepare(struct query *query) MUST_CHECK;
+
+// Whether a removal has come during the query and may have taken its events. A trim often shares a
+// slot with newer events, which lie outside the query's bounds, so the query begins again.
+bool query_has_met_removal(const struct query *query);
+
+// By now the port has every removal that was acknowledged before the request. The query may
+// therefore ignore later ones, which would otherwise overtake it again.
+int query_prepare_again(struct query *query) MUST_CHECK;
+
+// Returns an event that must be visible before the result of the read is used, or the none id.
+struct event_id query_find_awaited(struct query *query);
+
+// What its session may read may have changed meanwhile.
+bool query_is_allowed(const struct query *query);
+
+// Of GET, whose event has come without a filter.
+bool query_is_shown(const struct query *query);

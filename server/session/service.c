@@ -73,7 +73,7 @@ int service_new(struct node *node, const struct node_env *env, struct service **
         free(service);
         return err;
     }
-    service->ordinal = store_port_ordinal(service->port);
+    service->ordinal = store_port_causal(service->port)->ordinal;
     service->tails_version = store_port_tails_version(service->port);
     init_delivery(service);
     access_unref(service_take_access(service));

@@ -29,9 +29,10 @@ struct service {
     struct node_counters *counters;
     struct node_env env;
     struct store_port *port;
-    struct instant now;     // of the last call that told it
-    uint64_t ordinal;       // of the newest chunk that this turn knows
-    uint64_t tails_version; // the port's, adopted together with the ordinal
+    struct instant now;      // of the last call that told it
+    uint64_t ordinal;        // of the newest visible chunk, in the order of delivery
+    uint64_t causal_version; // of the port's view, as this turn has adopted it
+    uint64_t tails_version;  // the port's, adopted together with the ordinal
     bool is_shutting_down;
     bool is_retired;               // the view's, as this loop has adopted it
     atomic_bool is_catching_up;    // the view's, read before the port was refreshed
@@ -66,7 +67,7 @@ struct service {
     struct list_node numbered_returned; // under the lock of the mailbox
 
     // the frontier as of the begin of the turn, before the port was refreshed: all that it speaks
-    // of is in the port's vector
+    // of is visible
     uint64_t frontier;
     struct known_seals seals; // read with it
     bool is_in_touch;         // likewise
@@ -88,12 +89,6 @@ struct service {
 
 // The node's vector as cursor; the view stays valid until the next turn.
 struct bytes service_cursor(struct service *service);
-
-// Returns the events for which no request needs to wait.
-static inline const struct version_vector *service_arrived(const struct service *service)
-{
-    return store_port_vector(service->port);
-}
 
 // Asks for another turn.
 static inline void service_wake(struct service *service)
@@ -139,6 +134,7 @@ enum append_owner {
     APPEND_OF_VOTE,
     APPEND_OF_RETENTION,
     APPEND_OF_SPARE,
+    APPEND_OF_CAUSE_WATCH,
 };
 void service_read(struct service *service, struct read *read, enum read_owner owner);
 // The same for a small READ_ROWS, inside a turn. An idle loop may run it itself after that turn.

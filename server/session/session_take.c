@@ -102,7 +102,7 @@ static void fill_head(struct session *session, struct session_item *item)
 }
 
 // A backup goes up to the cursor of a status. It must include the hidden events after a seal,
-// because they may not be stored again yet.
+// because they may not be stored again yet, and the held-back removals that explain its holes.
 static void use_held_cursor(struct session *session, struct reply *head)
 {
     buffer_clear(&session->item_cursor);

@@ -19,7 +19,7 @@ uint64_t frontier_counter(const struct service *service)
 {
     return atomic_load(&service->node->view.has_cluster)
                ? service->frontier
-               : version_vector_highest(store_port_vector(service->port));
+               : version_vector_highest(store_port_shown(service->port));
 }
 
 static void publish_bound(struct service *service, int result, const char *text)
@@ -44,7 +44,7 @@ static void ask_store(struct service *service)
         .version = bound->version,
         .counter = frontier_counter(service),
         .seals = service->seals,
-        .ordinal = store_port_ordinal(service->port),
+        .ordinal = store_port_causal(service->port)->ordinal,
         .tails_version = store_port_tails_version(service->port),
     };
     struct read *read = &bound->read;

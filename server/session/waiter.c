@@ -44,8 +44,11 @@ bool waiter_is_covered(const struct waiter *waiter)
     if (waiter->need.count == 0 || IS_PLANTED(PLANTED_AFTER_IGNORED)) {
         return true;
     }
-    return version_vector_includes(service_arrived(service), &waiter->need) &&
-           !(waiter->needs_removals && store_port_reaches_branch(service->port, &waiter->need));
+    if (!waiter->needs_removals) {
+        return version_vector_includes(store_port_shown(service->port), &waiter->need);
+    }
+    return version_vector_includes(store_port_vector(service->port), &waiter->need) &&
+           !store_port_reaches_branch(service->port, &waiter->need);
 }
 
 int waiter_begin(struct waiter *waiter)
@@ -59,6 +62,28 @@ int waiter_begin(struct waiter *waiter)
     list_append(&service->waiters, &waiter->link);
     waiter->session->waiters_count++;
     return 0;
+}
+
+int waiter_await_held_back(struct waiter *waiter, struct event_id id,
+                           void (*resolve)(struct waiter *waiter, int result))
+{
+    const struct service *service = waiter->session->service;
+    if (!version_vector_covers(store_port_vector(service->port), id) ||
+        version_vector_covers(store_port_shown(service->port), id)) {
+        return 0;
+    }
+    if (service->is_shutting_down) {
+        return ERR_CLOSED;
+    }
+    assert(!waiter_is_waiting(waiter));
+    waiter->resolve = resolve;
+    waiter->needs_removals = false;
+    waiter->deadline = INSTANT_NEVER;
+    version_vector_clear(&waiter->need);
+    if (version_vector_set(&waiter->need, id.actor, id.counter) || waiter_begin(waiter)) {
+        return ERR_MEMORY;
+    }
+    return WAITER_WAITS;
 }
 
 void waiter_stop(struct waiter *waiter)

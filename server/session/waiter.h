@@ -1,4 +1,4 @@
-// A request that waits until the node holds what it names (`after`, `parent`), or its time is over.
+// A request that waits until the node shows what it names (`after`, `parent`), or its time is over.
 #pragma once
 
 #include "proto/base/list.h"
@@ -33,6 +33,12 @@ bool waiter_is_covered(const struct waiter *waiter);
 // From now on resolve will be called, never from inside. ERR_MEMORY: it will not.
 int waiter_begin(struct waiter *waiter) MUST_CHECK;
 void waiter_stop(struct waiter *waiter); // resolve is not called any more
+
+// Begins to wait if the event is stored but held back; otherwise returns 0. That needs no deadline,
+// because its causes either keep arriving or are given up. ERR_MEMORY, ERR_CLOSED.
+enum { WAITER_WAITS = 1 };
+int waiter_await_held_back(struct waiter *waiter, struct event_id id,
+                           void (*resolve)(struct waiter *waiter, int result)) MUST_CHECK;
 
 static inline bool waiter_is_waiting(const struct waiter *waiter)
 {

@@ -142,6 +142,8 @@ static int builder_add(struct builder *builder, struct append *append)
         return builder_add_repair(builder, append);
     case APPEND_HOLLOW:
         return builder_add_hollow(builder, append);
+    case APPEND_SKIP_CAUSE:
+        return builder_skip_cause(builder, append);
     }
     append->result = ERR_INVALID;
     return 0;
@@ -194,6 +196,9 @@ static bool commit_refuse(const struct store *store, const struct append *append
 static int commit_build(struct store *store, uint64_t now_ms)
 {
     struct builder builder = {.store = store, .now_ms = now_ms, .bytes_left = commit_bytes(store)};
+    if (holdback_begin(&store->commit->holdback)) {
+        return ERR_MEMORY;
+    }
     int result = commit_update_spared(store);
     uint64_t seen = atomic_load(&store->clock_seen);
     if (seen > store->commit->clock) {
@@ -214,6 +219,9 @@ static int commit_build(struct store *store, uint64_t now_ms)
     }
     if (result == 0 && commit_has_moved(store)) {
         result = commit_put_heads(store);
+    }
+    if (result == 0) {
+        result = commit_put_holdback(store);
     }
     return result == 0 ? commit_put_gone(store) : result;
 }
@@ -249,6 +257,7 @@ static void commit_undo(struct store *store)
     store->commit->branches = undo->branches;
     actor_set(store, undo->actor);
     commit_undo_gone(store);
+    holdback_undo(&store->commit->holdback);
     for (size_t i = 0; i < store->commit->blocks_count; i++) {
         block_unref(store->commit->blocks[i]);
     }
@@ -309,10 +318,14 @@ static void commit_publish(struct store *store)
     atomic_fetch_add(&store->index_behind, events);
     atomic_store(&store->clock, store->commit->clock);
     bool has_repaired = commit_note_repairs(store);
+    commit_apply_holdback(store);
     pthread_mutex_lock(&store->published.lock);
     if (has_moved) {
         commit_publish_heads(store);
     }
+    const struct causal_view previous = store->published.causal;
+    store->published.causal = store->commit->causal;
+    store->commit->causal = previous;
     store->published.gone_serial = store->gone->state.serial;
     commit_complete(store, 0);
     store_wake_ports(store);
@@ -433,6 +446,8 @@ void commit_deinit(struct store *store)
     disk_batch_free(store->commit->lease_batch);
     buffer_deinit(&store->commit->body);
     version_vector_deinit(&store->commit->vector);
+    causal_view_deinit(&store->commit->causal);
+    holdback_deinit(&store->commit->holdback);
     gone_state_deinit(&store->commit->gone);
     free(store->commit->compress_state);
     free(store->commit->blocks);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "proto/model/chunk.h"
+#include "storage/causal/holdback.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 
@@ -33,6 +34,8 @@ struct commit {
     uint64_t looked_ms;           // when that was
     uint64_t unlooked_bytes;      // taken since then
     struct version_vector vector; // what will be published
+    struct causal_view causal;    // likewise
+    struct holdback holdback;
     struct commit_undo *undo;
     struct buffer body; // scratch: the body of the chunk being built
     void *compress_state;
@@ -101,6 +104,13 @@ struct head *head_touch(struct store *store, uint16_t actor);
 int builder_close_chunk(struct builder *builder, uint32_t open) MUST_CHECK;
 int builder_add_produce(struct builder *builder, struct append *append) MUST_CHECK;
 int builder_add_chunks(struct builder *builder, struct append *append) MUST_CHECK;
+
+// --- commit_causal.c: which events become visible. The only error is ERR_MEMORY -----------------
+
+int builder_skip_cause(struct builder *builder, struct append *append) MUST_CHECK;
+// Sets the commit's `causal`, and writes its record. Call it after all appends are added.
+int commit_put_holdback(struct store *store) MUST_CHECK;
+void commit_apply_holdback(struct store *store); // before `causal` is published
 
 // --- commit_cluster.c: everything else ---------------------------------------------------------
 

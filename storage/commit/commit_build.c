@@ -97,6 +97,10 @@ static int builder_put(struct builder *builder, const struct chunk_header *heade
         head->timestamp_ms_max = header->timestamp_ms;
     }
     store->commit->ordinal++;
+    if (holdback_add(&store->commit->holdback, header, store->commit->ordinal,
+                     builder->block->length - length)) {
+        return ERR_MEMORY;
+    }
     strand_put_chunk(store->commit->batch, header, bytes_of(chunk, length), head->timestamp_ms_max,
                      store->commit->ordinal);
     store->commit->must_write = true;
@@ -509,6 +513,9 @@ int builder_add_chunks(struct builder *builder, struct append *append)
     if (append->result != 0) {
         return 0;
     }
+    struct holdback *holdback = &builder->store->commit->holdback;
+    chunk_header_load(rest.data, &header);
+    result = holdback_set_causes(holdback, header.actor, append->causes);
     for (size_t i = 0; rest.length > 0 && result == 0; i++) {
         result = chunk_next(&rest, &header, &chunk);
         assert(result == 0);
@@ -522,5 +529,6 @@ int builder_add_chunks(struct builder *builder, struct append *append)
             result = builder_add_following(builder, &header, chunk);
         }
     }
+    holdback_clear_causes(holdback);
     return result;
 }

@@ -611,6 +611,14 @@ static int hollow_at_head(struct builder *builder, const struct append *append)
     if (head->last > store->commit->clock) {
         store->commit->clock = head->last;
     }
+    const struct chunk_header range = {.actor = append->actor,
+                                       .first = append->first,
+                                       .count = 1,
+                                       .gone = 1,
+                                       .extent = append->last - append->first};
+    if (holdback_add(&store->commit->holdback, &range, store->commit->ordinal, 0)) {
+        return ERR_MEMORY;
+    }
     return commit_skip_lost(store, (struct done_range){append->actor, append->first, append->last});
 }
 

@@ -14,6 +14,8 @@ int store_recover(struct store *store, struct store_recovery *recovery, bool *lo
 // Sets the lease back to the clock and says that the log was closed as it should be.
 int store_mark_clean(struct store *store) MUST_CHECK;
 
+// Publishes which events are visible, after the recovery. ERR_*.
+int commit_load_holdback(struct store *store) MUST_CHECK;
 // Sets system_events in the totals, after the recovery. ERR_*.
 int store_count_system_events(struct store *store) MUST_CHECK;
 // Records the ranges that versions without such records gave up. ERR_*.

@@ -9,11 +9,7 @@
 #include "storage/read/steps.h"
 #include "storage/removal/hidden.h"
 
-enum {
-    CHUNKS_PER_STEP_MAX = 2048,
-    WALKED_CHUNKS_MAX = 8, // walking so few costs less than asking the index
-    PROBE_STEPS_MAX = 4,
-};
+enum { CHUNKS_PER_STEP_MAX = 2048 };
 
 struct arrival_step {
     struct store *store;
@@ -182,7 +178,7 @@ static int arrival_run(struct arrival_step *step)
     return result < 0 ? result : arrival_block(step);
 }
 
-static int arrival_walk(struct store *store, struct read *read)
+int read_step_arrival(struct store *store, struct read *read)
 {
     bool wants_all = read->filter == NULL || filter_is_everything(read->filter);
     bool wants_system = filter_wants_system(read->filter);
@@ -226,38 +222,4 @@ static int arrival_walk(struct store *store, struct read *read)
     buffer_deinit(&step.scratch);
     buffer_deinit(&step.out);
     return result;
-}
-
-// Whether a few steps of a canonical read show that no event inside the bounds matches. After an
-// error it returns false, and the walk meets and reports any damage that concerns it.
-static bool has_no_match(struct store *store, const struct read *read)
-{
-    struct read probe;
-    read_init(&probe, READ_CANONICAL);
-    probe.filter = filter_ref(read->filter);
-    probe.view.hides_by = read->view.hides_by;
-    probe.events_max = 1;
-    probe.slices_only = true;
-    bool has_none = version_vector_copy(&probe.lower, &read->lower) == 0 &&
-                    version_vector_copy(&probe.upper, &read->upper) == 0;
-    for (unsigned steps = 0; has_none && !probe.done; steps++) {
-        has_none = steps < PROBE_STEPS_MAX && read_step_canonical(store, &probe) == 0 &&
-                   probe.block == NULL;
-    }
-    read_deinit(&probe);
-    return has_none;
-}
-
-int read_step_arrival(struct store *store, struct read *read)
-{
-    bool asks_index = read->expects_none && read->filter != NULL &&
-                      read->ordinal + WALKED_CHUNKS_MAX <= read->ordinal_end;
-    read->expects_none = false;
-    if (!asks_index || !has_no_match(store, read)) {
-        return arrival_walk(store, read);
-    }
-    read->ordinal = read->ordinal_end + 1;
-    read->done = true;
-    version_vector_clear(&read->vector);
-    return pass_upper(read);
 }

@@ -140,8 +140,8 @@ static int copy_served(struct store *store, struct version_vector *served_out)
     pthread_mutex_lock(&store->published.lock);
     int err = sealed_tails_find_locked(store, &tails);
     if (err == 0) {
-        err = version_vector_copy(served_out, tails.firsts.count > 0 ? &tails.served
-                                                                     : &store->published.vector);
+        err = version_vector_copy(served_out, &store->published.vector);
+        sealed_tails_cut(&tails, served_out);
     }
     pthread_mutex_unlock(&store->published.lock);
     sealed_tails_deinit(&tails);

@@ -41,11 +41,13 @@ TABLE = {
     "proto/tls": BASE,
     "proto/os": [],
     "storage": MODEL
+    + ["storage/causal/view.h", "storage/causal/delivery_map.h"]
     + ["storage/disk/", "storage/index/index.h", "storage/commit/lifetime.h"]
     + ["storage/indexer/indexer.h", "storage/read/readers.h", "storage/read/steps.h"]
     + removal("gone", "gone_view", "sweep", "sweep_state", "ttl_list"),
+    "storage/causal": MODEL,
     "storage/commit": PART_OF_LOG
-    + ["storage/indexer/indexer.h"]
+    + ["storage/indexer/indexer.h", "storage/causal/holdback.h"]
     + removal("gone", "gone_records", "hidden", "sweep", "sweep_state", "ttl_list"),
     "storage/indexer": PART_OF_LOG + ["storage/read/readers.h"] + removal("gone"),
     "storage/read": PART_OF_LOG

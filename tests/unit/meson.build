@@ -208,6 +208,7 @@ unit_tests += {
       'gone_notice',
       'identity',
       'index_rebuild',
+      'holdback',
       'key_tally',
       'log_cluster',
       'kept_counts',

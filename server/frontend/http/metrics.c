@@ -211,6 +211,8 @@ static void put_storage(struct json_writer *to, const struct node_metrics *metri
     put_gauge(to, "weir_disk_free_bytes", status->disk_free_bytes, "Free space on the disk.");
     put_gauge(to, "weir_disk_reserve_bytes", metrics->disk_reserve_bytes,
               "Free space below which the node refuses events.");
+    put_counter(to, "weir_causes_skipped_total", metrics->causes_skipped,
+                "Times that readers went on without causes that had not arrived in time.");
     put_counter(to, "weir_swept_events_total", metrics->swept_events,
                 "Removed events that have left the log.");
     put_counter(to, "weir_swept_bytes_total", metrics->swept_bytes,

@@ -51,9 +51,14 @@ static void fail_with_gone(struct subscription *subscription)
 }
 
 // The replay also takes the new events, because they may have replaced the removed ones.
-static void begin_again(struct subscription *subscription)
+static void begin_again(struct waiter *waiter, int result)
 {
+    struct subscription *subscription = container_of(waiter, struct subscription, holes.waiter);
     const struct service *service = subscription->session->service;
+    if (result == ERR_CLOSED) {
+        subscription_finish(subscription, END_SHUTDOWN);
+        return;
+    }
     subscription->start.searches_repeated +=
         !version_vector_includes(&subscription->upper, &subscription->read.gone.up_to);
     feed_move(&subscription->live.reader, service->ordinal + 1);
@@ -75,7 +80,7 @@ static void tell(struct subscription *subscription)
         version_vector_clear(&subscription->cursor);
         subscription_begin(subscription);
     } else if (subscription_may_begin_again(subscription)) {
-        begin_again(subscription);
+        subscription_await_trims(subscription, begin_again);
     } else {
         fail_with_gone(subscription);
     }

@@ -111,6 +111,7 @@ bool subscription_await_removals(struct subscription *subscription)
     version_vector_deinit(&waiter->need);
     waiter->need = *awaited;
     waiter->needs_removals = true;
+    waiter->resolve = subscription_holes_resolved;
     *awaited = (struct version_vector){0};
     if (waiter_is_covered(waiter)) {
         end_waiting(subscription);
@@ -129,4 +130,20 @@ bool subscription_await_removals(struct subscription *subscription)
         subscription_advance(subscription); // a heartbeat may be due
     }
     return true;
+}
+
+void subscription_await_trims(struct subscription *subscription,
+                              void (*resolve)(struct waiter *waiter, int result))
+{
+    struct waiter *waiter = &subscription->holes.waiter;
+    const struct event_id trim =
+        store_port_held_back_trim(subscription->session->service->port, subscription->filter);
+    int result = waiter_await_held_back(waiter, trim, resolve);
+    if (result == WAITER_WAITS) {
+        subscription_stop_reading(subscription);
+    } else if (result == ERR_MEMORY) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else {
+        resolve(waiter, result);
+    }
 }

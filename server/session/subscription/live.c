@@ -1,6 +1,8 @@
-// Live delivery in the order of arrival. The loop's feed (server/delivery/feed.h) matches new
-// chunks and wakes the subscription, which takes its items from there. A subscription that has
-// fallen behind the feed reads in the order of arrival, like a replay, and then returns to it.
+// Live delivery, in the order in which events become visible. The loop's feed
+// (server/delivery/feed.h) matches new chunks and wakes the subscription, which takes its items
+// from there. A subscription that has fallen behind the feed reads from its cursor in canonical
+// order, like a replay, and then returns to the feed. Both orders have each cause before its
+// effects.
 
 #include <assert.h>
 
@@ -9,7 +11,10 @@
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"
 
-enum { EMPTY_ITEMS_MAX = 256 }; // passed in one call
+enum {
+    EMPTY_ITEMS_MAX = 256,      // passed in one call
+    SCANNED_COUNTERS_MAX = 512, // a scan of so few costs less than asking the index
+};
 
 static struct feed *feed_of(const struct subscription *subscription)
 {
@@ -137,18 +142,15 @@ bool subscription_take_live(struct subscription *subscription, struct session_it
 
 // --- Advancing ---------------------------------------------------------------------------------
 
-// After a gap, most subscriptions have no match in it, and the index can tell them so.
-static void begin_reading(struct subscription *subscription, bool expects_none)
+static void begin_reading(struct subscription *subscription)
 {
     const struct service *service = subscription->session->service;
     struct read *read = &subscription->read;
     read_deinit(read);
-    read_init(read, READ_ARRIVAL);
+    read_init(read, READ_CANONICAL);
     read->filter = subscription->options.is_everything ? NULL : filter_ref(subscription->filter);
     read->slices_only = subscription->options.slices_only;
-    read->ordinal = subscription->live.reader.ordinal + IS_PLANTED(PLANTED_LIVE_GAP);
-    read->ordinal_end = service->ordinal;
-    read->expects_none = expects_none;
+    subscription->live.ordinal_after_read = service->ordinal + 1;
     if (version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
         subscription_bound_upper(subscription) ||
         version_vector_copy(&read->lower, IS_PLANTED(PLANTED_LIVE_GAP) ? &subscription->upper
@@ -157,13 +159,14 @@ static void begin_reading(struct subscription *subscription, bool expects_none)
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return;
     }
+    read->skips_index = version_vector_distance(&read->lower, &read->upper) <= SCANNED_COUNTERS_MAX;
     subscription->live.state = LIVE_READING;
     subscription->reading.state = READING_PAUSED;
     place_ticket_renew(&subscription->reading.ticket);
     subscription_read_next(subscription);
 }
 
-// Returns true once all steps are read and taken.
+// Returns true once all steps are read and taken, unless that ends the subscription.
 static bool continue_reading(struct subscription *subscription)
 {
     if (subscription->reading.state != READING_DONE) {
@@ -174,8 +177,10 @@ static bool continue_reading(struct subscription *subscription)
         return false;
     }
     subscription->live.state = LIVE_IDLE;
+    feed_move(&subscription->live.reader, subscription->live.ordinal_after_read);
     subscription_stop_reading(subscription);
-    return true;
+    pass_events(subscription, &subscription->upper);
+    return subscription->state == SUBSCRIPTION_LIVE;
 }
 
 static void wait_for_match(struct subscription *subscription)
@@ -194,18 +199,10 @@ static void wait_for_match(struct subscription *subscription)
         return; // the feed has not matched all chunks yet
     }
     if (subscription->ahead.count > 0 &&
-        version_vector_includes(store_port_vector(service->port), &subscription->ahead)) {
+        version_vector_includes(store_port_shown(service->port), &subscription->ahead)) {
         version_vector_deinit(&subscription->ahead); // all that it covers has passed by
     }
     subscription_note_frontier(subscription);
-}
-
-static bool is_cached(const struct subscription *subscription)
-{
-    struct block *block =
-        store_recent(subscription->session->service->port, subscription->live.reader.ordinal);
-    block_unref(block);
-    return block != NULL;
 }
 
 void subscription_live(struct subscription *subscription)
@@ -223,9 +220,11 @@ void subscription_live(struct subscription *subscription)
         return;
     }
     feed_stop_waiting(&subscription->live.reader);
-    if (outlook == FEED_MATCH || (takes_chunks(subscription) && is_cached(subscription))) {
+    if (outlook == FEED_MATCH ||
+        (takes_chunks(subscription) &&
+         feed_is_cached(feed_of(subscription), &subscription->live.reader))) {
         subscription->live.state = LIVE_READY;
     } else if (subscription->output.credit > 0) {
-        begin_reading(subscription, outlook == FEED_GAP);
+        begin_reading(subscription);
     }
 }

@@ -94,10 +94,9 @@ void subscription_rewind(struct subscription *subscription)
         return;
     }
     if (read->kind == READ_CANONICAL && !subscription->options.is_everything &&
-        subscription->options.limit > 0) {
+        subscription->state != SUBSCRIPTION_LIVE && subscription->options.limit > 0) {
         read->events_max = subscription->options.limit - subscription->output.delivered;
     }
-    read->ordinal = subscription->live.reader.ordinal;
     block_unref(read->block);
     read->block = NULL;
     subscription_drop_step(subscription);
@@ -166,7 +165,6 @@ static void keep_step(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
     struct subscription_step *step = &subscription->step;
-    uint64_t ordinal_next = read->done ? read->ordinal_end + 1 : read->ordinal;
     assert(!step->block);
     if (!read->block && subscription_is_due(subscription, DUE_GONE)) {
         read->block = block_new(BLOCK_SLICES, 0);
@@ -180,7 +178,6 @@ static void keep_step(struct subscription *subscription)
         step_budget_charge(&subscription->session->service->node->step_budget, read->block);
         step->block = read->block;
         step->passed = read->vector;
-        step->ordinal_next = ordinal_next;
         step->gone_serial = read->view.hides_by;
         read->block = NULL;
         read->vector = passed;
@@ -188,9 +185,6 @@ static void keep_step(struct subscription *subscription)
         step->since = subscription->session->service->now;
         watch_idle(subscription);
         return;
-    }
-    if (subscription->state == SUBSCRIPTION_LIVE) {
-        feed_move(&subscription->live.reader, ordinal_next);
     }
     subscription_pass(subscription, &read->vector);
 }
@@ -350,9 +344,6 @@ bool subscription_take_step(struct subscription *subscription, struct session_it
     if (subscription->reading.state == READING_PAUSED && wants_step(subscription) &&
         !may_read_ahead(subscription)) {
         subscription->reading.state = READING_DEFERRED;
-    }
-    if (subscription->state == SUBSCRIPTION_LIVE) {
-        feed_move(&subscription->live.reader, step->ordinal_next);
     }
     // Numbers are checked only up to the limit, and the step may have passed holes after it.
     bool is_unchecked = subscription_numbers_are_in_doubt(&subscription->numbers);

@@ -171,14 +171,22 @@ static void find_start(struct subscription *subscription)
     }
 }
 
-// A fresh start is not told of the removals so far, and the store may be ahead of this loop. The
-// replay would then lack the trimmed events, and also those that their slot has put in their place.
-static bool has_accounted_for_unseen_slot(const struct subscription *subscription)
+// A fresh start is not told of the removals so far, but their slots may be held back, or unknown to
+// this loop. A replay would then lack the trimmed events, and also those that have replaced them.
+static bool needs_slots_of_trims(const struct subscription *subscription)
 {
-    bool replays = subscription->start.kind != START_END &&
-                   (subscription->start.kind != START_LAST || subscription->start.last > 0);
-    return replays && is_fresh(subscription) &&
-           subscription->removals.told_serial > subscription->removals.began_serial;
+    return is_fresh(subscription) && subscription->start.kind != START_END &&
+           (subscription->start.kind != START_LAST || subscription->start.last > 0);
+}
+
+static void trims_resolved(struct waiter *waiter, int result)
+{
+    struct subscription *subscription = container_of(waiter, struct subscription, holes.waiter);
+    if (result == ERR_CLOSED) {
+        subscription_finish(subscription, END_SHUTDOWN);
+    } else {
+        find_start(subscription);
+    }
 }
 
 void subscription_begin(struct subscription *subscription)
@@ -187,13 +195,15 @@ void subscription_begin(struct subscription *subscription)
     if (gone_view_begin(&subscription->removals, subscription->session->service->port,
                         is_fresh(subscription))) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
-    } else if (has_accounted_for_unseen_slot(subscription)) {
+    } else if (!needs_slots_of_trims(subscription)) {
+        find_start(subscription);
+    } else if (subscription->removals.told_serial > subscription->removals.began_serial) {
         // A read of nothing: when it is back, this loop has caught up with the store.
         read_deinit(&subscription->read);
         read_init(&subscription->read, READ_CANONICAL);
         subscription_launch(subscription);
     } else {
-        find_start(subscription);
+        subscription_await_trims(subscription, trims_resolved);
     }
 }
 
@@ -215,7 +225,7 @@ void subscription_started(struct subscription *subscription)
         return;
     }
     if (read->kind == READ_CANONICAL) {
-        find_start(subscription);
+        subscription_await_trims(subscription, trims_resolved);
         return;
     }
     if (read->kind == READ_LAST && !read->done) {

@@ -14,7 +14,7 @@ enum subscription_state {
     SUBSCRIPTION_WAITING,  // for `after`, or for the id of its start
     SUBSCRIPTION_STARTING, // the store looks for the start
     SUBSCRIPTION_REPLAY,   // canonical order, up to what was here at the start
-    SUBSCRIPTION_LIVE,     // order of arrival
+    SUBSCRIPTION_LIVE,     // in the order of the feed
     SUBSCRIPTION_BOUNDING, // stable order: the store looks how far the next round goes
     SUBSCRIPTION_AWAITING, // stable order: for the frontier, or for a match
     SUBSCRIPTION_OVER,     // its last message is due
@@ -51,7 +51,6 @@ struct subscription_end {
 struct subscription_step {
     struct block *block;          // NULL if no step waits; may be empty after a notice
     struct version_vector passed; // the cursor rises by it
-    uint64_t ordinal_next;        // LIVE
     uint64_t gone_serial;         // no removal up to this serial forbids sending the block
     struct instant since;         // when it came
     struct timer idle;            // drops it when nobody takes it
@@ -90,7 +89,8 @@ enum live_state {
 
 struct subscription_live {
     enum live_state state;
-    struct feed_reader reader; // stable order uses it too
+    struct feed_reader reader;   // stable order uses it too
+    uint64_t ordinal_after_read; // READING: where the reader goes on
 };
 
 struct subscription_frontier {

@@ -52,5 +52,5 @@ bool subscription_starts_ahead(const struct subscription *subscription)
     return session->protocol == PROTOCOL_HTTP && subscription->start.kind == START_AT_ID &&
            subscription->end.kind == END_NEVER &&
            subscription->start.id.counter - 1 >
-               version_vector_highest(store_port_vector(session->service->port));
+               version_vector_highest(store_port_shown(session->service->port));
 }

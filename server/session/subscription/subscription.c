@@ -442,7 +442,7 @@ static void subscription_resolved(struct waiter *waiter, int result)
     } else if (result == ERR_TIMEOUT) {
         bool lacks_start =
             subscription->latest &&
-            !version_vector_includes(store_port_vector(subscription->session->service->port),
+            !version_vector_includes(store_port_shown(subscription->session->service->port),
                                      &subscription->cursor);
         subscription_fail(subscription, WIRE_TIMEOUT,
                           lacks_start

@@ -131,6 +131,10 @@ int subscription_watch_gone(struct subscription *subscription) MUST_CHECK;
 // Returns true if the read that is back must wait for removals. It then goes on by itself.
 bool subscription_await_removals(struct subscription *subscription);
 void subscription_holes_resolved(struct waiter *waiter, int result);
+// Calls `resolve` with the waiter of `holes`, now or later, when the events that have replaced the
+// trimmed ones are visible. Its result is 0 or ERR_CLOSED.
+void subscription_await_trims(struct subscription *subscription,
+                              void (*resolve)(struct waiter *waiter, int result));
 // Whether the replay, or the search for the start, can be repeated instead of failing on a report.
 bool subscription_may_begin_again(const struct subscription *subscription);
 bool subscription_may_search_again(const struct subscription *subscription);

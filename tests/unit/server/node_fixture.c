@@ -497,17 +497,28 @@ static void check_order(const struct stream *stream, const struct log_fixture *l
             ck_abort_msg("the replay is not in canonical order");
         }
     }
-    // The others come as they were committed: the model is in that order.
+    // A live event follows all that may be its causes: those that were committed earlier and have
+    // a lower id. The model is in the order of commits.
+    size_t *places = calloc(stream->count + 1, sizeof *places);
     size_t at = 0;
+    size_t highest = 0;
     for (size_t i = replayed; stream->is_caught_up && i < stream->count; i++) {
-        while (at < log->events_count &&
-               event_id_compare(log->events[at].id, stream->events[i].id) != 0) {
-            at++;
+        const struct event_id id = stream->events[i].id;
+        for (size_t tried = 0; event_id_compare(log->events[at].id, id) != 0; tried++) {
+            at = (at + 1) % log->events_count;
+            if (tried == log->events_count) {
+                ck_abort_msg("a live event was never committed");
+            }
         }
-        if (at == log->events_count) {
-            ck_abort_msg("live events come in another order than committed");
+        places[i] = at;
+        highest = at > highest ? at : highest;
+        for (size_t k = replayed; at < highest && k < i; k++) {
+            if (places[k] > at && event_id_compare(stream->events[k].id, id) > 0) {
+                ck_abort_msg("a live event comes after a later one with a higher id");
+            }
         }
     }
+    free(places);
 }
 
 static void check_same(const struct stream_event *got, const struct model_event *wanted)

@@ -243,14 +243,14 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
     case PEER_POLICIES:
         assert_same_policies(&a->policies, &b->policies);
         return;
+    case PEER_CAUSES:
     case PEER_REMOVALS:
-        assert_same_text(a->removals.vector, b->removals.vector);
+        assert_same_text(a->vector, b->vector);
         return;
     case PEER_JUDGED:
         assert_same_judged(&a->judged, &b->judged);
         return;
     case PEER_VOTING:
         assert_same_voting(&a->voting, &b->voting);
-        return;
     }
 }

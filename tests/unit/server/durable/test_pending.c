@@ -205,7 +205,7 @@ END_TEST
 // Two voters store a slot at the same time, so the forwarding node only pretends to be ahead.
 static void ask_from_ahead(bool is_take)
 {
-    const struct version_vector *held = store_port_vector(fixture.nodes[first.node].service->port);
+    const struct version_vector *held = store_port_shown(fixture.nodes[first.node].service->port);
     struct version_entry *series = &held->entries[held->count - 1];
     struct request claim = {REQUEST_PENDING, .pending = {.name = bytes_of_text(GROUP_NAME),
                                                          .which = PENDING_CLAIM_RANGE,
@@ -246,7 +246,7 @@ static void begin_collecting_take(void)
 {
     begin_named(true, 2);
     // The take waits for more, because its node seems to have events that the coordinator lacks.
-    const struct version_vector *held = store_port_vector(fixture.nodes[first.node].service->port);
+    const struct version_vector *held = store_port_shown(fixture.nodes[first.node].service->port);
     ck_assert_uint_lt(held->entries[0].actor, SERIES_ACTOR_MIN);
     held->entries[0].counter += 1000;
     ask_named(&first, "a", 3, 0);

@@ -110,8 +110,10 @@ START_TEST(client_with_features_gets_chunks_when_live)
     struct request request = subscribe_request(1, NULL);
     struct stream *stream = client_subscribe(&client, &request);
     client_run(&client);
-    fill(5);
-    client_run(&client);
+    for (unsigned i = 0; i < 5; i++) { // all rounds together would not fit into the cache
+        fill(1);
+        client_run(&client);
+    }
     ck_assert_uint_eq(stream->slice_deliveries, 0);
     stream_check(stream, &fixture.log, NULL, NULL, 0);
     end();

@@ -1,0 +1,96 @@
+// Decides which events a query may return: by the log's state, by removals and by rights.
+
+#include "proto/model/slice.h"
+#include "server/session/access.h"
+#include "server/session/query_state.h"
+#include "server/session/service_state.h"
+#include "server/session/session.h"
+#include "server/session/stripping.h"
+
+int query_prepare(struct query *query)
+{
+    const struct service *service = query->session->service;
+    query->read.filter = query->filter ? filter_ref(query->filter) : NULL;
+    query->read.ordinal_end = store_port_ordinal(service->port);
+    query->gone_serial = store_port_gone_serial(service->port);
+    query->read.view.began_serial = query->gone_serial;
+    query->read.slices_only = true;
+    query->read.tells_versions =
+        query->read.counts_keys ||
+        (query->kind == REQUEST_NAMESPACES && session_takes_numbers(query->session) &&
+         service_may_hold_numbers(service));
+    // A backup gets the events after a seal too, because they may not be stored again yet.
+    return version_vector_copy(&query->read.upper, query->kind == REQUEST_STRAND
+                                                       ? store_port_vector(service->port)
+                                                       : store_port_served(service->port));
+}
+
+bool query_has_met_removal(const struct query *query)
+{
+    struct store_port *port = query->session->service->port;
+    const struct version_vector none = {0};
+    uint64_t serial = query->gone_serial;
+    return query->trim_serial > 0 ||
+           (serial != store_port_gone_serial(port) &&
+            store_port_may_be_gone(port, query->filter, &none, store_port_served(port), &serial));
+}
+
+int query_prepare_again(struct query *query)
+{
+    int err = query_prepare(query);
+    query->as_of_serial = query->trim_serial > 0 ? query->trim_serial : query->gone_serial;
+    query->gone_serial = query->as_of_serial;
+    query->trim_serial = 0;
+    return err;
+}
+
+// Returns the newest event that the answered rows name. The index also knows held-back events.
+static struct event_id newest_of_rows(const struct read *read)
+{
+    struct event_id newest = {0};
+    for (uint32_t i = 0; i < read->lookups_count; i++) {
+        const struct row_lookup *lookup = &read->lookups[i];
+        if (lookup->is_found && event_id_compare(lookup->row.id, newest) > 0) {
+            newest = lookup->row.id;
+        }
+        if (event_id_compare(lookup->trim_id, newest) > 0) {
+            newest = lookup->trim_id;
+        }
+    }
+    return newest;
+}
+
+struct event_id query_find_awaited(struct query *query)
+{
+    struct store_port *port = query->session->service->port;
+    struct event_id awaited = {0};
+    if (query->session->is_closed || query->read.result < 0 || query->trim_serial > 0) {
+        return awaited;
+    }
+    if (query->read.kind == READ_ROWS) {
+        return newest_of_rows(&query->read);
+    }
+    if (query->kind == REQUEST_LAST || query->kind == REQUEST_NEIGHBOR) {
+        awaited = store_port_held_back_trim(port, query->filter);
+        query->trim_serial = event_id_is_none(awaited) ? 0 : store_port_gone_serial(port);
+    }
+    return awaited;
+}
+
+bool query_is_allowed(const struct query *query)
+{
+    if (query->kind == REQUEST_VERSION) {
+        return version_lookup_is_allowed(&query->version, query->session);
+    }
+    return !query->session->rights || !query->filter ||
+           access_covers(query->session, query->filter);
+}
+
+bool query_is_shown(const struct query *query)
+{
+    struct bytes rest = query->read.block ? block_bytes(query->read.block) : (struct bytes){0};
+    struct slice slice;
+    struct event event;
+    return query->kind != REQUEST_GET || slice_next(&rest, &slice) ||
+           event_next(&slice.events, &event) || access_shows(query->session, &event);
+}

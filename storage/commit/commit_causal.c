@@ -1,0 +1,70 @@
+// Connects the holdback to the commit. Its record is written in the batch of the chunks, so a
+// restart shows neither more nor fewer events than the node showed before.
+
+#include "proto/base/planted.h"
+#include "storage/commit/commit.h"
+#include "storage/commit/lifetime.h"
+
+#define META_CAUSES "causes"
+
+// The simulator's limit is tiny, so that its short runs merge groups.
+enum { HOLDBACK_BYTES_MAX = IS_CHECKED ? 2 * KIB : MIB };
+
+int commit_load_holdback(struct store *store)
+{
+    __attribute__((cleanup(buffer_deinit))) struct buffer record = {0};
+    struct holdback *holdback = &store->commit->holdback;
+    // A read-only node receives no causes, so it shows all that it has.
+    int err = store->config.is_read_only
+                  ? 0
+                  : disk_get(store->log, LOG_META, bytes_of_text(META_CAUSES), &record);
+    if (err < 0) {
+        return err;
+    }
+    err = holdback_open(holdback, &store->published.vector, store->published.ordinal,
+                        buffer_bytes(&record), HOLDBACK_BYTES_MAX);
+    if (err) {
+        return err == ERR_INVALID ? ERR_CORRUPT : err;
+    }
+    return causal_view_copy(&store->published.causal, &holdback->view);
+}
+
+int builder_skip_cause(struct builder *builder, struct append *append)
+{
+    struct commit *commit = builder->store->commit;
+    const struct head *head = heads_get(&commit->heads, append->actor);
+    if (!head) {
+        return ERR_MEMORY;
+    }
+    if (head->last >= append->first) {
+        append->result = STORE_DUPLICATE;
+        return 0;
+    }
+    return holdback_skip(&commit->holdback, (struct event_id){append->last, append->actor});
+}
+
+int commit_put_holdback(struct store *store)
+{
+    struct commit *commit = store->commit;
+    struct holdback *holdback = &commit->holdback;
+    if (holdback_plan(holdback) || causal_view_copy(&commit->causal, &holdback->plan)) {
+        return ERR_MEMORY;
+    }
+    const struct bytes record = buffer_bytes(&holdback->planned_record);
+    if (bytes_equal(record, buffer_bytes(&holdback->record))) {
+        return 0;
+    }
+    // An empty value stands for no record, because deletions would pile up before the next keys.
+    disk_batch_put(commit->batch, LOG_META, bytes_of_text(META_CAUSES),
+                   record.length > 0 ? record : bytes_of_text(""));
+    commit->must_write = true;
+    return 0;
+}
+
+void commit_apply_holdback(struct store *store)
+{
+    struct holdback *holdback = &store->commit->holdback;
+    delivery_map_add(&store->delivery_map, (void *)holdback->runs.data,
+                     holdback->runs.length / sizeof(struct delivery_run));
+    holdback_apply(holdback);
+}
