@@ -33,10 +33,17 @@ struct machine_causes {
     int64_t paused_ns;   // the sum of the pauses before the latest
     int64_t pause_from_ns;
     int64_t pause_until_ns;
+    struct { // the wait that causes_visible saw last
+        uint32_t life;
+        uint64_t held_first;
+        struct event_id head; // of the awaited strand
+        int64_t since_ns;     // by running_ns
+    } stall;
 };
 
 struct cause_book {
     struct machine_causes machines[HOSTS_WITH_PATHS_MAX];
+    struct version_vector stored; // by any machine at any time, also on a branch
 };
 
 struct cause_book *cause_book_new(const struct world *world)
@@ -52,6 +59,9 @@ void cause_book_free(struct cause_book *book)
     for (unsigned i = 0; book && i < HOSTS_WITH_PATHS_MAX; i++) {
         version_vector_deinit(&book->machines[i].seen);
         free(book->machines[i].waits);
+    }
+    if (book) {
+        version_vector_deinit(&book->stored);
     }
     free(book);
 }
@@ -180,6 +190,8 @@ void causes_note_chunk(const struct machine *machine, uint16_t actor, bool is_re
     if (!state) {
         return;
     }
+    memory_must(version_vector_raise(&machine->world->causes->stored, actor,
+                                     version_vector_get(&machine->store->published.vector, actor)));
     if (actor < state->waits_capacity) {
         mark_given_up(machine, actor);
         state->waits[actor].since_ns = running_ns(state, machine->world->schedule.now.ns);
@@ -215,6 +227,7 @@ void causes_note_start(const struct machine *machine)
         return;
     }
     causes_note_pause(machine);
+    memory_must(version_vector_merge(&machine->world->causes->stored, found));
     bool is_replaced = state->replaced_ns != machine->replaced_ns;
     for (uint32_t actor = 1; actor < history->strands_count; actor++) {
         if (!history->strands[actor]) {
@@ -237,6 +250,71 @@ void causes_note_start(const struct machine *machine)
         state->waits = NULL;
         state->waits_capacity = 0;
         begin_waits(machine, state, 0);
+    }
+}
+
+// --- Holding back ------------------------------------------------------------------------------
+
+// Whether some machine has stored an event below this counter that this machine lacks.
+static bool lacks_event_below(const struct machine *machine, uint64_t counter)
+{
+    const struct world *world = machine->world;
+    for (uint32_t actor = 1; actor < world->history.strands_count; actor++) {
+        const struct history_strand *strand = world->history.strands[actor];
+        uint64_t head = version_vector_get(&machine->store->published.vector, (uint16_t)actor);
+        if (strand && head + 1 < counter &&
+            head < version_vector_get(&world->causes->stored, (uint16_t)actor)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void check_stall(const struct machine *machine, struct machine_causes *state)
+{
+    enum { STALL_MS_MAX = 8000, COMMITS_MAX = 8 }; // no node's cluster_timeout exceeds 6 s
+    const struct causal_view *view = &machine->store->published.causal;
+    uint16_t actor = view->missing.entries[0].actor;
+    const struct event_id head = {version_vector_get(&machine->store->published.vector, actor),
+                                  actor};
+    int64_t now_ns = running_ns(state, machine->world->schedule.now.ns);
+    if (state->stall.life != machine->life || state->stall.held_first != view->held_first ||
+        event_id_compare(state->stall.head, head) != 0) {
+        state->stall.life = machine->life;
+        state->stall.held_first = view->held_first;
+        state->stall.head = head;
+        state->stall.since_ns = now_ns;
+    } else if (now_ns - state->stall.since_ns >
+               duration_ms(STALL_MS_MAX).ns + COMMITS_MAX * machine->commit_ns) {
+        world_violation(machine->world, "liveness",
+                        "m%u has held events back for over %d ms, and got nothing of actor %u",
+                        machine->index, STALL_MS_MAX, actor);
+    }
+}
+
+void causes_visible(const struct machine *machine, struct version_vector *out)
+{
+    version_vector_clear(out);
+    if (!machine->store) {
+        return;
+    }
+    machine_raise_to_held(machine, out);
+    const struct version_vector *shown = &machine->store->published.causal.shown;
+    const struct version_vector *held = &machine->store->published.vector;
+    struct machine_causes *state = state_of(machine);
+    version_vector_cut(out, shown);
+    for (uint32_t i = 0; state && i < held->count; i++) {
+        const struct event_id head = {held->entries[i].counter, held->entries[i].actor};
+        if (version_vector_covers(shown, head)) {
+            continue;
+        }
+        check_stall(machine, state);
+        if (!lacks_event_below(machine, version_vector_highest(held))) {
+            world_violation(machine->world, "causes",
+                            "m%u holds event %" PRIu64 ".%u back, but lacks no earlier event",
+                            machine->index, head.counter, head.actor);
+        }
+        return;
     }
 }
 

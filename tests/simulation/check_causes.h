@@ -58,3 +58,7 @@ void passed_causes_deinit(struct passed_causes *passed); // leaves it empty
 // that came earlier, which is valid until the next call.
 const struct passed_cause *passed_causes_take(struct passed_causes *passed,
                                               const struct world *world, struct event_id id);
+
+// Sets `out` to the events that the machine must show now. It may hold others back only while it
+// lacks an event, and not for longer than cluster_timeout without progress.
+void causes_visible(const struct machine *machine, struct version_vector *out);

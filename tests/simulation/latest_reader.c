@@ -274,7 +274,7 @@ static void on_next(struct happening *happening)
         reader->is_asked = false;
         if (plain_client_connect(&reader->client, (unsigned)below(reader, world->machines_count)) &&
             is_judged(reader)) {
-            machine_holding(world->machines[reader->client.machine], &reader->floor);
+            causes_visible(world->machines[reader->client.machine], &reader->floor);
             reader->looked_at = world->schedule.now;
             pause_ms = LEARNT_MS;
         } else {

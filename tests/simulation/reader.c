@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "tests/simulation/check_causes.h"
 #include "tests/simulation/machine.h"
 #include "tests/simulation/memory.h"
 #include "tests/simulation/plain_client.h"
@@ -23,7 +24,7 @@ struct reader {
     struct happening next;
     struct question questions[QUESTIONS_MAX];
     uint64_t id;
-    struct version_vector held; // by the machine, at `looked_at`
+    struct version_vector held; // and shown by the machine, at `looked_at`
     struct instant looked_at;
     bool has_looked;
 };
@@ -119,7 +120,7 @@ static void connect_somewhere(struct reader *reader)
 static void look(struct reader *reader)
 {
     struct world *world = reader->client.world;
-    machine_holding(world->machines[reader->client.machine], &reader->held);
+    causes_visible(world->machines[reader->client.machine], &reader->held);
     reader->looked_at = world->schedule.now;
     reader->has_looked = true;
 }

@@ -67,7 +67,7 @@ static int compare_ids(const void *a, const void *b)
 struct event_id *redis_entries_list(const struct machine *machine, uint8_t name,
                                     uint32_t *count_out)
 {
-    const struct version_vector *held = &machine->store->published.vector;
+    const struct version_vector *held = &machine->store->published.causal.shown;
     struct event_id *ids = NULL;
     uint32_t count = 0;
     uint32_t capacity = 0;
