@@ -4,6 +4,7 @@ Each node advertises, and is dialled at, an address of the proxy. Who dials is r
 message of a connection (PEER_HELLO holds the node's uuid), so every direction between two nodes has
 its own rules: delayed, stopped (half-open: nothing is closed, nothing goes through), cut after so
 many bytes, throttled; or the pair is parted, so that connections are closed and refused.
+On links without encryption, single messages can be dropped too.
 
 One thread moves all bytes; waiting is select() with the time of the next thing that is due.
 """
@@ -39,6 +40,14 @@ class Flow:
         self.size = 0
         self.next_at = 0.0  # throttled: not before
         self.ended = False
+        self.partial = bytearray()  # the beginning of a frame, for whole_frames
+
+    def whole_frames(self, data):
+        """Yields the frames that these bytes complete."""
+        self.partial += data
+        while len(self.partial) >= (end := 4 + int.from_bytes(self.partial[:4], "big")):
+            yield bytes(self.partial[:end])
+            del self.partial[:end]
 
 
 class Pair:
@@ -70,6 +79,7 @@ class FaultProxy:
         self.pairs = set()
         self.ends = {}  # socket -> pair
         self.seen = None  # all bytes that come, if a test sets a bytearray
+        self.drops = None  # a predicate of (receiving node, message); set it before nodes start
         self.running = True
         self.wake_out, self.wake_in = socket.socketpair()
         self.wake_in.setblocking(False)
@@ -238,6 +248,9 @@ class FaultProxy:
     def _take(self, pair, flow, data):
         if self.seen is not None:
             self.seen += data
+        if self.drops:
+            receiver = pair.node if flow.source is pair.client else pair.dialler
+            data = b"".join(f for f in flow.whole_frames(data) if not self.drops(receiver, f[4:]))
         rule = self._rule_of(pair, flow)
         if rule and rule.cut_after is not None:
             if len(data) >= rule.cut_after:
