@@ -118,6 +118,7 @@ storage_sources = files(
   'read/reader.c',
   'read/readers.c',
   'read/remaining.c',
+  'read/safe_search.c',
   'read/source.c',
   'read/stream_cache.c',
   'read/swept_prefix.c',

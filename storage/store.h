@@ -420,6 +420,17 @@ enum read_start {
     START_STABLE,   // -> as START_AFTER_ID, lowered until no produce is cut in two
 };
 
+// A read's search for safe points (read/safe_search.h). The submitter may set `lower` back.
+struct safe_search {
+    uint32_t events_min; // a step ends at the first safe point after so many events; 0: no search
+    bool is_reached;     // result: the step has ended at a safe point
+
+    // The store's.
+    bool has_begun;
+    uint64_t events;       // since the last safe point
+    struct event_id reach; // no produce that the read has begun goes beyond this id
+};
+
 // One read, or a sequence of reads that go on from where the last one ended. The submitter owns
 // the memory and leaves it alone from store_read until store_port_take_read returns it. Results
 // are the submitter's to release; read_deinit releases everything.
@@ -471,6 +482,7 @@ struct read {
     struct latest *latest;      // LATEST: the submitter's; new or reset before the first step
     uint32_t lookups_count;     // ROWS: may be 0
     struct gone_view view;
+    struct safe_search safe;          // CANONICAL
     struct original_names *originals; // ERASED_COPIES: the submitter's
 
     // results

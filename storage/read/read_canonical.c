@@ -13,6 +13,7 @@
 #include "proto/model/numbered.h"
 #include "proto/model/slice.h"
 #include "storage/read/readers.h"
+#include "storage/read/safe_search.h"
 #include "storage/read/source.h"
 #include "storage/read/steps.h"
 #include "storage/read/swept_prefix.h"
@@ -381,6 +382,7 @@ static int canonical_emit_first(struct read *read, struct event_id bound)
     if (result != 0) {
         return result;
     }
+    safe_search_note(&read->safe, &open->header, (unsigned)__builtin_popcountll(positions));
     if (read->events_max > 0) {
         read->events_max -= (unsigned)__builtin_popcountll(positions);
         read->done = read->events_max == 0;
@@ -433,6 +435,7 @@ static bool next_may_overlap(struct read *read, const struct chunk_header *heade
 
 static int chunk_passed_whole(struct read *read, const struct chunk_header *header)
 {
+    safe_search_note(&read->safe, header, header->count);
     if (read->events_max > 0) {
         read->events_max -= header->count;
         read->done = read->events_max == 0;
@@ -537,13 +540,26 @@ static bool step_is_full(const struct canonical *canonical, const struct read *r
            (canonical->work >= STEP_WORK_MAX && has_progressed);
 }
 
+// `unread` is a lower bound of the events that the source still has.
+static bool stops_at_safe_point(struct read *read, struct event_id unread)
+{
+    const struct canonical *canonical = read->state;
+    if (read->safe.events_min == 0) {
+        return false;
+    }
+    struct event_id open = canonical->open_count > 0 ? open_chunk_next(canonical->heap[0]) : unread;
+    return safe_search_stops_before(&read->safe,
+                                    event_id_compare(open, unread) < 0 ? open : unread);
+}
+
 // Ends the step with the open events that no further chunk can precede. If they stayed open, a read
 // that is parked would go back to them.
 static int canonical_pause(struct read *read)
 {
     struct canonical *canonical = read->state;
     const struct event_id reached = {.counter = source_reached(canonical->source)};
-    while (canonical->open_count > 0 && read->block == NULL && !step_is_full(canonical, read) &&
+    while (!stops_at_safe_point(read, reached) && canonical->open_count > 0 &&
+           read->block == NULL && !step_is_full(canonical, read) &&
            open_chunk_next(canonical->heap[0]).counter < reached.counter) {
         int err = canonical_emit_first(read, heap_bound(canonical, &reached));
         if (err) {
@@ -554,7 +570,7 @@ static int canonical_pause(struct read *read)
 }
 
 // One move: a chunk goes out whole, is opened, or events of open ones go out. Positive: this step
-// is over (full, paused, done).
+// is over (full, paused, safe, done).
 static int canonical_move(struct store *store, struct read *read)
 {
     struct canonical *canonical = read->state;
@@ -571,6 +587,9 @@ static int canonical_move(struct store *store, struct read *read)
     struct event_id key = {.counter = chunk.header.first, .actor = chunk.header.actor};
     if (!has_chunk && canonical->open_count == 0) {
         read->done = true;
+        return 1;
+    }
+    if (stops_at_safe_point(read, has_chunk ? key : (struct event_id){.counter = UINT64_MAX})) {
         return 1;
     }
     if (!has_chunk || (canonical->open_count > 0 &&
@@ -676,6 +695,9 @@ static int canonical_reopen(struct read *read)
 static int canonical_begin_step(struct store *store, struct read *read)
 {
     struct canonical *canonical = read->state;
+    if (safe_search_begin_step(store, read)) {
+        return ERR_MEMORY;
+    }
     if (canonical == NULL) {
         return canonical_open(store, read);
     }

@@ -402,7 +402,8 @@ static int load_step(struct stream_load *load)
 int read_step_stream(struct store *store, struct read *read)
 {
     struct stream_load load;
-    if (!load_init(&load, store, read)) {
+    // The cache does not know where slots end.
+    if (read->safe.events_min > 0 || !load_init(&load, store, read)) {
         return read_step_canonical(store, read);
     }
     int err = load_step(&load);
