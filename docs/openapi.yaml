@@ -81,6 +81,12 @@ paths:
           in: query
           description: Only the event with the highest id of each namespace.
           schema: {type: boolean}
+        - name: safe-points
+          in: query
+          description: >-
+            A mark safe after about so many events, and whenever no more are waiting. Only for
+            application/x-ndjson, and not with latest or backwards.
+          schema: {type: integer, minimum: 1, maximum: 2147483647}
         - name: heartbeat
           in: query
           description: The time between heartbeats, from 100ms to 15s.
@@ -1536,12 +1542,13 @@ components:
         | end | the last line without follow. If it is missing, the answer was cut off |
         | caught-up | only new events follow |
         | heartbeat | comes by time, after thousands of events that did not match, and with follow after every 100 events or 64 KiB |
+        | safe | with safe-points: of each produce or transaction, all matching events have come, or none |
         | error | the node cannot go on, and the connection ends |
         | gone | a notice, with the fields of Gone |
       type: object
       required: [mark]
       properties:
-        mark: {type: string, enum: [end, caught-up, heartbeat, error, gone]}
+        mark: {type: string, enum: [end, caught-up, heartbeat, safe, error, gone]}
         cursor: *cursor
         mixed: *skipped
         remark: *string

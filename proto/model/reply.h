@@ -139,6 +139,7 @@ enum mark_kind {
     MARK_WAITING = 5,  // stable order waits; the mark's id names the member by its actor
     MARK_MOVED = 6,    // another node coordinates: what is in flight may come again
     MARK_GONE = 7,     // events that the subscription has not delivered may be removed or lost
+    MARK_SAFE = 8,     // the subscription is not inside any produce or slot
 };
 
 enum end_reason {

@@ -59,6 +59,7 @@ enum feature {
     FEATURE_ACCOUNTED = 1 << 5, // gets `accounted` and `replayed` in a subscription's messages
     FEATURE_TRANSACTIONS = 1 << 6, // a node that announces it knows the parts of step.h
     FEATURE_PROGRESS = 1 << 7,     // gets a PONG with id 0 while one of its frames arrives slowly
+    FEATURE_SAFE_POINTS = 1 << 8,  // a node that announces it accepts `safe_point_events`
     FEATURE_LAST_ID = 1 << 9,      // a node that announces it reads the last id of a produce
 };
 
@@ -174,8 +175,9 @@ struct request_subscribe {
     uint64_t
         number_min; // only numbered events from this number on, of one namespace; 0: all events
     bool is_latest; // skips events whose namespace has a matching event with a higher id
-    struct event_id before_id; // only events with a lower id; needs an end; none: no bound
-    struct bytes accounted;    // as it came with `start_cursor` (accounted.h); may be empty
+    struct event_id before_id;  // only events with a lower id; needs an end; none: no bound
+    struct bytes accounted;     // as it came with `start_cursor` (accounted.h); may be empty
+    uint32_t safe_point_events; // a MARK_SAFE after about so many events; 0: none
 };
 
 struct request_credit {

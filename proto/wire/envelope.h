@@ -38,6 +38,7 @@ enum subscribe_option {
     OPTION_BEFORE = 24,
     OPTION_RETRY_DELAY_MS = 25,
     OPTION_RETRY_DELAY_MAX_MS = 26,
+    OPTION_SAFE_POINTS = 27,
 };
 
 enum entry_kind {

@@ -183,6 +183,9 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
     case OPTION_NUMBER_MIN:
         subscribe->number_min = unpack_uint(unpack, UINT64_MAX, "lowest number");
         return;
+    case OPTION_SAFE_POINTS:
+        subscribe->safe_point_events = unpack_u32(unpack, "safe points");
+        return;
     case OPTION_LATEST:
         subscribe->is_latest = unpack_bool(unpack, "latest");
         return;
@@ -214,7 +217,7 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
 static bool unpack_option_key(struct unpack *unpack, uint32_t *seen, enum subscribe_option *out)
 {
     uint64_t option = unpack_uint(unpack, UINT64_MAX, "an option's key");
-    if (option < OPTION_FILTER || option > OPTION_RETRY_DELAY_MAX_MS) {
+    if (option < OPTION_FILTER || option > OPTION_SAFE_POINTS) {
         unknown_option(unpack); // unless it failed before
     } else if (*seen & 1u << option) {
         unpack_fail(unpack, ERR_INVALID, "an option", "is given twice");
@@ -229,26 +232,8 @@ static bool unpack_option_key(struct unpack *unpack, uint32_t *seen, enum subscr
 
 static void unpack_subscribe(struct unpack *unpack, struct request_subscribe *subscribe)
 {
+    *subscribe = (struct request_subscribe){.start = START_BEGINNING, .end = END_NEVER};
     envelope_unpack_after(unpack, &subscribe->after);
-    subscribe->entries_count = 0;
-    subscribe->start = START_BEGINNING;
-    subscribe->start_id = (struct event_id){0};
-    subscribe->start_cursor = (struct bytes){0};
-    subscribe->start_time_ms = 0;
-    subscribe->start_last = 0;
-    subscribe->end = END_NEVER;
-    subscribe->end_cursor = (struct bytes){0};
-    subscribe->limit = 0;
-    subscribe->credit_bytes = 0;
-    subscribe->heartbeat_ms = 0;
-    subscribe->is_stable_order = false;
-    subscribe->wants_marks = false;
-    subscribe->attributes_count = 0;
-    subscribe->timestamp_min_ms = 0;
-    subscribe->number_min = 0;
-    subscribe->is_latest = false;
-    subscribe->before_id = (struct event_id){0};
-    subscribe->accounted = (struct bytes){0};
     uint32_t seen = 0;
     enum subscribe_option option;
     for (uint32_t left = unpack_map(unpack, "options"); left > 0 && !unpack->err; left--) {
@@ -448,6 +433,7 @@ static bool unpack_definition_option(struct unpack *unpack, enum subscribe_optio
     case OPTION_MARKS:
     case OPTION_NUMBER_MIN:
     case OPTION_LATEST:
+    case OPTION_SAFE_POINTS:
     case OPTION_BEFORE:
     case OPTION_IN_FLIGHT:
     case OPTION_CREATE:

@@ -123,7 +123,7 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
                      subscribe->is_stable_order + subscribe->wants_marks +
                      (subscribe->attributes_count > 0) + (subscribe->timestamp_min_ms > 0) +
                      (subscribe->number_min > 0) + subscribe->is_latest +
-                     !event_id_is_none(subscribe->before_id);
+                     !event_id_is_none(subscribe->before_id) + (subscribe->safe_point_events > 0);
     pack_map(pack, count);
     if (subscribe->entries_count > 0) {
         pack_uint(pack, OPTION_FILTER);
@@ -159,6 +159,7 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
         pack_uint(pack, OPTION_BEFORE);
         envelope_pack_event_id(pack, subscribe->before_id);
     }
+    pack_number_option(pack, OPTION_SAFE_POINTS, subscribe->safe_point_events);
 }
 
 // Elements behind the events of a produce.

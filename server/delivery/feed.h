@@ -21,7 +21,8 @@ struct feed_reader {
     uint64_t match;            // the number of its next match
     struct list_node queue_link;
     struct list_node feed_link;
-    uint64_t idle_since; // the feed's `events_count`
+    uint64_t idle_since;    // the feed's `events_count`
+    bool seeks_produce_end; // its next item stops at the first end of a produce or slot
 };
 
 // The chunk that is being matched. That may take several turns.
@@ -136,6 +137,7 @@ void feed_remind(struct feed *feed, enum feed_wait wait);
 struct feed_item {
     struct block_part part; // with a reference for the caller; its block is NULL without events
     bool ends_slot;         // no transaction continues in a later item
+    bool ends_produce;      // no later item has a match of the same produce or slot; false: unknown
     uint64_t ordinal_next;  // after the item
     const struct version_vector *passed; // up to there; valid until the next call for this feed
 };

@@ -46,9 +46,25 @@ static bool is_large(const struct match *match)
     return is_whole(match) && match->chunk->header.plain_length > CHUNK_BODY_BYTES_CLOSE;
 }
 
-static int join_matches(struct feed *feed, const struct match_queue *queue, uint64_t first,
+// The chunks of a produce are adjacent in the feed, but its last chunk may have no match.
+static bool ends_produce(const struct match_queue *queue, uint64_t number)
+{
+    const struct live_chunk *chunk = match_queue_at(queue, number)->chunk;
+    const struct chunk_header *header = &chunk->header;
+    if (header->open == 0 || number + 1 == queue->end) {
+        return header->open == 0;
+    }
+    const struct live_chunk *next = match_queue_at(queue, number + 1)->chunk;
+    bool is_after_gap = next->before.first > chunk->before.ordinal;
+    return !is_after_gap && (next->header.actor != header->actor ||
+                             next->header.first > chunk_last(header) + header->open);
+}
+
+static int join_matches(struct feed *feed, const struct feed_reader *reader,
                         struct joined_matches *joined_out)
 {
+    const struct match_queue *queue = reader->queue;
+    const uint64_t first = reader->match;
     uint64_t ordinal = match_queue_at(queue, first)->chunk->before.ordinal;
     size_t bytes_max = joined_bytes_max(feed);
     uint32_t events = 0;
@@ -58,7 +74,8 @@ static int join_matches(struct feed *feed, const struct match_queue *queue, uint
         const struct match *match = match_queue_at(queue, end);
         bool is_after_gap = match->chunk->before.first > ordinal;
         if (end > first &&
-            (is_after_gap || is_large(match) || live_chunk_is_stale(match->chunk, feed->port))) {
+            (is_after_gap || is_large(match) || live_chunk_is_stale(match->chunk, feed->port) ||
+             (reader->seeks_produce_end && ends_produce(queue, end - 1)))) {
             break;
         }
         int err = live_chunk_append(match->chunk, match->positions, &feed->scratch.slices);
@@ -77,9 +94,11 @@ static int join_matches(struct feed *feed, const struct match_queue *queue, uint
 }
 
 // The block of the result has a reference for the caller.
-static int select_matches(struct feed *feed, struct match_queue *queue, uint64_t first,
+static int select_matches(struct feed *feed, const struct feed_reader *reader,
                           struct joined_matches *joined_out)
 {
+    struct match_queue *queue = reader->queue;
+    const uint64_t first = reader->match;
     const struct match *match = match_queue_at(queue, first);
     if (is_large(match) || (is_whole(match) && first + 1 == queue->end)) {
         int err = live_chunk_decode(match->chunk);
@@ -92,10 +111,10 @@ static int select_matches(struct feed *feed, struct match_queue *queue, uint64_t
     }
     struct joined_matches *kept = &queue->joined;
     if (!kept->block || kept->first != first || (kept->end < queue->end && !kept->is_full) ||
-        kept->gone_serial != store_port_gone_serial(feed->port)) {
+        kept->gone_serial != store_port_gone_serial(feed->port) || reader->seeks_produce_end) {
         block_unref(kept->block);
         kept->block = NULL;
-        int err = join_matches(feed, queue, first, kept);
+        int err = join_matches(feed, reader, kept);
         if (err) {
             return err;
         }
@@ -111,7 +130,7 @@ int feed_take_slices(struct feed *feed, const struct feed_reader *reader,
     struct match_queue *queue = reader->queue;
     assert(match_queue_at(queue, reader->match)->chunk->before.ordinal == reader->ordinal);
     struct joined_matches joined;
-    int err = select_matches(feed, queue, reader->match, &joined);
+    int err = select_matches(feed, reader, &joined);
     if (err) {
         return err;
     }
@@ -125,6 +144,7 @@ int feed_take_slices(struct feed *feed, const struct feed_reader *reader,
     *item_out = (struct feed_item){
         .part = block_part_whole(joined.block),
         .ends_slot = reaches_head && !feed->is_inside_slot,
+        .ends_produce = ends_produce(queue, joined.end - 1),
         .ordinal_next = last->before.ordinal + 1,
         .passed = &feed->passed,
     };
@@ -135,17 +155,17 @@ int feed_take_slices(struct feed *feed, const struct feed_reader *reader,
 
 // Takes over the reference. The item ends where chunks of users and of the system alternate, and
 // has no events if it covers the latter. ERR_MEMORY.
-static int take_published(struct feed *feed, struct shown_chunks chunks, uint64_t ordinal,
-                          struct feed_item *item_out)
+static int take_published(struct feed *feed, struct shown_chunks chunks,
+                          const struct feed_reader *reader, struct feed_item *item_out)
 {
     struct block *block = chunks.block;
     size_t offset = chunks.offset;
     struct feed_item item = {.part = {.block = block, .offset = offset},
-                             .ordinal_next = ordinal,
+                             .ordinal_next = reader->ordinal,
                              .passed = &feed->passed};
     bool is_system = false;
     version_vector_clear(&feed->passed);
-    while (offset < chunks.end) {
+    while (offset < chunks.end && !(item.ends_produce && reader->seeks_produce_end)) {
         struct chunk_header header;
         chunk_header_load(block->data + offset, &header);
         if (offset == chunks.offset) {
@@ -160,8 +180,9 @@ static int take_published(struct feed *feed, struct shown_chunks chunks, uint64_
         }
         item.part.events += header.count;
         item.ordinal_next++;
+        item.ends_produce = header.open == 0;
     }
-    assert(item.ordinal_next > ordinal);
+    assert(item.ordinal_next > reader->ordinal);
     item.part.length = offset - item.part.offset;
     if (is_system) {
         block_unref(block);
@@ -202,7 +223,7 @@ int feed_take_chunks(struct feed *feed, const struct feed_reader *reader,
     if (!next || next->before.ordinal != reader->ordinal || live_chunk_is_stale(next, feed->port)) {
         struct shown_chunks cached;
         return find_cached(feed, reader->ordinal, &cached)
-                   ? take_published(feed, cached, reader->ordinal, item_out)
+                   ? take_published(feed, cached, reader, item_out)
                    : FEED_NOT_CACHED;
     }
     if (next->source_end - next->source_offset <= SMALL_BLOCK_BYTES_MAX &&
@@ -211,7 +232,7 @@ int feed_take_chunks(struct feed *feed, const struct feed_reader *reader,
     }
     const struct shown_chunks chunks = {block_ref(next->source), next->source_offset,
                                         next->source_end};
-    return take_published(feed, chunks, reader->ordinal, item_out);
+    return take_published(feed, chunks, reader, item_out);
 }
 
 // --- Canonical order ---------------------------------------------------------------------------

@@ -31,7 +31,7 @@ enum {
     HEAD_BYTES_MAX = 512,        // of a message without its views: numbers, names, uuids
     SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
                       FEATURE_GONE | FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS |
-                      FEATURE_LAST_ID,
+                      FEATURE_SAFE_POINTS | FEATURE_LAST_ID,
 };
 
 static const char NOT_WEIR[] = "not the weir protocol";

@@ -135,6 +135,7 @@ unit_tests += {
       'session/service_produce',
       'session/service_query',
       'session/service_session',
+      'session/service_safe',
       'session/service_stable',
       'session/service_tails',
       'session/service_trims',

@@ -559,8 +559,17 @@ int http_read(struct http *http, struct http_request *asked)
         err = http_duration_read(http, &asked->target, "heartbeat", HEARTBEAT_MS_MIN,
                                  HTTP_HEARTBEAT_MS, &reading.options.heartbeat_ms);
     }
+    uint64_t safe_events = 0;
+    if (err == 0) {
+        err = http_number_read(http, &asked->target, "safe-points", 1, INT32_MAX, &safe_events);
+        request.subscribe.safe_point_events = (uint32_t)safe_events;
+    }
     if (err == 0) {
         err = read_request(&reading, asked);
+    }
+    if (err == 0 && safe_events > 0 &&
+        (reading.options.format != HTTP_NDJSON || reading.is_backwards)) {
+        err = refuse_read(&reading, "safe-points: read forwards, and accept application/x-ndjson");
     }
     if (err == 0 && reading.is_over) {
         http_answer(http, 204, NULL, (struct bytes){0});

@@ -222,7 +222,7 @@ static void put_gone(struct http_stream *stream, const struct gone_notice *notic
     }
 }
 
-enum place { PLACE_ON_THE_WAY, PLACE_CAUGHT_UP, PLACE_END };
+enum place { PLACE_ON_THE_WAY, PLACE_CAUGHT_UP, PLACE_END, PLACE_SAFE };
 
 static void put_mixed_keys(const struct http_stream *stream, struct json_writer *to)
 {
@@ -234,7 +234,7 @@ static void put_mixed_keys(const struct http_stream *stream, struct json_writer 
 
 static void put_place(struct http_stream *stream, enum place place, struct json_writer *to)
 {
-    static const char *const marks[] = {"heartbeat", "caught-up", "end"};
+    static const char *const marks[] = {"heartbeat", "caught-up", "end", "safe"};
     stream->events_since_cursor = 0;
     stream->bytes_since_cursor = 0;
     if (stream->options.format == HTTP_NDJSON) {
@@ -703,6 +703,8 @@ static void take_mark(struct http *http, const struct reply *reply)
     put_off_telling(http);
     if (kind == MARK_CAUGHT_UP && stream->options.is_followed) {
         put_place(stream, PLACE_CAUGHT_UP, &to);
+    } else if (kind == MARK_SAFE) {
+        put_place(stream, PLACE_SAFE, &to);
     } else if (kind == MARK_HEARTBEAT || (kind == MARK_PROGRESS && !has_round)) {
         put_place(stream, PLACE_ON_THE_WAY, &to);
     } else if (kind == MARK_GONE && !IS_PLANTED(PLANTED_GONE_LINE_DROPPED)) {

@@ -46,6 +46,9 @@ const char *subscribe_is_wrong(const struct session *session,
     if (subscribe->is_latest && (subscribe->start == START_LAST || subscribe->is_stable_order)) {
         return "the latest events cannot be combined with the last N events or with stable order";
     }
+    if (subscribe->is_latest && subscribe->safe_point_events > 0) {
+        return "the latest events have no safe points, because they leave out parts of produces";
+    }
     return NULL;
 }
 

@@ -1,6 +1,7 @@
 // The messages that a subscription sends. Their views point into the session, and are valid until
 // its next item.
 
+#include <assert.h>
 #include <inttypes.h>
 
 #include "proto/base/planted.h"
@@ -33,10 +34,20 @@ void subscription_deliver(struct subscription *subscription, const struct block_
     item_out->head.kind = block->kind == BLOCK_CHUNKS ? DELIVERY_CHUNKS : DELIVERY_SLICES;
     subscription->output.credit -= (int64_t)item_out->length;
     subscription->output.delivered += part->events;
+    assert(!subscription_is_due(subscription, DUE_SAFE));
+    subscription->output.is_safe = false;
     if (subscription->options.number_min > 0) {
         subscription_note_numbers(subscription, block);
     }
     note_sent(subscription);
+}
+
+void subscription_reach_safe_point(struct subscription *subscription)
+{
+    if (subscription_awaits_safe_point(subscription)) {
+        subscription->output.is_safe = true;
+        subscription->output.due |= DUE_SAFE;
+    }
 }
 
 static struct bytes encode_cursor(struct subscription *subscription)
@@ -135,6 +146,8 @@ void subscription_fill_mark(struct subscription *subscription, enum mark_kind ki
         item_out->head.mark.at = (struct event_id){.counter = subscription->frontier.round_counter,
                                                    .actor = subscription->frontier.waits_told};
         subscription_set_due(subscription, DUE_WAITING, false);
+    } else if (kind == MARK_SAFE) {
+        subscription_set_due(subscription, DUE_SAFE, false);
     }
     note_sent(subscription);
 }

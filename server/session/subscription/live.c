@@ -104,6 +104,8 @@ static bool deliver_item(struct subscription *subscription, struct feed_item *it
     }
     if (is_limited) {
         subscription_finish(subscription, END_REACHED);
+    } else if (item->ends_produce) {
+        subscription_reach_safe_point(subscription);
     }
     return part->block != NULL;
 }
@@ -112,7 +114,8 @@ static bool deliver_item(struct subscription *subscription, struct feed_item *it
 static bool make_item(struct subscription *subscription, struct feed_item *item_out)
 {
     struct feed *feed = feed_of(subscription);
-    const struct feed_reader *reader = &subscription->live.reader;
+    struct feed_reader *reader = &subscription->live.reader;
+    reader->seeks_produce_end = subscription_awaits_safe_point(subscription);
     enum feed_outlook outlook = look_ahead(subscription);
     if (outlook == FEED_NOTHING || (outlook != FEED_MATCH && !takes_chunks(subscription))) {
         return false;
@@ -130,7 +133,7 @@ bool subscription_take_live(struct subscription *subscription, struct session_it
     assert(subscription->live.state == LIVE_READY);
     struct feed_item item;
     for (unsigned i = 0; i < EMPTY_ITEMS_MAX && subscription->state == SUBSCRIPTION_LIVE; i++) {
-        if (!make_item(subscription, &item)) {
+        if (subscription_is_due(subscription, DUE_SAFE) || !make_item(subscription, &item)) {
             return false;
         }
         if (deliver_item(subscription, &item, item_out)) {
@@ -150,6 +153,7 @@ static void begin_reading(struct subscription *subscription)
     read_init(read, READ_CANONICAL);
     read->filter = subscription->options.is_everything ? NULL : filter_ref(subscription->filter);
     read->slices_only = subscription->options.slices_only;
+    read->safe.events_min = subscription->options.safe_point_events;
     subscription->live.ordinal_after_read = service->ordinal + 1;
     if (version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
         subscription_bound_upper(subscription) ||
@@ -180,6 +184,7 @@ static bool continue_reading(struct subscription *subscription)
     feed_move(&subscription->live.reader, subscription->live.ordinal_after_read);
     subscription_stop_reading(subscription);
     pass_events(subscription, &subscription->upper);
+    subscription_reach_safe_point(subscription);
     return subscription->state == SUBSCRIPTION_LIVE;
 }
 
@@ -202,6 +207,7 @@ static void wait_for_match(struct subscription *subscription)
         version_vector_includes(store_port_shown(service->port), &subscription->ahead)) {
         version_vector_deinit(&subscription->ahead); // all that it covers has passed by
     }
+    subscription_reach_safe_point(subscription);
     subscription_note_frontier(subscription);
 }
 

@@ -179,6 +179,7 @@ static void keep_step(struct subscription *subscription)
         step->block = read->block;
         step->passed = read->vector;
         step->gone_serial = read->view.hides_by;
+        step->is_safe = read->safe.is_reached;
         read->block = NULL;
         read->vector = passed;
         version_vector_clear(&read->vector);
@@ -187,6 +188,9 @@ static void keep_step(struct subscription *subscription)
         return;
     }
     subscription_pass(subscription, &read->vector);
+    if (read->safe.is_reached) {
+        subscription_reach_safe_point(subscription);
+    }
 }
 
 int subscription_keep_merged(struct subscription *subscription, struct block *block)
@@ -195,6 +199,7 @@ int subscription_keep_merged(struct subscription *subscription, struct block *bl
     struct subscription_step *step = &subscription->step;
     assert(!step->block && subscription->options.is_stable);
     step->block = block;
+    step->is_safe = false; // the end of the round brings the mark
     step->gone_serial = store_port_gone_serial(service->port);
     step->since = service->now;
     watch_idle(subscription);
@@ -355,6 +360,9 @@ bool subscription_take_step(struct subscription *subscription, struct session_it
     } else {
         subscription_pass(subscription, &step->passed);
     }
+    if (step->is_safe && !is_limited) {
+        subscription_reach_safe_point(subscription);
+    }
     if (is_limited ||
         (subscription->state == SUBSCRIPTION_LIVE && subscription_has_end(subscription))) {
         subscription_finish(subscription, END_REACHED);
@@ -400,6 +408,7 @@ int subscription_prepare_replay(struct subscription *subscription)
     read_deinit(read);
     read_init(read, subscription->latest ? READ_LATEST : READ_CANONICAL);
     read->slices_only = subscription->options.slices_only;
+    read->safe.events_min = subscription->options.safe_point_events;
     if (subscription->latest) {
         latest_reset(subscription->latest);
         read->latest = subscription->latest;
@@ -472,6 +481,7 @@ void subscription_replay(struct subscription *subscription)
     if (subscription->latest) {
         latest_end_reading(subscription->latest);
     }
+    subscription_reach_safe_point(subscription);
     if (!subscription->replay.has_caught_up) {
         subscription->output.due |= DUE_CAUGHT_UP;
     }

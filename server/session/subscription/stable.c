@@ -211,6 +211,10 @@ void subscription_round_done(struct subscription *subscription)
         subscription_finish(subscription, END_REACHED);
         return;
     }
+    // Rounds end between produces, but the start may lie inside a produce of a later round.
+    if (has_goal || subscription->output.delivered > 0) {
+        subscription_reach_safe_point(subscription);
+    }
     if (has_goal && !subscription->replay.has_caught_up) {
         subscription->replay.has_caught_up = true;
         subscription->output.due |= DUE_CAUGHT_UP;

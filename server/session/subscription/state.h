@@ -22,8 +22,9 @@ enum subscription_state {
 
 // The options of the request, besides the filter, the start and the end.
 struct subscription_options {
-    uint64_t number_min; // 0: plain events too
-    uint64_t limit;      // 0: none
+    uint64_t number_min;        // 0: plain events too
+    uint64_t limit;             // 0: none
+    uint32_t safe_point_events; // 0: it gets no MARK_SAFE
     bool is_everything;
     bool names_nothing; // the request: it gets all that its session may read
     bool slices_only;
@@ -52,6 +53,7 @@ struct subscription_step {
     struct block *block;          // NULL if no step waits; may be empty after a notice
     struct version_vector passed; // the cursor rises by it
     uint64_t gone_serial;         // no removal up to this serial forbids sending the block
+    bool is_safe;                 // it ends at a safe point
     struct instant since;         // when it came
     struct timer idle;            // drops it when nobody takes it
 };
@@ -127,6 +129,7 @@ enum due_message {
     DUE_WAITING = 1 << 5,
     DUE_PROGRESS = 1 << 6,
     DUE_HEARTBEAT = 1 << 7,
+    DUE_SAFE = 1 << 8,
 };
 
 struct subscription_output {
@@ -136,6 +139,7 @@ struct subscription_output {
     uint64_t passed;
     uint64_t passed_told;
     bool has_skipped_plain; // a read by number
+    bool is_safe;           // no event has followed the last safe point
     struct instant last_sent;
     struct duration heartbeat_every;
     struct timer heartbeat;

@@ -283,6 +283,10 @@ static bool take_item(struct subscription *subscription, struct session_item *it
         subscription_fill_subscribed(subscription, item_out);
         return true;
     }
+    if (subscription_is_due(subscription, DUE_SAFE)) {
+        subscription_fill_mark(subscription, MARK_SAFE, item_out);
+        return true;
+    }
     if (subscription_is_due(subscription, DUE_CAUGHT_UP)) {
         subscription_set_due(subscription, DUE_CAUGHT_UP, false);
         subscription_fill_mark(subscription, MARK_CAUGHT_UP, item_out);
@@ -349,7 +353,7 @@ bool subscription_take(struct subscription *subscription, struct session_item *i
 static bool has_item(const struct subscription *subscription)
 {
     if (subscription->state == SUBSCRIPTION_OVER ||
-        subscription_is_due(subscription, DUE_SUBSCRIBED | DUE_CAUGHT_UP | DUE_GONE)) {
+        subscription_is_due(subscription, DUE_SUBSCRIBED | DUE_CAUGHT_UP | DUE_GONE | DUE_SAFE)) {
         return true;
     }
     if (subscription_is_due(subscription, DUE_FRONTIER | DUE_WAITING)) {
@@ -485,6 +489,7 @@ static struct subscription *subscription_new(struct session *session, uint64_t i
     subscription->end.kind = subscribe->end;
     subscription->end.before_id = subscribe->before_id;
     subscription->options.limit = subscribe->limit;
+    subscription->options.safe_point_events = subscribe->safe_point_events;
     subscription->options.names_nothing = subscribe->entries_count == 0;
     subscription->options.is_stable = subscribe->is_stable_order;
     subscription->options.wants_marks = subscribe->wants_marks;

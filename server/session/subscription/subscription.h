@@ -92,10 +92,18 @@ static inline bool subscription_has_limit(const struct subscription *subscriptio
            subscription->output.delivered >= subscription->options.limit;
 }
 
+static inline bool subscription_awaits_safe_point(const struct subscription *subscription)
+{
+    return subscription->options.safe_point_events > 0 && !subscription->output.is_safe;
+}
+
 // items
 void subscription_fill_subscribed(struct subscription *subscription, struct session_item *item_out);
 void subscription_fill_mark(struct subscription *subscription, enum mark_kind kind,
                             struct session_item *item_out);
+// Notes that the subscription is not inside any produce. A mark is then due, if the client needs
+// it.
+void subscription_reach_safe_point(struct subscription *subscription);
 // Whether the client's cursor needs the end of this round to pass the removed events in it.
 bool subscription_must_tell_round(const struct subscription *subscription);
 // Fills the MARK_GONE that is due. ERR_MEMORY.

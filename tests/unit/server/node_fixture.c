@@ -272,6 +272,9 @@ static void record_mark(struct stream *stream, const struct reply *head)
     case MARK_GONE:
         record_gone(stream, &head->mark.gone);
         break;
+    case MARK_SAFE:
+        ck_abort_msg("it has not asked for safe points");
+        break;
     case MARK_MOVED:
         ck_abort_msg("a subscription does not move");
     }

@@ -116,6 +116,7 @@ const struct expected_request EXPECTED_REQUESTS[] = {
     {"cluster-status", {REQUEST_CLUSTER, 20, .cluster = {CLUSTER_STATUS}}},
     {"cluster-lost", {REQUEST_CLUSTER, 21, .cluster = {CLUSTER_LOST, 2, 900, 963, false}}},
     {"cluster-retire", {REQUEST_CLUSTER, 22, .cluster = {CLUSTER_RETIRE, 2, 0, 0, true}}},
+    {"subscribe-safe-points", {REQUEST_SUBSCRIBE, 23, .subscribe = {.safe_point_events = 100}}},
     {"subscribe-marks", {REQUEST_SUBSCRIBE, 23, .subscribe = {.wants_marks = true}}},
     {"subscribe-conditions",
      {REQUEST_SUBSCRIBE, 11,

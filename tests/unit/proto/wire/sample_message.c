@@ -85,6 +85,7 @@ static void sample_subscribe(struct sample *sample, struct request_subscribe *su
     subscribe->heartbeat_ms = number32(sample);
     subscribe->is_stable_order = toss(sample);
     subscribe->wants_marks = toss(sample);
+    subscribe->safe_point_events = toss(sample) ? 1000 : 0;
     subscribe->attributes_count = (uint32_t)random_below(&sample->random, 4);
     if (random_below(&sample->random, 16) == 0) {
         subscribe->attributes_count = ATTRIBUTE_MATCHES_MAX;
