@@ -10,6 +10,8 @@
 #include "proto/model/glob.h"
 #include "proto/model/resume_cursor.h"
 
+enum { OPEN_PRODUCE_WAIT_MS = 20000 };
+
 // Appends what has been made room for.
 static struct bytes keep(struct buffer *texts, struct bytes bytes)
 {
@@ -198,6 +200,8 @@ static int fill(struct standing *standing, const struct weir_subscribe_options *
     request->before_id =
         (struct event_id){.counter = options->before_id.counter, .actor = options->before_id.actor};
     request->is_latest = options->is_latest;
+    request->safe_point_events =
+        options->safe_point_events < UINT32_MAX ? (uint32_t)options->safe_point_events : UINT32_MAX;
     request->end = (enum end_kind)options->stop;
     request->credit_bytes = options->credit_bytes;
     request->heartbeat_ms = options->heartbeat_ms;
@@ -264,6 +268,11 @@ void standing_free(struct standing *standing)
     }
 }
 
+bool standing_has_safe_points(const struct standing *standing, const struct core *core)
+{
+    return standing->request.safe_point_events > 0 && core_has_safe_points(core);
+}
+
 int standing_begin(struct standing *standing, struct core *core)
 {
     if (standing->attachment) {
@@ -285,6 +294,13 @@ int standing_begin(struct standing *standing, struct core *core)
     request.subscribe.accounted = buffer_bytes(&standing->accounted);
     if (standing->has_begun) {
         request.subscribe.after = (struct request_after){0};
+    }
+    if (!standing_has_safe_points(standing, core)) {
+        request.subscribe.safe_point_events = 0;
+    } else if (standing->delivered > standing->safe_count) {
+        // A node that lacks a produce cannot know that the cursor is inside it.
+        request.subscribe.after =
+            (struct request_after){request.subscribe.start_cursor, OPEN_PRODUCE_WAIT_MS};
     }
     if (standing->limit > 0) {
         request.subscribe.limit = standing->limit - standing->delivered;

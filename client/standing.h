@@ -24,6 +24,7 @@ struct standing {
     struct buffer held;    // where the first node that served it ended, as a cursor
     bool has_begun;        // a node has served it: `after` was held
     uint64_t delivered;    // events
+    uint64_t safe_count;   // `delivered` at the last safe point
     uint64_t limit;        // 0: none
     bool is_stopping;      // the program wants no more
     bool is_over;          // its end was handed out, or needs to be
@@ -51,6 +52,9 @@ int standing_begin(struct standing *standing, struct core *core) MUST_CHECK;
 // The core that serves it is going away, or has ended it: keeps its cursor. ERR_MEMORY: the core's
 // is all there is.
 int standing_leave(struct standing *standing) MUST_CHECK;
+
+// Whether it asks for safe points, and this node sends them.
+bool standing_has_safe_points(const struct standing *standing, const struct core *core);
 
 // Its cursor now; NULL: not known.
 const struct version_vector *standing_cursor(struct standing *standing);

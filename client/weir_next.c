@@ -253,13 +253,16 @@ static int hand_out_end(struct weir *weir, struct standing *standing)
     return 0;
 }
 
-static int on_mark(struct weir *weir, const struct standing *standing, const struct reply *reply)
+static int on_mark(struct weir *weir, struct standing *standing, const struct reply *reply)
 {
     weir->mark = (struct weir_mark){
         .kind = (enum weir_mark_kind)reply->mark.kind,
         .passed = reply->mark.passed,
         .at = {.counter = reply->mark.at.counter, .actor = reply->mark.at.actor},
     };
+    if (reply->mark.kind == MARK_SAFE) {
+        standing->safe_count = standing->delivered;
+    }
     if (reply->mark.kind == MARK_GONE) {
         int err = result_view_gone(&reply->mark.gone, &weir->gone_text, &weir->gone);
         if (err != 0) {
@@ -283,6 +286,7 @@ static int on_subscribed(struct weir *weir, const struct standing *standing, str
     }
     hand_out(weir, WEIR_NOTICE_SUBSCRIBED, standing);
     weir->notice.reads = reads.length > 0 ? (const char *)weir->reads.data : NULL;
+    weir->notice.has_safe_points = standing_has_safe_points(standing, standing->core);
     return 0;
 }
 

@@ -63,7 +63,8 @@ int core_new(const struct core_config *config, struct instant now, struct core *
                   .client_name = bytes_of_text(config->name ? config->name : "libweir"),
                   .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
                               FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS |
-                              FEATURE_LAST_ID | (config->continues_on_gone ? FEATURE_GONE : 0),
+                              FEATURE_SAFE_POINTS | FEATURE_LAST_ID |
+                              (config->continues_on_gone ? FEATURE_GONE : 0),
                   .token = config->token},
     };
     int err =
@@ -209,6 +210,11 @@ bool core_has_transactions(const struct core *core)
 bool core_reads_last_id(const struct core *core)
 {
     return (core->features & FEATURE_LAST_ID) != 0;
+}
+
+bool core_has_safe_points(const struct core *core)
+{
+    return (core->features & FEATURE_SAFE_POINTS) != 0;
 }
 
 uint64_t core_data_bytes_max(const struct core *core)

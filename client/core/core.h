@@ -104,6 +104,7 @@ uint64_t core_data_bytes_max(const struct core *core);
 
 // Whether the node has announced them in its hello.
 bool core_has_transactions(const struct core *core);
+bool core_has_safe_points(const struct core *core);
 
 // Whether a produce may have a last id. Older nodes refuse a transaction that has one.
 bool core_reads_last_id(const struct core *core);

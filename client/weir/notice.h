@@ -44,6 +44,8 @@ enum weir_mark_kind {
     WEIR_MARK_MOVED = 6,    // another node coordinates the durable subscription now: events in
                             // flight may be delivered again
     WEIR_MARK_GONE = 7,     // events may be missing: see `gone`; only with WEIR_ON_GONE_CONTINUE
+    WEIR_MARK_SAFE = 8,     // of each produce or transaction, all matching events have been handed
+                            // out, or none; only with `safe_point_events`
 };
 
 struct weir_mark {
@@ -111,8 +113,9 @@ struct weir_notice {
     const struct weir_result *result; // RESULT
     const struct weir_attached *attached;
     const struct weir_acked *acked;
-    const char *reads; // SUBSCRIBED, if the options have no pattern or name: what the token may
-                       // read, one of these per line; NULL: all events
+    const char *reads;    // SUBSCRIBED, if the options have no pattern or name: what the token may
+                          // read, one of these per line; NULL: all events
+    bool has_safe_points; // SUBSCRIBED: WEIR_MARK_SAFE will come; nodes up to 1.1.0 send none
 };
 
 // Takes the next notice. WEIR_NOTHING: go on with the connection. Negative: the client has ended

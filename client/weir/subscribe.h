@@ -78,6 +78,10 @@ struct weir_subscribe_options {
     // each new event whose id is higher still. Set it again when you resume from a cursor; the node
     // then waits until it has that cursor. Not with WEIR_START_LAST or WEIR_ORDER_STABLE.
     bool is_latest;
+    // Asks for WEIR_MARK_SAFE after about so many events, and whenever no more are waiting; 0: no
+    // such marks. Not with `is_latest`. A node that takes over between two safe points must get the
+    // events that were handed out within 20 s, or the subscription ends with WEIR_ERR_TIMEOUT.
+    uint64_t safe_point_events;
 };
 
 // Events of these names, up to this cursor, were removed or lost.
