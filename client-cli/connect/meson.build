@@ -7,6 +7,7 @@ connect_sources = files(
   'missing.c',
   'outage_report.c',
   'outbound.c',
+  'outbound_batch.c',
   'outbox.c',
   'parameters.c',
   'position.c',

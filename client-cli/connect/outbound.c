@@ -4,6 +4,10 @@
 // cursor. So if the sink refuses an event, the loop reads again from the stored position, in
 // smaller batches, until that event is alone.
 //
+// A projection commits only at the subscription's safe points. If a batch is full before the next
+// one, its transaction stays open for further batches, and any failure rolls all of them back. The
+// search for a refused event then ends at the last safe point before it.
+//
 // The bookmark advances only just after the position was written or read. Otherwise an idle process
 // could move it past events that a rebuild, or a restored database, needs again.
 
@@ -13,6 +17,7 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/views.h"
+#include "client-cli/connect/outbound_batch.h"
 #include "client-cli/connect/sink.h"
 #include "client-cli/link/link_scan.h"
 #include "proto/base/hash.h"
@@ -23,21 +28,18 @@ enum {
     STABLE_WAIT_MS = 10000,   // a longer wait for a member is reported
     PASSED_EVENTS_MAX = 4096, // so many events of other namespaces are worth a new position
     START_OVER_TRIES = 100,
+    SAFE_POINTS_PER_BATCH = 4,
     DEFINITION_HALTED = 0, // replaces the hash in a position that was ahead of its cluster
-};
-
-struct batch {
-    struct weir_event *events; // room for RUN_BATCH_EVENTS_MAX
-    size_t count;
-    struct buffer arena; // the name, data and attributes of each event
 };
 
 // The state of one subscription.
 struct reading {
     bool has_ended;
-    bool needs_position; // even without events
-    bool needs_bookmark; // likewise: events of LINK_FOLDER, for example, count as its lag
-    uint64_t passed;     // as in struct weir_mark, when that last called for a position
+    bool awaits_safe_point;
+    bool has_all_safe_points; // which is slower
+    bool needs_position;      // even without events
+    bool needs_bookmark;      // likewise: events of LINK_FOLDER, for example, count as its lag
+    uint64_t passed;          // as in struct weir_mark, when that last called for a position
     struct instant recheck_at;
     struct weir_id awaited; // by stable order; zeros: nothing
     struct instant overdue_at;
@@ -51,7 +53,7 @@ struct outbound {
     size_t limit;                     // of a batch's events; lowered by a misfit
     uint64_t gone_hash;               // of the last notice that was printed
     struct instant refresh_at;
-    struct batch batch;
+    struct outbound_batch batch;
 
     // During an attempt.
     struct sink *sink;
@@ -70,33 +72,9 @@ static const char *start_over_advice(const struct outbound *out)
                               : "--reset starts over, and may send duplicates";
 }
 
-// --- Batches -----------------------------------------------------------------------------------
-
-static int batch_add(struct batch *batch, const struct weir_event *event)
+static bool is_near_misfit(const struct outbound *out)
 {
-    assert(batch->count < RUN_BATCH_EVENTS_MAX);
-    if (buffer_append(&batch->arena, bytes_from(event->name)) != 0 ||
-        buffer_append(&batch->arena, bytes_from(event->data)) != 0 ||
-        buffer_append(&batch->arena, bytes_from(event->attributes)) != 0) {
-        return ERR_MEMORY;
-    }
-    batch->events[batch->count++] = *event;
-    return 0;
-}
-
-// Points the events into the arena, which may have moved while it grew.
-static void batch_seal(struct batch *batch)
-{
-    const uint8_t *at = batch->arena.data;
-    for (size_t i = 0; i < batch->count; i++) {
-        struct weir_event *event = &batch->events[i];
-        event->name.data = at;
-        at += event->name.length;
-        event->data.data = at;
-        at += event->data.length;
-        event->attributes.data = at;
-        at += event->attributes.length;
-    }
+    return out->limit < RUN_BATCH_EVENTS_MAX;
 }
 
 // --- The position ------------------------------------------------------------------------------
@@ -150,7 +128,7 @@ static enum run_outcome store_batch(struct outbound *out, struct sink_batch *bat
     batch->refused = SIZE_MAX;
     enum run_outcome outcome = out->sink->write(out->sink, batch);
     batch->next = NULL;
-    bool blames_event = outcome == RUN_MISFIT && batch->count > 0;
+    bool blames_event = outcome == RUN_MISFIT && (batch->count > 0 || batch->continues);
     if (outcome == RUN_OK && batch->receipt.length > 0) {
         next.receipt = strndup((const char *)batch->receipt.data, batch->receipt.length);
         outcome = run_check_node(out->run, next.receipt ? 0 : ERR_MEMORY);
@@ -238,6 +216,12 @@ static enum run_outcome read_from_position(struct outbound *out)
     options.has_marks = options.order == WEIR_ORDER_STABLE;
     out->reading =
         (struct reading){.recheck_at = instant_add(clock_now(), duration_ms(RUN_RECHECK_MS))};
+    if (is_projection(out)) {
+        out->reading.has_all_safe_points = is_near_misfit(out);
+        options.safe_point_events =
+            is_near_misfit(out) ? 1 : out->sink->events_max / SAFE_POINTS_PER_BATCH;
+    }
+    outbound_batch_clear(&out->batch);
     return replace_subscription(out->run, options);
 }
 
@@ -497,6 +481,8 @@ static void take_mark(struct reading *reading, const struct weir_mark *mark)
 {
     if (mark->kind == WEIR_MARK_CAUGHT_UP) {
         reading->recheck_at = clock_now();
+    } else if (mark->kind == WEIR_MARK_SAFE) {
+        reading->awaits_safe_point = false;
     } else if (mark->kind == WEIR_MARK_WAITING) {
         if (event_id_compare(id_from(mark->at), id_from(reading->awaited)) != 0) {
             reading->overdue_at = instant_add(clock_now(), duration_ms(STABLE_WAIT_MS));
@@ -518,7 +504,8 @@ static enum run_outcome take_notice(struct outbound *out, const struct weir_noti
         const struct weir_event *event = notice->event;
         reading->awaited = (struct weir_id){0};
         if (!link_folder_has(event->name.data, event->name.length)) {
-            return run_check_node(out->run, batch_add(&out->batch, event));
+            reading->awaits_safe_point = out->run->node.has_safe_points;
+            return run_check_node(out->run, outbound_batch_add(&out->batch, event));
         }
         reading->needs_bookmark = true;
     } else if (tells_of_loss(notice)) {
@@ -527,24 +514,35 @@ static enum run_outcome take_notice(struct outbound *out, const struct weir_noti
         take_mark(reading, notice->mark);
     } else if (notice->kind == WEIR_NOTICE_END) {
         reading->has_ended = true;
+        reading->awaits_safe_point = false; // the goal was the end of a log, so it cuts no produce
     }
     return RUN_OK;
 }
 
-static bool wants_more(const struct outbound *out)
+// To skip a single event, the search for it must cut its produce.
+static bool may_commit(const struct outbound *out)
 {
-    const struct batch *batch = &out->batch;
-    return !out->reading.has_ended && batch->count < out->limit &&
-           batch->count < out->sink->events_max && batch->arena.length < RUN_BATCH_BYTES;
+    return !out->reading.awaits_safe_point ||
+           (out->run->options->skips_misfits && is_near_misfit(out) &&
+            outbound_batch_total(&out->batch) >= out->limit);
 }
 
-// Waits for the first notice, and then takes only those that have arrived.
+static bool wants_more(const struct outbound *out)
+{
+    const struct outbound_batch *batch = &out->batch;
+    if (out->reading.has_ended || (batch->earlier.count > 0 && may_commit(out))) {
+        return false;
+    }
+    return batch->count < out->limit && batch->count < out->sink->events_max &&
+           batch->arena.length < RUN_BATCH_BYTES;
+}
+
+// Waits for the first notice, and then takes only those that have arrived, up to a safe point.
 static enum run_outcome collect_batch(struct outbound *out, const char **cursor_out)
 {
     struct connect_run *run = out->run;
-    out->batch.count = 0;
-    buffer_clear(&out->batch.arena);
-    struct instant until = instant_add(clock_now(), duration_ms(IDLE_MS));
+    const struct instant idle_at = instant_add(clock_now(), duration_ms(IDLE_MS));
+    struct instant until = idle_at;
     for (size_t taken = 0; taken < RUN_BATCH_EVENTS_MAX && wants_more(out); taken++) {
         const struct weir_notice *notice;
         int result =
@@ -557,9 +555,9 @@ static enum run_outcome collect_batch(struct outbound *out, const char **cursor_
         if (outcome != RUN_OK) {
             return outcome;
         }
-        until = (struct instant){0};
+        until = may_commit(out) ? (struct instant){0} : idle_at;
     }
-    batch_seal(&out->batch);
+    outbound_batch_seal(&out->batch);
     return run_check_node(run, link_end_read_cursor(&run->node, cursor_out));
 }
 
@@ -584,25 +582,34 @@ static enum run_outcome await_rival(struct outbound *out)
 
 static enum run_outcome finish_batch(struct outbound *out, struct run_counts counts)
 {
-    out->reading.needs_position = false;
+    out->reading.needs_position = out->reading.awaits_safe_point = false;
     run_note_stored(out->run, counts);
-    return run_advance(out->run, out->batch.count > 0 ? out->position.cursor : NULL);
+    outbound_batch_clear(&out->batch);
+    bool had_events = counts.stored + counts.ignored + counts.misfits > 0;
+    return run_advance(out->run, had_events ? out->position.cursor : NULL);
+}
+
+// A transaction goes on beyond the limit to a safe point, so the limit must fall with each try.
+static size_t limit_after_misfit(const struct outbound *out, size_t refused)
+{
+    const struct outbound_batch *batch = &out->batch;
+    size_t fitting =
+        refused < batch->count ? batch->earlier.count + refused : outbound_batch_total(batch) / 2;
+    size_t limit = fitting < out->limit ? fitting : out->limit / 2;
+    return limit > 0 ? limit : 1;
 }
 
 static enum run_outcome handle_misfit(struct outbound *out, size_t refused, const char *cursor)
 {
     struct connect_run *run = out->run;
-    if (out->batch.count > 1) {
-        size_t fitting = refused < out->batch.count ? refused : out->batch.count / 2;
-        out->limit = fitting > 0 ? fitting : 1;
+    if (outbound_batch_total(&out->batch) > 1 && out->limit > 1) {
+        out->limit = limit_after_misfit(out, refused);
         return read_from_position(out);
     }
+    assert(outbound_batch_total(&out->batch) == 1 || !run->options->skips_misfits);
     out->limit = 1;
-    const struct weir_event *event = &out->batch.events[0];
-    char id[WEIR_ID_TEXT_SIZE];
-    weir_id_format(event->id, id);
-    run_fail(run, RUN_MISFIT, "event %s of %.*s was refused: %s", id, (int)event->name.length,
-             (const char *)event->name.data, run->failure);
+    bool is_single = out->batch.count == 1 && !may_commit(out); // so no commit has failed
+    outbound_batch_blame(&out->batch, is_single ? 0 : refused, run);
     if (!run->options->skips_misfits) {
         return run_fail(run, RUN_MISFIT, "%s. Remove the cause, or use --on-misfit skip",
                         run->failure);
@@ -612,14 +619,26 @@ static enum run_outcome handle_misfit(struct outbound *out, size_t refused, cons
     return outcome == RUN_OK ? finish_batch(out, (struct run_counts){.misfits = 1}) : outcome;
 }
 
+// Writes the batch into a transaction that stays open.
+static enum run_outcome stage_batch(struct outbound *out, struct sink_batch *batch)
+{
+    assert(is_projection(out));
+    batch->stays_open = true;
+    batch->previous = batch->next = &out->position;
+    batch->refused = SIZE_MAX;
+    return out->sink->write(out->sink, batch);
+}
+
 static enum run_outcome write_batch(struct outbound *out, const char *cursor)
 {
-    enum run_outcome outcome = out->run->has_rival ? await_rival(out) : RUN_OK;
+    bool continues = out->batch.earlier.count > 0;
+    enum run_outcome outcome = out->run->has_rival && !continues ? await_rival(out) : RUN_OK;
     if (outcome != RUN_OK) {
         return outcome;
     }
-    struct sink_batch batch = {.events = out->batch.events, .count = out->batch.count};
-    outcome = store_batch(out, &batch, cursor);
+    struct sink_batch batch = {
+        .events = out->batch.events, .count = out->batch.count, .continues = continues};
+    outcome = may_commit(out) ? store_batch(out, &batch, cursor) : stage_batch(out, &batch);
     if (outcome == RUN_MISFIT) {
         return handle_misfit(out, batch.refused, cursor);
     }
@@ -631,11 +650,16 @@ static enum run_outcome write_batch(struct outbound *out, const char *cursor)
         return outcome;
     }
     assert(batch.ignored <= batch.count);
-    if (out->limit < RUN_BATCH_EVENTS_MAX) {
-        out->limit *= 2;
+    outbound_batch_carry(&out->batch, batch.ignored);
+    if (batch.stays_open) {
+        return RUN_OK;
     }
+    if (is_near_misfit(out)) {
+        out->limit = out->limit < RUN_BATCH_EVENTS_MAX / 2 ? out->limit * 2 : RUN_BATCH_EVENTS_MAX;
+    }
+    const struct uncommitted *all = &out->batch.earlier;
     return finish_batch(
-        out, (struct run_counts){.stored = batch.count - batch.ignored, .ignored = batch.ignored});
+        out, (struct run_counts){.stored = all->count - all->ignored, .ignored = all->ignored});
 }
 
 // --- Idling ------------------------------------------------------------------------------------
@@ -715,7 +739,12 @@ static enum run_outcome attempt_outbound(struct outbound *out)
         const char *cursor = "@";
         outcome = collect_batch(out, &cursor);
         if (outcome == RUN_OK) {
-            outcome = out->batch.count > 0 ? write_batch(out, cursor) : handle_idle(out, cursor);
+            bool is_idle = outbound_batch_total(&out->batch) == 0;
+            outcome = is_idle ? handle_idle(out, cursor) : write_batch(out, cursor);
+        }
+        if (outcome == RUN_OK && out->reading.has_all_safe_points && !is_near_misfit(out) &&
+            !out->reading.has_ended) {
+            outcome = read_from_position(out);
         }
     }
     out->sink->disconnect(out->sink);

@@ -1,6 +1,7 @@
-// The sink of `weir project`. Each batch is one transaction, which first moves the projection's row
-// in weir_positions by compare-and-set. That locks out other processes, and applies each event
-// exactly once. A rebuild is such a transaction too, so a mistake in the new SQL destroys nothing.
+// The sink of `weir project`. Each transaction first updates the projection's row in weir_positions
+// by compare-and-set. That locks out other processes, and applies each event exactly once. If a
+// transaction has several batches, the first only locks the row, and the last moves it. A rebuild
+// is such a transaction too, so a mistake in the new SQL destroys nothing.
 //
 // weir_progress repeats the cursor in a form that SQL can compare with an id. weir_tables records
 // which projection fills a table, since a rebuild may drop only its own tables.
@@ -403,7 +404,7 @@ static enum run_outcome move_position(struct projection *projection, const struc
                        "ON CONFLICT DO NOTHING RETURNING name",
                        TEXTS(name, version, definition, owner, next->cluster, next->cursor), moved);
     } else {
-        bool is_idle = batch->count == 0 && !begins_anew(batch);
+        bool is_idle = batch->count == 0 && !batch->continues && !begins_anew(batch);
         outcome =
             query_word(projection,
                        "UPDATE weir_positions "
@@ -477,8 +478,11 @@ static enum run_outcome prepare_statements(struct projection *projection)
 static enum run_outcome begin_batch(struct projection *projection, const struct sink_batch *batch)
 {
     const struct dialect *dialect = projection->dialect;
-    enum run_outcome outcome = execute_script(
-        projection, "%s", batch->starts_over ? dialect->begin_alone : dialect->begin);
+    if (batch->continues && batch->stays_open) {
+        return RUN_OK;
+    }
+    const char *begin = batch->starts_over ? dialect->begin_alone : dialect->begin;
+    enum run_outcome outcome = batch->continues ? RUN_OK : execute_script(projection, "%s", begin);
     if (outcome == RUN_OK && batch->starts_over) {
         outcome = create_own_tables(projection);
     }
@@ -496,7 +500,7 @@ static enum run_outcome begin_batch(struct projection *projection, const struct 
                             projection->run->failure);
         }
     }
-    if (outcome == RUN_OK) {
+    if (outcome == RUN_OK && !batch->stays_open) {
         outcome = store_progress(projection, batch);
     }
     return outcome == RUN_MISFIT ? RUN_STOP : outcome; // no event is to blame
@@ -577,10 +581,10 @@ static enum run_outcome projection_write(struct sink *sink, struct sink_batch *b
     if (outcome == RUN_MISFIT && batch->refused == SIZE_MAX) {
         batch->refused = database->refused_tag;
     }
-    if (outcome == RUN_OK) {
+    if (outcome == RUN_OK && !batch->stays_open) {
         outcome = database->script(database, "COMMIT");
     }
-    if (outcome == RUN_MISFIT && batch->count == 0) {
+    if (outcome == RUN_MISFIT && batch->count == 0 && !batch->continues) {
         return RUN_STOP; // the setup has violated a deferred constraint
     }
     if (outcome != RUN_MISFIT && outcome != RUN_CONFLICT) {

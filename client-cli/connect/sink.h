@@ -14,6 +14,10 @@ struct sink_batch {
     const struct connect_position *next;
     bool starts_over; // a first run or a rebuild, without events: set the tables up
 
+    // Only for a sink with `load`, whose transaction may span several batches.
+    bool continues;  // the previous batch has left the transaction open
+    bool stays_open; // nothing is committed, and `next` is `previous`
+
     // Set by the sink.
     size_t ignored; // other types, and echoes; starts as 0
     size_t refused; // RUN_MISFIT: the index of the first such event; starts as SIZE_MAX, unknown
@@ -39,6 +43,7 @@ struct sink {
     // Returns RUN_OK when all events are durable. With `load`, it is one transaction that first
     // replaces `previous` with `next`, comparing version and cursor. Without it, any of the events
     // may have arrived despite a failure. The loop adds the event's id to a misfit's reason.
+    // RUN_MISFIT and RUN_CONFLICT also undo the earlier batches of an open transaction.
     enum run_outcome (*write)(struct sink *sink, struct sink_batch *batch);
 
     // Optional. Called about once a second without events, for heartbeats.

@@ -387,6 +387,7 @@ int link_end_subscribe(struct link_end *end, struct weir_subscribe_options optio
     while (outcome == 0 && (!notice || notice->kind != WEIR_NOTICE_SUBSCRIBED)) {
         outcome = link_end_next_notice(end, until, &notice);
     }
+    end->has_safe_points = outcome == 0 && notice->has_safe_points;
     return outcome == WEIR_LATE
                ? link_end_fail(end, ERR_TIMEOUT, "the node has not answered in time")
                : outcome;

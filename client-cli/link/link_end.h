@@ -14,6 +14,7 @@ struct link_end {
 
     struct weir *weir;     // NULL: closed
     uint64_t subscription; // 0: it has none
+    bool has_safe_points;  // the subscription gets WEIR_MARK_SAFE
     struct copier_cluster cluster;
     char *seals[COPIER_FORMER_MAX]; // owns those of `cluster`
     struct version_vector held;     // by the node, at the last link_end_read_newest

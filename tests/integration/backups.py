@@ -1,5 +1,6 @@
 """Backups that have points: followers, their objects, and the events that a point restores."""
 
+import contextlib
 import ctypes
 import datetime
 import json
@@ -41,8 +42,9 @@ class Relay:
                     others[ready].sendall(data)
                     self.limit -= len(data) if ready is node else 0
             self.is_silent.set()
-            while not self.closes and client.recv(65536):
-                pass
+            with contextlib.suppress(ConnectionResetError):
+                while not self.closes and client.recv(65536):
+                    pass
 
 
 def administrator(node):

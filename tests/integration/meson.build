@@ -36,6 +36,7 @@ integration_tests = {
   'connect_outbound': 400,
   'connect_postgres': 600,
   'connect_projection': 180,
+  'safe_points': 300,
   'connect_webhook': 300,
   'connect_usage': 180,
   'connectors_page': 300,

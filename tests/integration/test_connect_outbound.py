@@ -118,7 +118,7 @@ def a_misfit_is_named_and_skipped_only_on_request(folder: str) -> None:
     node = Server(folder)
     projection = Projection(folder, node)
     lines = ["bad" if i in (100, 101, 200, 299) else str(i) for i in range(300)]
-    ids = node.produce_lines("/a/1", lines)
+    ids = node.produce_lines("/a/1", lines[:100]) + node.produce_lines("/a/1", lines[100:])
     projection.once(status=FAILED, says=f"event {ids[100]} of /a/1 was refused")
     expect_equal(projection.rows(), lines[:100])
     expect_equal((projection.follower()["state"], projection.lag()), ("stuck", 200))

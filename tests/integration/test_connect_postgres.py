@@ -159,7 +159,7 @@ def misfits_are_named_and_skipped_only_on_request(folder: str) -> None:
             AS $$BEGIN RAISE 'closed account' USING ERRCODE = 'ZZ001'; END$$;
         CREATE CONSTRAINT TRIGGER refuse AFTER INSERT ON balances INITIALLY DEFERRED
             FOR EACH ROW WHEN (new.account = 'closed') EXECUTE FUNCTION refuse()""")
-    ids = shop.deposit(1, "ten", 1, -1, 1, "1\0", 1, None)
+    ids = shop.deposit(1) + shop.deposit("ten", 1, -1, 1, "1\0", 1, None)
     misfits = ids[1::2] + shop.deposit(100, account="closed")
     shop.deposit(1)
     expect_words(once(shop.node, *shop.project, status=1).stderr, misfits[0], '"ten"')
@@ -184,10 +184,10 @@ def a_row_that_copy_refuses_is_found_and_waited_for(folder: str) -> None:
     shop = Shop(folder)
     once(shop.node, *shop.copy)
     shop.sql("ALTER TABLE weir_events ADD CONSTRAINT lucky CHECK (data NOT LIKE '% 13}')")
-    ids = shop.deposit(*range(3000))
+    ids = shop.deposit(*range(10)) + shop.deposit(*range(10, 3000))
     follower = Connector(shop.node, *shop.copy)
     follower.wait_said(f"{ids[13]}.*lucky")
-    expect_equal(shop.sql("SELECT count(*) FROM weir_events"), [["13"]])
+    expect_equal(shop.sql("SELECT count(*) FROM weir_events"), [["10"]])
     shop.sql("ALTER TABLE weir_events DROP CONSTRAINT lucky")
     shop.wait_applied(ids, "weir_events")
     expect_equal(shop.sql("SELECT count(*) FROM weir_events"), [["3000"]])
