@@ -199,6 +199,8 @@ static void take_notice(struct consumer *consumer, const struct notice *notice)
         if (notice->reply.mark.kind == MARK_GONE) {
             notices_check_mark(&consumer->stream, &notice->reply.mark.gone);
             stream_take_notice(&consumer->stream, &notice->reply.mark.gone);
+        } else if (notice->reply.mark.kind == MARK_SAFE) {
+            stream_check_safe(&consumer->stream);
         }
         keep_cursor(consumer);
         break;
@@ -337,6 +339,8 @@ static void subscribe(struct consumer *consumer)
     request.subscribe.wants_marks = consumer->wants_marks;
     request.subscribe.credit_bytes = consumer->credit_bytes;
     request.subscribe.heartbeat_ms = 1000;
+    request.subscribe.safe_point_events = consumer->index % 2 ? 0 : 1 + 20 * consumer->index;
+    version_vector_clear(&consumer->stream.since_safe);
     stream_end_fresh_start(&consumer->stream);
     if (consumer->has_started) {
         memory_must(version_vector_encode(&consumer->cursor, &cursor));

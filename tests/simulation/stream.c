@@ -71,6 +71,7 @@ void stream_deinit(struct stream *stream)
     stream->dues_capacity = 0;
     reader_place_deinit(&stream->place);
     version_vector_deinit(&stream->held_when_asked);
+    version_vector_deinit(&stream->since_safe);
     for (unsigned name = 0; name < NAMES_COUNT; name++) {
         version_vector_deinit(&stream->told[name]);
     }
@@ -260,6 +261,7 @@ void stream_take(struct stream *stream, const struct received_event *event)
     struct world *world = stream->world;
     stream_end_fresh_start(stream);
     memory_must(version_vector_raise(&stream->place.passed, event->id.actor, event->id.counter));
+    memory_must(version_vector_raise(&stream->since_safe, event->id.actor, event->id.counter));
     pass_removed(stream, event->id);
     const struct history_event *next = stream_next(stream, event->id.actor);
     char wanted[200];
@@ -319,6 +321,26 @@ void stream_check_end(struct stream *stream)
                         ".%u of the same produce or transaction",
                         stream->who, stream->machine, id.counter, id.actor, due->counter, id.actor);
     }
+}
+
+void stream_check_safe(struct stream *stream)
+{
+    for (uint32_t i = 0; i < stream->since_safe.count; i++) {
+        const struct version_entry *entry = &stream->since_safe.entries[i];
+        const struct event_id id = {.counter = entry->counter, .actor = entry->actor};
+        const struct history_event *last = history_find(&stream->world->history, id);
+        const struct history_event *due = last ? stream_due(stream, id.actor) : NULL;
+        // A produce that was sent again may be stored twice, with different first counters.
+        if (due && due->produce == last->produce &&
+            due->counter - due->place == last->counter - last->place) {
+            world_violation(stream->world, "atomic",
+                            "%s at m%u gets a safe point between the events %" PRIu64
+                            ".%u and %" PRIu64 ".%u of one produce or transaction",
+                            stream->who, stream->machine, id.counter, id.actor, due->counter,
+                            id.actor);
+        }
+    }
+    version_vector_clear(&stream->since_safe);
 }
 
 void stream_check_cursor(struct stream *stream, const struct version_vector *cursor)

@@ -35,6 +35,7 @@ struct stream {
     struct event_id last_of_series;   // the last event of any series that came
     const struct version_vector *end; // the cursor at which it asked to end, or NULL
     uint32_t checked_produce;         // the last produce whose causes were checked, from 1
+    struct version_vector since_safe; // the events of this request after its last safe point
 };
 
 // The index of the first event of the strand that a start includes; 0 for the end. `cursor`: that
@@ -67,6 +68,9 @@ void stream_take(struct stream *stream, const struct received_event *event);
 
 // The read has reached the end of its node's log, which must not lie inside a transaction.
 void stream_check_end(struct stream *stream);
+
+// A safe point must not lie inside a produce or transaction.
+void stream_check_safe(struct stream *stream);
 
 // A cursor covers only what came or is not wanted.
 void stream_check_cursor(struct stream *stream, const struct version_vector *cursor);
