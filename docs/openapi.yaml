@@ -20,7 +20,8 @@ info:
     node that has not joined yet answers 503. A proxy that answers CORS preflights itself must allow
     If-Weir-Cluster and expose Weir-Cluster. The JavaScript package needs that only with its option
     `cluster`; otherwise a page of another origin compares /status at most a second before a
-    request.
+    request. Such a proxy should also allow and expose Weir-Last-Id, on all paths: the package
+    sends that header only if /status accepts it.
 
     **Other If- headers** get 501, and nothing is stored. A GET accepts those that the full answer
     satisfies: If-Modified-Since, If-Range, `If-Match: *`, and If-None-Match with entity tags.

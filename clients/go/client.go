@@ -47,6 +47,7 @@ type Client struct {
 	current atomic.Pointer[node] // gets all requests until it fails
 	nodes   []*node
 	cluster atomic.Pointer[string] // nil until the UUID is known
+	lastID  atomic.Pointer[string] // the highest Weir-Last-Id; nil before the first write
 	tokens  *tokenCache
 	timeout time.Duration
 	log     *slog.Logger

@@ -3,6 +3,8 @@ package weir
 // A client stays in its cluster, even if another cluster takes over one of its addresses. A node
 // names its cluster in each answer, and refuses a request that names another. Legacy nodes, up to
 // weir 1.0.0, refuse the header itself, so their /status is compared before each new connection.
+//
+// Each write also names the client's last id in that cluster, so that any node keeps their order.
 
 import (
 	"context"
@@ -23,6 +25,9 @@ func (c *Client) startInCluster(
 	if named {
 		header.Set("If-Weir-Cluster", *uuid)
 	}
+	if last := c.lastID.Load(); last != nil && r.method == http.MethodPost {
+		header.Set("Weir-Last-Id", *last)
+	}
 	if err := x.start(ctx, n.transport, r, header); err != nil {
 		return x, err
 	}
@@ -33,7 +38,10 @@ func (c *Client) startInCluster(
 		// A refused token may mean a foreign node, whose cluster must not be adopted.
 		if found != "none" && status != http.StatusUnauthorized &&
 			status != http.StatusForbidden && status != http.StatusMisdirectedRequest {
-			return x, c.adopt(found)
+			if err := c.adopt(found); err != nil {
+				return x, err
+			}
+			c.raiseLastID(x.response.Header.Get("Weir-Last-Id"))
 		}
 	case named && status == http.StatusNotImplemented:
 		x.Close()
@@ -47,6 +55,16 @@ func (c *Client) startInCluster(
 		_ = c.checkStatus(ctx, n) // the request has succeeded, and the next one asks again
 	}
 	return x, nil
+}
+
+// raiseLastID keeps the higher id, because concurrent or repeated writes may name older events.
+func (c *Client) raiseLastID(found string) {
+	if found == "" {
+		return
+	}
+	for last := c.lastID.Load(); last == nil || *last < found; last = c.lastID.Load() {
+		c.lastID.CompareAndSwap(last, &found)
+	}
 }
 
 // checkStatus learns or compares the cluster of a legacy node, and marks the node as such.

@@ -675,6 +675,30 @@ const checks = {
     await assert.rejects(page.produce("/a", "3"), { name: "Unavailable", type: "wrong_cluster" });
   },
 
+  async a_page_of_another_origin_sends_its_last_id_only_if_the_preflight_allows_it() {
+    let now = 1, isAllowed = false, trials = 0, sent;
+    performance.now = () => now;
+    globalThis.origin = "https://shop.example";
+    const page = new Weir(url), realFetch = fetch;
+    globalThis.fetch = async (target, init) => {
+      sent = new Headers(init.headers).get("Weir-Last-Id");
+      trials += Boolean(sent) && target.endsWith("/status");
+      if (sent && !isAllowed) {
+        throw new TypeError("Failed to fetch"); // as after a refused preflight
+      }
+      return realFetch(target, init);
+    };
+    for (const text of numbers(3)) {
+      await page.produce("/a", text);
+    }
+    assert.equal(trials, 1);
+    isAllowed = true;
+    now += 60_000;
+    const { id } = await page.produce("/a", "4");
+    await page.produce("/a", "5");
+    assert.deepEqual([trials, sent.split("@")[0]], [2, id]);
+  },
+
   async calls_tails_blobs_and_processors_outlast_derived_tokens() {
     const issuer = newIssuer(), rights = { produce: "/**", read: "/**", trim: "/**" };
     const token = async () => client.deriveToken(await issuer.token(), rights);

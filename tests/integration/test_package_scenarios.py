@@ -6,15 +6,18 @@ import json
 import os
 import pathlib
 import time
+import types
 
 from answer_cutter import AnswerCutter
 from certificates import Authority
 from cluster import Cluster
-from http_requests import ask
+from http_requests import ask, post
+from metrics import scrape
+from nginx import start_nginx
 from package_client import CHOSEN, COMPILED, PACKAGES, Client, numbers, remove, scenario
 from package_client import subscribe, texts
 from small_disk import fill_with_file, small_disk
-from weir_test import SLOWNESS, Server, expect, expect_equal, main, test, wait_until
+from weir_test import SLOWNESS, Server, expect, expect_equal, free_port, main, test, wait_until
 
 # The unit of the timeouts that a test waits for. A virtual machine's first request is slow,
 # and the part `languages` runs beside compilers.
@@ -107,6 +110,39 @@ def sends_a_plain_produce_to_another_node_if_the_first_is_down(folder, package):
         client = Client(package, cluster[1], cluster[2], timeout=0.3)
         client.fails("Unavailable", "produce", namespace="/a", data="third")
         client.fails("Unavailable", "consume", patterns=["/a"])
+
+
+@scenario
+def keeps_its_order_behind_a_proxy_that_alternates_between_parted_nodes(folder, package):
+    with Cluster(folder, 3, env={"WEIR_HTTP": "open"}) as cluster:
+        post(cluster[1], "/events/start?expect=any")
+        cluster.wait_equal()
+        leader = cluster[cluster[1].cluster_status()["leader"]]
+        follower, alone = (node for node in cluster.running() if node is not leader)
+        cluster.proxy.part([leader.number, follower.number], [alone.number])
+        servers = "".join(f"server 127.0.0.1:{node.port};" for node in (alone, leader, follower))
+        location = f"""proxy_set_header Host $http_host;
+            location ~ ^/(events|transactions) {{ proxy_pass http://nodes; }}
+            location / {{ proxy_pass http://127.0.0.1:{leader.port}; }}"""
+        proxy = types.SimpleNamespace(port=free_port())
+        start_nginx(folder, location, proxy.port, f"upstream nodes {{ {servers} }}")
+        client = Client(package, proxy)
+        keyed = ("produce", {"namespace": "/order/key", "data": "3", "key": "k"})
+        rounds = [  # the answer to a repeat must not lower the last id
+            ("1", ("produce", {"namespace": "/order/plain", "data": "2"}), keyed),
+            ("4", keyed, ("produce", {"namespace": "/order/a", "data": "5", "expect": 0})),
+            ("6", keyed, ("transact", {"parts": [{"namespace": "/order/b", "events": ["7"]}]})),
+        ]
+        for first, *others in rounds:
+            post(alone, "/events/filler?split=lines", "raises the clock\n" * 1000)
+            client.ask("produce", namespace="/order/plain", data=first)
+            for command, arguments in others:
+                client.ask(command, **arguments)
+        expect_equal(texts(alone, "/order/*"), ["1", "4", "6"], "writes at the parted node")
+        expect_equal(scrape(follower)["weir_last_ids_skipped_total"], 2, "ids after the repeats")
+        cluster.proxy.heal()
+        cluster.wait_equal()
+        expect_equal(texts(leader, "/order/*"), numbers(7), "the order in the log")
 
 
 @scenario

@@ -17,6 +17,8 @@ export class Exchange {
   isComplete = false;
   /** @type {string | null} The header Weir-Cluster of the answer. */
   cluster = null;
+  /** The header Weir-Last-Id of the answer. */
+  lastId = "";
   abort = () => this.controller.abort();
 
   /** @param {string} url @param {number} patience @param {AbortSignal} [signal] */
@@ -58,6 +60,7 @@ export class Exchange {
     const response = await this.wait(
       fetch(this.url + target, { ...init, signal, redirect: "manual" }));
     this.cluster = response.headers.get("Weir-Cluster");
+    this.lastId = response.headers.get("Weir-Last-Id") ?? "";
     this.isComplete = false;
     this.body = response.body?.getReader();
     if (!response.ok) {

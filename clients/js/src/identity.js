@@ -7,12 +7,17 @@
 // A page of another origin compares the /status too, unless the uuid was given. A proxy may answer
 // its preflights with a list that lacks the header, and the page could not tell that refusal from a
 // lost answer.
+//
+// Each write also names the client's last id in that cluster, so that any node keeps their order. A
+// page of another origin first tries that header on /status, where a refusal does no harm.
 
 import { Unavailable } from "./errors.js";
 import { Exchange } from "./exchange.js";
 
 const HEADER = "If-Weir-Cluster";
+const LAST_ID = "Weir-Last-Id";
 const COMPARISON_MS = 1000;
+const TRIAL_PAUSE_MS = 10_000;
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
 /** @typedef {{cluster?: string, isEmpty?: boolean, failure?: Unavailable}} Status */
@@ -33,6 +38,9 @@ export class Identity {
   #trustedUntil = new Map();
   /** @type {Map<string, Promise<Status>>} */
   #pending = new Map();
+  #lastId = "";
+  /** @type {Map<string, number>} When to try LAST_ID next, for each URL that may refuse it. */
+  #trialAt;
 
   /** @param {string[]} urls @param {number} patience @param {string} [given] */
   constructor(urls, patience, given) {
@@ -43,6 +51,7 @@ export class Identity {
     this.#urls = urls;
     this.#patience = patience;
     this.#crossOriginNodes = new Set(given ? [] : urls.filter(isCrossOrigin));
+    this.#trialAt = new Map(urls.filter(isCrossOrigin).map((url) => [url, 0]));
   }
 
   /**
@@ -57,6 +66,14 @@ export class Identity {
       headers.set(HEADER, this.#uuid);
     } else if (this.#uuid && (this.#trustedUntil.get(url) ?? 0) <= performance.now()) {
       await this.#compareStatus(exchange, init);
+    }
+    if (this.#lastId && init.method === "POST") {
+      if ((this.#trialAt.get(url) ?? Infinity) <= performance.now()) {
+        await this.#tryLastId(exchange, init);
+      }
+      if (!this.#trialAt.has(url)) {
+        headers.set(LAST_ID, this.#lastId);
+      }
     }
     let status;
     try {
@@ -86,7 +103,7 @@ export class Identity {
   }
 
   /** @param {Exchange} exchange */
-  #noteAnswer({ url, cluster }) {
+  #noteAnswer({ url, cluster, lastId }) {
     if (!cluster) {
       return;
     }
@@ -97,7 +114,22 @@ export class Identity {
     if ((this.#uuid ??= cluster) !== cluster) {
       throw new Unavailable(this.#describe(url, cluster)); // the request has had its effect
     }
+    if (lastId > this.#lastId) { // concurrent or repeated writes may name older events
+      this.#lastId = lastId;
+    }
     this.#trustedUntil.set(url, performance.now() + COMPARISON_MS);
+  }
+
+  /** @param {Exchange} beside @param {RequestInit} init */
+  async #tryLastId({ url, patience, signal }, init) {
+    const trial = new Exchange(url, patience, signal);
+    await fetchStatus(trial, init, { [LAST_ID]: this.#lastId });
+    signal?.throwIfAborted();
+    if (trial.cluster) {
+      this.#trialAt.delete(url);
+    } else if (this.#trialAt.has(url)) {
+      this.#trialAt.set(url, performance.now() + TRIAL_PAUSE_MS);
+    }
   }
 
   /** @param {string} url @param {string} found */
@@ -155,12 +187,14 @@ export class Identity {
 
 /**
  * The cluster is undefined if an old node refuses the token. It then refuses other requests too.
- * @param {Exchange} exchange @param {RequestInit} init @returns {Promise<Status>}
+ * @param {Exchange} exchange @param {RequestInit} init @param {Record<string, string>} [extra]
+ * @returns {Promise<Status>}
  */
-async function fetchStatus(exchange, init) {
+async function fetchStatus(exchange, init, extra = {}) {
   const token = new Headers(init.headers).get("Authorization");
   try {
-    await exchange.start("/status", { headers: token ? { Authorization: token } : {} });
+    const headers = token ? { ...extra, Authorization: token } : extra;
+    await exchange.start("/status", { headers });
     const { cluster, events } = JSON.parse(await exchange.readAll());
     // A token without --monitor gets no count, but that token is itself an event.
     return { cluster: cluster?.uuid, isEmpty: events === 0 };

@@ -116,6 +116,7 @@ class Exchange:
         self.node = node
         self.status = 0
         self.cluster: str | None = None  # the header Weir-Cluster
+        self.last_id = ""  # the header Weir-Last-Id
         self.seconds = seconds  # the longest silence that is tolerated
         self._connection: Connection | None = connection
         self._buffer = b""
@@ -134,6 +135,7 @@ class Exchange:
         lines = (line.partition(b":") for line in head.lower().split(b"\r\n")[1:])
         headers = {name: value.strip() for name, _, value in lines}
         self.cluster = headers.get(b"weir-cluster", b"").decode("latin-1") or None
+        self.last_id = headers.get(b"weir-last-id", b"").decode("latin-1")
         self._is_chunked = headers.get(b"transfer-encoding") == b"chunked"
         self._keeps_alive = head.startswith(b"HTTP/1.1") and headers.get(b"connection") != b"close"
         if not self._is_chunked and self.status != 204:

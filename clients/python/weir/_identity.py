@@ -2,10 +2,13 @@
 
 A node names its cluster in each answer, and refuses a request that names another. Versions up to
 1.0.0 refuse the header itself. The client then compares their /status, for each new connection.
+
+Each write also names the client's last id in that cluster, so that any node keeps their order.
 """
 
 import contextlib
 import json
+import threading
 import uuid
 from collections.abc import Sequence
 from dataclasses import replace
@@ -32,6 +35,8 @@ class Identity:
         self._nodes = nodes
         self._old_nodes: set[Node] = set()
         self._asked_nodes: set[Node] = set()  # learn_from_status is waiting for them
+        self._last_id = ""
+        self._last_id_lock = threading.RLock()  # a signal handler may write too
 
     async def connect(self, node: Node, seconds: float) -> Connection:
         """Raises OSError if the node cannot be reached, or is old and foreign."""
@@ -42,10 +47,13 @@ class Identity:
         return await node.connect(seconds)
 
     def named(self, request: Request, node: Node) -> Request:
-        """Returns the request with the header, if the node can check it."""
+        """Returns the request with the headers, if the node knows them."""
         if not self._uuid or node in self._old_nodes:
             return request
-        return replace(request, headers={**request.headers, HEADER: self._uuid})
+        headers = {**request.headers, HEADER: self._uuid}
+        if self._last_id and request.method == "POST":
+            headers["Weir-Last-Id"] = self._last_id
+        return replace(request, headers=headers)
 
     def note_answer(self, exchange: Exchange) -> None:
         """Learns the cluster from the head of an answer. Raises WrongCluster if it differs."""
@@ -55,6 +63,9 @@ class Identity:
         # The caller reports the node's own refusal. A refused token may mean a foreign node.
         if exchange.cluster != "none" and exchange.status not in (401, 403, 421):
             self._adopt(exchange.cluster)
+        with self._last_id_lock:  # concurrent or repeated writes may name older events
+            if exchange.last_id > self._last_id:
+                self._last_id = exchange.last_id
 
     async def learn_from_status(self, node: Node, seconds: float) -> None:
         """Asks an old node for its cluster, after it has served a request."""

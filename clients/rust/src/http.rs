@@ -93,7 +93,7 @@ fn is_bad_certificate(error: &(dyn StdError + 'static)) -> bool {
 /// A request that is not yet bound to a node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Request {
-    method: Method,
+    pub method: Method,
     path: String,
     query: Vec<(&'static str, String)>,
     headers: HeaderMap,
@@ -242,8 +242,9 @@ impl Node {
             Err(_) => return Err(Failure::Broken("timed out".into())),
         };
         let cluster = head.headers.get("weir-cluster").cloned();
+        let last_id = head.headers.get("weir-last-id").cloned();
         let (status, node) = (head.status.as_u16(), Arc::clone(self));
-        Ok(Answer { status, cluster, silence, node, body, connection: Some(connection) })
+        Ok(Answer { status, cluster, last_id, silence, node, body, connection: Some(connection) })
     }
 
     fn bind(&self, request: &Request, headers: HeaderMap) -> Result<hyper::Request<Full<Bytes>>> {
@@ -268,6 +269,7 @@ impl Node {
 pub(crate) struct Answer {
     pub status: u16,
     pub cluster: Option<HeaderValue>,
+    pub last_id: Option<HeaderValue>,
     /// The longest wait for the next bytes.
     pub silence: Duration,
     node: Arc<Node>,

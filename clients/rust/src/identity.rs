@@ -2,9 +2,11 @@
 //!
 //! A node names its cluster in each answer, and refuses a request that names another. Versions up
 //! to 1.0.0 refuse the header itself, so the client compares their `/status` for each connection.
+//!
+//! Each write also names the client's last id in that cluster, so that any node keeps their order.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use hyper::header::HeaderValue;
@@ -14,16 +16,19 @@ use serde_json::Value;
 use crate::http::{Answer, Failure, Node, Request};
 use crate::{Error, Result};
 
-/// The uuid of a client's cluster, once it is known.
+/// The uuid of a client's cluster and its last id there, once they are known.
 #[derive(Default)]
-pub(crate) struct Identity(OnceLock<HeaderValue>);
+pub(crate) struct Identity {
+    uuid: OnceLock<HeaderValue>,
+    last_id: Mutex<Option<HeaderValue>>,
+}
 
 impl Identity {
     pub fn given(uuid: &str) -> Result<Self> {
         let is_uuid = uuid.split('-').map(str::len).eq([8, 4, 4, 4, 12])
             && uuid.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit());
         match HeaderValue::try_from(uuid.to_ascii_lowercase()) {
-            Ok(value) if is_uuid => Ok(Self(value.into())),
+            Ok(value) if is_uuid => Ok(Self { uuid: value.into(), ..Self::default() }),
             _ => Err(Error::invalid("cluster is the uuid of a cluster, which weir status shows")),
         }
     }
@@ -40,12 +45,15 @@ impl Identity {
         let mut idle = node.take_idle().await;
         let answer = loop {
             let mut headers = headers.clone();
-            let named = self.0.get().filter(|_| !is_old);
+            let named = self.uuid.get().filter(|_| !is_old);
             if let Some(uuid) = named {
                 headers.insert("if-weir-cluster", uuid.clone());
             } else if is_old && idle.is_none() {
                 self.compare_status(node, &headers, silence).await?;
                 idle = node.take_idle().await;
+            }
+            if let (&Method::POST, Some(last_id)) = (&request.method, &*self.last_id()) {
+                headers.insert("weir-last-id", last_id.clone());
             }
             let connection = match idle.take() {
                 Some(connection) => connection,
@@ -62,8 +70,13 @@ impl Identity {
             // A node that refuses the token may be foreign, and 421 has a better text of its own.
             if found != "none" && ![401, 403, 421].contains(&answer.status) {
                 self.adopt(found).map_err(Failure::Broken)?;
+                // Concurrent or repeated writes may name older events.
+                let mut last_id = self.last_id();
+                if answer.last_id > *last_id {
+                    last_id.clone_from(&answer.last_id);
+                }
             }
-        } else if answer.status < 300 && !is_old && self.0.get().is_none() {
+        } else if answer.status < 300 && !is_old && self.uuid.get().is_none() {
             // The request has succeeded even if this fails, and the next one asks again.
             let _ = self.compare_status(node, headers, silence).await;
         }
@@ -91,7 +104,7 @@ impl Identity {
             Failure::Broken(cause) => Failure::Refused(cause),
             other => other,
         })?;
-        if self.0.get().is_none() && status["events"] == 0 {
+        if self.uuid.get().is_none() && status["events"] == 0 {
             return Ok(());
         }
         if let Some(Ok(found)) = status["cluster"]["uuid"].as_str().map(HeaderValue::from_str) {
@@ -101,8 +114,12 @@ impl Identity {
         Ok(())
     }
 
+    fn last_id(&self) -> MutexGuard<'_, Option<HeaderValue>> {
+        self.last_id.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn adopt(&self, found: &HeaderValue) -> Result<(), String> {
-        let own = self.0.get_or_init(|| found.clone());
+        let own = self.uuid.get_or_init(|| found.clone());
         if own == found {
             return Ok(());
         }

@@ -1,7 +1,8 @@
 defmodule Weir.Cluster do
   @moduledoc false
-  # The state that a client's callers share: the current node, idle connections to it, and the
-  # cluster's uuid. Requests run in the callers, so this process never waits for a node.
+  # The state that a client's callers share: the current node, idle connections to it, the cluster's
+  # uuid, and the last id written. Requests run in the callers, so this process never waits for a
+  # node.
 
   use GenServer
 
@@ -20,8 +21,8 @@ defmodule Weir.Cluster do
   @spec config(Weir.client()) :: Config.t()
   def config(client), do: GenServer.call(client, :config, :infinity)
 
-  @doc "Returns the current node, the uuid if it is known, and a connection if one is idle."
-  @spec checkout(Weir.client()) :: {URI.t(), String.t() | nil, HTTP.t() | nil}
+  @doc "Returns the current node, the uuid and the last id if known, and any idle connection."
+  @spec checkout(Weir.client()) :: {URI.t(), String.t() | nil, String.t() | nil, HTTP.t() | nil}
   def checkout(client), do: GenServer.call(client, :checkout, :infinity)
 
   @doc "Keeps the connection for another request, or closes it."
@@ -42,6 +43,11 @@ defmodule Weir.Cluster do
   @spec adopt(Weir.client(), String.t()) :: String.t()
   def adopt(client, uuid), do: GenServer.call(client, {:adopt, uuid}, :infinity)
 
+  @doc "Keeps the higher id, because concurrent or repeated writes may name older events."
+  @spec raise_last_id(Weir.client(), String.t() | nil) :: :ok
+  def raise_last_id(_client, nil), do: :ok
+  def raise_last_id(client, id), do: GenServer.call(client, {:raise_last_id, id}, :infinity)
+
   @spec warn_once(Weir.client(), String.t()) :: :ok
   def warn_once(client, text), do: GenServer.cast(client, {:warn, text})
 
@@ -53,6 +59,7 @@ defmodule Weir.Cluster do
          config: config,
          nodes: config.nodes,
          uuid: config.cluster,
+         last_id: nil,
          idle: [],
          warned: MapSet.new()
        }}
@@ -62,8 +69,11 @@ defmodule Weir.Cluster do
 
   def handle_call(:checkout, {caller, _tag}, state) do
     {conn, idle} = take_idle(state.idle, caller)
-    {:reply, {hd(state.nodes), state.uuid, conn}, %{state | idle: idle}}
+    {:reply, {hd(state.nodes), state.uuid, state.last_id, conn}, %{state | idle: idle}}
   end
+
+  def handle_call({:raise_last_id, id}, _from, state),
+    do: {:reply, :ok, %{state | last_id: max(state.last_id || id, id)}}
 
   def handle_call({:adopt, found}, _from, state) do
     uuid = state.uuid || found

@@ -4,6 +4,8 @@ defmodule Weir.Exchange do
   #
   # A node names its cluster in each answer, and refuses a request that names another. Versions up
   # to 1.0.0 refuse the header itself, so each connection to them begins with a look at /status.
+  #
+  # Each write also names the client's last id there, so that any node keeps their order.
 
   alias Weir.{Cluster, Codec, Config, Error, HTTP, Token}
 
@@ -24,12 +26,13 @@ defmodule Weir.Exchange do
   @doc "With `streams?`, success has the connection instead of the JSON, and the caller reads on."
   @spec run(Config.t(), Token.t(), HTTP.request(), timeout(), boolean()) :: {URI.t(), outcome()}
   def run(config, token, request, silence, streams?) do
-    {node, uuid, idle} = Cluster.checkout(config.name)
+    {node, uuid, last_id, idle} = Cluster.checkout(config.name)
 
     call = %{
       config: config,
       node: node,
       uuid: uuid,
+      last_id: last_id,
       token: token,
       silence: silence,
       streams?: streams?
@@ -74,10 +77,13 @@ defmodule Weir.Exchange do
 
   defp perform(call, conn, request) do
     named = if not conn.legacy?, do: call.uuid
-    headers = [{"If-Weir-Cluster", named}, Token.header(call.token) | request.headers]
+    last_id = if request.method == "POST", do: call.last_id
+    own = [{"If-Weir-Cluster", named}, {"Weir-Last-Id", last_id}, Token.header(call.token)]
+    headers = own ++ request.headers
 
     with {:ok, conn} <- HTTP.start(conn, %{request | headers: headers}, call.silence),
          :ok <- check_head(call, named, conn.status, conn.headers["weir-cluster"]),
+         :ok <- Cluster.raise_last_id(call.config.name, conn.headers["weir-last-id"]),
          {:ok, body, conn} <- read_body(call, conn) do
       {:answered, conn, body}
     else

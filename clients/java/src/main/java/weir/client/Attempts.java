@@ -176,7 +176,7 @@ final class Attempts {
     // Without a second attempt, there is nothing to save time for.
     Exchange exchange = newExchange(node, waitMillis + (repeatable ? silence() : timeoutMillis));
     try {
-      exchange.start(cluster.http(), request, token.secret, uuid);
+      exchange.start(cluster.http(), request, token.secret, uuid, cluster.identity.lastId());
       cluster.identity.noteHead(exchange);
       if (exchange.status() >= 300) {
         throw WeirException.of(exchange.status(), exchange.document());
@@ -203,7 +203,7 @@ final class Attempts {
 
   private void compareStatus(String node, Tokens.Token token) throws IOException {
     try (Exchange exchange = newExchange(node, silence())) {
-      exchange.start(cluster.http(), Request.get("/status"), token.secret, null);
+      exchange.start(cluster.http(), Request.get("/status"), token.secret, null, null);
       cluster.identity.noteStatus(exchange);
     }
   }

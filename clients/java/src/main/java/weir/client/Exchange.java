@@ -57,10 +57,11 @@ final class Exchange extends InputStream {
   }
 
   /** Sends the request, and waits for the head of the answer. */
-  void start(HttpClient http, Request request, String token, String cluster) throws IOException {
+  void start(HttpClient http, Request request, String token, String cluster, String lastId)
+      throws IOException {
     var sent =
         request
-            .head(node, token, cluster)
+            .head(node, token, cluster, lastId)
             .method(request.method(), new Sender(request.body()))
             .build();
     var future =
@@ -86,6 +87,10 @@ final class Exchange extends InputStream {
 
   Optional<String> cluster() {
     return head.headers().firstValue("Weir-Cluster");
+  }
+
+  Optional<String> lastId() {
+    return head.headers().firstValue("Weir-Last-Id");
   }
 
   /** Keeps the request's body from being sent. Returns false if it is too late for that. */

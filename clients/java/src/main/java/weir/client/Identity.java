@@ -12,6 +12,8 @@ import java.util.concurrent.atomic.AtomicReference;
  * <p>A node names its cluster in each answer, and refuses a request that names another. Versions up
  * to 1.0.0 refuse the header itself. HttpClient does not tell when it opens a new connection, so
  * their status is compared before each request.
+ *
+ * <p>Each write also names the client's last id there, so that any node keeps their order.
  */
 final class Identity {
   static final class WrongClusterException extends IOException {
@@ -23,6 +25,7 @@ final class Identity {
   }
 
   private final AtomicReference<String> uuid;
+  private final AtomicReference<String> lastId = new AtomicReference<>();
   private final Set<String> oldNodes = ConcurrentHashMap.newKeySet();
 
   Identity(String uuid) {
@@ -32,6 +35,11 @@ final class Identity {
   /** Returns the cluster's uuid, or null while it is unknown. */
   String uuid() {
     return uuid.get();
+  }
+
+  /** Returns the highest Weir-Last-Id, or null before the first write. */
+  String lastId() {
+    return lastId.get();
   }
 
   boolean isOld(String node) {
@@ -51,6 +59,7 @@ final class Identity {
     // A refused token may mean a foreign node.
     if (!found.equals("none") && status != 401 && status != 403 && status != 421) {
       adopt(found);
+      answer.lastId().ifPresent(this::raiseLastId);
     }
   }
 
@@ -66,6 +75,11 @@ final class Identity {
     if (found != null && (uuid() != null || status.path("events").asLong(1) != 0)) {
       adopt(found);
     }
+  }
+
+  /** Concurrent or repeated writes may name older events. */
+  private void raiseLastId(String found) {
+    lastId.updateAndGet(last -> last == null || last.compareTo(found) < 0 ? found : last);
   }
 
   private void adopt(String found) throws WrongClusterException {

@@ -35,8 +35,8 @@ record Request(String method, String target, String contentType, byte[] body, St
     return text.chars().allMatch(c -> c >= ' ' && c <= '~');
   }
 
-  /** Returns the URI and the headers. The token and the cluster may be null. */
-  HttpRequest.Builder head(String node, String token, String cluster) {
+  /** Returns the URI and the headers. The token, the cluster and the last id may be null. */
+  HttpRequest.Builder head(String node, String token, String cluster, String lastId) {
     var head = HttpRequest.newBuilder(URI.create(node + target));
     if (contentType != null) {
       head.header("Content-Type", contentType);
@@ -49,6 +49,9 @@ record Request(String method, String target, String contentType, byte[] body, St
     }
     if (cluster != null) {
       head.header("If-Weir-Cluster", cluster);
+    }
+    if (lastId != null && method.equals("POST")) {
+      head.header("Weir-Last-Id", lastId);
     }
     return head;
   }
