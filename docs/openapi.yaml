@@ -870,6 +870,13 @@ paths:
         events yet may answer 503.
       parameters:
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1}}
+        - name: per-key
+          in: query
+          description: >-
+            The most events of one group key in the answer. With more than 1, keeping their order is
+            up to you: after a nack, return the later events of that key. It has no effect on a
+            subscription without a group key.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 1}
         - name: wait
           in: query
           description: >-

@@ -297,6 +297,7 @@ struct request_take {
     struct bytes client; // as in request_attach
     struct bytes rights; // as in request_attach
     bool is_named; // `holder` is a named holder, even if empty: it gets further events each time
+    uint32_t per_key_max; // events of one group key; 0 means 1
 };
 
 enum settle_kind {

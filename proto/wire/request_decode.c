@@ -737,6 +737,9 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
         taken = unpack_numbered_tail(unpack, more, &request->numbered);
     } else if (request->kind == REQUEST_SUBSCRIPTIONS && more >= 1) {
         taken = unpack_subscriptions_tail(unpack, more, &request->subscriptions);
+    } else if (request->kind == REQUEST_TAKE && more >= 1) {
+        request->take.per_key_max = unpack_u32(unpack, "events per key");
+        taken = 1;
     } else if (request->kind == REQUEST_REMOVE && more >= 1) {
         request->remove.clock_ms = unpack_uint(unpack, UINT64_MAX, "the clock");
         taken = 1;

@@ -534,7 +534,7 @@ static void pack_extend(struct pack *pack, const struct request *request, struct
 static void pack_take(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_take *take = &request->take;
-    pack_envelope(pack, request, out, 0);
+    pack_envelope(pack, request, out, take->per_key_max > 0);
     pack_after(pack, &take->after);
     pack_text(pack, take->name);
     pack_bin(pack, take->holder);
@@ -543,6 +543,9 @@ static void pack_take(struct pack *pack, const struct request *request, struct b
     pack_text(pack, take->client);
     pack_bin(pack, take->rights);
     pack_bool(pack, take->is_named);
+    if (take->per_key_max > 0) {
+        pack_uint(pack, take->per_key_max);
+    }
 }
 
 static void pack_settle(struct pack *pack, const struct request *request, struct buffer *out)

@@ -229,6 +229,7 @@ static int join(struct hosting *hosting, const struct recipient *recipient)
     const struct group_consumer consumer = {
         .id = recipient->id,
         .in_flight_max = recipient->in_flight_max,
+        .per_key_max = recipient->per_key_max,
         .client = recipient->client_number,
         .is_holder = recipient->is_holder,
         .is_passive = recipient->is_passive,

@@ -89,13 +89,14 @@ struct recipient {
     struct bytes client;       // who it is, for people; as long as it is attached
     struct bytes rights;       // of its client, encoded; empty: deliveries are not checked
     uint32_t in_flight_max;
-    uint16_t actor;    // of the node that its connection is to
-    bool takes_chunks; // deliveries may be blocks of chunks
-    bool leaves_early; // ends when the group begins anew, and may attach again: see rejoin
-    bool is_holder;    // of leases (holders.h)
-    bool is_passive;   // see group_consumer
-    bool is_restored;  // likewise
-    int64_t credit;    // given and not spent; see groups_credit
+    uint32_t per_key_max; // see group_consumer
+    uint16_t actor;       // of the node that its connection is to
+    bool takes_chunks;    // deliveries may be blocks of chunks
+    bool leaves_early;    // ends when the group begins anew, and may attach again: see rejoin
+    bool is_holder;       // of leases (holders.h)
+    bool is_passive;      // see group_consumer
+    bool is_restored;     // likewise
+    int64_t credit;       // given and not spent; see groups_credit
 
     struct hosting *hosting; // NULL: not attached
     struct list_node link;   // of the hosting's

@@ -356,7 +356,10 @@ static int find_place(struct lease_job *job, struct reason *reason)
         holder = NULL;
     }
     uint32_t events_max = job->call->request.take.events_max;
-    if (holder && holder->state != HOLDER_WORKING && holder->events_max != events_max) {
+    if (holder && holder->state != HOLDER_WORKING &&
+        (holder->events_max != events_max ||
+         (holder->state == HOLDER_WAITING &&
+          holder->recipient.per_key_max != lease_job_per_key_max(job)))) {
         end_earlier_job(holder);
         if (holder->recipient.was_repeated) {
             return 0;

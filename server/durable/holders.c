@@ -127,6 +127,7 @@ static int attach_holder(struct hosting *hosting, const struct lease_job *job, u
         .ops = &HOLDER_OPS,
         .client = bytes_of_text(holder->client),
         .in_flight_max = events_max > 0 ? events_max : 1,
+        .per_key_max = is_take ? lease_job_per_key_max(job) : 0,
         .actor = job ? job->actor : node_actor(hosting->groups->service->node),
         .leaves_early = true,
         .is_holder = true,

@@ -186,6 +186,9 @@ void holders_forget_notices(struct hosting *hosting);
 
 // --- lease_job.c -------------------------------------------------------------------------------
 
+// Returns how many events of one group key the answer to a TAKE may have.
+uint32_t lease_job_per_key_max(const struct lease_job *job);
+
 // The group's turns skip a sleeping job. It must have a holder, and be woken before it loses it.
 void lease_job_sleep(struct lease_job *job);
 void lease_job_wake(struct lease_job *job); // does nothing if the job is awake

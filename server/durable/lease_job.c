@@ -9,6 +9,13 @@ static uint64_t instant_key(struct instant at)
     return (uint64_t)at.ns ^ (uint64_t)1 << 63;
 }
 
+uint32_t lease_job_per_key_max(const struct lease_job *job)
+{
+    const struct request *request = &job->call->request;
+    assert(request->kind == REQUEST_TAKE);
+    return request->take.per_key_max > 0 ? request->take.per_key_max : 1;
+}
+
 void lease_job_sleep(struct lease_job *job)
 {
     assert(job->holder && job->by_until.low == 0);

@@ -464,6 +464,15 @@ def returns_unhandled_jobs_when_it_stops(folder, package):
 
 
 @scenario
+def keeps_the_order_of_a_group_key_when_a_job_of_a_batch_fails(folder, package):
+    node = Server(folder)
+    subscribe(node, "mail", "--group-key", "namespace")
+    node.produce("/mail", *numbers(4))
+    jobs = work(Client(package, node), "mail", batch=10, fail=1, delay=0, stop_after=8)
+    expect_equal(jobs, [(text, attempt) for text in numbers(4) for attempt in (1, 2)])
+
+
+@scenario
 def works_and_tails_through_an_outage_longer_than_its_timeout(folder, package):
     node = Server(folder)
     subscribe(node, "a")

@@ -311,7 +311,7 @@ static bool is_ready(const struct queue *queue, const struct job *job)
     return is_open(job);
 }
 
-// First deliveries keep the order of the log, among all events or among those of a key.
+// First deliveries keep the order of the log. With keys, all deliveries of a key do.
 static void check_order(struct queue *queue, const struct job *job, unsigned holder)
 {
     for (const struct job *other = queue->jobs; other < job; other++) {
@@ -337,7 +337,7 @@ static void take_job(struct queue *queue, const json_t *event, unsigned holder)
     dialogue_require(dialogue, job->is_recounted || attempt == job->attempts + 1,
                      "has attempt %u of event %s after attempt %u", attempt, job->id,
                      job->attempts);
-    if (attempt == 1 && !job->is_recounted) {
+    if (queue->has_key || (attempt == 1 && !job->is_recounted)) {
         check_order(queue, job, holder);
     }
     job->state = JOB_LEASED;
@@ -351,10 +351,31 @@ static void take_job(struct queue *queue, const json_t *event, unsigned holder)
     snprintf(ticket->text, sizeof ticket->text, "%s", member_text(event, "lease").data);
 }
 
+// Returns 0 if the holder's requests leave the parameter out.
+static unsigned per_key_of(unsigned holder)
+{
+    return holder % 2 == 0 ? 0 : 1 + holder % LIMIT_MAX;
+}
+
+static void check_per_key(struct queue *queue, unsigned holder)
+{
+    unsigned counts[KEYS] = {0};
+    for (const struct job *job = queue->jobs; job < queue->jobs + queue->jobs_count; job++) {
+        if (queue->has_key && is_open(job) && job->state == JOB_LEASED && job->holder == holder) {
+            counts[job->key]++;
+            dialogue_require(queue->dialogue, counts[job->key] <= MAX(per_key_of(holder), 1),
+                             "has too many events of the key of %s", job->id);
+        }
+    }
+}
+
 static const json_t *ask_next(struct queue *queue, unsigned holder, unsigned limit)
 {
     dialogue_begin(queue->dialogue, "POST /subscriptions/q/next?limit=%u&request=r%u", limit,
                    holder);
+    if (per_key_of(holder) > 0) {
+        text_add(&queue->dialogue->request, "&per-key=%u", per_key_of(holder));
+    }
     dialogue_call(queue->dialogue, 200);
     return json_object_get(queue->dialogue->answer, "events");
 }
@@ -375,6 +396,7 @@ static void take(struct queue *queue)
     for (size_t i = 0; i < count && dialogue_goes_on(dialogue); i++) {
         take_job(queue, json_array_get(events, i), holder);
     }
+    check_per_key(queue, holder);
 }
 
 // The last request is repeated. It gets the events that it still holds, and renews no lease.

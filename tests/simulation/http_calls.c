@@ -167,6 +167,9 @@ static void ask_take(struct http_gateway *gateway, const struct request_take *ta
              "/subscriptions/%.*s/next?limit=%u&wait=%ums&request=", (int)take->name.length,
              (const char *)take->name.data, take->events_max, take->wait_ms);
     text_add_escaped(&gateway->target, take->holder);
+    if (take->per_key_max > 0) {
+        text_add(&gateway->target, "&per-key=%u", take->per_key_max);
+    }
     gateway_ask(gateway, "POST");
 }
 

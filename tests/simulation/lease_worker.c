@@ -351,6 +351,7 @@ static void send_take(struct lease_worker *worker)
         .name = bytes_of_text(worker->ledger->name),
         .holder = bytes_of_text(holder),
         .events_max = worker->events_max,
+        .per_key_max = worker->takes % 2 == 0 ? worker->events_max : 0,
         .wait_ms = chance(worker, 40) ? 0 : (uint32_t)between(worker, 1, 2000),
     };
     worker->ledger->silences++; // counted ahead, because the worker may never learn of its events

@@ -440,6 +440,7 @@ int group_join(struct group *group, const struct group_consumer *joining, struct
     consumer->id = joining->id;
     consumer->ack_wait = group->ack_wait;
     consumer->in_flight_max = joining->is_passive ? 0 : joining->in_flight_max;
+    consumer->per_key_max = joining->per_key_max > 0 ? joining->per_key_max : UINT32_MAX;
     consumer->is_passive = joining->is_passive;
     consumer->is_holder = joining->is_holder;
     consumer->turn = ++group->turn;
@@ -587,6 +588,9 @@ static uint64_t piece(const struct group *group, const struct consumer *consumer
         uint64_t has = consumer->in_flight_count;
         uint64_t missing = average > has ? average - has : 1;
         count = missing < count ? missing : count;
+    } else if (!IS_PLANTED(PLANTED_KEY_TO_TWO)) {
+        uint64_t room = consumer->per_key_max - segment->lane->in_flight;
+        count = room < count ? room : count;
     }
     return count;
 }

@@ -40,6 +40,7 @@ void group_shrink(struct group *group);
 struct group_consumer {
     consumer_id id;
     uint32_t in_flight_max; // events; 1 .. GROUP_IN_FLIGHT_MAX
+    uint32_t per_key_max;   // of these, with one group key; 0: no limit
     uint64_t client;        // those with the same number share a connection; 0: with nobody
     bool is_holder;   // it lives for one batch of events, so its leaving asks for no checkpoint
     bool is_restored; // the holder of an inherited lease joins also beyond `concurrency`

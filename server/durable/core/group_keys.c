@@ -79,8 +79,10 @@ void lane_changed(struct group *group, struct lane *lane)
     bool is_owned = lane->owner && !IS_PLANTED(PLANTED_KEY_TO_TWO);
     if (head && head->is_suspect) {
         ready_in = is_owned ? NULL : &group->suspects;
-    } else if (head) {
-        ready_in = is_owned ? &lane->owner->lanes : &group->lanes;
+    } else if (head && !is_owned) {
+        ready_in = &group->lanes;
+    } else if (head && lane->in_flight < lane->owner->per_key_max) {
+        ready_in = &lane->owner->lanes;
     }
     if (ready_in != lane->ready_in) {
         move(group, lane, ready_in);

@@ -166,6 +166,7 @@ struct consumer {
     int64_t credit;
     struct duration ack_wait; // the group's longest since the consumer joined, or an inherited one
     uint32_t in_flight_max;
+    uint32_t per_key_max;
     uint32_t in_flight_count; // events
     uint32_t worked_count;    // of them, those that it says it works on
     uint64_t delivered;

@@ -45,6 +45,7 @@ static int read_take(struct http *http, struct http_target *target, struct reque
 {
     const struct http_parameter *holder = http_parameter_find(target, "request");
     uint64_t limit = 1;
+    uint64_t per_key = 0;
     uint64_t wait_ms = 0;
     if (holder != NULL &&
         (holder->value.length == 0 || holder->value.length > LEASE_HOLDER_NAME_BYTES_MAX)) {
@@ -53,10 +54,14 @@ static int read_take(struct http *http, struct http_target *target, struct reque
     }
     int err = http_number_read(http, target, "limit", 1, LIMIT_MAX, &limit);
     if (err == 0) {
+        err = http_number_read(http, target, "per-key", 1, LIMIT_MAX, &per_key);
+    }
+    if (err == 0) {
         err = http_duration_read(http, target, "wait", 0, TAKE_WAIT_MS_MAX, &wait_ms);
     }
     take->holder = holder != NULL ? holder->value : bytes_of(NULL, 0);
     take->events_max = (uint32_t)limit;
+    take->per_key_max = (uint32_t)per_key;
     take->wait_ms = (uint32_t)wait_ms;
     return err;
 }

@@ -158,6 +158,7 @@ static size_t optional_elements(struct bytes message)
     case REQUEST_SUBSCRIBE:     // accounted
     case REQUEST_HELLO:         // token
     case REQUEST_SUBSCRIPTIONS: // rights
+    case REQUEST_TAKE:          // events per key
     case REQUEST_REMOVE:        // clock
     case REQUEST_RETENTION:     // LIST: the client reads done-by
         return 1;
@@ -185,6 +186,8 @@ static size_t required_elements(struct bytes message)
         return 7;
     case REQUEST_REMOVE:
         return 9;
+    case REQUEST_TAKE:
+        return 10;
     default:
         return message_elements(message);
     }

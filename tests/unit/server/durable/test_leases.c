@@ -258,7 +258,7 @@ START_TEST(a_key_stays_with_one_holder)
     EXPECT(take(&second, "", 1), ""); // although the full queue stops the reader
     ask(&second, "", 2, 1000);
     EXPECT(settle_all(&first, SETTLE_NACK), "0");
-    EXPECT(answer(&second), "1#2 2 ");
+    EXPECT(answer(&second), "1#2 ");
 }
 END_TEST
 
