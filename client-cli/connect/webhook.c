@@ -29,6 +29,7 @@
 
 enum {
     ACK_WAIT_DEFAULT_MS = 30000,
+    FIRST_EXTENSION_MS = 100, // an extended event stays ours if a node restarts
     EXTENSIONS_PER_ACK_WAIT = 3,
     RETRY_AFTER_S_MAX = 3600,
     ONCE_OUTAGES_MAX = 5,
@@ -195,6 +196,7 @@ static void on_event(struct webhook *webhook, uint64_t place, const struct weir_
     if (event->attempt > 1) {
         webhook->extend_at = clock_now(); // or the node assumes that we wait for more events
     }
+    webhook->extend_at = instant_earlier(webhook->extend_at, after_ms(FIRST_EXTENSION_MS));
     LIST_FOR_EACH(&webhook->deliveries, link)
     {
         if (weir_id_compare(delivery_of(link)->id, event->id) == 0) {

@@ -38,6 +38,7 @@ enum {
     TAGS_MAX = 64,
     PARKED_TEXT_SIZE = 300, // with the longest name
     EXTENSIONS_PER_ACK_WAIT = 3,
+    EXTEND_PAUSE_MS_MAX = 20000, // a group waits at most a minute for a consumer that has moved
     START_AGAIN_MS = 1000,
 };
 
@@ -89,6 +90,13 @@ static void acknowledge(struct exec *exec, const struct acknowledgement *what)
     int outcome = group_member_acknowledge(&exec->member, what);
     if (outcome < 0 && outcome != WEIR_ERR_NOT_FOUND) {
         finish(exec, cli_failed(exec->member.weir, outcome));
+    }
+}
+
+static void extend(struct exec *exec, const struct job *job)
+{
+    if (!exec->member.has_ended && weir_extend(exec->member.weir, job->place, job->id) < 0) {
+        finish(exec, cli_failed(exec->member.weir, WEIR_ERR_MEMORY));
     }
 }
 
@@ -253,6 +261,7 @@ static struct job *find_job(const struct exec *exec, struct weir_id id)
 static void on_event_again(struct exec *exec, struct job *job, uint64_t place)
 {
     job->place = place;
+    extend(exec, job);
     if (!exec->has_said_twice) {
         char id[WEIR_ID_TEXT_SIZE];
         weir_id_format(job->id, id);
@@ -294,10 +303,8 @@ static void on_event(struct exec *exec, uint64_t place, const struct weir_event 
         finish(exec, cli_status(err));
         return;
     }
-    if (event->attempt > 1) {
-        exec->extend_at = clock_now(); // lest the node thinks that we wait for more
-    }
     job->place = place;
+    extend(exec, job); // so the job stays ours if a node restarts
     job->environment = environment.variables;
     list_append(&exec->waiting, &job->node);
 }
@@ -530,13 +537,6 @@ static void on_woken(struct exec *exec)
     }
 }
 
-static void extend(struct exec *exec, const struct job *job)
-{
-    if (!exec->member.has_ended && weir_extend(exec->member.weir, job->place, job->id) < 0) {
-        finish(exec, cli_failed(exec->member.weir, WEIR_ERR_MEMORY));
-    }
-}
-
 // Says that we are still at it, when it is time. Returns when it is again.
 static struct instant extend_all(struct exec *exec, struct instant at)
 {
@@ -556,6 +556,7 @@ static struct instant extend_all(struct exec *exec, struct instant at)
         extend(exec, container_of(link, struct job, node));
     }
     int64_t pause_ms = exec->ack_wait_ms / EXTENSIONS_PER_ACK_WAIT;
+    pause_ms = pause_ms < EXTEND_PAUSE_MS_MAX ? pause_ms : EXTEND_PAUSE_MS_MAX;
     exec->extend_at = instant_add(at, duration_ms(pause_ms > 0 ? pause_ms : 1));
     return exec->extend_at;
 }

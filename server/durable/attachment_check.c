@@ -10,9 +10,10 @@ static void check_place(const struct attachment *attachment)
     bool is_kept = !list_is_empty(&attachment->unsent) || !list_is_empty(&attachment->unanswered);
     assert((attachment->place == PLACE_HERE) == (attachment->recipient.hosting != NULL));
     assert(attachment->place != PLACE_FORWARDED || !is_guest);
-    // What it has said is kept for another node alone.
+    // What it has said is kept for another node, or until a hand-over has ended.
     assert(!is_kept || attachment->place == PLACE_FORWARDED || attachment->place == PLACE_NOWHERE ||
-           attachment->place == PLACE_CREATING);
+           attachment->place == PLACE_CREATING ||
+           (attachment->place == PLACE_HERE && !list_is_empty(&attachment->early_link)));
     assert(list_is_empty(&attachment->unanswered) || attachment->place == PLACE_FORWARDED);
     // One that is nowhere is about to be attached again, or ended: nobody forgets it.
     assert(attachment->place != PLACE_NOWHERE || !list_is_empty(&attachment->look_link) ||

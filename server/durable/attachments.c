@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "server/durable/attachments_state.h"
+#include "server/durable/handover.h"
 
 int attachments_new(struct service *service, struct groups *groups,
                     struct attachments **attachments_out)
@@ -26,6 +27,7 @@ int attachments_new(struct service *service, struct groups *groups,
     list_init(&attachments->all);
     list_init(&attachments->to_look);
     list_init(&attachments->ended);
+    list_init(&attachments->early);
     list_init(&attachments->shown);
     list_init(&attachments->calls_in_order);
     list_init(&attachments->finished_jobs);
@@ -85,6 +87,7 @@ struct attachment *attachment_new(struct attachments *attachments, struct call *
     list_init(&attachment->look_link);
     list_init(&attachment->ready_link);
     list_init(&attachment->ended_link);
+    list_init(&attachment->early_link);
     list_init(&attachment->unsent);
     list_init(&attachment->unanswered);
     if (!attachment->answer || !attachment->gone) {
@@ -115,6 +118,7 @@ void attachment_free(struct attachment *attachment)
     list_remove(&attachment->look_link);
     list_remove(&attachment->ready_link);
     list_remove(&attachment->ended_link);
+    list_remove(&attachment->early_link);
     if (attachment->recipient.consumer) {
         consumer_set_attachment(attachment->recipient.consumer, NULL);
     }
@@ -229,6 +233,8 @@ static void keep(struct attachment *attachment, struct call *call)
     list_append(&attachment->unsent, &call->letter.link);
     if (attachment->place == PLACE_FORWARDED) {
         forward_ready(attachment);
+    } else if (attachment->place == PLACE_HERE && list_is_empty(&attachment->early_link)) {
+        list_append(&attachments->early, &attachment->early_link);
     }
 }
 
@@ -265,9 +271,13 @@ void attachment_keep_unanswered(struct attachment *attachment)
 void attachment_refuse_acks(struct attachment *attachment)
 {
     struct call *call;
+    // After SHUTTING_DOWN, the client repeats an acknowledgement at its next node.
+    bool is_stopping = attachment->attachments->is_closed;
     attachment_keep_unanswered(attachment);
     while ((call = take_kept(attachment, &attachment->unsent)) != NULL) {
-        refuse_ack(attachment->attachments, attachment, call, WIRE_NOT_IN_FLIGHT, ENDED);
+        refuse_ack(attachment->attachments, attachment, call,
+                   is_stopping ? WIRE_SHUTTING_DOWN : WIRE_NOT_IN_FLIGHT,
+                   is_stopping ? TEXT_NODE_STOPPING : ENDED);
     }
 }
 
@@ -311,7 +321,10 @@ void attachment_take_ack(struct attachments *attachments, struct attachment *att
         refuse_ack(attachments, attachment, call, wrong, why.text);
         return;
     }
-    if (attachment->place != PLACE_HERE) {
+    // An ACK counts at any time. A NACK or EXTEND may have to wait until the group knows its
+    // events.
+    bool may_wait = request->kind != REQUEST_ACK;
+    if (attachment->place != PLACE_HERE || (may_wait && !list_is_empty(&attachment->unsent))) {
         keep(attachment, call);
         return;
     }
@@ -321,11 +334,13 @@ void attachment_take_ack(struct attachments *attachments, struct attachment *att
     if (groups_ack(&attachment->recipient, request, ranges_of(request), &call->reply.acked.count)) {
         refuse_ack(attachments, attachment, call, WIRE_BUSY,
                    "the node is out of memory: send it again");
-    } else if (call->reply.acked.count == 0 && !is_leaving) {
+    } else if (call->reply.acked.count > 0 || is_leaving) {
+        recipient_say(&attachment->recipient, &call->letter, LETTER_CALL);
+    } else if (may_wait && handover_is_under_way(attachment->recipient.hosting)) {
+        keep(attachment, call);
+    } else {
         refuse_ack(attachments, attachment, call, WIRE_NOT_IN_FLIGHT,
                    "already done, or delivered again and perhaps processed twice");
-    } else {
-        recipient_say(&attachment->recipient, &call->letter, LETTER_CALL);
     }
 }
 
@@ -333,8 +348,10 @@ void attachment_take_ack(struct attachments *attachments, struct attachment *att
 static void take_kept_acks(struct attachment *attachment)
 {
     struct call *call;
-    while (attachment->place == PLACE_HERE &&
-           (call = take_kept(attachment, &attachment->unsent)) != NULL) {
+    struct list_node kept; // some calls may be kept again
+    list_init(&kept);
+    list_append_all(&kept, &attachment->unsent);
+    while ((call = take_kept(attachment, &kept)) != NULL) {
         attachment_take_ack(attachment->attachments, attachment, call);
     }
 }
@@ -398,7 +415,9 @@ static void attachment_ended(struct attachment *attachment)
         attachment->is_created |=
             attachment->end_text.text[0] == '\0'; // else it says that it was there
         attach_here(attachment);
-        attachment_look_soon(attachment);
+        if (attachment->place == PLACE_HERE) { // after a refusal, its timer decides
+            attachment_look_soon(attachment);
+        }
     } else if (attachment->end_reason == 0 && attachment->end_error == 0) {
         // another node coordinates it, or it has begun anew
         attachment_refused(attachment, WIRE_SHUTTING_DOWN,
@@ -514,6 +533,20 @@ static void take_call(struct attachments *attachments, struct call *call)
     }
 }
 
+static void take_early_calls(struct attachments *attachments)
+{
+    LIST_FOR_EACH(&attachments->early, link)
+    {
+        struct attachment *attachment = container_of(link, struct attachment, early_link);
+        if (attachment->place != PLACE_HERE) {
+            list_remove(link);
+        } else if (!handover_is_under_way(attachment->recipient.hosting)) {
+            list_remove(link);
+            take_kept_acks(attachment);
+        }
+    }
+}
+
 void attachments_hear_groups(struct attachments *attachments)
 {
     struct list_node *link;
@@ -525,6 +558,7 @@ void attachments_hear_groups(struct attachments *attachments)
         list_remove(link);
         attachments_answer_show(attachments, call_of_link(link));
     }
+    take_early_calls(attachments);
     lease_calls_hear_groups(attachments);
 }
 

@@ -35,6 +35,7 @@ struct attachments {
     struct list_node all;
     struct list_node to_look;        // whose coordinator may be another one
     struct list_node ended;          // by groups, or created by them
+    struct list_node early;          // whose NACK or EXTEND waits for a hand-over
     struct list_node shown;          // answers to SHOW
     size_t kept_bytes;               // of acknowledgements that other nodes have not answered
     struct tree calls;               // struct lease_call, by session
@@ -59,6 +60,7 @@ struct attachment {
     struct list_node look_link;
     struct list_node ready_link; // of the peer's
     struct list_node ended_link;
+    struct list_node early_link;
     struct attachments *attachments;
     struct recipient recipient; // of the group in this node; without a consumer: a guest
     struct call *request;       // ATTACH

@@ -8,6 +8,7 @@
 #include "proto/base/hash.h"
 #include "proto/model/parked_event.h"
 #include "proto/model/tuning_text.h"
+#include "server/durable/coordinators.h"
 #include "server/durable/groups_state.h"
 #include "server/durable/holders.h"
 
@@ -205,10 +206,25 @@ static void end_recipient(struct recipient *recipient, uint32_t reason, enum wir
     recipient->ops->ended(recipient, reason, error, text);
 }
 
+static void reserve_events(struct recipient *recipient)
+{
+    struct hosting *hosting = recipient->hosting;
+    if (!recipient->is_holder) {
+        deliver_give_back(hosting, recipient);
+        group_reserve(hosting->group, recipient->id, hosting->groups->service->now);
+    }
+}
+
 void host_close(struct hosting *hosting, uint32_t reason, enum wire_error error, const char *text)
 {
     assert(hosting->durable);
     timer_clear(&hosting->groups->service->timers, &hosting->timer);
+    if (reason == END_SHUTDOWN && hosting->group) {
+        LIST_FOR_EACH(&hosting->recipients, link)
+        {
+            reserve_events(container_of(link, struct recipient, link));
+        }
+    }
     if (reason != END_DELETED && hosting->group) {
         reader_note(hosting);
         writer_last_checkpoint(hosting);
@@ -359,6 +375,14 @@ static uint64_t number_client(const struct recipient *recipient)
     return has_port ? hash64_keyed(client, recipient->actor) : 0;
 }
 
+static bool is_handed_over(const struct durable *durable)
+{
+    const struct groups *groups = durable->groups;
+    return groups->is_resigning ||
+           (durable->hosting && durable->hosting->handover.state == HANDOVER_YIELDED &&
+            coordinators_choose(groups->coordinators, durable_name(durable)) != 0);
+}
+
 int groups_attach(struct groups *groups, struct bytes name, struct recipient *recipient,
                   struct reason *reason)
 {
@@ -367,6 +391,12 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
         return reason_set(reason, ERR_NOT_FOUND,
                           "there is no subscription %.*s: create it first, or attach with `create`",
                           (int)name.length, (const char *)name.data);
+    }
+    if (!recipient->is_holder && is_handed_over(durable)) {
+        if (durable->hosting) {
+            host_keep_open(durable->hosting); // see end_yielding
+        }
+        return reason_set(reason, ERR_CLOSED, TEXT_MOVED);
     }
     recipient->id = ++groups->consumer_last;
     recipient->since = groups->service->now;
@@ -417,7 +447,29 @@ static void leave(struct recipient *recipient, enum group_farewell how)
 void groups_detach(struct recipient *recipient, enum group_farewell how)
 {
     assert(!recipient->hosting->piece_to); // nothing is on its way to it
+    if (how == GROUP_MOVED) {
+        reserve_events(recipient);
+    }
     leave(recipient, how);
+}
+
+void host_dismiss_attached(struct hosting *hosting)
+{
+    LIST_FOR_EACH(&hosting->recipients, link)
+    {
+        struct recipient *recipient = container_of(link, struct recipient, link);
+        if (!recipient->is_holder) {
+            groups_detach(recipient, GROUP_MOVED);
+            recipient->ops->ended(recipient, 0, 0, "");
+        }
+    }
+}
+
+bool host_awaits_inherited(const struct hosting *hosting)
+{
+    return group_has_inherited(hosting->group) &&
+           ((!hosting->has_caught_up && !reader_is_blocked(hosting)) ||
+            retries_are_awaited(hosting));
 }
 
 // Those that something could not go to. They attach again, when there is memory for that.

@@ -64,14 +64,16 @@ static int inherit_run(struct tail_reader *reader, const struct recorded_run *ru
         .is_retry = run->is_retry,
         .wait_ms = run->wait_ms,
     };
-    if (run->holder_kind != TAIL_NOBODY && left_ms > -LEASE_FORGOTTEN_MS) {
+    bool is_leased = run->holder_kind != TAIL_NOBODY;
+    bool is_reserved = run->wait_ms > 0 && (run->ending & ~TAIL_SUSPECT) == 0;
+    if ((is_leased || is_reserved) && left_ms > -LEASE_FORGOTTEN_MS) {
         int64_t grace_ms = lease_grace_ms(hosting);
-        record.holder = left_ms > 0 ? restore_holder(reader, run) : 0;
-        record.is_pending = run->holder_kind != TAIL_LEASE;
+        record.holder = is_leased && left_ms > 0 ? restore_holder(reader, run) : 0;
+        record.is_pending = is_leased && run->holder_kind != TAIL_LEASE;
         record.is_altered = grace_ms > 0 && left_ms < grace_ms;
         left_ms = left_ms < grace_ms ? grace_ms : left_ms;
     }
-    if (run->holder_kind != TAIL_NOBODY) {
+    if (is_leased) {
         record.ending = 0; // it was in flight, and its silence here is no failure
     }
     record.due = instant_add(hosting->groups->service->now, duration_ms(left_ms > 0 ? left_ms : 0));

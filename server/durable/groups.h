@@ -126,7 +126,7 @@ struct recipient_ops {
 void recipient_say(struct recipient *recipient, struct letter *letter, enum letter_kind kind);
 
 // ERR_NOT_FOUND: there is no such subscription; ERR_BUSY: as many consumers as it may have;
-// ERR_MEMORY; all with a reason.
+// ERR_CLOSED: the group is being handed over; ERR_MEMORY; all with a reason.
 int groups_attach(struct groups *groups, struct bytes name, struct recipient *recipient,
                   struct reason *reason) MUST_CHECK;
 void groups_detach(struct recipient *recipient,

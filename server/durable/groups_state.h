@@ -426,6 +426,10 @@ void host_mark(struct hosting *hosting);
 bool host_turn(struct hosting *hosting);
 // Sets the timer for the group's next turn, which comes at `jobs_due` at the latest.
 void host_arm(struct hosting *hosting, struct instant jobs_due);
+// Whether the reader is still to bring events that have inherited records.
+bool host_awaits_inherited(const struct hosting *hosting);
+// Detaches the attached consumers and reserves their events. Their nodes attach them again.
+void host_dismiss_attached(struct hosting *hosting);
 // Without a generation any more, or with its last checkpoint on the way.
 void host_close(struct hosting *hosting, uint32_t reason, enum wire_error error, const char *text);
 void host_landed(struct hosting *hosting); // a read or append is back; may free it
@@ -436,6 +440,13 @@ struct recipient *host_recipient(struct hosting *hosting, consumer_id id); // NU
 
 void reader_run(struct hosting *hosting); // takes what there is, as far as the group wants it
 bool reader_has_room(const struct hosting *hosting); // again, for what it had to leave
+
+// The queue is full of events that cannot be handed out, so the reader stands still.
+static inline bool reader_is_blocked(const struct hosting *hosting)
+{
+    return hosting->has_left_some && !reader_has_room(hosting);
+}
+
 void reader_close(struct hosting *hosting);
 void reader_note(struct hosting *hosting); // how far it has come, for whoever asks now
 // These events are done, so their removal needs no notice. Without memory there may be one.

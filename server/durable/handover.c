@@ -103,13 +103,31 @@ static bool has_active_rival(const struct hosting *hosting)
            may_be_alive(hosting->groups, mark.actor) && !IS_PLANTED(PLANTED_HANDOVER_UNAWAITED);
 }
 
+// A member that has just started does not know yet who has coordinated while it was away.
+static bool is_informed(const struct groups *groups)
+{
+    const struct service *service = groups->service;
+    struct instant linked_by =
+        instant_add(groups->started_at, node_timeout(service->node, HANDOVER_MS));
+    return groups->has_all_news &&
+           (writer_may_write(groups) || !service_has_other_members(groups->service) ||
+            instant_reached(linked_by, service->now));
+}
+
+bool handover_is_under_way(const struct hosting *hosting)
+{
+    return hosting->handover.state != HANDOVER_COORDINATING ||
+           (host_awaits_inherited(hosting) &&
+            !instant_reached(hosting->handover.until, now_of(hosting)));
+}
+
 static void await_predecessor(struct hosting *hosting)
 {
     bool is_late = instant_reached(hosting->handover.until, now_of(hosting));
     if (is_late) {
         hosting->durable->waited_ranking = hosting->groups->ranking;
     }
-    if (is_late || (hosting->groups->has_all_news && !has_active_rival(hosting))) {
+    if (is_late || (is_informed(hosting->groups) && !has_active_rival(hosting))) {
         hosting->durable->passed_mark = find_rival_mark(hosting);
         enter_state(hosting, HANDOVER_COORDINATING);
     }
@@ -121,6 +139,7 @@ static void yield_group(struct hosting *hosting)
 {
     enter_state(hosting, HANDOVER_YIELDED);
     holders_refuse_jobs(hosting);
+    host_dismiss_attached(hosting); // a later acknowledgement would miss the last checkpoint
     reader_note(hosting);
     group_look_at_records(hosting->group, now_of(hosting));
     group_flush(hosting->group);
@@ -199,9 +218,10 @@ bool handover_begin_turn(struct hosting *hosting)
 static void ask_for_mark(struct hosting *hosting)
 {
     struct handover *handover = &hosting->handover;
-    bool is_wanted = handover->is_active
-                         ? !handover->is_announced && !group_is_saved(hosting->group)
-                         : handover->is_announced;
+    bool has_state = !group_is_saved(hosting->group) ||
+                     (has_attached(hosting) && group_counts(hosting->group).in_flight > 0);
+    bool is_wanted =
+        handover->is_active ? !handover->is_announced && has_state : handover->is_announced;
     if (is_wanted && !handover->has_asked && !hosting->checkpoint) {
         handover->has_asked = true;
         group_repeat_checkpoint(hosting->group, now_of(hosting));
@@ -217,11 +237,11 @@ struct instant handover_end_turn(struct hosting *hosting)
         group_forget_retries(hosting->group);
     }
     ask_for_mark(hosting);
-    if (handover->state == HANDOVER_AWAITING && !hosting->groups->has_all_news) {
+    if (handover->state == HANDOVER_AWAITING && !is_informed(hosting->groups)) {
         return instant_add(now, duration_ms(NEWS_POLL_MS));
     }
     struct instant due = handover->until;
-    if (handover->state == HANDOVER_COORDINATING) {
+    if (!handover_is_under_way(hosting)) {
         due = handover->is_announced || handover->is_foreign ? unused_at(hosting) : INSTANT_NEVER;
     }
     return instant_earlier(instant_reached(due, now) ? INSTANT_NEVER : due,

@@ -12,6 +12,9 @@ bool handover_begin_turn(struct hosting *hosting);
 // after the group's turn. Returns when the group needs its next turn.
 struct instant handover_end_turn(struct hosting *hosting);
 
+// Whether the group may still learn of events that its predecessor has reserved for consumers.
+bool handover_is_under_way(const struct hosting *hosting);
+
 // --- group_inherit.c ---------------------------------------------------------------------------
 
 // Takes the tails of the subscription's checkpoints. After ERR_MEMORY, call it again.

@@ -44,12 +44,6 @@ static uint64_t holder_number(const struct lease_job *job)
 
 // --- Waiting for the reader --------------------------------------------------------------------
 
-// The queue is full of events that cannot be handed out, so the reader stands still.
-static bool is_reader_blocked(const struct hosting *hosting)
-{
-    return hosting->has_left_some && !reader_has_room(hosting);
-}
-
 static bool is_out_of_patience(const struct lease_job *job)
 {
     return instant_reached(instant_add(job->until, duration_ms(READER_PATIENCE_MS)),
@@ -75,10 +69,8 @@ static bool awaits_handover(const struct lease_job *job)
         (request->kind == REQUEST_PENDING && request->pending.which == PENDING_ACK)) {
         return false;
     }
-    bool is_reading =
-        (!hosting->has_caught_up && !is_reader_blocked(hosting)) || retries_are_awaited(hosting);
     return hosting->handover.state != HANDOVER_COORDINATING ||
-           (group_has_inherited(hosting->group) && is_reading && !is_out_of_patience(job));
+           (host_awaits_inherited(hosting) && !is_out_of_patience(job));
 }
 
 // Without the news, the reader may have passed a reset that the group does not know yet.
@@ -87,7 +79,7 @@ static bool has_seen_everything(const struct lease_job *job)
     struct hosting *hosting = job->hosting;
     reader_note(hosting);
     return hosting->groups->has_all_news && !hosting->is_short && !retries_are_awaited(hosting) &&
-           (is_reader_blocked(hosting) ||
+           (reader_is_blocked(hosting) ||
             version_vector_includes(group_read(hosting->group), &job->need));
 }
 
@@ -471,7 +463,7 @@ static struct instant wait_for_log(struct lease_job *job)
 static struct instant try_settle(struct lease_job *job)
 {
     bool is_early = settle_needs_log(job) || retries_are_awaited(job->hosting) ||
-                    (settle_needs_reader(job) && !is_reader_blocked(job->hosting));
+                    (settle_needs_reader(job) && !reader_is_blocked(job->hosting));
     if (is_early && !is_out_of_patience(job)) {
         return next_poll(job);
     }

@@ -400,6 +400,10 @@ void consumer_ack(struct session *session, const struct request *request)
 {
     uint64_t id = attachment_of(request);
     struct consumer *consumer = session_consumer(session, id);
+    if (consumer && !consumer->is_over && !consumer->last) {
+        ask_answer_closed(session, request->id); // the first loop has stopped, and END follows
+        return;
+    }
     if (!consumer || consumer->is_over || !consumer->is_known) {
         session_answer_error(
             session, request->id, WIRE_NOT_IN_FLIGHT,

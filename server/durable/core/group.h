@@ -60,6 +60,11 @@ void group_spend(struct group *group, consumer_id id, uint64_t bytes);
 // What it had in flight comes again. One that has left already changes nothing.
 void group_leave(struct group *group, consumer_id id, enum group_farewell how, struct instant now);
 
+// Call it before group_leave for an attached consumer that may attach again, here or at another
+// coordinator. Delays the events that it may be working on, until it extends, acknowledges or
+// refuses them, or has had the time to.
+void group_reserve(struct group *group, consumer_id id, struct instant now);
+
 // This consumer is about to leave, and gets nothing more. Of what it has in flight it has read
 // these ranges, which ascend (done_range_append), and nothing else: that is given back. Without
 // memory it may stay in flight.

@@ -203,6 +203,11 @@ enum group_ack_result group_nack(struct group *group, consumer_id id,
     struct segment *segment;
     while (at <= last && (segment = segment_find(group, range->actor, at, last)) != NULL) {
         at = segment_last(segment) + 1;
+        if (segment_is_reserved(segment) &&
+            (!segment->lane->owner || segment->lane->owner == consumer)) {
+            segment = segment_cut(group, segment, first, last);
+            segment_claim(group, segment, consumer, now);
+        }
         if (segment->state == SEGMENT_IN_FLIGHT && segment->consumer == consumer) {
             segment = segment_cut(group, segment, first, last);
             note_answer(consumer, segment);
@@ -310,6 +315,30 @@ enum group_ack_result group_extend(struct group *group, consumer_id id,
         }
     }
     return *counted_out > 0 ? GROUP_ACKED : GROUP_NOT_IN_FLIGHT;
+}
+
+// Without a key, later events overtake a delayed one. So only events that the consumer has
+// certainly begun are reserved, and none if the next consumer is the only one, and may rely on
+// their order.
+void group_reserve(struct group *group, consumer_id id, struct instant now)
+{
+    struct consumer *consumer = consumer_find(group, id);
+    assert(consumer && !consumer->is_holder);
+    LIST_FOR_EACH(&consumer->in_flight, link)
+    {
+        struct segment *segment = container_of(link, struct segment, list);
+        if (!group->has_key && (!segment->is_worked || group->concurrency == 1)) {
+            continue;
+        }
+        struct duration most =
+            duration_ms(segment->is_worked ? RESERVED_WORKED_MS_MAX : RESERVED_MS_MAX);
+        const struct ending ending = {
+            .ended = ENDED_GONE,
+            .is_suspect = segment->is_suspect,
+            .due = instant_add(now, consumer->ack_wait.ns < most.ns ? consumer->ack_wait : most),
+        };
+        segment_again(group, segment, &ending, now);
+    }
 }
 
 // As it was before it was handed out.

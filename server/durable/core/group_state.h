@@ -26,12 +26,14 @@ enum {
     MEMORY_RETRY_MS = 100,     // after a segment could not be divided
     PAUSE_FIRST_MS = 1000,     // after a failure without a word; twice as long after each other one
     PAUSE_MAX_MS = 60000,
-    ALONE_MS = 1000,               // at least: see group_clients.c
-    WORKS_ALONE_MAX_MS = 86400000, // the same, of what a client says it works on
-    TRIAL_DOUBLINGS_MAX = 6,       // of the ack wait, before a silent consumer is tried again
-    RECORD_AFTER_MS = 1000,        // then a failure or a lease goes into a checkpoint
-    SPARE_ITEMS_MAX = 8,           // segments and lanes that an idle group may keep
-    SEGMENTS_PER_RANGE = 3,        // that may have to be taken for one range that is done
+    ALONE_MS = 1000,                // at least: see group_clients.c
+    WORKS_ALONE_MAX_MS = 86400000,  // the same, of what a client says it works on
+    TRIAL_DOUBLINGS_MAX = 6,        // of the ack wait, before a silent consumer is tried again
+    RECORD_AFTER_MS = 1000,         // then a failure or a lease goes into a checkpoint
+    RESERVED_MS_MAX = 3000,         // for an event that its consumer may never have got
+    RESERVED_WORKED_MS_MAX = 60000, // for an event that its consumer has extended
+    SPARE_ITEMS_MAX = 8,            // segments and lanes that an idle group may keep
+    SEGMENTS_PER_RANGE = 3,         // that may have to be taken for one range that is done
     // Runs that follow one another are joined to one segment up to so much: a segment costs as much
     // as many events. Its bytes are shared out evenly where it is divided, and its age is that of
     // its first event: so it stays small.
@@ -323,6 +325,13 @@ static inline bool segment_is_inherited_lease(const struct segment *segment)
 {
     return segment->state == SEGMENT_IN_FLIGHT && segment->is_inherited &&
            segment->consumer->is_holder;
+}
+
+// Whether it waits for its consumer to come back; see group_reserve.
+static inline bool segment_is_reserved(const struct segment *segment)
+{
+    return segment->state == SEGMENT_DELAYED && segment->ended == ENDED_GONE &&
+           !segment->has_failed;
 }
 
 static inline void segment_note_change(struct group *group, struct segment *segment,

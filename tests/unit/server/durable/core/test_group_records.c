@@ -271,6 +271,57 @@ START_TEST(a_restored_holder_needs_no_free_place)
 }
 END_TEST
 
+enum { MOVER = 3 };
+
+static uint64_t extend_first(consumer_id id)
+{
+    uint64_t counted;
+    (void)group_extend(fixture.group, id, &(struct done_range){1, 1, 1}, fixture.now, &counted);
+    return counted;
+}
+
+// A consumer moves with the events 1 and 2, and has extended the first.
+static void move_with_two_events(void)
+{
+    group_begin(&fixture, "");
+    join(&fixture, MOVER, 2);
+    offer_key(&fixture, 1, 1, 1, 7);
+    offer_key(&fixture, 1, 2, 1, 8);
+    (void)group_does(&fixture);
+    ck_assert_uint_eq(extend_first(MOVER), 1);
+    join(&fixture, OTHER, 10);
+    group_reserve(fixture.group, MOVER, fixture.now);
+    group_leave(fixture.group, MOVER, GROUP_MOVED, fixture.now);
+}
+
+START_TEST(reserved_events_hold_back_their_keys_until_their_time_is_over)
+{
+    fixture.definition.key = GROUP_KEY_NAMESPACE;
+    move_with_two_events();
+    offer_key(&fixture, 1, 3, 1, 7);
+    wait_ms(&fixture, 2999);
+    ck_assert_str_eq(group_does(&fixture), "");
+    wait_ms(&fixture, 1);
+    ck_assert_str_eq(group_does(&fixture), "2<1.2#2");
+    wait_ms(&fixture, 26999);
+    ck_assert_str_eq(group_does(&fixture), "");
+    wait_ms(&fixture, 1);
+    ck_assert_str_eq(group_does(&fixture), "2<1.1#2 2<1.3");
+}
+END_TEST
+
+START_TEST(without_a_key_only_extended_events_are_reserved)
+{
+    move_with_two_events();
+    ck_assert_str_eq(group_does(&fixture), "2<1.2#2");
+    hand_over();
+    offer(&fixture, 1, 1, 1);
+    ck_assert_str_eq(group_does(&fixture), "");
+    join(&fixture, MOVER, 1);
+    ck_assert_uint_eq(extend_first(MOVER), 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/group_records");
@@ -295,5 +346,8 @@ int main(void)
     suite_add_story(suite, a_restored_holder_needs_no_free_place, setup, teardown);
     suite_add_story(suite, a_record_takes_no_event_from_an_attached_consumer_and_lowers_no_attempt,
                     setup, teardown);
+    suite_add_story(suite, reserved_events_hold_back_their_keys_until_their_time_is_over, setup,
+                    teardown);
+    suite_add_story(suite, without_a_key_only_extended_events_are_reserved, setup, teardown);
     return check_main(suite);
 }
