@@ -1,5 +1,8 @@
 // A node is far behind if it still lacks events that others held FAR_BEHIND_MS ago. Under steady
 // load every node always lacks the newest events, so that alone means nothing.
+//
+// Both ends of a broken connection also say that they are behind. So all members choose a
+// coordinator that all of them reach, if there is one.
 
 #include "replication/fitness.h"
 
@@ -8,6 +11,7 @@
 enum {
     LOOK_MS = 250,
     FAR_BEHIND_MS = 5000,
+    BROKEN_MS = 1000,                // the members notice a start or a stop at different moments
     RECOVERY_MS = 2 * FAR_BEHIND_MS, // long enough to notice that the node is still far behind
 };
 
@@ -60,13 +64,79 @@ struct event_id replica_own_branch(const struct replica *replica)
                 : (struct event_id){0};
 }
 
+static bool is_reached_by_others(const struct replica *replica, uint16_t actor)
+{
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        if (link_speaks_for(link, link->actor) && version_vector_get(&link->reaches, actor) > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void find_indirect_members(struct replica *replica)
+{
+    struct fitness_state *state = &replica->fitness;
+    const struct links_state *links = &replica->links_state;
+    struct indirect_members found = {0};
+    uint32_t count = is_large(replica) ? 0 : links->members_count;
+    for (uint32_t i = 0; i < count && found.count < LINKS_FULL_MESH; i++) {
+        const struct target *target = &links->members[i];
+        if (target->is_self || link_of_node(replica, &target->node)) {
+            continue;
+        }
+        const struct member *member = membership_of_node(&replica->members, &target->node);
+        if (member && member_is_active_node(member) &&
+            is_reached_by_others(replica, member->actor)) {
+            found.actors[found.count++] = member->actor;
+        }
+    }
+    if (state->indirect.count == 0) {
+        state->indirect_since = replica->now;
+    }
+    state->indirect = found;
+    state->links_version = links->version;
+}
+
+struct indirect_members replica_indirect_members(const struct replica *replica)
+{
+    return replica->fitness.indirect;
+}
+
+static struct instant broken_at(const struct replica *replica)
+{
+    const struct fitness_state *state = &replica->fitness;
+    return state->indirect.count > 0
+               ? instant_add(state->indirect_since, replica_timeout(replica, BROKEN_MS))
+               : INSTANT_NEVER;
+}
+
+struct instant fitness_deadline(const struct replica *replica)
+{
+    bool is_said = replica->fitness.note_flags & (NOTE_BEHIND | NOTE_CANNOT_STORE);
+    return is_said ? INSTANT_NEVER : broken_at(replica);
+}
+
+// An ended link is removed, and so changes the version, only after this step.
+static bool have_links_changed(const struct replica *replica)
+{
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        if (replica->links[i].is_ended) {
+            return true;
+        }
+    }
+    return replica->fitness.links_version != replica->links_state.version;
+}
+
 void fitness_step(struct replica *replica)
 {
     struct fitness_state *state = &replica->fitness;
     bool is_full = replica->series.log.is_full;
     bool is_unfit =
         is_full || replica->series.log.is_slow || replica_own_branch(replica).actor != 0;
-    if (instant_reached(state->look_at, replica->now)) {
+    if (instant_reached(state->look_at, replica->now) || have_links_changed(replica)) {
+        find_indirect_members(replica);
         state->look_at = instant_add(replica->now, duration_ms(LOOK_MS));
         for (uint32_t i = 0; i < replica->sources.count; i++) {
             is_unfit |= is_far_behind(replica, &replica->sources.entries[i]);
@@ -76,6 +146,7 @@ void fitness_step(struct replica *replica)
         state->recovered_at = instant_add(replica->now, replica_timeout(replica, RECOVERY_MS));
     }
     uint32_t flags = instant_reached(state->recovered_at, replica->now) ? 0 : NOTE_BEHIND;
+    flags |= instant_reached(broken_at(replica), replica->now) ? NOTE_BEHIND : 0;
     if (is_full) {
         flags = NOTE_CANNOT_STORE;
     }

@@ -2,17 +2,38 @@
 // so all come to the same view (docs/internals/groups.md, "Who coordinates").
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
+#include "proto/base/limits.h"
 #include "proto/model/event_id.h"
 
 struct replica;
 
 enum fitness { // the best first
     FITNESS_GOOD,
-    FITNESS_BEHIND, // it is far behind or its disk is slow, or it was unfit a moment ago
+    FITNESS_BEHIND, // far behind, or with a slow disk or a broken connection, or lately unfit
     FITNESS_CANNOT_STORE,
 };
+
+// The members to which this node has no link, although a linked member has one. A cluster that is
+// too large for a full mesh has none.
+struct indirect_members {
+    uint16_t count;
+    uint16_t actors[LINKS_FULL_MESH]; // the rest is zero
+};
+
+static inline bool indirect_members_has(const struct indirect_members *members, uint16_t actor)
+{
+    for (uint16_t i = 0; i < members->count; i++) {
+        if (members->actors[i] == actor) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct indirect_members replica_indirect_members(const struct replica *replica);
 
 // The fitness of the member at that link; 0: of this node. While a node that ignores fitness is
 // linked, every member counts as good, so that all choose the same coordinators.

@@ -25,6 +25,7 @@ void link_deinit(struct link *link)
     free(link->hashes);
     version_vector_deinit(&link->told);
     version_vector_deinit(&link->first_held);
+    version_vector_deinit(&link->reaches);
     version_vector_deinit(&link->promised);
     version_vector_deinit(&link->asked);
     version_vector_deinit(&link->lost);

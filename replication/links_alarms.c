@@ -11,6 +11,7 @@ enum {
     ANNOUNCED_MS = 250,
     WATCH_MS = 1000,
     UNREACHABLE_MS = 60000,
+    BROKEN_MS = 10000,
     UNREACHABLE_DIALS = 2, // in a large cluster, so many dials in a row must have failed
 };
 
@@ -87,14 +88,23 @@ static void watch_member(struct replica *replica, struct target *target, uint16_
         target->missing_since = replica->now;
     }
     replica->links_state.has_missing = true;
-    if (instant_reached(instant_add(target->missing_since, duration_ms(UNREACHABLE_MS)),
+    const struct fitness_state *fitness = &replica->fitness;
+    const char *address = target->address[0] != '\0' ? target->address : "an unknown address";
+    if (indirect_members_has(&fitness->indirect, actor) &&
+        instant_reached(instant_add(fitness->indirect_since, replica_timeout(replica, BROKEN_MS)),
                         replica->now)) {
+        alarm_raise(&replica->alarms, ALARM_MEMBER_UNREACHABLE, subject_of_node(target),
+                    "the connection between actors %u and %u (at %s) is broken, although another "
+                    "member reaches both: repair the network between them",
+                    (unsigned)replica->actor, (unsigned)actor, address);
+    } else if (instant_reached(instant_add(target->missing_since, duration_ms(UNREACHABLE_MS)),
+                               replica->now)) {
         alarm_raise(&replica->alarms, ALARM_MEMBER_UNREACHABLE, subject_of_node(target),
                     "actor %u at %s has been unreachable for over a minute: start that node, or "
                     "repair the network. If it is gone for good: weir cluster retire %u",
-                    (unsigned)actor,
-                    target->address[0] != '\0' ? target->address : "an unknown address",
-                    (unsigned)actor);
+                    (unsigned)actor, address, (unsigned)actor);
+    } else {
+        alarm_clear(&replica->alarms, ALARM_MEMBER_UNREACHABLE, subject_of_node(target));
     }
 }
 

@@ -137,6 +137,11 @@ void links_members(struct replica *replica, struct link *link, const struct peer
         if (uuid_equal(&note->node, &replica->config.node)) {
             continue;
         }
+        // Without memory, a broken connection goes unnoticed.
+        if (note->actor != 0 &&
+            !version_vector_set(&link->reaches, note->actor, note->is_reachable)) {
+            replica->fitness.look_at = replica->now;
+        }
         gossip_address(replica, &note->node, note->address, note->run.number);
         if (note->run.number > starting_run_of(replica, &note->node).number) {
             gossip_changed(replica, &note->node);

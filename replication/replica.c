@@ -638,6 +638,7 @@ struct instant replica_deadline(const struct replica *replica)
     }
     struct instant due =
         replica->is_unfinished || replica->alarms.has_news ? replica->now : replica->series.due;
+    due = instant_earlier(due, fitness_deadline(replica));
     for (size_t i = 0; i < sizeof clocks / sizeof *clocks; i++) {
         due = instant_earlier(due, clocks[i].deadline(replica));
     }

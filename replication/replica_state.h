@@ -8,6 +8,7 @@
 #include "proto/base/cluster_timeout.h"
 #include "proto/base/planted.h"
 #include "proto/base/random.h"
+#include "replication/fitness.h"
 #include "replication/forking_state.h"
 #include "replication/joining_state.h"
 #include "replication/links_state.h"
@@ -66,6 +67,7 @@ struct link {
     struct hash128 *hashes;     // of held.entries, one by one
     uint32_t hashes_capacity;
     struct version_vector told;       // what our notes have told it
+    struct version_vector reaches;    // 1 for each member that its gossip says it has a link to
     struct version_vector first_held; // by its first note, until this node holds as much
     uint32_t told_flags;              // the flags of the last note to it
     uint32_t note_flags;              // the flags of the last note from it
@@ -147,6 +149,9 @@ struct fitness_state {
     struct instant look_at;
     struct instant recovered_at; // until then the node says that it is behind
     uint32_t note_flags;         // how its notes say its fitness
+    struct indirect_members indirect;
+    struct instant indirect_since; // when the first of them was found
+    uint64_t links_version;        // of links_state, when they were searched
 };
 
 struct sources_state {
@@ -375,6 +380,7 @@ void notes_committed(struct replica *replica);
 void notes_send_whole(struct replica *replica, struct link *link);
 
 void fitness_step(struct replica *replica); // fitness.c
+struct instant fitness_deadline(const struct replica *replica);
 
 void sources_tick(struct replica *replica);
 struct instant sources_deadline(const struct replica *replica);

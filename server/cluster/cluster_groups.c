@@ -14,7 +14,8 @@ void cluster_move_consumers(struct cluster *cluster)
         fitness[i] = replica_fitness(cluster->replica, links[i].id);
     }
     attachments_turn(cluster->attachments, links, fitness, count,
-                     replica_fitness(cluster->replica, 0));
+                     replica_fitness(cluster->replica, 0),
+                     replica_indirect_members(cluster->replica));
 }
 
 // Whether all linked members hold this node's events up to the last checkpoints of its groups.

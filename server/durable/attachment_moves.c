@@ -3,6 +3,7 @@
 // has (a link that is dead, a subscription that is new).
 
 #include <assert.h>
+#include <string.h>
 
 #include "proto/base/planted.h"
 #include "server/durable/attachments_state.h"
@@ -96,7 +97,8 @@ static void release_ended_links(struct attachments *attachments)
 }
 
 void attachments_turn(struct attachments *attachments, const struct replica_link *links,
-                      const enum fitness *fitness, uint32_t links_count, enum fitness own_fitness)
+                      const enum fitness *fitness, uint32_t links_count, enum fitness own_fitness,
+                      struct indirect_members indirect)
 {
     const struct service *service = attachments->service;
     release_ended_links(attachments);
@@ -108,6 +110,8 @@ void attachments_turn(struct attachments *attachments, const struct replica_link
     for (uint32_t i = 0; i < links_count; i++) {
         is_changed |= coordinators_set_fitness(coordinators, links[i].id, fitness[i]);
     }
+    is_changed |= memcmp(&coordinators->indirect, &indirect, sizeof indirect) != 0;
+    coordinators->indirect = indirect;
     if (is_changed) {
         LIST_FOR_EACH(&attachments->all, link)
         {

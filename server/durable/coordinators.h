@@ -32,6 +32,7 @@ struct coordinators {
     enum fitness own_fitness;
     struct coordinator others[LINKS_MAX];
     uint32_t others_count;
+    struct indirect_members indirect; // they may still coordinate, for other members
     struct version_vector lost; // the members whose link has lasted, and then ended, in this run
 };
 

@@ -89,6 +89,7 @@ static bool may_be_alive(const struct groups *groups, uint16_t actor)
     struct instant linked_by =
         instant_add(groups->started_at, node_timeout(groups->service->node, LINKING_MS));
     return coordinators_has_member(groups->coordinators, actor) ||
+           indirect_members_has(&groups->coordinators->indirect, actor) ||
            (!instant_reached(linked_by, groups->service->now) &&
             version_vector_get(&groups->coordinators->lost, actor) == 0);
 }

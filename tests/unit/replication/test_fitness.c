@@ -134,6 +134,27 @@ START_TEST(records_of_promises_do_not_pile_up_before_a_slow_disk)
 }
 END_TEST
 
+START_TEST(a_node_is_behind_while_only_others_reach_a_member)
+{
+    open_among_new_nodes();
+    struct member_note note = {
+        .node = link_find(fixture.replica, 3)->node, .actor = 3, .is_reachable = true};
+    const struct peer_message gossip = {PEER_MEMBERS, .members = {.entries = &note, .count = 1}};
+    fixture_send(2, gossip);
+    ck_assert_uint_eq(replica_indirect_members(fixture.replica).count, 0);
+    fixture_step((struct replica_event){.kind = REPLICA_LINK_DOWN, .link_down.id = 3});
+    ck_assert_uint_eq(replica_indirect_members(fixture.replica).actors[0], 3);
+    fixture_run(800);
+    ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
+    fixture_run(400);
+    ck_assert_int_eq(own_fitness(), FITNESS_BEHIND);
+    note.is_reachable = false;
+    fixture_send(2, gossip);
+    ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
+    fixture_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replication/fitness");
@@ -143,5 +164,6 @@ int main(void)
     suite_add(suite, a_slow_disk_counts_at_once_and_for_a_while_longer);
     suite_add_loop(suite, a_node_with_a_branch_is_behind_also_after_its_rescue, 0, 2);
     suite_add(suite, records_of_promises_do_not_pile_up_before_a_slow_disk);
+    suite_add(suite, a_node_is_behind_while_only_others_reach_a_member);
     return check_main(suite);
 }

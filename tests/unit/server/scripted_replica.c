@@ -371,6 +371,11 @@ enum fitness replica_fitness(const struct replica *replica, uint64_t link)
     return FITNESS_GOOD;
 }
 
+struct indirect_members replica_indirect_members(const struct replica *replica)
+{
+    return (struct indirect_members){0};
+}
+
 struct event_id replica_own_branch(const struct replica *replica)
 {
     return (struct event_id){0};
