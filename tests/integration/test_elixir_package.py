@@ -23,6 +23,29 @@ defmodule Shop.MixProject do
   def project, do: [app: :shop, version: "0.1.0", deps: [%s]]
 end
 """
+# The subscriber crashes more often at event 2 than the default number of attempts allows.
+CRASHING_SUBSCRIBER = """
+{:ok, _} = Weir.start_link(name: MyEventStore, urls: ["http://127.0.0.1:%d"])
+delays = [retry_delay: 50, retry_delay_max: 50]
+
+for _ <- 1..12 do
+  {_, ref} =
+    spawn_monitor(fn ->
+      %s
+      :ok = Weir.change_subscription(MyEventStore, "example_subscription", delays)
+
+      for _ <- 1..4 do
+        [event] = receive do: ({:events, events} -> events), after: (5_000 -> System.halt())
+        if event.data == "2" and event.attempt < 12, do: exit(:crash)
+        IO.puts("applied #{event.data}")
+        :ok = Weir.ack(subscription, event)
+        if event.data == "4", do: System.halt()
+      end
+    end)
+
+  receive do: ({:DOWN, ^ref, _, _, _} -> :ok)
+end
+"""
 
 
 def mix(folder: toolchains.AnyPath, *arguments: str, **env: str) -> str:
@@ -79,6 +102,21 @@ def the_examples_of_eventstore_run_with_the_package_from_a_checkout(folder: str)
     node = Server(folder)
     run_page(folder, pathlib.Path(ROOT, "docs", "eventstore.md"), node, "CHECKOUT")
     expect_equal([event["namespace"] for event in node.events()], ["/starred"] * 3, "events left")
+
+
+@test
+def the_subscriber_of_eventstore_keeps_the_order_when_it_crashes(folder: str) -> None:
+    node = Server(folder)
+    for stream, data in zip("aaba", "1234", strict=True):
+        node.produce(f"/streams/{stream}", data)
+    examples = toolchains.examples(pathlib.Path(ROOT, "docs", "eventstore.md"), "elixir")
+    (subscribe,) = (each.split("\n\n")[0] for each in examples if "Weir.subscribe(" in each)
+    script = pathlib.Path(folder, "crash.exs")
+    script.write_text(CRASHING_SUBSCRIBER % (node.port, subscribe))
+    build = str(toolchains.cache("elixir") / "unit")
+    output = mix(PACKAGE, "run", str(script), MIX_ENV="test", MIX_BUILD_ROOT=build)
+    expect_equal(re.findall(r"applied (\d)", output), list("1234"))
+    expect_equal(node.events("-n", "/$weir/parked/*"), [], "the parked events")
 
 
 @test

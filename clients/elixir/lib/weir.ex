@@ -78,6 +78,7 @@ defmodule Weir do
           create_option()
           | {:patterns, patterns()}
           | {:batch, 1..1_000}
+          | {:per_key, 1..1_000}
           | {:on_gone, (Weir.Removal.t() -> term())}
 
   @doc "Returns the specification of a client. See `start_link/1` for the options."
@@ -231,6 +232,8 @@ defmodule Weir do
 
     * `:patterns` - first call `create_subscription/4` with these, and with any of its options
     * `:batch` - the most events in one message; 1 by default
+    * `:per_key` - the most events of one group key among them; 1 by default. If one of them fails,
+      `nack/3` the later ones too, or they overtake it. Nodes up to 1.1.0 refuse this option
     * `:on_gone` - called with a `Weir.Removal` in the subscription's process, instead of logging it
   """
   @spec subscribe(client(), String.t(), pid(), [subscribe_option()]) :: result(subscription())

@@ -69,7 +69,8 @@ defmodule Weir.Queue do
   @doc "Leases events. A repeat with the same `id` returns the same events."
   @spec next(t(), String.t(), pos_integer(), keyword()) :: Weir.result(map())
   def next({config, name}, id, limit, opts) do
-    query = [request: id, limit: limit, wait: Codec.duration(opts[:wait])]
+    {per_key, opts} = Keyword.pop(opts, :per_key)
+    query = [request: id, limit: limit, per_key: per_key, wait: Codec.duration(opts[:wait])]
     Attempts.call(config, HTTP.request("POST", path(name) <> "/next", query), opts)
   end
 

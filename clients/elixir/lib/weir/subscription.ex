@@ -36,9 +36,12 @@ defmodule Weir.Subscription do
 
   @spec start(Queue.t(), pid(), keyword()) :: Weir.result(pid())
   def start({config, _name} = queue, subscriber, opts) do
-    {own, definition} = Keyword.split(opts, [:batch, :on_gone])
-    own = Map.merge(%{batch: 1, on_gone: nil}, Map.new(own))
+    {own, definition} = Keyword.split(opts, [:batch, :per_key, :on_gone])
+    own = Map.merge(%{batch: 1, per_key: nil, on_gone: nil}, Map.new(own))
     if own.batch not in 1..1_000, do: raise(ArgumentError, ":batch must be 1 to 1000")
+
+    if own.per_key && own.per_key not in 1..1_000,
+      do: raise(ArgumentError, ":per_key must be 1 to 1000")
 
     if own.on_gone && not is_function(own.on_gone, 1),
       do: raise(ArgumentError, ":on_gone must be a function")
@@ -148,7 +151,8 @@ defmodule Weir.Subscription do
   defp fetch(%{held: [], fetch: nil} = state) do
     if state.timer, do: Process.cancel_timer(state.timer)
     id = state.request || Codec.random_key()
-    opts = [timeout: :infinity, wait: if(state.subscribed?, do: @wait_ms)]
+    wait = if state.subscribed?, do: @wait_ms
+    opts = [timeout: :infinity, wait: wait, per_key: state.opts.per_key]
     task = Task.async(Queue, :next, [state.queue, id, state.opts.batch, opts])
     %{state | fetch: task, request: id, extend: nil, timer: nil, lost: []}
   end

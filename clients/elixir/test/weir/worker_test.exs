@@ -24,7 +24,7 @@ defmodule Weir.WorkerTest do
     end
 
     start_supervised!(
-      {Weir.Worker, client: @client, subscription: name, handler: handler, batch: 3}
+      {Weir.Worker, client: @client, subscription: name, handler: handler, batch: 3, per_key: 3}
     )
 
     assert_receive :working
@@ -65,6 +65,14 @@ defmodule Weir.WorkerTest do
     {:ok, _} = Weir.reply(subscription, event, "x", attributes: [correlation: "own"])
     assert {:ok, [reply]} = Weir.read(@client, "/#{name}/reply")
     assert reply.attributes["correlation"] == "own"
+  end
+
+  test "a batch has one event of a key, unless the subscriber asks for more", %{name: name} do
+    {:ok, subscription} = Weir.subscribe(@client, name, self(), batch: 3)
+    assert_receive {:events, [%{data: "a"}]}
+    :ok = Weir.unsubscribe(subscription)
+    {:ok, _} = Weir.subscribe(@client, name, self(), batch: 3, per_key: 2)
+    assert_receive {:events, [%{data: "a"}, %{data: "b"}]}
   end
 
   test "a failure may have an empty reason", %{name: name} do
