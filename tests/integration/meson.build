@@ -67,6 +67,7 @@ integration_tests = {
   'groups_cluster': 240,
   'gone': 120,
   'gone_numbers': 120,
+  'group_keys': 240,
   'guides': 120,
   'hand_over': 120,
   'health': 240,
