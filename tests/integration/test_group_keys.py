@@ -3,10 +3,12 @@
 
 import os
 import pathlib
+import threading
 
 from cluster import Cluster
 from http_requests import post
 from http_subscriptions import create, data_of, settle, show, take
+from webhook_server import Answer, Request, Webhook
 from weir_test import Server, expect, expect_equal, main, test, wait_until
 
 # A job with a named pipe waits for its exit status from there.
@@ -163,6 +165,29 @@ def a_single_node_keeps_a_job_for_its_worker_and_counts_its_failure(folder: str)
         wait_for(node, lag_events=0)
         expect_equal(jobs.started(), ["1", "2"])
         expect_equal(data_of(node.events("-n", "/$weir/parked/s")), ["1"], "the parked jobs")
+
+
+@test
+def a_running_request_stays_with_its_webhook(folder: str) -> None:
+    may_answer = threading.Event()
+
+    def answer(_: Request) -> Answer:
+        may_answer.wait(60)
+        return 204, {}
+
+    with Cluster(folder, 2) as cluster, Webhook(answer) as hook:
+        first, second = create_in(cluster)
+        ids = first.produce("/jobs/a", "1", "2")
+        target = ("--to", hook.url, "--secret-file", hook.secret_file, "--jobs", "1")
+        first.weir_start("connect", "s", "-n", "/jobs/*", *target)
+        hook.wait_count(1)
+        second.weir_start("connect", "s", "-n", "/jobs/*", *target)
+        wait_for(first, consumers=2)
+        first.restart()
+        wait_for(second, consumers=2, in_flight=1, coordinator=first.number)
+        may_answer.set()
+        wait_for(second, lag_events=0)
+        expect_equal(hook.ids(), ids)
 
 
 def produce_round(node: Server, number: int) -> None:
