@@ -112,7 +112,7 @@ static bool is_informed(const struct groups *groups)
         instant_add(groups->started_at, node_timeout(service->node, HANDOVER_MS));
     return groups->has_all_news &&
            (writer_may_write(groups) || !service_has_other_members(groups->service) ||
-            instant_reached(linked_by, service->now));
+            instant_reached(linked_by, service->now) || IS_PLANTED(PLANTED_HANDOVER_UNAWAITED));
 }
 
 bool handover_is_under_way(const struct hosting *hosting)
