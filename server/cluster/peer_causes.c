@@ -21,7 +21,8 @@ static int collect_causes(const struct peer *peer, const struct peer_message *me
         awaited = &peer->cluster->series.causes;
     }
     if (version_vector_copy(causes, store_port_served(port)) ||
-        version_vector_merge(causes, &view->skipped) || version_vector_merge(causes, awaited)) {
+        version_vector_merge(causes, &view->skipped) || version_vector_merge(causes, awaited) ||
+        missing_causes_add_overtaken(peer->cluster->service, causes)) {
         return ERR_MEMORY;
     }
     return strand != 0 ? version_vector_set(causes, strand, 0) : 0;

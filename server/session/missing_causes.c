@@ -21,6 +21,7 @@ void missing_causes_init(struct missing_causes *causes, struct instant now)
 void missing_causes_deinit(struct missing_causes *causes)
 {
     version_vector_deinit(&causes->relayed);
+    version_vector_deinit(&causes->overtaken);
     pthread_mutex_destroy(&causes->lock);
 }
 
@@ -73,6 +74,10 @@ static void skip(struct service *service, enum cause_source source, struct event
         causes->allowance -= source == CAUSE_LAST_ID ? distance : 0;
         store_clock_raise(node->store, id.counter);
         atomic_store(&causes->skipped, id.counter);
+    }
+    if (source == CAUSE_RELAYED &&
+        version_vector_raise(&causes->overtaken, id.actor, id.counter) == 0) {
+        atomic_store(&causes->has_overtaken, true);
     }
     // Only now, because other loops stop taking the lock once nothing is noted.
     if (source == CAUSE_RELAYED && version_vector_get(&causes->relayed, id.actor) <= id.counter) {
@@ -145,6 +150,20 @@ int missing_causes_copy_relayed(struct service *service, struct version_vector *
         }
     }
     int err = version_vector_copy(out, &causes->relayed);
+    pthread_mutex_unlock(&causes->lock);
+    return err;
+}
+
+int missing_causes_add_overtaken(struct service *service, struct version_vector *out)
+{
+    struct missing_causes *causes = &service->node->causes;
+    if (!atomic_load(&causes->has_overtaken)) {
+        return 0;
+    }
+    pthread_mutex_lock(&causes->lock);
+    version_vector_drop_covered(&causes->overtaken, store_port_shown(service->port));
+    atomic_store(&causes->has_overtaken, causes->overtaken.count > 0);
+    int err = version_vector_merge(out, &causes->overtaken);
     pthread_mutex_unlock(&causes->lock);
     return err;
 }

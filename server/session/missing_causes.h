@@ -34,9 +34,11 @@ struct cause_gap {
 
 struct missing_causes {
     atomic_bool has_relayed;      // whether `relayed` has entries
+    atomic_bool has_overtaken;    // whether `overtaken` has entries
     atomic_uint_fast64_t skipped; // the highest counter of a skipped cause; new ids lie above it
-    pthread_mutex_t lock;         // for the following fields, and for changes of the two above
+    pthread_mutex_t lock;         // for the following fields, and for changes of those above
     struct version_vector relayed;
+    struct version_vector overtaken; // relayed events for which a produce has stopped waiting
     struct cause_gap gaps[CAUSE_SOURCES_COUNT][CAUSE_GAPS_MAX];
     uint64_t allowance;
     struct instant allowance_at;
@@ -51,6 +53,10 @@ void missing_causes_note_relayed(struct service *service, struct event_id id);
 
 // Copies the noted events that this node still lacks. ERR_MEMORY.
 int missing_causes_copy_relayed(struct service *service, struct version_vector *out) MUST_CHECK;
+
+// Adds the relayed events that were skipped and are still not visible here, so that the other
+// members can keep the order that this node could not. ERR_MEMORY.
+int missing_causes_add_overtaken(struct service *service, struct version_vector *out) MUST_CHECK;
 
 // Returns until when a produce that came at `arrived` waits for a missing event. If that time is
 // reached, the event is skipped and counted, and new ids lie above it unless it is implausible.

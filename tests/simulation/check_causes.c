@@ -27,6 +27,7 @@ struct strand_wait {
 
 struct machine_causes {
     struct version_vector seen;
+    int64_t ahead_since_ns; // since when `seen` has relayed events that are not visible there, or 0
     struct strand_wait *waits; // by actor
     uint32_t waits_capacity;
     int64_t replaced_ns; // of the machine, at its last start
@@ -105,6 +106,10 @@ void causes_note_shown(struct world *world, unsigned machine, struct event_id id
         }
     }
     memory_must(version_vector_raise(&state->seen, id.actor, id.counter));
+    if (state->ahead_since_ns == 0 && shower->store &&
+        !version_vector_covers(&shower->store->published.causal.shown, id)) {
+        state->ahead_since_ns = world->schedule.now.ns;
+    }
 }
 
 void causes_note_sent(struct world *world, struct history_produce *produce)
@@ -184,6 +189,31 @@ static void begin_waits(const struct machine *machine, struct machine_causes *st
     }
 }
 
+// Marks the relayed events that the machine's own new events may overtake for its own readers.
+static void mark_overtaken(const struct machine *machine, struct machine_causes *state,
+                           bool is_received)
+{
+    const struct version_vector *shown = &machine->store->published.causal.shown;
+    if (state->ahead_since_ns == 0 || version_vector_includes(shown, &state->seen)) {
+        state->ahead_since_ns = 0;
+        return;
+    }
+    if (is_received || machine->world->schedule.now.ns - state->ahead_since_ns < TIMEOUT_NS) {
+        return;
+    }
+    for (uint32_t i = 0; i < state->seen.count; i++) {
+        const struct version_entry seen = state->seen.entries[i];
+        const struct history_strand *strand = machine->world->history.strands[seen.actor];
+        uint64_t visible = version_vector_get(shown, seen.actor);
+        for (uint32_t k = strand->chunks_count; k > 0 && strand->chunks[k - 1].last > visible;
+             k--) {
+            if (strand->chunks[k - 1].first <= seen.counter) {
+                strand->chunks[k - 1].overtaken_at |= (uint16_t)(1U << machine->index);
+            }
+        }
+    }
+}
+
 void causes_note_chunk(const struct machine *machine, uint16_t actor, bool is_received)
 {
     struct machine_causes *state = state_of(machine);
@@ -196,6 +226,7 @@ void causes_note_chunk(const struct machine *machine, uint16_t actor, bool is_re
         mark_given_up(machine, actor);
         state->waits[actor].since_ns = running_ns(state, machine->world->schedule.now.ns);
     }
+    mark_overtaken(machine, state, is_received);
     if (is_received) {
         begin_waits(machine, state, actor);
     }
@@ -345,6 +376,10 @@ static enum exception find_exception(const struct machine *machine, struct event
     mark_given_up(machine, cause.actor);
     if ((chunk->given_up_by >> machine->index & 1) && event_id_compare(cause, effect) < 0) {
         return EXCEPTION_CAUSE_GIVEN_UP;
+    }
+    if ((chunk->overtaken_at >> machine->index & 1) && event_id_compare(cause, effect) < 0 &&
+        history->produces[history_find(history, effect)->produce].machine == machine->index) {
+        return EXCEPTION_CAUSE_ONLY_RELAYED;
     }
     return EXCEPTIONS_COUNT;
 }

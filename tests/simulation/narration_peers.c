@@ -64,6 +64,7 @@ static void say_other(const struct peer_message *message)
         [PEER_FORWARD - PEER_HELLO] = "passes on what a client asked",
         [PEER_FORWARDED - PEER_HELLO] = "passes back what its client is to get",
         [PEER_FORWARD_END - PEER_HELLO] = "ends what it passed on for a client",
+        [PEER_CAUSES - PEER_HELLO] = "names the causes of its next events",
     };
     unsigned kind = message->kind - PEER_HELLO;
     bool is_named = kind < sizeof NAMES / sizeof NAMES[0] && NAMES[kind];
