@@ -12,14 +12,14 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { TICK_MS = 100 };
+enum { TICK_MS = 100, TRANSIT_MS_MAX = 32000 };
 
 struct strand_gap {
     struct list_node link;
     struct cause_watch *watch;
     struct event_id head; // of the strand
     int64_t waited_ms;
-    bool needs_report; // once it is given up
+    int64_t transit_ms; // of earlier waits, which ended because a message was on its way
     bool is_given_up;
     bool is_appending;
     struct append append;
@@ -47,7 +47,6 @@ static void add_gap(struct cause_watch *watch, uint16_t actor)
     *gap = (struct strand_gap){
         .watch = watch,
         .head = {version_vector_get(store_port_vector(watch->service->port), actor), actor},
-        .needs_report = true,
     };
     list_init(&gap->link);
     list_append(&watch->gaps, &gap->link);
@@ -98,10 +97,8 @@ static void check_gap(struct strand_gap *gap, int64_t elapsed_ms)
         return;
     }
     gap->waited_ms += elapsed_ms;
-    if (is_at_seal(gap)) {
-        gap->needs_report = false; // events after a seal are not part of the cluster's log
-        skip_causes(gap, missing);
-    } else if (gap->waited_ms >= node_timeout_ms(service->node, CLUSTER_TIMEOUT_MS_DEFAULT)) {
+    if (is_at_seal(gap) ||
+        gap->waited_ms >= node_timeout_ms(service->node, CLUSTER_TIMEOUT_MS_DEFAULT)) {
         skip_causes(gap, missing);
     }
 }
@@ -172,6 +169,15 @@ void cause_watch_note_link(struct cause_watch *watch)
     }
 }
 
+void cause_watch_note_transit(struct cause_watch *watch, uint16_t actor)
+{
+    struct strand_gap *gap = find_gap(watch, actor);
+    if (gap && !gap->is_given_up && gap->transit_ms < TRANSIT_MS_MAX) {
+        gap->transit_ms += gap->waited_ms;
+        gap->waited_ms = 0;
+    }
+}
+
 void cause_watch_appended(struct append *append)
 {
     struct strand_gap *gap = container_of(append, struct strand_gap, append);
@@ -181,9 +187,9 @@ void cause_watch_appended(struct append *append)
         gap_free(gap); // the strand has grown, or the next tick begins again
         return;
     }
-    gap->is_given_up = true;
-    if (gap->needs_report) {
-        gap->needs_report = false;
+    // Events after a seal are not part of the cluster's log, so they are not reported.
+    if (!gap->is_given_up && !is_at_seal(gap)) {
+        gap->is_given_up = true;
         counter_add(&service->counters->metrics.causes_skipped, 1);
         service_log(service, LOG_WARNING,
                     "the events of actor %u from %" PRIu64 " to %" PRIu64

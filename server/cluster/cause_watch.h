@@ -23,4 +23,8 @@ void cause_watch_stop(struct cause_watch *watch);
 // A new link may supply the causes that were given up, so later ones are awaited again.
 void cause_watch_note_link(struct cause_watch *watch);
 
+// Bytes of a large message have come from the strand's source. That counts as progress, for a
+// while.
+void cause_watch_note_transit(struct cause_watch *watch, uint16_t actor);
+
 void cause_watch_appended(struct append *append);

@@ -407,7 +407,6 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor,
                          peer->hello->message.hello.abilities);
     peer->is_up = true;
-    cause_watch_note_link(&peer->cluster->cause_watch);
     cluster_update_cursor_gate(peer->cluster);
     peer_tell_policies(peer); // before the first note, for which the other side's keeper waits
     if (cluster_tell(peer->cluster, &event)) {
@@ -418,6 +417,9 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
         peer->cluster->access.is_stale = true; // the next turn looks whether that counts
     }
     follow_format(peer, false);
+    if (peer->state == PEER_LINKED) {
+        cause_watch_note_link(&peer->cluster->cause_watch);
+    }
 }
 
 // --- What comes in -----------------------------------------------------------------------------
@@ -569,6 +571,7 @@ void peer_heard(struct peer *peer, struct instant now)
         const struct peer_message heartbeat = {.kind = PEER_HEARTBEAT};
         peer->cluster->service->now = now;
         peer->heard = now;
+        peer_note_slow_message(peer);
         (void)take_linked(peer, &heartbeat);
     }
 }

@@ -69,6 +69,18 @@ int peer_note_slot_causes(struct peer *peer, const struct peer_message *message)
     return version_vector_merge(&peer->cluster->series.causes, &peer->in.causes);
 }
 
+void peer_note_slow_message(struct peer *peer)
+{
+    struct cluster *cluster = peer->cluster;
+    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
+        struct replica_member member;
+        replica_member_at(cluster->replica, i, &member);
+        if (member.source == peer->id && member.claimed > member.held) {
+            cause_watch_note_transit(&cluster->cause_watch, member.actor);
+        }
+    }
+}
+
 void peer_drop_postponed(struct peer *peer)
 {
     if (peer->causes_out.has_postponed) {

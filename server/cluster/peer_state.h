@@ -265,6 +265,8 @@ void peer_out_deinit(struct peer *peer);
 int peer_prepend_causes(struct peer *peer, struct peer_item *item) MUST_CHECK;
 // Passes the link's causes on to the series if the message has events for it. ERR_MEMORY.
 int peer_note_slot_causes(struct peer *peer, const struct peer_message *message) MUST_CHECK;
+// A message has been arriving for a while, and may have a missing cause.
+void peer_note_slow_message(struct peer *peer);
 void peer_drop_postponed(struct peer *peer);
 void peer_causes_deinit(struct peer *peer);
 
