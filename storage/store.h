@@ -107,9 +107,9 @@ static inline const struct version_vector *store_port_shown(const struct store_p
     return &store_port_causal(port)->shown;
 }
 
-// A trim hides events at once, although its slot, with the events that replace them, may be held
-// back. Returns an id up to which the series must become visible to end that for all matching
-// namespaces, or the none id. Does not read the disk, so it may return an id needlessly.
+// A trim, or a removal of the policy `last`, hides events at once, although the events that replace
+// them may be held back. Returns the newest such removal of a matching namespace that is not
+// visible yet, or the none id. Does not read the disk, so it may return an id needlessly.
 struct event_id store_port_held_back_trim(struct store_port *port, const struct filter *filter);
 
 // The serial number of the newest removal or loss, as of the last refresh; 0 if there was none.

@@ -482,15 +482,14 @@ static void finish_held(struct router *router)
     {
         struct numbered_request *request = numbered_request_of(link);
         struct event_id held = held_of(router, request);
+        if (router_awaits_causes(router, request, held)) {
+            return;
+        }
         if (held.counter != router->held.counter || held.actor != router->held.actor) {
             router->held = held;
             router->held_at = router->service->now;
         }
         if (held.counter < request->head.counter) {
-            return;
-        }
-        if (!version_vector_covers(store_port_shown(router->service->port), request->head)) {
-            router->held_at = router->service->now; // its causes keep arriving, or are given up
             return;
         }
         enum trims_wait wait = router_await_trims(router, request, held);
@@ -609,7 +608,7 @@ static void apply_timeouts(struct router *router, const struct router_view *view
     if (!list_is_empty(&router->judged) && is_late(router, router->held_at, extra_ms)) {
         give_up_on_heads(router,
                          "the leader has answered, but this node has not received the newest "
-                         "numbered events");
+                         "numbered events, or their causes");
     }
     LIST_FOR_EACH(&router->links, node)
     {

@@ -75,3 +75,7 @@ void router_refuse_if_full(struct router *router);
 // Fails a transaction if the leader would end its link for it, and returns whether it did.
 bool router_refuse_if_leader_is_old(struct router *router, struct numbered_request *request,
                                     const struct router_view *view);
+
+// Whether the request's head is stored, but not visible yet. `held` is the head of its series here.
+bool router_awaits_causes(struct router *router, const struct numbered_request *request,
+                          struct event_id held);

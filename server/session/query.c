@@ -21,6 +21,7 @@
 #include "server/session/stripping.h"
 
 enum { RESTARTS_MAX = 16 }; // after removals; then a reply may be short, but not empty
+enum { WAITS_MAX = 3 };     // the same for restarts that had to wait for a held-back trim
 
 #define TEXT_TRIMS_ARE_FASTER                                                                      \
     "the newest events are trimmed faster than they can be read: try again, or keep more of them"
@@ -193,7 +194,7 @@ static int last_advance(struct query *query)
     if (count >= query->last.events_max || !query_has_met_removal(query)) {
         return outcome;
     }
-    if (query->restarts++ == RESTARTS_MAX) {
+    if (query->restarts++ == RESTARTS_MAX || (count > 0 && query->waits_count >= WAITS_MAX)) {
         return count > 0 ? outcome : ERR_BUSY;
     }
     read_deinit(&query->read);
@@ -333,7 +334,7 @@ static void query_continue(struct waiter *waiter, int result)
     } else if (result == ERR_CLOSED) {
         query_refuse(query, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
     } else {
-        query_refuse(query, WIRE_BUSY, "out of memory");
+        query_refuse(query, WIRE_BUSY, result == ERR_TIMEOUT ? TEXT_HELD_BACK : "out of memory");
     }
     if (!session->is_closed) {
         queries_start(session);

@@ -7,6 +7,14 @@
 #include "server/session/session.h"
 #include "server/session/stripping.h"
 
+static struct event_id find_held_back_trim(const struct query *query)
+{
+    if (query->kind != REQUEST_LAST && query->kind != REQUEST_NEIGHBOR) {
+        return (struct event_id){0};
+    }
+    return store_port_held_back_trim(query->session->service->port, query->filter);
+}
+
 int query_prepare(struct query *query)
 {
     const struct service *service = query->session->service;
@@ -14,6 +22,7 @@ int query_prepare(struct query *query)
     query->read.ordinal_end = store_port_ordinal(service->port);
     query->gone_serial = store_port_gone_serial(service->port);
     query->read.view.began_serial = query->gone_serial;
+    query->began_during_trim = !event_id_is_none(find_held_back_trim(query));
     query->read.slices_only = true;
     query->read.tells_versions =
         query->read.counts_keys ||
@@ -30,7 +39,7 @@ bool query_has_met_removal(const struct query *query)
     struct store_port *port = query->session->service->port;
     const struct version_vector none = {0};
     uint64_t serial = query->gone_serial;
-    return query->trim_serial > 0 ||
+    return query->began_during_trim || query->trim_serial > 0 ||
            (serial != store_port_gone_serial(port) &&
             store_port_may_be_gone(port, query->filter, &none, store_port_served(port), &serial));
 }
@@ -70,9 +79,10 @@ struct event_id query_find_awaited(struct query *query)
     if (query->read.kind == READ_ROWS) {
         return newest_of_rows(&query->read);
     }
-    if (query->kind == REQUEST_LAST || query->kind == REQUEST_NEIGHBOR) {
-        awaited = store_port_held_back_trim(port, query->filter);
-        query->trim_serial = event_id_is_none(awaited) ? 0 : store_port_gone_serial(port);
+    awaited = find_held_back_trim(query);
+    if (!event_id_is_none(awaited)) {
+        query->trim_serial = store_port_gone_serial(port);
+        query->waits_count++;
     }
     return awaited;
 }

@@ -17,11 +17,13 @@ struct query {
     bool is_running;
     struct waiter waiter;
     struct read read;
-    struct filter *filter; // NULL for GET, STRAND and VERSION
-    uint64_t gone_serial;  // when the bounds were set
-    uint32_t restarts;     // LAST, PAGE, NEIGHBOR
-    uint64_t as_of_serial; // the same; see gone_view_pin
-    uint64_t trim_serial;  // the newest serial when it began to wait for a held-back trim, or 0
+    struct filter *filter;  // NULL for GET, STRAND and VERSION
+    uint64_t gone_serial;   // when the bounds were set
+    uint32_t restarts;      // LAST, PAGE, NEIGHBOR
+    uint64_t as_of_serial;  // the same; see gone_view_pin
+    uint64_t trim_serial;   // the newest serial when it began to wait for a held-back trim, or 0
+    uint32_t waits_count;   // for such trims
+    bool began_during_trim; // such a trim was held back when the bounds were set
     union {
         struct version_lookup version;
         struct page_read page;

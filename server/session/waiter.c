@@ -78,7 +78,7 @@ int waiter_await_held_back(struct waiter *waiter, struct event_id id,
     assert(!waiter_is_waiting(waiter));
     waiter->resolve = resolve;
     waiter->needs_removals = false;
-    waiter->deadline = INSTANT_NEVER;
+    waiter->deadline = service_timeout_at(service, HELD_BACK_WAIT_MS);
     version_vector_clear(&waiter->need);
     if (version_vector_set(&waiter->need, id.actor, id.counter) || waiter_begin(waiter)) {
         return ERR_MEMORY;

@@ -34,8 +34,13 @@ bool waiter_is_covered(const struct waiter *waiter);
 int waiter_begin(struct waiter *waiter) MUST_CHECK;
 void waiter_stop(struct waiter *waiter); // resolve is not called any more
 
-// Begins to wait if the event is stored but held back; otherwise returns 0. That needs no deadline,
-// because its causes either keep arriving or are given up. ERR_MEMORY, ERR_CLOSED.
+// Long enough for a missing cause to be given up, so only a node with a backlog exceeds it.
+enum { HELD_BACK_WAIT_MS = 4500 };
+#define TEXT_HELD_BACK                                                                             \
+    "this node is catching up, and the newest events of this read wait for their causes: try "     \
+    "again, or use another node"
+
+// Begins to wait if the event is stored but held back; otherwise returns 0. ERR_MEMORY, ERR_CLOSED.
 enum { WAITER_WAITS = 1 };
 int waiter_await_held_back(struct waiter *waiter, struct event_id id,
                            void (*resolve)(struct waiter *waiter, int result)) MUST_CHECK;

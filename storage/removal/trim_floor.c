@@ -31,56 +31,56 @@ void store_port_find_trims(struct store_port *port, const struct filter *filter,
 }
 
 struct held_back_search {
+    const struct store_port *port;
     const struct filter *filter;
-    uint16_t series;
-    uint64_t newest; // the counter of the newest matching trim
+    struct event_id newest;
 };
+
+// The store may be ahead of the port, so the id is lowered to the port's head.
+static void note_if_held_back(struct held_back_search *search, struct event_id removal)
+{
+    uint64_t head = version_vector_get(&search->port->vector, removal.actor);
+    removal.counter = removal.counter < head ? removal.counter : head;
+    if (!version_vector_covers(&search->port->causal.shown, removal) &&
+        event_id_compare(removal, search->newest) > 0) {
+        search->newest = removal;
+    }
+}
 
 static int note_trim(void *context, const struct pending_removal *found)
 {
     struct held_back_search *search = context;
-    if (found->id.actor == search->series && found->id.counter > search->newest &&
-        names_may_overlap(search->filter, found)) {
-        search->newest = found->id.counter;
+    const struct removal *removal = &found->removal;
+    bool may_replace = removal->names.is_exact && !removal->is_erasure && removal->due_ms == 0;
+    if (may_replace && names_may_overlap(search->filter, found)) {
+        note_if_held_back(search, found->id);
     }
     return 0;
 }
 
-// Returns the counter of the series' newest matching trim if that is above `shown`.
-static uint64_t find_newest_trim(struct store_port *port, const struct filter *filter,
-                                 struct event_id shown)
+// A member's own strand may have any kind of removal, so without the records only a series counts.
+struct event_id store_port_held_back_trim(struct store_port *port, const struct filter *filter)
 {
     struct gone *gone = port->store->gone;
-    struct held_back_search search = {.filter = filter, .series = shown.actor};
+    struct held_back_search search = {.port = port, .filter = filter};
     struct bytes name;
+    if (port->causal.held_first == 0 || port->gone_serial == 0) {
+        return search.newest;
+    }
     if (!filter || !filter_only_name(filter, &name)) {
         name = bytes_of(NULL, 0);
     }
-    uint64_t serial = store_port_gone_before(port, shown.counter + 1);
-    bool is_complete = false;
     pthread_rwlock_rdlock(&gone->lock);
-    uint64_t newest = version_vector_get(&gone->state.ids, shown.actor);
-    if (newest > shown.counter) {
-        (void)!gone_each_new(gone, serial, name, note_trim, &search, &is_complete);
-    }
-    pthread_rwlock_unlock(&gone->lock);
-    return is_complete ? search.newest : newest;
-}
-
-struct event_id store_port_held_back_trim(struct store_port *port, const struct filter *filter)
-{
-    const struct version_vector *held = &port->vector;
-    if (port->causal.held_first == 0 || port->gone_serial == 0) {
-        return (struct event_id){0};
-    }
-    for (uint32_t i = held->count; i-- > 0 && held->entries[i].actor >= SERIES_ACTOR_MIN;) {
-        const struct version_entry head = held->entries[i];
-        const struct event_id shown = {version_vector_get(&port->causal.shown, head.actor),
-                                       head.actor};
-        uint64_t trim = shown.counter < head.counter ? find_newest_trim(port, filter, shown) : 0;
-        if (trim > shown.counter) {
-            return (struct event_id){trim < head.counter ? trim : head.counter, head.actor};
+    const struct accounted visible = {.removals = port->causal.shown, .losses = gone->state.losses};
+    bool is_complete = false;
+    (void)!gone_each_new(gone, gone_accounted_serial(gone, &visible), name, note_trim, &search,
+                         &is_complete);
+    for (uint32_t i = 0; !is_complete && i < gone->state.ids.count; i++) {
+        const struct version_entry newest = gone->state.ids.entries[i];
+        if (newest.actor >= SERIES_ACTOR_MIN) {
+            note_if_held_back(&search, (struct event_id){newest.counter, newest.actor});
         }
     }
-    return (struct event_id){0};
+    pthread_rwlock_unlock(&gone->lock);
+    return search.newest;
 }

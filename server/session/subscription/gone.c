@@ -55,8 +55,7 @@ static void begin_again(struct waiter *waiter, int result)
 {
     struct subscription *subscription = container_of(waiter, struct subscription, holes.waiter);
     const struct service *service = subscription->session->service;
-    if (result == ERR_CLOSED) {
-        subscription_finish(subscription, END_SHUTDOWN);
+    if (!subscription_end_trim_wait(subscription, result)) {
         return;
     }
     subscription->start.searches_repeated +=
@@ -79,10 +78,10 @@ static void tell(struct subscription *subscription)
         subscription->start.searches_repeated++;
         version_vector_clear(&subscription->cursor);
         subscription_begin(subscription);
-    } else if (subscription_may_begin_again(subscription)) {
-        subscription_await_trims(subscription, begin_again);
-    } else {
+    } else if (!subscription_may_begin_again(subscription)) {
         fail_with_gone(subscription);
+    } else if (!subscription_await_trims(subscription, begin_again)) {
+        begin_again(&subscription->holes.waiter, 0);
     }
 }
 

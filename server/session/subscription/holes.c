@@ -8,8 +8,9 @@
 #include "server/session/subscription/subscription.h"
 
 enum {
-    PATIENCE_MS = 5000, // without progress
-    LOOK_MS = 250,      // between the looks for progress, new seals and confirmed events
+    PATIENCE_MS = 5000,  // without progress
+    LOOK_MS = 250,       // between the looks for progress, new seals and confirmed events
+    TRIM_WAITS_MAX = 16, // each time, a newer trim may be held back
 };
 
 // Returns the sum of the counters by which the node is behind the awaited removals.
@@ -132,18 +133,36 @@ bool subscription_await_removals(struct subscription *subscription)
     return true;
 }
 
-void subscription_await_trims(struct subscription *subscription,
+bool subscription_await_trims(struct subscription *subscription,
                               void (*resolve)(struct waiter *waiter, int result))
 {
-    struct waiter *waiter = &subscription->holes.waiter;
     const struct event_id trim =
         store_port_held_back_trim(subscription->session->service->port, subscription->filter);
-    int result = waiter_await_held_back(waiter, trim, resolve);
-    if (result == WAITER_WAITS) {
-        subscription_stop_reading(subscription);
-    } else if (result == ERR_MEMORY) {
-        subscription_fail(subscription, WIRE_BUSY, "out of memory");
-    } else {
-        resolve(waiter, result);
+    uint32_t *waits = &subscription->holes.trim_waits_count;
+    if (event_id_is_none(trim) ||
+        (subscription->end.kind == END_NEVER && *waits >= TRIM_WAITS_MAX)) {
+        return false;
     }
+    int result = ++*waits > TRIM_WAITS_MAX
+                     ? ERR_TIMEOUT
+                     : waiter_await_held_back(&subscription->holes.waiter, trim, resolve);
+    if (result != WAITER_WAITS) {
+        return !subscription_end_trim_wait(subscription, result);
+    }
+    subscription_stop_reading(subscription);
+    return true;
+}
+
+// A tail need not fail, because it gets the held-back events later.
+bool subscription_end_trim_wait(struct subscription *subscription, int result)
+{
+    if (result == ERR_TIMEOUT && subscription->end.kind == END_NEVER) {
+        subscription->holes.trim_waits_count = TRIM_WAITS_MAX;
+    } else if (result == ERR_CLOSED) {
+        subscription_finish(subscription, END_SHUTDOWN);
+    } else if (result != 0) {
+        subscription_fail(subscription, WIRE_BUSY,
+                          result == ERR_TIMEOUT ? TEXT_HELD_BACK : "out of memory");
+    }
+    return subscription->state != SUBSCRIPTION_OVER;
 }

@@ -179,12 +179,18 @@ static bool needs_slots_of_trims(const struct subscription *subscription)
            (subscription->start.kind != START_LAST || subscription->start.last > 0);
 }
 
+// The start must also account for the removals that came during the wait.
 static void trims_resolved(struct waiter *waiter, int result)
 {
     struct subscription *subscription = container_of(waiter, struct subscription, holes.waiter);
-    if (result == ERR_CLOSED) {
-        subscription_finish(subscription, END_SHUTDOWN);
-    } else {
+    if (subscription_end_trim_wait(subscription, result)) {
+        subscription_begin(subscription);
+    }
+}
+
+static void find_fresh_start(struct subscription *subscription)
+{
+    if (!subscription_await_trims(subscription, trims_resolved)) {
         find_start(subscription);
     }
 }
@@ -203,7 +209,7 @@ void subscription_begin(struct subscription *subscription)
         read_init(&subscription->read, READ_CANONICAL);
         subscription_launch(subscription);
     } else {
-        subscription_await_trims(subscription, trims_resolved);
+        find_fresh_start(subscription);
     }
 }
 
@@ -225,7 +231,7 @@ void subscription_started(struct subscription *subscription)
         return;
     }
     if (read->kind == READ_CANONICAL) {
-        subscription_await_trims(subscription, trims_resolved);
+        find_fresh_start(subscription);
         return;
     }
     if (read->kind == READ_LAST && !read->done) {

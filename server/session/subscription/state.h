@@ -117,6 +117,7 @@ struct subscription_holes {
     struct instant until;            // the wait ends then, unless the lag shrinks
     struct instant successors_until; // no further wait begins after this; 0 in the first wait
     uint64_t successors_lag;         // at the start of that first wait
+    uint32_t trim_waits_count;       // see subscription_await_trims
 };
 
 // Messages that are due. Several may be.

@@ -139,10 +139,12 @@ int subscription_watch_gone(struct subscription *subscription) MUST_CHECK;
 // Returns true if the read that is back must wait for removals. It then goes on by itself.
 bool subscription_await_removals(struct subscription *subscription);
 void subscription_holes_resolved(struct waiter *waiter, int result);
-// Calls `resolve` with the waiter of `holes`, now or later, when the events that have replaced the
-// trimmed ones are visible. Its result is 0 or ERR_CLOSED.
-void subscription_await_trims(struct subscription *subscription,
+// Returns true if the caller must stop, because events that have replaced trimmed ones are held
+// back. Unless the subscription has ended, `resolve` is called later, with the waiter of `holes`.
+bool subscription_await_trims(struct subscription *subscription,
                               void (*resolve)(struct waiter *waiter, int result));
+// Takes the result of that wait. Returns false if it has ended the subscription.
+bool subscription_end_trim_wait(struct subscription *subscription, int result);
 // Whether the replay, or the search for the start, can be repeated instead of failing on a report.
 bool subscription_may_begin_again(const struct subscription *subscription);
 bool subscription_may_search_again(const struct subscription *subscription);

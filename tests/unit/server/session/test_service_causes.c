@@ -1,0 +1,260 @@
+// Reads of /a while its newest value waits for a cause, although its older values are removed: by a
+// trim in the same slot, or by the policy `last`.
+
+#include "proto/model/trimmed.h"
+#include "server/session/service_state.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/server/node_fixture.h"
+
+enum { CAUSE_ACTOR = 2, PLAIN_ACTOR = 3, ID = 1 };
+enum writer { BY_TRIM, BY_POLICY, WRITERS_COUNT };
+
+static struct node_fixture fixture;
+static struct client client;
+static struct fixture_peer causes;
+static struct fixture_peer values;
+static uint16_t values_actor;
+
+// Value N has the counter 10 * N + 5, its removal the next one, and its cause 10 * N.
+static uint64_t counter_of(uint64_t value)
+{
+    return 10 * value + 5;
+}
+
+static void add_chunk(struct buffer *chunks, struct fixture_peer *strand,
+                      struct chunk_header header, struct buffer *body)
+{
+    size_t offset = chunks->length;
+    header.count = 1;
+    header.prev = strand->last;
+    header.prev_hash = strand->hash;
+    header.timestamp_ms = fixture.log.now_ms;
+    ck_assert_int_eq(chunk_append(chunks, &header, buffer_bytes(body), NULL), 0);
+    *strand = (struct fixture_peer){header.first, chunk_hash(chunks->data + offset)};
+    buffer_deinit(body);
+}
+
+static void store_chunks(struct buffer *chunks, const struct version_vector *awaited)
+{
+    struct append append = {
+        .kind = APPEND_CHUNKS, .bytes = buffer_bytes(chunks), .causes = awaited};
+    ck_assert_int_eq(fixture_submit(&fixture.log, &append), 0);
+    buffer_deinit(chunks);
+}
+
+static void supply_cause(uint64_t value)
+{
+    struct buffer chunks = {0}, body = {0};
+    ck_assert_int_eq(event_append_plain(&body, bytes_of_text("/cause"), bytes_of_text("data")), 0);
+    add_chunk(&chunks, &causes, (struct chunk_header){.actor = CAUSE_ACTOR, .first = 10 * value},
+              &body);
+    store_chunks(&chunks, NULL);
+}
+
+static void encode_removal(uint64_t value, struct buffer *body)
+{
+    const struct trimmed trimmed = {
+        .version = value, .time_ms = 1, .floor = value - 1, .floor_counter = counter_of(value - 1)};
+    struct removal removal = {.names = {bytes_of_text("/a"), true}};
+    struct buffer numbers = {0}, data = {0};
+    ck_assert_int_eq(position_add(&removal.position, values_actor, 1, trimmed.floor_counter), 0);
+    ck_assert(values_actor == PLAIN_ACTOR || trimmed_encode(&trimmed, &numbers) == 0);
+    removal.trimmed = buffer_bytes(&numbers);
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    ck_assert_int_eq(
+        event_append_plain(body, bytes_of_text(REMOVALS_NAMESPACE), buffer_bytes(&data)), 0);
+    removal_deinit(&removal);
+    buffer_deinit(&numbers);
+    buffer_deinit(&data);
+}
+
+static void store_value(uint64_t value)
+{
+    const struct event event = {.name = bytes_of_text("/a"), .data = bytes_of_text("data")};
+    const struct event_number number = {.number = value, .time_ms = 1};
+    struct chunk_header header = {
+        .actor = values_actor, .first = counter_of(value), .open = value > 1};
+    struct buffer chunks = {0}, body = {0};
+    ck_assert_int_eq(values_actor == PLAIN_ACTOR
+                         ? event_append_plain(&body, event.name, event.data)
+                         : event_append_numbered(&body, &event, &number, NULL),
+                     0);
+    add_chunk(&chunks, &values, header, &body);
+    if (value > 1) {
+        encode_removal(value, &body);
+        header = (struct chunk_header){
+            .actor = values_actor, .first = header.first + 1, .flags = CHUNK_HAS_SYSTEM};
+        add_chunk(&chunks, &values, header, &body);
+    }
+    struct version_entry cause = {.counter = 10 * value, .actor = CAUSE_ACTOR};
+    store_chunks(&chunks, &(struct version_vector){.entries = &cause, .count = 1});
+}
+
+// Value 1 was visible, and value 2 has replaced it, but is held back.
+static void begin(enum writer writer)
+{
+    causes = values = (struct fixture_peer){0};
+    values_actor = writer == BY_TRIM ? SERIES_ACTOR_MIN : PLAIN_ACTOR;
+    node_fixture_init(&fixture, 1);
+    client_open(&client, &fixture);
+    supply_cause(1);
+    store_value(1);
+    store_value(2);
+    client_run(&client);
+}
+
+static void end(void)
+{
+    client_close(&client);
+    node_fixture_deinit(&fixture);
+}
+
+static void ask_last(const char *name)
+{
+    struct request request = {.kind = REQUEST_LAST, .id = ID};
+    request.last.entries[0] = (struct filter_entry){bytes_of_text(name), true};
+    request.last.entries_count = 1;
+    request.last.events_max = 5;
+    client_submit(&client, &request);
+}
+
+static struct stream *replay(enum end_kind end_kind)
+{
+    struct request request = subscribe_request(ID + 1, "/a");
+    request.subscribe.end = end_kind;
+    struct stream *stream = client_subscribe(&client, &request);
+    client_run(&client);
+    return stream;
+}
+
+static void expect_only(const struct stream *stream, uint64_t counter)
+{
+    ck_assert_uint_eq(stream->error + stream->gone_count, 0);
+    ck_assert_uint_eq(stream->count, 1);
+    ck_assert_uint_eq(stream->events[0].id.counter, counter);
+}
+
+static const struct answer_copy *answer(void)
+{
+    client_run(&client);
+    const struct answer_copy *found = client_answer(&client, ID);
+    ck_assert_ptr_nonnull(found);
+    return found;
+}
+
+START_TEST(reads_wait_for_the_value_that_has_replaced_the_removed_one)
+{
+    begin(_i);
+    ask_last("/a");
+    const struct stream *stream = replay(END_NOW);
+    ck_assert(!client_answer(&client, ID) && !stream->is_over);
+    supply_cause(2);
+    expect_only(&answer()->events, counter_of(2));
+    expect_only(stream, counter_of(2));
+    end();
+}
+END_TEST
+
+START_TEST(reads_of_other_namespaces_do_not_wait)
+{
+    begin(_i);
+    ask_last("/cause");
+    expect_only(&answer()->events, 10);
+    end();
+}
+END_TEST
+
+START_TEST(a_value_that_becomes_visible_during_a_query_is_found)
+{
+    begin(_i);
+    ask_last("/a");
+    supply_cause(2);
+    expect_only(&answer()->events, counter_of(2));
+    end();
+}
+END_TEST
+
+START_TEST(a_fresh_replay_is_not_told_of_a_removal_that_came_while_it_waited)
+{
+    begin(_i);
+    const struct stream *stream = replay(END_NOW);
+    store_value(3);
+    supply_cause(2);
+    client_run(&client);
+    supply_cause(3);
+    client_run(&client);
+    expect_only(stream, counter_of(3));
+    end();
+}
+END_TEST
+
+START_TEST(a_query_does_not_chase_values_that_are_always_held_back)
+{
+    begin(_i);
+    ask_last("/a");
+    for (uint64_t value = 2; value <= 6; value++) {
+        client_run(&client);
+        store_value(value + 1);
+        supply_cause(value);
+    }
+    ck_assert_uint_eq(answer()->events.count, 1);
+    end();
+}
+END_TEST
+
+START_TEST(a_long_wait_ends_with_an_error)
+{
+    begin(_i);
+    ask_last("/a");
+    const struct stream *stream = replay(END_NOW);
+    node_pass_ms(&fixture, 10000);
+    ck_assert_uint_eq(answer()->code, WIRE_BUSY);
+    ck_assert_uint_eq(stream->error, WIRE_BUSY);
+    end();
+}
+END_TEST
+
+START_TEST(a_tail_begins_after_a_long_wait_and_gets_the_value_later)
+{
+    begin(_i);
+    const struct stream *stream = replay(END_NEVER);
+    node_pass_ms(&fixture, 10000);
+    client_run(&client);
+    ck_assert(stream->is_subscribed);
+    supply_cause(2);
+    client_run(&client);
+    expect_only(stream, counter_of(2));
+    end();
+}
+END_TEST
+
+START_TEST(a_client_may_leave_while_its_reads_wait)
+{
+    begin(_i);
+    ask_last("/a");
+    (void)replay(END_NOW);
+    client_drop(&client);
+    supply_cause(2);
+    node_settle(&fixture);
+    ck_assert(list_is_empty(&fixture.service->waiters));
+    end();
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("server/service_causes");
+    suite_add_loop(suite, reads_wait_for_the_value_that_has_replaced_the_removed_one, 0,
+                   WRITERS_COUNT);
+    suite_add_loop(suite, reads_of_other_namespaces_do_not_wait, 0, WRITERS_COUNT);
+    suite_add_loop(suite, a_value_that_becomes_visible_during_a_query_is_found, 0, WRITERS_COUNT);
+    suite_add_loop(suite, a_fresh_replay_is_not_told_of_a_removal_that_came_while_it_waited, 0,
+                   WRITERS_COUNT);
+    suite_add_loop(suite, a_query_does_not_chase_values_that_are_always_held_back, 0,
+                   WRITERS_COUNT);
+    suite_add_loop(suite, a_long_wait_ends_with_an_error, 0, WRITERS_COUNT);
+    suite_add_loop(suite, a_tail_begins_after_a_long_wait_and_gets_the_value_later, 0,
+                   WRITERS_COUNT);
+    suite_add_loop(suite, a_client_may_leave_while_its_reads_wait, 0, WRITERS_COUNT);
+    return check_main(suite);
+}
