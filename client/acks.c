@@ -274,7 +274,7 @@ static bool list_holds_repeated(const struct list_node *list, struct event_id id
     LIST_FOR_EACH((struct list_node *)list, node)
     {
         const struct ack_batch *batch = batch_of(node);
-        if (batch->is_repeated && batch_holds(batch, id)) {
+        if (batch->is_repeated && !batch->is_nack && batch_holds(batch, id)) {
             return true;
         }
     }
@@ -419,7 +419,8 @@ void acks_answered(struct acks *acks, uint64_t request_id, const struct reply *r
         return;
     }
     int err = refusal_err(reply->error.code);
-    if (err == ERR_BUSY || (err == ERR_CLOSED && !batch->is_nack)) { // nothing was done
+    bool is_kept = !batch->is_nack || acks->keeps_nacks;
+    if (err == ERR_BUSY || (err == ERR_CLOSED && is_kept)) { // nothing was done
         acks->not_before = instant_add(now, duration_ms(BUSY_PAUSE_MS));
         acks->is_flushing = false;
         batch->was_busy = err == ERR_BUSY;
@@ -444,15 +445,18 @@ static void forget_refused(struct acks *acks)
     }
 }
 
-void acks_lost(struct acks *acks, struct core *core)
+void acks_lost(struct acks *acks, struct core *core, bool is_left)
 {
-    forget_refused(acks);
+    if (!acks->keeps_nacks) {
+        forget_refused(acks);
+    }
     struct list_node *node;
     while ((node = list_last(&acks->sent)) != NULL) {
         struct ack_batch *batch = batch_of(node);
         core_forget(core, batch->request_id);
         leave_sent(acks, batch);
-        if (batch->is_nack) {
+        // A node that still serves the attachment passes the refusal on to the next coordinator.
+        if (batch->is_nack && !(acks->keeps_nacks && is_left)) {
             batch_free(batch);
             continue;
         }

@@ -43,6 +43,7 @@ struct acks {
     struct instant not_before; // the node has asked for patience
     bool is_flushing;          // all that waits is to be sent now
     bool tells_all;            // answers without a refusal are handed out, too
+    bool keeps_nacks;          // the program extends events, so a group may reserve them for long
 };
 
 void acks_init(struct acks *acks, uint32_t batch_max, struct duration linger, bool tells_all);
@@ -78,9 +79,9 @@ void acks_answered(struct acks *acks, uint64_t request_id, const struct reply *r
                    struct instant now);
 
 // What was sent has no answer, and will have none: it is to be sent again. What was refused comes
-// again by itself, and is forgotten. `core`: it lives, and is to forget the requests; NULL: it is
-// gone.
-void acks_lost(struct acks *acks, struct core *core);
+// again by itself, and is forgotten, except with `keeps_nacks`. `core`: it lives, and is to forget
+// the requests; NULL: it is gone. `is_left`: the node no longer serves the attachment.
+void acks_lost(struct acks *acks, struct core *core, bool is_left);
 
 // What is not answered never will be: all of it is told, with this error and text.
 void acks_give_up(struct acks *acks, int err, const char *text);

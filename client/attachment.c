@@ -191,7 +191,7 @@ int attachment_finish(struct attachment *attachment, struct core *core, uint64_t
 void attachment_moved(struct attachment *attachment, struct core *core, bool is_left)
 {
     handed_age(&attachment->handed);
-    acks_lost(&attachment->acks, core);
+    acks_lost(&attachment->acks, core, is_left);
     attachment->is_attached = attachment->is_attached && !is_left;
 }
 

@@ -178,6 +178,7 @@ int weir_extend(struct weir *weir, uint64_t number, struct weir_id id)
     if (err != 0 || !standing->core || !standing->attachment->is_attached) {
         return err;
     }
+    standing->attachment->acks.keeps_nacks = true;
     const struct done_range range = {event.actor, event.counter, event.counter};
     struct buffer ranges = {0};
     err = done_range_append(&ranges, &range);

@@ -191,9 +191,9 @@ WEIR_API int weir_ack_up_to(struct weir *weir, uint64_t attachment,
                             struct weir_id id) WEIR_MUST_CHECK;
 
 // Refuses an event: it is delivered again after this delay, to any program of the group. `reason`
-// (may be NULL; the first 200 bytes are kept) is stored with the event if it is parked. The refusal
-// is not repeated if the connection is lost: the event is then delivered again at once. Outcomes as
-// for weir_ack.
+// (may be NULL; the first 200 bytes are kept) is stored with the event if it is parked. If the
+// connection is lost, an unanswered refusal is repeated only if the attachment has used
+// weir_extend. Otherwise the event is delivered again without this delay. Outcomes as for weir_ack.
 // The delay 0 stands for the subscription's retry delay, if it has one; 1 always means at once.
 WEIR_API int weir_nack(struct weir *weir, uint64_t attachment, struct weir_id id, uint32_t delay_ms,
                        const char *reason) WEIR_MUST_CHECK;

@@ -276,6 +276,27 @@ START_TEST(what_has_no_answer_is_said_again_to_the_next_node)
 }
 END_TEST
 
+START_TEST(a_worker_that_extends_repeats_an_unanswered_refusal_at_the_next_node)
+{
+    const struct weir_id id = {.counter = 1, .actor = 1};
+    struct worker worker;
+    worker_init(&worker, NULL);
+    worker_take_events(&worker, 1, 1);
+    ck_assert_int_eq(weir_extend(worker.cluster.weir, worker.number, id), 0);
+    ck_assert_int_eq(weir_nack(worker.cluster.weir, worker.number, id, 7, NULL), 0);
+    cluster_take(&worker.cluster, REQUEST_NACK);
+    worker_switch(&worker, "b:2");
+    cluster_attached(&worker.cluster, worker.id, 1);
+    cluster_expect(&worker.cluster, WEIR_NOTICE_ATTACHED);
+    ck_assert_uint_eq(cluster_take(&worker.cluster, REQUEST_NACK).nack.delay_ms, 7);
+    worker_take_events(&worker, 1, 1); // it is not mistaken for an acknowledged event
+    cluster_position(&worker.cluster, DELIVERY_MARK, worker.id, "@", MARK_MOVED);
+    cluster_expect(&worker.cluster, WEIR_NOTICE_MARK);
+    ck_assert(!cluster_has_request(&worker.cluster)); // the node passes it on by itself
+    worker_deinit(&worker);
+}
+END_TEST
+
 START_TEST(what_is_moved_is_said_again_on_the_same_connection)
 {
     struct worker worker;
@@ -644,6 +665,7 @@ int main(void)
     suite_add(suite, a_long_run_is_one_range_and_what_lies_between_is_not_acknowledged);
     suite_add(suite, up_to_is_what_was_handed_out_and_not_said_before);
     suite_add(suite, what_has_no_answer_is_said_again_to_the_next_node);
+    suite_add(suite, a_worker_that_extends_repeats_an_unanswered_refusal_at_the_next_node);
     suite_add(suite, what_is_moved_is_said_again_on_the_same_connection);
     suite_add(suite, automatic_is_with_the_next_notice);
     suite_add(suite, what_does_not_count_is_told);
