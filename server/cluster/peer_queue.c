@@ -87,7 +87,7 @@ void peer_end(struct peer *peer, uint32_t refusal, const char *text)
     peer->state = PEER_ENDED;
     router_link_close(peer->routed);
     peer->routed = NULL;
-    peer_forwards_ended(&peer->forwards);
+    peer_forwards_ended(&peer->forwards, peer->refusal == REFUSAL_SHUTDOWN);
     peer_out_stop(peer);
     peer_drop_postponed(peer);
     timer_clear(&peer->cluster->service->timers, &peer->timer);

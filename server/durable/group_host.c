@@ -211,7 +211,8 @@ static void reserve_events(struct recipient *recipient)
     struct hosting *hosting = recipient->hosting;
     if (!recipient->is_holder) {
         deliver_give_back(hosting, recipient);
-        group_reserve(hosting->group, recipient->id, hosting->groups->service->now);
+        group_reserve(hosting->group, recipient->id, recipient->is_cut_off,
+                      hosting->groups->service->now);
     }
 }
 
@@ -407,6 +408,9 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
     recipient->redeliveries = 0;
     int err = durable->hosting ? 0 : host_open(durable);
     struct hosting *hosting = durable->hosting;
+    if (err == 0 && !recipient->is_holder) {
+        recipient->is_passive = group_admits_visitors(hosting->group);
+    }
     err = err ? err : join(hosting, recipient);
     if (err == ERR_BUSY) {
         return explain_full(hosting, reason);
@@ -486,6 +490,23 @@ static void detach_short(struct hosting *hosting)
             leave(recipient, GROUP_MOVED);
             recipient->ops->ended(recipient, 0, recipient->is_denied ? WIRE_DENIED : 0,
                                   recipient->is_denied ? TEXT_PARKED_DENIED : "");
+        }
+    }
+}
+
+// Ends the visitors that have nothing left to claim or finish. They then ask for a place again.
+static void dismiss_visitors(struct hosting *hosting)
+{
+    if (!group_has_visitors(hosting->group) || group_admits_visitors(hosting->group)) {
+        return;
+    }
+    LIST_FOR_EACH(&hosting->recipients, link)
+    {
+        struct recipient *recipient = container_of(link, struct recipient, link);
+        if (recipient->is_passive && !recipient->is_holder &&
+            group_in_flight(hosting->group, recipient->id) == 0) {
+            leave(recipient, GROUP_MOVED);
+            recipient->ops->ended(recipient, 0, 0, "");
         }
     }
 }
@@ -685,6 +706,7 @@ bool host_turn(struct hosting *hosting)
         run_actions(hosting);
     }
     deliver_flush(hosting);
+    dismiss_visitors(hosting);
     recheck_turn(hosting);
     reader_drop_held(hosting);
     tell_caught_up(hosting);

@@ -96,6 +96,7 @@ struct recipient {
     bool is_holder;       // of leases (holders.h)
     bool is_passive;      // see group_consumer
     bool is_restored;     // likewise
+    bool is_cut_off;      // the link to its node has ended without a planned stop
     int64_t credit;       // given and not spent; see groups_credit
 
     struct hosting *hosting; // NULL: not attached

@@ -294,6 +294,7 @@ void guests_close(struct peer_forwards *peer)
         struct attachment *attachment = guests->channels[count - 1].owner;
         attachment->farewell =
             GROUP_MOVED; // the link has ended, and nobody says that the client has
+        attachment->recipient.is_cut_off = !peer->is_stop_planned;
         leave(attachment);
         assert(guests->count < count);
     }

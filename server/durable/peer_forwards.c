@@ -62,8 +62,9 @@ void peer_forwards_take_end(struct peer_forwards *peer, const struct peer_forwar
     }
 }
 
-void peer_forwards_ended(struct peer_forwards *peer)
+void peer_forwards_ended(struct peer_forwards *peer, bool is_stop_planned)
 {
+    peer->is_stop_planned = is_stop_planned;
     peer->state = FORWARDS_ENDED;
     peer->close = (struct close_request){0};
 }

@@ -33,6 +33,7 @@ struct peer_forwards {
     uint16_t actor;     // of the other side, once it is linked
     uint32_t abilities; // likewise
     enum forwards_state state;
+    bool is_stop_planned;         // the link has ended because either node stops
     struct list_node *ready_link; // the peer's, for service->peers_ready; NULL: no connection
 
     struct list_node ends; // outbox of struct channel_end, in order
@@ -60,7 +61,7 @@ void peer_forwards_init(struct peer_forwards *peer, struct attachments *attachme
 // The other side has proved itself.
 void peer_forwards_linked(struct peer_forwards *peer, uint16_t actor, uint32_t abilities);
 // The link has ended; its consumers move in the next attachments_turn. May be called repeatedly.
-void peer_forwards_ended(struct peer_forwards *peer);
+void peer_forwards_ended(struct peer_forwards *peer, bool is_stop_planned);
 // After the end: the connection is gone, so `ready_link` is no longer used.
 void peer_forwards_disconnected(struct peer_forwards *peer);
 // After the end: releases the consumers that remain.

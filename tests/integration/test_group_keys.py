@@ -3,13 +3,15 @@
 
 import os
 import pathlib
+import signal
 import threading
+from tempfile import mkdtemp
 
 from cluster import Cluster
 from http_requests import post
 from http_subscriptions import create, data_of, settle, show, take
 from webhook_server import Answer, Request, Webhook
-from weir_test import Server, expect, expect_equal, main, test, wait_until
+from weir_test import Process, Server, expect, expect_equal, main, test, wait_until
 
 # A job with a named pipe waits for its exit status from there.
 JOB = """
@@ -29,10 +31,12 @@ class Jobs:
         self.folder = pathlib.Path(folder)
         (self.folder / "started").touch()
 
-    def start_worker(self, name: str, *nodes: Server) -> None:
+    def start_worker(self, name: str, *nodes: Server) -> Process:
         hosts = ",".join(f"127.0.0.1:{node.port}" for node in nodes)
         command = ("sh", "-c", JOB, str(self.folder), name)
-        nodes[0].weir_start("-H", hosts, "exec", "--subscription", "s", "--", *command)
+        options = ("--subscription", "s", "--standby")
+        worker: Process = nodes[0].weir_start("-H", hosts, "exec", *options, "--", *command)
+        return worker
 
     def started(self, prefix: str = "") -> list[str]:
         lines = (self.folder / "started").read_text().splitlines()
@@ -165,6 +169,83 @@ def a_single_node_keeps_a_job_for_its_worker_and_counts_its_failure(folder: str)
         wait_for(node, lag_events=0)
         expect_equal(jobs.started(), ["1", "2"])
         expect_equal(data_of(node.events("-n", "/$weir/parked/s")), ["1"], "the parked jobs")
+
+
+@test
+def a_failure_that_a_stopping_node_has_not_passed_on_is_reported_again(folder: str) -> None:
+    with Cluster(folder, 2) as cluster:
+        coordinator, own = create_in(cluster)
+        jobs = Jobs(folder)
+        worker = jobs.start_worker("busy", own, coordinator)
+        jobs.begin_slow(own, "1", "2")
+        show(own)  # follows the worker's extension to the coordinator
+        cluster.proxy.rule(own.number, coordinator.number, delay=60)
+        jobs.finish("1", status=1)
+        worker.stderr.wait_line("exit status 1")
+        own.stop()
+        wait_for(coordinator, lag_events=0)
+        expect_equal(jobs.started(), ["1", "1", "2"])
+
+
+def start_with_standby(jobs: Jobs, own: Server, other: Server) -> tuple[Process, Process]:
+    """Returns the worker that runs the first of two jobs, and its standby."""
+    own.weir("subscriptions", "set", "s", "--concurrency", "1")
+    busy = jobs.start_worker("busy", own, other)
+    jobs.begin_slow(own, "1", "2")
+    standby = jobs.start_worker("standby", other)
+    standby.stderr.wait_line("standing by")
+    return busy, standby
+
+
+@test
+def a_job_stays_with_its_worker_although_a_standby_takes_the_only_place(folder: str) -> None:
+    for key in "none", "namespace":
+        with Cluster(mkdtemp(dir=folder), 2) as cluster:
+            own, other = create_in(cluster, key)
+            jobs = Jobs(cluster.folder)
+            busy, standby = start_with_standby(jobs, own, other)
+            busy.signal(signal.SIGSTOP)
+            own.stop()
+            standby.stderr.wait_line("taking over")
+            busy.signal(signal.SIGCONT)
+            wait_for(other, consumers=2, in_flight=1)
+            own.start()
+            wait_for(other, consumers=2, in_flight=1, coordinator=own.number)
+            expect_equal(jobs.started(), ["1"])
+            jobs.finish("1")
+            wait_for(other, lag_events=0, consumers=1)
+            expect_equal(jobs.started(), ["1", "2"])
+
+
+@test
+def a_killed_worker_frees_its_job_at_once(folder: str) -> None:
+    for step in 1, -1:
+        with Cluster(mkdtemp(dir=folder), 2) as cluster:
+            own, other = create_in(cluster)[::step]
+            jobs = Jobs(cluster.folder)
+            busy, _ = start_with_standby(jobs, own, other)
+            busy.signal(signal.SIGSTOP)
+            jobs.finish("1")
+            busy.kill()
+            wait_for(other, lag_events=0)
+            expect_equal(jobs.started(), ["1", "1", "2"])
+
+
+@test
+def a_job_without_a_key_comes_again_soon_if_its_worker_dies_with_its_node(folder: str) -> None:
+    with Cluster(folder, 2) as cluster:
+        coordinator, own = create_in(cluster, "none")
+        jobs = Jobs(folder)
+        busy = jobs.start_worker("busy", own)
+        jobs.begin_slow(own, "1")
+        jobs.start_worker("idle", coordinator)
+        wait_for(own, consumers=2)
+        busy.signal(signal.SIGSTOP)
+        jobs.finish("1")
+        own.kill()
+        busy.kill()
+        wait_for(coordinator, lag_events=0)
+        expect_equal(jobs.started(), ["1", "1"])
 
 
 @test

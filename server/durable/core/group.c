@@ -425,12 +425,21 @@ struct ending consumer_ending(const struct group *group, const struct segment *s
 
 // --- Coming and going --------------------------------------------------------------------------
 
+static bool is_full(const struct group *group)
+{
+    return group->consumers_count - group->passive_count >= group->concurrency;
+}
+
+bool group_admits_visitors(const struct group *group)
+{
+    return group->reserved_count > 0 && is_full(group);
+}
+
 int group_join(struct group *group, const struct group_consumer *joining, struct instant now)
 {
     assert(joining->id != 0 && !consumer_find(group, joining->id));
     assert(joining->in_flight_max >= 1 && joining->in_flight_max <= GROUP_IN_FLIGHT_MAX);
-    if (!joining->is_passive && !joining->is_restored &&
-        group->consumers_count - group->passive_count >= group->concurrency) {
+    if (!joining->is_passive && !joining->is_restored && is_full(group)) {
         return ERR_BUSY;
     }
     struct consumer *consumer = calloc(1, sizeof *consumer);
@@ -455,6 +464,7 @@ int group_join(struct group *group, const struct group_consumer *joining, struct
     tree_insert(&group->consumers, &consumer->by_id);
     group->consumers_count++;
     group->passive_count += consumer->is_passive;
+    group->visitors_count += consumer->is_passive && !consumer->is_holder;
     return 0;
 }
 
@@ -525,6 +535,7 @@ void group_leave(struct group *group, consumer_id id, enum group_farewell how, s
     client_remove(group, consumer);
     group->consumers_count--;
     group->passive_count -= consumer->is_passive;
+    group->visitors_count -= consumer->is_passive && !consumer->is_holder;
     if (group->consumers_count == 0 && !consumer->is_holder) {
         due_flush(group);
     }
@@ -749,7 +760,8 @@ bool group_next_action(struct group *group, struct instant now, struct group_act
         *action_out = (struct group_action){.kind = GROUP_CHECKPOINT};
         return true;
     }
-    bool delivers = !group->is_paused && !group_is_holding_back(group);
+    bool delivers = !group->is_paused && !group_is_holding_back(group) &&
+                    !group_awaits_previous_consumer(group);
     bool is_found =
         due_park(group, now, action_out) || (delivers && deliver(group, now, action_out));
     if (!is_found && group->is_short && instant_reached(group->divide_after, now)) {

@@ -62,8 +62,13 @@ void group_leave(struct group *group, consumer_id id, enum group_farewell how, s
 
 // Call it before group_leave for an attached consumer that may attach again, here or at another
 // coordinator. Delays the events that it may be working on, until it extends, acknowledges or
-// refuses them, or has had the time to.
-void group_reserve(struct group *group, consumer_id id, struct instant now);
+// refuses them, or has had the time to. `is_cut_off`: its node may have crashed.
+void group_reserve(struct group *group, consumer_id id, bool is_cut_off, struct instant now);
+
+// Whether all places are taken while events are reserved. Their consumer can then claim them as a
+// visitor: a passive consumer that is not a holder.
+bool group_admits_visitors(const struct group *group);
+bool group_has_visitors(const struct group *group);
 
 // This consumer is about to leave, and gets nothing more. Of what it has in flight it has read
 // these ranges, which ascend (done_range_append), and nothing else: that is given back. Without

@@ -223,6 +223,9 @@ enum group_ack_result group_nack(struct group *group, consumer_id id,
             };
             segment_again(group, segment, &ending, now);
             result = GROUP_ACKED;
+        } else if (segment->state == SEGMENT_IN_FLIGHT) {
+            // A worker may attach again before the group learns that its old attachment has ended.
+            segment->is_given_up = true;
         }
     }
     reason_unref(reason);
@@ -264,6 +267,7 @@ static bool extend(struct group *group, struct segment *segment, struct consumer
         if (IS_PLANTED(PLANTED_EXTEND_FORGOTTEN)) {
             return true;
         }
+        segment->is_given_up = false;
         client_works(group, consumer->client, segment);
         wait_again(group, segment, now);
         return true;
@@ -318,20 +322,20 @@ enum group_ack_result group_extend(struct group *group, consumer_id id,
 }
 
 // Without a key, later events overtake a delayed one. So only events that the consumer has
-// certainly begun are reserved, and none if the next consumer is the only one, and may rely on
-// their order.
-void group_reserve(struct group *group, consumer_id id, struct instant now)
+// certainly begun are reserved.
+void group_reserve(struct group *group, consumer_id id, bool is_cut_off, struct instant now)
 {
     struct consumer *consumer = consumer_find(group, id);
     assert(consumer && !consumer->is_holder);
+    int64_t worked_ms =
+        is_cut_off && !group->has_key ? RESERVED_CUT_OFF_MS_MAX : RESERVED_WORKED_MS_MAX;
     LIST_FOR_EACH(&consumer->in_flight, link)
     {
         struct segment *segment = container_of(link, struct segment, list);
-        if (!group->has_key && (!segment->is_worked || group->concurrency == 1)) {
+        if (segment->is_given_up || (!group->has_key && !segment->is_worked)) {
             continue;
         }
-        struct duration most =
-            duration_ms(segment->is_worked ? RESERVED_WORKED_MS_MAX : RESERVED_MS_MAX);
+        struct duration most = duration_ms(segment->is_worked ? worked_ms : RESERVED_MS_MAX);
         const struct ending ending = {
             .ended = ENDED_GONE,
             .is_suspect = segment->is_suspect,
@@ -339,6 +343,11 @@ void group_reserve(struct group *group, consumer_id id, struct instant now)
         };
         segment_again(group, segment, &ending, now);
     }
+}
+
+bool group_has_visitors(const struct group *group)
+{
+    return group->visitors_count > 0;
 }
 
 // As it was before it was handed out.

@@ -251,6 +251,7 @@ void segment_leave_state(struct group *group, struct segment *segment)
         land(group, segment);
         break;
     case SEGMENT_DELAYED:
+        group->reserved_count -= segment_is_reserved(segment) ? segment->count : 0;
         tree_remove(&group->delayed, &segment->place);
         list_remove(&segment->list);
         break;
@@ -278,7 +279,7 @@ void segment_hand_out(struct group *group, struct segment *segment, struct consu
     segment->consumer = consumer;
     segment->attempts++;
     segment->turn = group->turn;
-    segment->is_worked = segment->is_claimed = false;
+    segment->is_worked = segment->is_claimed = segment->is_given_up = false;
     if (consumer->is_holder || segment->is_recorded) {
         segment_note_change(group, segment, now);
     }
@@ -314,6 +315,7 @@ static void segment_delay(struct group *group, struct segment *segment, struct i
                           bool is_nacked)
 {
     segment->state = SEGMENT_DELAYED;
+    group->reserved_count += segment_is_reserved(segment) ? segment->count : 0;
     segment->due = due;
     place(&group->delayed, segment, instant_number(due));
     struct lane *lane = segment->lane;
@@ -436,6 +438,10 @@ void segment_restore(struct group *group, struct segment *segment,
     assert(segment->count == 1);
     segment_leave_state(group, segment);
     set_suspect(group, segment, (record->ending & TAIL_SUSPECT) != 0);
+    segment->has_failed = (record->ending & TAIL_FAILED) && record->failures > 0;
+    segment->ended = record->ending & TAIL_REFUSED  ? ENDED_REFUSED
+                     : record->ending & TAIL_SILENT ? ENDED_SILENT
+                                                    : ENDED_GONE;
     if (holder && (!segment->lane->owner || segment->lane->owner == holder)) {
         restore_lease(group, segment, holder, record->due);
     } else {
@@ -447,10 +453,6 @@ void segment_restore(struct group *group, struct segment *segment,
     segment->attempts = record->attempts;
     segment->failures = record->failures;
     segment->backoff_from = INSTANT_NEVER; // a record does not say who chose its delay
-    segment->has_failed = (record->ending & TAIL_FAILED) && record->failures > 0;
-    segment->ended = record->ending & TAIL_REFUSED  ? ENDED_REFUSED
-                     : record->ending & TAIL_SILENT ? ENDED_SILENT
-                                                    : ENDED_GONE;
     segment->is_recorded = segment->is_inherited = true;
     segment->is_changed = record->is_altered;
     group->has_stale_records |= record->is_altered;

@@ -11,7 +11,8 @@ static struct segment *numbered_of(struct tree_node *by_number)
 
 static bool is_pending(const struct segment *segment)
 {
-    return segment->state == SEGMENT_IN_FLIGHT && segment->consumer->is_passive;
+    return segment->state == SEGMENT_IN_FLIGHT && segment->consumer->is_passive &&
+           segment->consumer->is_holder;
 }
 
 // Returns the first open segment that does not end before `id`, or NULL.

@@ -32,6 +32,7 @@ enum {
     RECORD_AFTER_MS = 1000,         // then a failure or a lease goes into a checkpoint
     RESERVED_MS_MAX = 3000,         // for an event that its consumer may never have got
     RESERVED_WORKED_MS_MAX = 60000, // for an event that its consumer has extended
+    RESERVED_CUT_OFF_MS_MAX = 1000, // without a key, if the consumer may have died with its node
     SPARE_ITEMS_MAX = 8,            // segments and lanes that an idle group may keep
     SEGMENTS_PER_RANGE = 3,         // that may have to be taken for one range that is done
     // Runs that follow one another are joined to one segment up to so much: a segment costs as much
@@ -106,6 +107,7 @@ struct segment {
     enum segment_state state;
     enum segment_end ended; // how it was last, when it has come again
     bool is_done_elsewhere; // IN_FLIGHT: does not come again
+    bool is_given_up;       // IN_FLIGHT: another consumer has refused it since its last extension
     bool is_suspect;        // ended without a word: it is handed out alone
     bool has_failed;        // its last end counts among its failures
     bool is_worked;         // IN_FLIGHT: its consumer has said that it works on it
@@ -221,6 +223,7 @@ struct group {
     struct tree consumers;
     uint32_t consumers_count;
     uint32_t passive_count;   // of the consumers
+    uint32_t visitors_count;  // of the passive ones
     struct list_node changed; // consumers for group_take_changed
     struct tree ready;
     uint64_t ready_count;
@@ -237,6 +240,7 @@ struct group {
     uint64_t first_waiting_bytes;
     struct list_node in_flight; // segments, by when they are due
     struct tree delayed;        // segments, by when they are due
+    uint64_t reserved_count;    // events of the delayed segments; see group_reserve
     struct list_node to_park;
     uint32_t parkings;           // that are being written
     struct instant held_until;   // see group_hold_back; INSTANT_NEVER if it delivers
@@ -332,6 +336,13 @@ static inline bool segment_is_reserved(const struct segment *segment)
 {
     return segment->state == SEGMENT_DELAYED && segment->ended == ENDED_GONE &&
            !segment->has_failed;
+}
+
+// With one place and no key, later events must not overtake those of the previous consumer.
+static inline bool group_awaits_previous_consumer(const struct group *group)
+{
+    return !group->has_key && group->concurrency == 1 &&
+           (group->reserved_count > 0 || group->visitors_count > 0);
 }
 
 static inline void segment_note_change(struct group *group, struct segment *segment,

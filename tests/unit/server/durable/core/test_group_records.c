@@ -290,7 +290,7 @@ static void move_with_two_events(void)
     (void)group_does(&fixture);
     ck_assert_uint_eq(extend_first(MOVER), 1);
     join(&fixture, OTHER, 10);
-    group_reserve(fixture.group, MOVER, fixture.now);
+    group_reserve(fixture.group, MOVER, false, fixture.now);
     group_leave(fixture.group, MOVER, GROUP_MOVED, fixture.now);
 }
 
@@ -322,6 +322,24 @@ START_TEST(without_a_key_only_extended_events_are_reserved)
 }
 END_TEST
 
+START_TEST(an_event_is_not_reserved_if_its_refusal_has_overtaken_the_move)
+{
+    const struct done_range first = {1, 1, 1};
+    group_begin(&fixture, "");
+    join(&fixture, MOVER, 1);
+    offer(&fixture, 1, 1, 1);
+    (void)group_does(&fixture);
+    ck_assert_uint_eq(extend_first(MOVER), 1);
+    join(&fixture, OTHER, 1);
+    ck_assert_int_eq(
+        group_nack(fixture.group, OTHER, &first, duration_ms(0), (struct bytes){0}, fixture.now),
+        GROUP_NOT_IN_FLIGHT);
+    group_reserve(fixture.group, MOVER, false, fixture.now);
+    group_leave(fixture.group, MOVER, GROUP_MOVED, fixture.now);
+    ck_assert_str_eq(group_does(&fixture), "2<1.1#2");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/group_records");
@@ -349,5 +367,7 @@ int main(void)
     suite_add_story(suite, reserved_events_hold_back_their_keys_until_their_time_is_over, setup,
                     teardown);
     suite_add_story(suite, without_a_key_only_extended_events_are_reserved, setup, teardown);
+    suite_add_story(suite, an_event_is_not_reserved_if_its_refusal_has_overtaken_the_move, setup,
+                    teardown);
     return check_main(suite);
 }
