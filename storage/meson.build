@@ -138,6 +138,7 @@ storage_sources = files(
   'removal/gone_walk.c',
   'removal/pattern_skip.c',
   'removal/removed_names.c',
+  'removal/replaced_names.c',
   'removal/sweep.c',
   'removal/sweep_checkpoints.c',
   'removal/sweep_compaction.c',

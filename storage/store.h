@@ -109,8 +109,10 @@ static inline const struct version_vector *store_port_shown(const struct store_p
 
 // A trim, or a removal of the policy `last`, hides events at once, although the events that replace
 // them may be held back. Returns the newest such removal of a matching namespace that is not
-// visible yet, or the none id. Does not read the disk, so it may return an id needlessly.
-struct event_id store_port_held_back_trim(struct store_port *port, const struct filter *filter);
+// visible yet, and takes a counter from `reach_min` on; or the none id. Does not read the disk, so
+// it may return an id needlessly.
+struct event_id store_port_held_back_trim(struct store_port *port, const struct filter *filter,
+                                          uint64_t reach_min);
 
 // The serial number of the newest removal or loss, as of the last refresh; 0 if there was none.
 // When it changes, blocks that were taken from the store earlier may contain removed events.

@@ -12,7 +12,7 @@ static struct event_id find_held_back_trim(const struct query *query)
     if (query->kind != REQUEST_LAST && query->kind != REQUEST_NEIGHBOR) {
         return (struct event_id){0};
     }
-    return store_port_held_back_trim(query->session->service->port, query->filter);
+    return store_port_held_back_trim(query->session->service->port, query->filter, 0);
 }
 
 int query_prepare(struct query *query)

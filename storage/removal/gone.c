@@ -135,11 +135,12 @@ uint32_t lost_range_digest(struct done_range range)
 
 struct gone *gone_new(uint64_t seed)
 {
-    struct gone *gone = malloc(sizeof *gone);
+    struct gone *gone = calloc(1, sizeof *gone);
     if (gone == NULL) {
         return NULL;
     }
-    *gone = (struct gone){.buckets_count = BUCKETS_FIRST, .seed = seed};
+    gone->buckets_count = BUCKETS_FIRST;
+    gone->seed = seed;
     rwlock_init_writer_first(&gone->lock);
     list_init(&gone->pending);
     gone->buckets = calloc(gone->buckets_count, sizeof(struct pending_removal *));
@@ -341,12 +342,16 @@ void gone_add(struct gone *gone, struct list_node *removals, struct gone_state *
         count++;
         note_name(gone, pending_of(link));
         note_erasure(gone, pending_of(link));
+        replaced_names_add(&gone->replaced, pending_of(link));
         if (pending_of(link)->removal.is_behind_seals) {
             gone->behind_seals_serial = pending_of(link)->serial;
         }
     }
     if (gone->state.serial + count != state->serial) {
         gone->all_pending_after = state->serial; // a loss, holes, or settled removals at a start
+    }
+    if (gone->state.serial == 0 && count != state->serial) {
+        replaced_names_restore(&gone->replaced, &state->ids);
     }
     recent_add(gone, removals, state);
     gone_set_mark(gone, state);

@@ -13,6 +13,7 @@
 #include "proto/model/chunk.h"
 #include "proto/model/removal.h"
 #include "proto/model/trimmed.h"
+#include "storage/removal/replaced_names.h"
 
 struct original_names;
 struct sealed_tails;
@@ -152,6 +153,7 @@ struct gone {
     atomic_bool are_seals_spreading;
     struct gone_mark marks[GONE_MARKS_MAX];
     struct own_branches branches;
+    struct replaced_names replaced;
 };
 
 struct gone *gone_new(uint64_t seed); // NULL: no memory

@@ -136,13 +136,17 @@ bool subscription_await_removals(struct subscription *subscription)
 bool subscription_await_trims(struct subscription *subscription,
                               void (*resolve)(struct waiter *waiter, int result))
 {
+    struct store_port *port = subscription->session->service->port;
     const struct event_id trim =
-        store_port_held_back_trim(subscription->session->service->port, subscription->filter);
+        store_port_held_back_trim(port, subscription->filter, subscription->holes.awaited_first);
     uint32_t *waits = &subscription->holes.trim_waits_count;
     if (event_id_is_none(trim) ||
         (subscription->end.kind == END_NEVER && *waits >= TRIM_WAITS_MAX)) {
         return false;
     }
+    // Behind a slow connection, some trim is always held back. A later trim needs no wait if it
+    // leaves the events that this wait brings.
+    subscription->holes.awaited_first = store_port_causal(port)->held_first;
     int result = ++*waits > TRIM_WAITS_MAX
                      ? ERR_TIMEOUT
                      : waiter_await_held_back(&subscription->holes.waiter, trim, resolve);

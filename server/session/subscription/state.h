@@ -118,6 +118,7 @@ struct subscription_holes {
     struct instant successors_until; // no further wait begins after this; 0 in the first wait
     uint64_t successors_lag;         // at the start of that first wait
     uint32_t trim_waits_count;       // see subscription_await_trims
+    uint64_t awaited_first;          // the lowest held-back counter when the last such wait began
 };
 
 // Messages that are due. Several may be.

@@ -14,6 +14,7 @@ static struct client client;
 static struct fixture_peer causes;
 static struct fixture_peer values;
 static uint16_t values_actor;
+static uint64_t kept_count; // of the values
 
 // Value N has the counter 10 * N + 5, its removal the next one, and its cause 10 * N.
 static uint64_t counter_of(uint64_t value)
@@ -53,8 +54,9 @@ static void supply_cause(uint64_t value)
 
 static void encode_removal(uint64_t value, struct buffer *body)
 {
+    uint64_t floor = value > kept_count ? value - kept_count : 1;
     const struct trimmed trimmed = {
-        .version = value, .time_ms = 1, .floor = value - 1, .floor_counter = counter_of(value - 1)};
+        .version = value, .time_ms = 1, .floor = floor, .floor_counter = counter_of(floor)};
     struct removal removal = {.names = {bytes_of_text("/a"), true}};
     struct buffer numbers = {0}, data = {0};
     ck_assert_int_eq(position_add(&removal.position, values_actor, 1, trimmed.floor_counter), 0);
@@ -95,6 +97,7 @@ static void begin(enum writer writer)
 {
     causes = values = (struct fixture_peer){0};
     values_actor = writer == BY_TRIM ? SERIES_ACTOR_MIN : PLAIN_ACTOR;
+    kept_count = 1;
     node_fixture_init(&fixture, 1);
     client_open(&client, &fixture);
     supply_cause(1);
@@ -202,6 +205,39 @@ START_TEST(a_query_does_not_chase_values_that_are_always_held_back)
 }
 END_TEST
 
+START_TEST(a_replay_does_not_wait_for_later_removals_that_leave_it_a_value)
+{
+    begin(_i);
+    const struct stream *stream = replay(END_NOW);
+    kept_count = 2;
+    store_value(3);
+    supply_cause(2);
+    client_run(&client);
+    expect_only(stream, counter_of(2));
+    end();
+}
+END_TEST
+
+START_TEST(only_the_right_reads_wait_after_many_removals_were_swept)
+{
+    enum { NEWEST = 600 };
+    begin(_i);
+    for (uint64_t value = 3; value <= NEWEST; value++) {
+        store_value(value);
+    }
+    for (uint64_t now_ms = 1000; now_ms <= 5000000; now_ms += 1000) {
+        (void)store_step_sweep(fixture.log.store, now_ms);
+    }
+    ask_last("/cause");
+    const struct stream *stream = replay(END_NOW);
+    expect_only(&answer()->events, 10);
+    supply_cause(NEWEST);
+    client_run(&client);
+    expect_only(stream, counter_of(NEWEST));
+    end();
+}
+END_TEST
+
 START_TEST(a_long_wait_ends_with_an_error)
 {
     begin(_i);
@@ -251,6 +287,10 @@ int main(void)
     suite_add_loop(suite, a_fresh_replay_is_not_told_of_a_removal_that_came_while_it_waited, 0,
                    WRITERS_COUNT);
     suite_add_loop(suite, a_query_does_not_chase_values_that_are_always_held_back, 0,
+                   WRITERS_COUNT);
+    suite_add_loop(suite, a_replay_does_not_wait_for_later_removals_that_leave_it_a_value, 0,
+                   WRITERS_COUNT);
+    suite_add_loop(suite, only_the_right_reads_wait_after_many_removals_were_swept, 0,
                    WRITERS_COUNT);
     suite_add_loop(suite, a_long_wait_ends_with_an_error, 0, WRITERS_COUNT);
     suite_add_loop(suite, a_tail_begins_after_a_long_wait_and_gets_the_value_later, 0,
