@@ -372,6 +372,19 @@ def a_cause_that_nobody_supplies_is_given_up_once(folder: str) -> None:
         metrics.wait_for(node, {SKIPPED: 2}, PATIENCE)
 
 
+@test
+def a_large_cause_on_a_slow_connection_is_not_given_up(folder: str) -> None:
+    """Its one message takes twice the timeout to reach node 3."""
+    with open_shop(folder, timeout="4s") as shop:
+        readers = start_readers(shop, tail)
+        for source in (1, 2):
+            shop.cluster.proxy.rule(source, 3, bytes_per_second=100_000)
+        ask(shop.cluster[1], "POST", "/events/scans", os.urandom(800_000), {}, 201)
+        shop.sell(((PLAIN, PLAIN),))
+        expect_all_in_order(shop, readers)
+        expect_nothing_skipped(shop)
+
+
 @slow_test
 def a_member_of_version_1_1_0_works_in_each_role_and_is_upgraded(folder: str) -> None:
     for old in (1, 2, 3):
