@@ -485,6 +485,29 @@ static int search_named(void *context, const struct pending_removal *found)
     return is_wasteful(context, found->serial) ? SEARCH_BY_SERIAL : search_removal(context, found);
 }
 
+// An entry's range also spans events of other names. If the reader has finished its last event,
+// only the removal's position can tell whether it takes an unfinished one.
+static int search_settled_entry(struct search *search, struct disk *log,
+                                const struct expired_entry *entry)
+{
+    const struct done_range range = entry->detail.range;
+    if (!is_finished(search, range.actor, range.last, range.last) ||
+        range_reach(search, range) == REACH_NONE) {
+        return search_expired(search, entry);
+    }
+    struct record_reader reader = {.has_limit = true};
+    struct pending_removal *found;
+    bool is_needless = false;
+    if (record_reader_seek_serial(&reader, log, entry->serial - 1) == 0 &&
+        record_reader_next(&reader, &found) == 0) {
+        is_needless = found->serial == entry->serial &&
+                      position_reach(search, &found->removal.position) == REACH_NONE;
+        pending_removal_free(found);
+    }
+    record_reader_deinit(&reader);
+    return is_needless ? 0 : search_expired(search, entry);
+}
+
 static int search_name(struct search *search, struct record_reader *reader, struct disk *log,
                        const struct filter_entry *names, bool is_whole_name)
 {
@@ -501,8 +524,8 @@ static int search_name(struct search *search, struct record_reader *reader, stru
     struct expired_entry entry;
     int step = record_reader_seek_expired(reader, log, names->text, is_whole_name);
     while (step == 0 && result == 0 && (step = record_reader_next_expired(reader, &entry)) == 0) {
-        result =
-            is_wasteful(search, entry.serial) ? SEARCH_BY_SERIAL : search_expired(search, &entry);
+        result = is_wasteful(search, entry.serial) ? SEARCH_BY_SERIAL
+                                                   : search_settled_entry(search, log, &entry);
     }
     return step < 0 ? step : result;
 }
