@@ -299,15 +299,6 @@ static struct router_link *leader_link(const struct router *router, const struct
     return view->series->phase == SERIES_FOLLOWING ? view->link : NULL;
 }
 
-// The highest counter in this node's log, or of a skipped cause. It covers `after`, the parents and
-// the connection's earlier plain produces, which the session's loop saw before it sent the request.
-static uint64_t highest_counter(const struct service *service)
-{
-    uint64_t held = version_vector_highest(store_port_vector(service->port));
-    uint64_t skipped = atomic_load(&service->node->causes.skipped);
-    return held > skipped ? held : skipped;
-}
-
 static bool has_room(const struct router_link *link, const struct numbered_request *request)
 {
     return link->chain_error == 0 && !handed_at(link, link->token_next)->is_used &&
@@ -386,8 +377,11 @@ bool router_collect(struct router *router)
     LIST_FOR_EACH(&requests, link)
     {
         struct numbered_request *request = numbered_request_of(link);
-        request->waiting_since = service->now;
+        request->waiting_since.ns = service->now.ns - request->queued.causes_waited.ns;
         request->serial = ++router->serial;
+        if (request->queued.causes_waited.ns > 0) {
+            router->backdated_serial = request->serial;
+        }
         router->requests_count++;
         (void)router_fail_if_broken(router, request);
     }
@@ -438,7 +432,7 @@ bool router_hand_over(struct router *router, const struct router_view *view)
         router_fail_waiting(router, WIRE_BUSY, TEXT_NO_MEMORY);
         return false;
     }
-    uint64_t clock = highest_counter(router->service);
+    uint64_t clock = router_highest_counter(router->service);
     LIST_FOR_EACH(&router->waiting, node)
     {
         struct numbered_request *request = numbered_request_of(node);
@@ -482,8 +476,9 @@ static void finish_held(struct router *router)
     {
         struct numbered_request *request = numbered_request_of(link);
         struct event_id held = held_of(router, request);
-        if (router_awaits_causes(router, request, held)) {
-            return;
+        if (held.counter >= request->head.counter &&
+            !version_vector_covers(store_port_shown(router->service->port), request->head)) {
+            return; // it waits for its causes, so later slots are no progress
         }
         if (held.counter != router->held.counter || held.actor != router->held.actor) {
             router->held = held;
@@ -560,6 +555,9 @@ static void expire_waiting(struct router *router, const struct router_view *view
     {
         struct numbered_request *request = numbered_request_of(link);
         if (!is_late(router, request->waiting_since, 0)) {
+            if (request->serial < router->backdated_serial) {
+                continue;
+            }
             return;
         }
         if (is_refused) {

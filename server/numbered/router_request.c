@@ -7,7 +7,6 @@
 #include "server/session/node.h"
 #include "server/session/numbered.h"
 #include "server/session/session.h"
-#include "server/session/waiter.h"
 
 enum { TRIMS_PATIENCE_MS = 1000 }; // for which a barrier waits even if its node does not gain
 
@@ -239,21 +238,9 @@ bool router_refuse_if_leader_is_old(struct router *router, struct numbered_reque
     return true;
 }
 
-// The timeout for the head begins only when a missing cause would have been given up.
-bool router_awaits_causes(struct router *router, const struct numbered_request *request,
-                          struct event_id held)
+uint64_t router_highest_counter(const struct service *service)
 {
-    const struct service *service = router->service;
-    if (held.counter < request->head.counter ||
-        version_vector_covers(store_port_shown(service->port), request->head)) {
-        return false;
-    }
-    const struct instant start = instant_reached(router->answered_at, request->waiting_since)
-                                     ? request->waiting_since
-                                     : router->answered_at;
-    const struct instant until = instant_add(start, node_timeout(service->node, HELD_BACK_WAIT_MS));
-    if (!instant_reached(until, service->now)) {
-        router->held_at = service->now;
-    }
-    return true;
+    uint64_t held = version_vector_highest(store_port_vector(service->port));
+    uint64_t skipped = atomic_load(&service->node->causes.skipped);
+    return held > skipped ? held : skipped;
 }

@@ -13,7 +13,8 @@ struct router {
     struct timer timer;
     uint64_t requests_count; // in all four places
 
-    uint64_t serial; // of the last request
+    uint64_t serial;           // of the last request
+    uint64_t backdated_serial; // of the last one that may time out before the earlier ones
     bool is_paused;
 
     struct list_node waiting;  // ordered by serial
@@ -76,6 +77,6 @@ void router_refuse_if_full(struct router *router);
 bool router_refuse_if_leader_is_old(struct router *router, struct numbered_request *request,
                                     const struct router_view *view);
 
-// Whether the request's head is stored, but not visible yet. `held` is the head of its series here.
-bool router_awaits_causes(struct router *router, const struct numbered_request *request,
-                          struct event_id held);
+// The highest counter in this node's log, or of a skipped cause. It covers `after`, the parents and
+// the connection's earlier plain produces, which the session's loop saw before it sent the request.
+uint64_t router_highest_counter(const struct service *service);

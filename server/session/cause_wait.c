@@ -12,6 +12,7 @@
 
 struct cause_wait {
     struct waiter waiter;
+    struct instant since; // of the current wait; 0 before the first
     struct version_vector missing[CAUSE_SOURCES_COUNT];
 };
 
@@ -84,6 +85,15 @@ static int await_source(struct queued_produce *queued, enum cause_source source)
     return version_vector_merge(&waiter->need, missing);
 }
 
+// A produce must not time out before an earlier one of its connection.
+static void add_waited_time(struct queued_produce *queued)
+{
+    const struct session *session = queued->session;
+    if (queued->causes->since.ns != 0 && session->numbered_launched == 0) {
+        queued->causes_waited.ns += session->service->now.ns - queued->causes->since.ns;
+    }
+}
+
 int cause_wait_advance(struct queued_produce *queued)
 {
     assert(queued->causes);
@@ -91,6 +101,7 @@ int cause_wait_advance(struct queued_produce *queued)
     if (waiter_is_waiting(waiter)) {
         return CAUSE_WAITING;
     }
+    add_waited_time(queued);
     version_vector_clear(&waiter->need);
     waiter->deadline = INSTANT_NEVER;
     if (await_source(queued, CAUSE_RELAYED) || await_source(queued, CAUSE_LAST_ID)) {
@@ -102,6 +113,7 @@ int cause_wait_advance(struct queued_produce *queued)
     if (queued->session->service->is_shutting_down) {
         return ERR_CLOSED;
     }
+    queued->causes->since = queued->session->service->now;
     return waiter_begin(waiter) ? ERR_MEMORY : CAUSE_WAITING;
 }
 

@@ -20,7 +20,8 @@ struct queued_produce {
     struct append *append; // of a plain produce; NULL: it is for the leader
     uint64_t id;
     struct instant arrived;
-    size_t memory_bytes; // charged to its session and to the node
+    struct duration causes_waited; // counts towards the timeout of a numbered produce
+    size_t memory_bytes;           // charged to its session and to the node
     uint32_t remarks;
     bool may_wait; // selects the budget in node->append_bytes
 };

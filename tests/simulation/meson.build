@@ -149,6 +149,7 @@ simulated_seeds = {
   'numbered produce after a refusal': '58..58',
   'leader with a broken clock': '315..315',
   'new source during a large produce': '826..826',
+  'waits for a cause and for a leader': '13000158..13000158',
 }
 foreach name, seeds : simulated_seeds
   test(name, simulation, args: ['--seeds', seeds], suite: 'simulation', timeout: 900)
@@ -179,6 +180,13 @@ test(
   'Redis group after the loss of the last events of an actor',
   simulation,
   args: ['--seed', '9100845'],
+  suite: 'simulation',
+)
+
+test(
+  'expired events around an unfinished one',
+  simulation,
+  args: ['--forgetting', '--seed', '13000456'],
   suite: 'simulation',
 )
 

@@ -447,7 +447,7 @@ unit_tests += {
         ],
       ),
     ],
-    'names': ['numbered/router', 'session/numbered'],
+    'names': ['numbered/router', 'numbered/router_causes', 'session/numbered'],
     'sources': files(
       'server/cluster_fixture.c',
       'server/hand.c',
