@@ -41,6 +41,7 @@ OTHER_RULES = (
     "the counter of an event id must be",
     "say where to start: from=",
     "the namespace is at version 0",
+    "safe-points: read forwards, and accept application/x-ndjson",
 )
 
 serials = itertools.count()
