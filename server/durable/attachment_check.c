@@ -10,7 +10,7 @@ static void check_place(const struct attachment *attachment)
     bool is_kept = !list_is_empty(&attachment->unsent) || !list_is_empty(&attachment->unanswered);
     assert((attachment->place == PLACE_HERE) == (attachment->recipient.hosting != NULL));
     assert(attachment->place != PLACE_FORWARDED || !is_guest);
-    // What it has said is kept for another node, or until a hand-over has ended.
+    // The consumer's requests are kept for another node, or until a hand-over has ended.
     assert(!is_kept || attachment->place == PLACE_FORWARDED || attachment->place == PLACE_NOWHERE ||
            attachment->place == PLACE_CREATING ||
            (attachment->place == PLACE_HERE && !list_is_empty(&attachment->early_link)));

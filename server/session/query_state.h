@@ -39,7 +39,7 @@ int query_fill(struct query *query, const struct request *request,
 
 // --- query_bounds.c ----------------------------------------------------------------------------
 
-// What is visible at this moment bounds the whole query. ERR_MEMORY.
+// Limits the query to the events that are visible now. ERR_MEMORY.
 int query_prepare(struct query *query) MUST_CHECK;
 
 // Whether a removal has come during the query and may have taken its events. A trim often shares a
@@ -53,8 +53,8 @@ int query_prepare_again(struct query *query) MUST_CHECK;
 // Returns an event that must be visible before the result of the read is used, or the none id.
 struct event_id query_find_awaited(struct query *query);
 
-// What its session may read may have changed meanwhile.
+// Checks the session's rights again, because they may have changed during the read.
 bool query_is_allowed(const struct query *query);
 
-// Of GET, whose event has come without a filter.
+// Whether the session may see the event of a GET, which is read without a filter.
 bool query_is_shown(const struct query *query);

@@ -16,8 +16,8 @@ struct holdback {
     struct causal_view plan;      // the view after the commit that is being built
     struct buffer runs;           // struct delivery_run: the chunks that the plan makes visible
     struct buffer released;       // scratch
-    struct buffer record;         // as on the disk; empty if there is none
-    struct buffer planned_record; // as it must be after the commit
+    struct buffer record;         // a copy of the stored record; empty if there is none
+    struct buffer planned_record; // the record that this commit must store
 };
 
 // Continues from a log with the events `held`, and its record, which may be empty. Delivery

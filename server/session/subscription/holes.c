@@ -144,8 +144,8 @@ bool subscription_await_trims(struct subscription *subscription,
         (subscription->end.kind == END_NEVER && *waits >= TRIM_WAITS_MAX)) {
         return false;
     }
-    // Behind a slow connection, some trim is always held back. A later trim needs no wait if it
-    // leaves the events that this wait brings.
+    // If a connection between members is slow, there is always a held-back trim. So the replay
+    // waits again only for a trim that may remove the events that are held back now.
     subscription->holes.awaited_first = store_port_causal(port)->held_first;
     int result = ++*waits > TRIM_WAITS_MAX
                      ? ERR_TIMEOUT

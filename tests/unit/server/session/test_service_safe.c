@@ -14,7 +14,7 @@ static struct node_fixture fixture;
 static struct client client;
 static uint16_t produces_count;
 
-// What the client has received, over all its subscriptions.
+// The events and marks that the client has received on all its subscriptions.
 static struct {
     uint16_t produces[EVENTS_MAX]; // of each event
     bool is_safe[EVENTS_MAX + 1];  // after so many events
