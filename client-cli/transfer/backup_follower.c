@@ -22,6 +22,7 @@
 
 enum {
     IDLE_MS = 10 * 60 * 1000, // between points without new events
+    KEEP_PAUSE_MS = 1000,     // before --keep is compared once more after a rival
     REVIEW_MS = 3600 * 1000,  // between checks that all objects still exist
     LONG_PAUSE_MS = 60 * 1000,
 };
@@ -410,7 +411,10 @@ static int record_keep(struct follower *follower)
         follower->may_be_full = true;
         return store_failed(follower, err, &reason);
     }
-    follower->keep_at = instant_add(clock_now(), duration_ms(REVIEW_MS));
+    // A rival records its --keep only after its point, so one comparison may come too early.
+    int64_t pause_ms = follower->keep_pause_ms > 0 ? follower->keep_pause_ms : REVIEW_MS;
+    follower->keep_pause_ms = 2 * pause_ms < REVIEW_MS ? 2 * pause_ms : 0;
+    follower->keep_at = instant_add(clock_now(), duration_ms(pause_ms));
     follower->pruner.due_ms = 0; // another run may have shortened it
     return 0;
 }
@@ -426,6 +430,7 @@ static int commit_object(struct follower *follower, struct backup_chain *chain,
     if (outcome == BUCKET_EXISTS) {
         follower->ending = follower->plan->follows ? ENDING_RIVAL : ENDING_AGAIN;
         follower->keep_at = clock_now(); // the rival may have changed the record
+        follower->keep_pause_ms = KEEP_PAUSE_MS;
         return STATUS_FAILURE;
     }
     if (outcome != 0) {

@@ -39,6 +39,7 @@ struct follower {
     uint64_t looked_ms;          // UTC, when it last looked for a newer generation
     struct instant review_at;
     struct instant keep_at; // when to compare --keep with the location's record
+    int64_t keep_pause_ms;  // the pause after that comparison; 0: the longest
     bool is_keep_confirmed; // a shorter --keep was announced
 
     struct backup_node node;
