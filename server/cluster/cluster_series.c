@@ -67,6 +67,7 @@ void cluster_write_vote(struct cluster *cluster, const struct replica_vote *vote
 {
     struct series_driver *series = &cluster->series;
     assert(!series->is_written);
+    store_port_cut_at_seals(cluster->service->port, &series->causes);
     if (version_vector_copy(&series->vote_causes, &series->causes)) {
         series->append = (struct append){.result = ERR_MEMORY};
         series->is_written = true;

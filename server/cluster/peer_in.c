@@ -184,7 +184,9 @@ static int append_chunks(struct peer *peer, const struct peer_chunks *chunks,
 {
     struct version_vector removals = {0};
     struct version_vector causes = {0};
-    version_vector_drop_covered(&peer->in.causes, store_port_shown(peer->cluster->service->port));
+    struct store_port *port = peer->cluster->service->port;
+    store_port_cut_at_seals(port, &peer->in.causes); // events after a seal never arrive
+    version_vector_drop_covered(&peer->in.causes, store_port_shown(port));
     struct arrived_frame *arrival = malloc(sizeof *arrival + chunks->chunks.length);
     if (!arrival || version_vector_copy(&causes, &peer->in.causes) ||
         (traits.has_holes && version_vector_copy(&removals, &peer->in.removals))) {

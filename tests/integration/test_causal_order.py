@@ -373,6 +373,31 @@ def a_cause_that_nobody_supplies_is_given_up_once(folder: str) -> None:
 
 
 @test
+def a_cause_after_a_seal_delays_no_event(folder: str) -> None:
+    """The members go on naming such a cause to each other, also after their restarts."""
+    with open_shop(folder, timeout="4s") as shop:
+        cluster = shop.cluster
+        cluster[3].stop()
+        shop.sell(((PLAIN, PLAIN),))
+        cluster[1].kill()
+        cluster[2].stop()
+        cluster[3].start()
+        cluster.wait_ready()
+        cluster[3].weir("cluster", "retire", "1", "--force", "--yes", seconds=PATIENCE)
+        cluster[2].start()
+        wait_until(lambda: cluster[2].has_alarm("stored_again"), "the placement's copy", PATIENCE)
+        cluster[2].restart()
+        cluster.wait_ready()
+        for writer, reader in ((2, 3), (3, 2)):
+            cluster.wait_equal()
+            cluster[reader].restart()
+            cluster.wait_ready()
+            step = shop.write(writer, "Noted", reader, "?replicas=2")
+            shown = ask(cluster[reader], "GET", f"/events/orders/{reader}/Noted")
+            expect(step in shown.body.decode(), f"node {reader} holds {step} back", shown)
+
+
+@test
 def a_large_cause_on_a_slow_connection_is_not_given_up(folder: str) -> None:
     """Its one message takes twice the timeout to reach node 3."""
     with open_shop(folder, timeout="4s") as shop:
