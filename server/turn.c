@@ -291,6 +291,14 @@ static void set_frontier(struct service *service, uint64_t frontier)
     service->frontier = frontier;
 }
 
+static void adopt_report(struct service *service)
+{
+    if (service->awaits_report && !atomic_load(&service->node->reported_end.is_awaited)) {
+        service->awaits_report = false;
+        waiters_check(service);
+    }
+}
+
 static void run_turn(struct service *service, struct instant now)
 {
     struct append *append;
@@ -316,6 +324,7 @@ static void run_turn(struct service *service, struct instant now)
     replica_waits_check(service);
     adopt_chunks(service);
     adopt_stuck(service);
+    adopt_report(service);
     while ((read = store_port_take_read(service->port)) != NULL) {
         give_back_read(service, read);
     }

@@ -4,8 +4,10 @@
 #include "client-cli/subscriptions/change.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "client-cli/common/confirm.h"
+#include "proto/base/bookmark_name.h"
 #include "proto/text/subscription_json.h"
 
 enum { QUESTION_SIZE = 1024 };
@@ -172,6 +174,9 @@ static int apply_change(const struct cli *cli, struct weir *weir,
                     skipped->events == preview->stale_events;
     if (result->remark && !is_stale) {
         cli_say("%s: %s", change->name, result->remark);
+    } else if (strstr(preview->text.text, TEXT_REPLAYS_NOTHING)) {
+        // The node takes a confirmed reset to a cursor for a move by the bookmark's owner.
+        cli_say("%s: %s", change->name, strstr(preview->text.text, TEXT_REPLAYS_NOTHING));
     }
     if (options->format == FORMAT_JSON) {
         return STATUS_OK;

@@ -40,6 +40,9 @@ static void wake_services(struct node *node)
 static void publish_catching_up(struct cluster *cluster)
 {
     struct cluster_view *view = &cluster->node->view;
+    if (cluster_publish_reports(cluster)) {
+        wake_services(cluster->node);
+    }
     bool was_catching_up = atomic_load(&view->is_catching_up);
     bool is_catching_up = !replica_has_caught_up(cluster->replica) ||
                           (was_catching_up && !cluster_has_all_news(cluster));
@@ -205,6 +208,9 @@ int cluster_tell(struct cluster *cluster, struct replica_event *event)
     }
     assert(!cluster->is_stepping);
     cluster->is_stepping = true;
+    cluster->has_new_reports |=
+        event->kind == REPLICA_LINK_DOWN ||
+        (event->kind == REPLICA_MESSAGE && event->message.message->kind == PEER_NOTE);
     event->now = cluster->service->now;
     event->wall_ms = retention_majority_time(cluster->retention);
     event->has_all_news = cluster_has_all_news(cluster);
@@ -451,6 +457,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
         cluster_free(service);
         return reason_set(reason, ERR_MEMORY, "out of memory: cannot read who may do what");
     }
+    groups_set_start_judge(cluster->groups, cluster_judge_start, cluster);
     cluster_access_warn_of_seed(&cluster->access);
     retention_start_clock(cluster->retention);
     cluster_check_series(cluster);

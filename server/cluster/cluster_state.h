@@ -16,6 +16,7 @@
 #include "server/cluster/lost_changes.h"
 #include "server/cluster/member_waits.h"
 #include "server/cluster/peer_state.h"
+#include "server/durable/start_judge.h"
 #include "server/session/call.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -175,6 +176,8 @@ struct cluster {
     bool is_running;  // the first turn has come: the world may be touched
     bool is_over;     // shutting down, or failed
     struct reason failure;
+    bool has_new_reports; // a note has come or a link has ended since cluster_publish_reports
+    bool has_had_report;
     bool has_own_directory; // that was told
     uint32_t next_format;   // of an identity that is saved but not yet published, otherwise 0
 
@@ -446,6 +449,12 @@ bool cluster_is_stuck(const struct cluster *cluster);      // see cluster_view
 bool cluster_is_lag_unknown(const struct cluster *cluster, const struct replica_member *member);
 // Says why numbered produces and barriers fail for lack of a leader; else leaves `why_out` alone.
 void cluster_find_why_no_leader(const struct cluster *cluster, struct reason *why_out);
+
+// --- cluster_reports.c -------------------------------------------------------------------------
+
+// Each turn. Returns true if the loops must be woken.
+bool cluster_publish_reports(struct cluster *cluster);
+start_judge cluster_judge_start; // its context is the cluster
 
 // --- cluster_spare.c ---------------------------------------------------------------------------
 

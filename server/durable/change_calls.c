@@ -73,6 +73,40 @@ static void describe_skipped(const struct call *call, struct reason *text_out)
     }
 }
 
+// The owner of a bookmark goes on from a position that it keeps elsewhere. Returns NULL for others.
+static const char *describe_bookmark(const struct call *call)
+{
+    const struct request_subscriptions *request = &call->request.subscriptions;
+    const struct durable *durable = durable_find(call->attachments->groups, request->name);
+    if (request->which != SUBSCRIPTIONS_RESET || request->mode == CHANGE_PLAIN || !durable ||
+        is_progress_shown(call->attachments, request)) {
+        return NULL;
+    }
+    switch (durable->follower.kind) {
+    case FOLLOWER_LINK:
+        return TEXT_REPLAYS_NOTHING ": use `weir link reset'";
+    case FOLLOWER_ARCHIVE:
+        return TEXT_REPLAYS_NOTHING ": the archive goes on after its last file";
+    case FOLLOWER_BACKUP:
+        return TEXT_REPLAYS_NOTHING ": the backup goes on after its last file";
+    case FOLLOWER_PROCESSOR:
+        return TEXT_REPLAYS_NOTHING ": use --rebuild for a projection, and "
+                                    "--reset for a connector";
+    case FOLLOWER_NONE:
+    case FOLLOWER_WORKER:
+        break;
+    }
+    return NULL;
+}
+
+static void append_remark(struct reason *text, const char *remark)
+{
+    if (remark) {
+        const struct reason before = *text;
+        reason_set(text, 0, "%s%s%s", before.text, before.text[0] != '\0' ? "; " : "", remark);
+    }
+}
+
 static void log_change(const struct call *call, const char *skipped)
 {
     static const char *const VERBS[] = {[SUBSCRIPTIONS_CREATE] = "created",
@@ -103,6 +137,8 @@ static void change_ended(void *context, int err, const char *text)
     }
     struct reason skipped;
     describe_skipped(call, &skipped);
+    append_remark(&skipped, describe_bookmark(call));
+    append_remark(&skipped, call->is_start_unchecked ? TEXT_START_UNCHECKED : NULL);
     log_change(call, is_bookmark_replacement(request)
                          ? "a link does this when it replaces its bookmark"
                          : skipped.text);
@@ -110,6 +146,8 @@ static void change_ended(void *context, int err, const char *text)
         err = skipped_jobs_encode(&call->skipped, &call->rows);
         assert(err == 0); // the room is reserved
         call->reply.subscriptions.rows = buffer_bytes(&call->rows);
+    }
+    if (request->mode != CHANGE_PLAIN || call->is_start_unchecked) {
         call->reply.subscriptions.text = call_keep_text(call, skipped.text);
     }
     // The highest id wins, so the members must have this tuning before one of them writes the next.
@@ -134,6 +172,24 @@ static enum change_mode choose_mode(const struct attachments *attachments,
     bool needs_count = request->mode == CHANGE_PLAIN && !is_bookmark_move(request) &&
                        !is_bookmark_replacement(request) && has_policy;
     return needs_count ? CHANGE_COUNTED : request->mode;
+}
+
+// The owner of a bookmark checks its position itself, and knows what to do after a restore.
+static bool is_moved_by_owner(const struct attachments *attachments,
+                              const struct request_subscriptions *request)
+{
+    if (request->start.kind != START_AT_CURSOR) {
+        return false;
+    }
+    if (request->which == SUBSCRIPTIONS_CREATE) {
+        return request->mode != CHANGE_DRY_RUN &&
+               follower_has_bookmark(follower_kind_of(request->name, &request->definition));
+    }
+    const struct durable *durable = durable_find(attachments->groups, request->name);
+    return (request->mode == CHANGE_PLAIN && durable &&
+            follower_has_bookmark(durable->follower.kind)) ||
+           (is_progress_shown(attachments, request) &&
+            choose_mode(attachments, request) == CHANGE_PLAIN);
 }
 
 void change_call_begin(struct attachments *attachments, struct call *call)
@@ -168,6 +224,8 @@ void change_call_begin(struct attachments *attachments, struct call *call)
         .tuning = &request->tuning,
         .mode = choose_mode(attachments, request),
         .skipped = &call->skipped,
+        .is_start_trusted = is_moved_by_owner(attachments, request),
+        .is_start_unchecked = &call->is_start_unchecked,
     };
     call->attachments = attachments;
     groups_order_change(attachments->groups, &order, change_ended, call);

@@ -10,10 +10,25 @@
 #include "proto/base/hash.h"
 #include "proto/model/event.h"
 #include "server/durable/groups_state.h"
+#include "server/session/reported_end.h"
 #include "server/session/start_read.h"
 #include "server/session/subscription/subscription.h"
 
-enum { COUNT_STEPS_MAX = 8192 }; // see LAG_STEP_BYTES
+enum {
+    COUNT_STEPS_MAX = 8192, // see LAG_STEP_BYTES
+    START_WAIT_MS = 2500,   // a link that brings no report ends before that
+    START_POLL_MS = 10,
+};
+
+// The wait until the cluster has reached a start, and this node can count the jobs before it.
+struct start_wait {
+    struct request_start start; // without its cursor, which is in the change's read
+    struct timer timer;
+    struct instant until;
+    bool is_trusted;
+    bool *is_unchecked;
+    bool lacks_events; // that lie before the start, and that a member holds
+};
 
 struct change {
     struct tree_node node; // of groups.changes
@@ -26,7 +41,8 @@ struct change {
     struct event_id origin;                    // RESET
     struct tuning tuning;                      // TUNED
     struct read read; // CREATED, RESET: finds the start; its vector is what lies before it
-    uint64_t number;  // the number to start at
+    struct start_wait wait;
+    uint64_t number; // the number to start at
     struct number_lookup number_rows;
     struct filter *names; // holds the name of the namespace in which that number counts
     struct append append;
@@ -50,6 +66,7 @@ static struct bytes change_name(const struct change *change)
 static void change_free(struct change *change)
 {
     tree_remove(&change->groups->changes, &change->node);
+    timer_clear(&change->groups->service->timers, &change->wait.timer);
     read_deinit(&change->read);
     filter_unref(change->names);
     buffer_deinit(&change->definition_text);
@@ -252,6 +269,11 @@ static void skipped_counted(void *context, int err, uint64_t events)
                    change->skipped->removed, change->skipped->removed == 1 ? "" : "s",
                    change->kind == SUBSCRIPTION_CREATED ? "create" : "reset");
         change_end(change, ERR_INVALID, reason.text);
+    } else if (change->mode == CHANGE_HARMLESS && change->skipped->has_policy &&
+               change->wait.lacks_events) {
+        change_end(change, ERR_BUSY,
+                   "nothing was done: this node lacks events before that start, and a policy would "
+                   "remove the unfinished jobs among them. Try again, or use another node");
     } else {
         change_write(change);
     }
@@ -303,7 +325,8 @@ static void count_and_write(struct change *change)
         durable_is_numbered(durable)) {
         count = 0;
     }
-    *change->skipped = (struct skipped_jobs){.has_policy = count > 0,
+    *change->skipped = (struct skipped_jobs){.is_at_least = change->wait.lacks_events,
+                                             .has_policy = count > 0,
                                              .is_from_checkpoint = durable && !durable->hosting};
     if (count > 0 && !is_deletion) {
         begin_count(change, patterns, count, removed_counted);
@@ -336,33 +359,23 @@ static void find_number(struct change *change, uint64_t number)
     service_read(service, &change->read, READ_OF_CHANGE);
 }
 
+// A start at an id or a time needs a search.
 static void find_start(struct change *change, const struct request_start *start)
 {
     struct service *service = change->groups->service;
-    const struct version_vector *held = store_port_served(service->port);
-    struct version_vector *before = &change->read.vector;
-    struct bytes cursor = start->cursor;
-    const char *wrong = start_is_wrong(start->kind, start->id);
-    int err = 0;
-    if (start->kind == START_END) {
-        err = version_vector_copy(before, held);
-    } else if (start->kind == START_AT_CURSOR) {
-        err = version_vector_decode(&cursor, before);
-        err = err == 0 && cursor.length > 0 ? ERR_INVALID : err;
-        wrong = err == ERR_INVALID ? TEXT_CURSOR_INVALID : NULL;
-    } else if (start->kind != START_BEGINNING && !wrong) {
-        err = start_read(&change->read, start->kind, start->id, start->time_ms, held);
-        change->is_in_store = err == 0;
-    }
-    if (wrong) {
-        change_end(change, ERR_INVALID, wrong);
-    } else if (err) {
-        change_end(change, err, err_text(err));
-    } else if (change->is_in_store) {
-        service_read(service, &change->read, READ_OF_CHANGE);
-    } else {
+    if (start->kind == START_BEGINNING || start->kind == START_END ||
+        start->kind == START_AT_CURSOR) {
         count_and_write(change);
+        return;
     }
+    int err = start_read(&change->read, start->kind, start->id, start->time_ms,
+                         store_port_served(service->port));
+    if (err) {
+        change_end(change, err, err_text(err));
+        return;
+    }
+    change->is_in_store = true;
+    service_read(service, &change->read, READ_OF_CHANGE);
 }
 
 // The index has forgotten the id of the removed event. The subscription must still start before
@@ -444,6 +457,123 @@ void groups_change_read(struct read *read)
     } else {
         count_and_write(change);
     }
+}
+
+// --- Checking the start ------------------------------------------------------------------------
+
+void groups_set_start_judge(struct groups *groups, start_judge *judge, void *context)
+{
+    groups->judge_start = judge;
+    groups->judge_context = context;
+}
+
+static bool counts_skipped_jobs(struct change *change)
+{
+    struct filter_entry patterns[PATTERNS_MAX];
+    return change->mode != CHANGE_PLAIN &&
+           (change->kind == SUBSCRIPTION_RESET ||
+            groups_find_policies(change->groups, change_name(change), &change->definition,
+                                 patterns) > 0);
+}
+
+// Also sets `lacks_events`. ERR_MEMORY.
+static int judge_start(struct change *change, enum start_verdict *verdict_out, struct reason *why)
+{
+    const struct groups *groups = change->groups;
+    const struct request_start *start = &change->wait.start;
+    struct version_vector known = {0};
+    int err = reported_end_copy(groups->service, &known);
+    if (err == 0) {
+        const struct start_claim claim = {
+            .kind = start->kind, .cursor = &change->read.vector, .id = start->id, .known = &known};
+        bool is_named = start->kind == START_AT_CURSOR || start->kind == START_AT_ID ||
+                        start->kind == START_AT_AFTER_ID;
+        *verdict_out = is_named && groups->judge_start && !change->wait.is_trusted
+                           ? groups->judge_start(groups->judge_context, &claim, why)
+                           : START_REACHED;
+        version_vector_cut(&known, &change->read.vector);
+        change->wait.lacks_events =
+            !version_vector_includes(store_port_served(groups->service->port), &known) &&
+            counts_skipped_jobs(change);
+    }
+    version_vector_deinit(&known);
+    return err;
+}
+
+// A consumer that creates its subscription cannot be warned, so the log is.
+static void warn_unchecked(struct change *change)
+{
+    const struct node_env *env = &change->groups->service->env;
+    if (change->wait.is_unchecked) {
+        *change->wait.is_unchecked = true;
+        return;
+    }
+    env->log(env->context, LOG_WARNING, "subscriptions",
+             "subscription \"%.*s\": " TEXT_START_UNCHECKED, (int)change->name_length,
+             change->name);
+}
+
+// Runs again and again while a report or an event may still change the outcome.
+static void check_start(struct timer *timer)
+{
+    struct change *change = container_of(timer, struct change, wait.timer);
+    struct service *service = change->groups->service;
+    bool is_late = instant_reached(change->wait.until, service->now);
+    enum start_verdict verdict = START_REACHED;
+    struct reason why = {0};
+    struct reason reason;
+    if (judge_start(change, &verdict, &why)) {
+        change_end(change, ERR_MEMORY, TEXT_NO_MEMORY);
+    } else if (change->kind == SUBSCRIPTION_RESET &&
+               !groups_has(change->groups, change_name(change))) {
+        explain_missing(change_name(change), &reason);
+        change_end(change, ERR_NOT_FOUND, reason.text);
+    } else if (verdict == START_FOREIGN || (verdict == START_UNREPORTED && is_late)) {
+        reason_set(&reason, ERR_INVALID,
+                   "nothing was done: the start %s. A position of another cluster would skip "
+                   "jobs: use one of this cluster, or a time",
+                   why.text);
+        change_end(change, ERR_INVALID, reason.text);
+    } else if (!is_late && (verdict != START_REACHED || change->wait.lacks_events)) {
+        struct instant due = instant_add(service->now, duration_ms(START_POLL_MS));
+        if (timer_set(&service->timers, timer, due)) {
+            change_end(change, ERR_MEMORY, TEXT_NO_MEMORY);
+        }
+    } else {
+        if (verdict == START_UNCHECKED) {
+            warn_unchecked(change);
+        }
+        find_start(change, &change->wait.start);
+    }
+}
+
+// The end is taken now, so that the wait skips no event that is produced meanwhile.
+static void take_start(struct change *change, const struct change_order *order)
+{
+    struct service *service = change->groups->service;
+    const struct request_start *start = order->start;
+    struct bytes cursor = start->cursor;
+    const char *wrong = start_is_wrong(start->kind, start->id);
+    int err = 0;
+    if (start->kind == START_END) {
+        err = reported_end_copy(service, &change->read.vector);
+    } else if (start->kind == START_AT_CURSOR) {
+        err = version_vector_decode(&cursor, &change->read.vector);
+        err = err == 0 && cursor.length > 0 ? ERR_INVALID : err;
+        wrong = err == ERR_INVALID ? TEXT_CURSOR_INVALID : NULL;
+    }
+    if (wrong || err) {
+        change_end(change, wrong ? ERR_INVALID : err, wrong ? wrong : err_text(err));
+        return;
+    }
+    change->wait = (struct start_wait){
+        .start = {.kind = start->kind, .id = start->id, .time_ms = start->time_ms},
+        .timer.expired = check_start,
+        .until = service_timeout_at(service, START_WAIT_MS),
+        .is_trusted = order->is_start_trusted,
+        .is_unchecked = order->is_start_unchecked,
+    };
+    check_start(&change->wait.timer);
 }
 
 // --- Asking for a change -----------------------------------------------------------------------
@@ -549,7 +679,7 @@ void groups_order_change(struct groups *groups, const struct change_order *order
     } else if (order->start->kind == START_AT_NUMBER) {
         find_number(change, order->start->number);
     } else {
-        find_start(change, order->start);
+        take_start(change, order);
     }
 }
 

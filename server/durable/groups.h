@@ -163,7 +163,12 @@ struct change_order {
     const struct tuning *tuning;                      // TUNED
     enum change_mode mode;
     struct skipped_jobs *skipped; // NULL, or gets the count unless PLAIN; must stay until `done`
+    bool is_start_trusted;        // its owner has checked that it is a position of this cluster
+    bool *is_start_unchecked;     // NULL, or set if the node cannot tell; must stay until `done`
 };
+
+#define TEXT_START_UNCHECKED                                                                       \
+    "cannot check that the start is a position of this cluster: a member is not connected"
 
 // Creating a subscription that exists changes nothing: the result is 0, and `text` says so.
 void groups_order_change(struct groups *groups, const struct change_order *order, groups_done *done,

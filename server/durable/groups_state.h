@@ -18,6 +18,7 @@
 #include "server/durable/followers.h"
 #include "server/durable/groups.h"
 #include "server/durable/progress.h"
+#include "server/durable/start_judge.h"
 #include "server/session/block_run.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -338,6 +339,8 @@ struct groups {
     uint64_t removed_unfinished; // see groups_note_removed
     policy_finder *find_policies;
     void *policies_context;
+    start_judge *judge_start;
+    void *judge_context;
     consumer_id consumer_last;
     bool has_retries;                     // a retry copy has arrived
     uint64_t retry_arrivals[RETRY_SLOTS]; // how many, by a hash of the subscription's name

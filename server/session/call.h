@@ -19,6 +19,7 @@ struct call {
     // These belong to the part of the first loop that serves the call.
     uint64_t token; // CLUSTER: of the replica's command; SHOW: the link of the node that asks, or 0
     struct attachments *attachments; // SHOW and changes: while the groups have the call
+    bool is_start_unchecked;         // see struct change_order
     struct skipped_jobs skipped;     // of a change of a subscription
     uint8_t alone[18];               // ACK: a range of one event (attachment_ack_alone)
 

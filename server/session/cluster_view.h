@@ -16,6 +16,7 @@ struct cluster_view {
     _Atomic(const char *) refusal_summary; // see replica_refusal_summary
     atomic_bool is_catching_up;            // a new node that lacks events from before it joined
     atomic_bool may_lack_tokens; // it is catching up, or has just started and heard from nobody
+    atomic_bool is_comparing;    // see replica_is_comparing
     atomic_bool may_lack_events; // it is unfit or cut off, so a lag of 0 means nothing
     atomic_bool is_stuck;        // its disk is full, and it has lacked events of others for a while
     atomic_bool is_retired;      // this node knows that it is retired, so it gets no new events

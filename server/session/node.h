@@ -16,6 +16,7 @@
 #include "server/session/missing_causes.h"
 #include "server/session/produce_pace.h"
 #include "server/session/refusals.h"
+#include "server/session/reported_end.h"
 #include "server/session/token_log.h"
 #include "storage/identity.h"
 
@@ -51,6 +52,7 @@ struct node {
     atomic_uint_fast64_t append_bytes[2];
     struct produce_pace pace;
     struct missing_causes causes;
+    struct reported_end reported_end;
     struct step_budget step_budget;
     uint32_t after_timeout_ms;
     uint32_t cluster_timeout_ms;

@@ -43,6 +43,7 @@ struct service {
 
     struct buffer cursor; // the node's vector, encoded
     bool is_stuck;        // as the cluster's view said at the start of the turn
+    bool awaits_report;   // a waiter has begun to wait for it, see struct reported_end
     bool is_cursor_stale;
     struct read *held_read; // see service_read_rows
     bool has_new_requests;  // submitted since the last turn

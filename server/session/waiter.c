@@ -41,6 +41,9 @@ int waiter_take_after(struct waiter *waiter, const struct request_after *after)
 bool waiter_is_covered(const struct waiter *waiter)
 {
     const struct service *service = waiter->session->service;
+    if (waiter->needs_report && service->awaits_report) {
+        return false;
+    }
     if (waiter->need.count == 0 || IS_PLANTED(PLANTED_AFTER_IGNORED)) {
         return true;
     }

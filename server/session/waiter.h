@@ -14,6 +14,7 @@ struct waiter {
     struct session *session;
     struct version_vector need;
     bool needs_removals; // of members, for which this node's events on a branch do not count
+    bool needs_report;   // of a member, while reported_end.is_awaited
     struct instant deadline;
     // It waits no more: 0 (the node holds it), ERR_TIMEOUT, ERR_CLOSED (the node stops). May free
     // the waiter's owner.

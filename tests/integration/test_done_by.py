@@ -205,16 +205,23 @@ def a_reset_keeps_the_jobs_until_they_are_finished_again(folder):
 
 @test
 def a_start_in_the_future_takes_only_the_events_that_exist(folder):
-    server = Server(folder)
-    create(server, "mail")
-    server.produce("/jobs/a", "1")
-    server.weir("subscriptions", "reset", "mail", "--from", f"@{10**15}.1")
-    set_policy(server, "--done-by", "mail")
-    wait_left(server)
-    post(server, "/subscriptions/mail/reset?from=end", status=200)
-    server.produce("/jobs/a", "2")
-    wait_for_keeper(server)
-    expect_equal(work(server, "mail"), ["2"])
+    with Cluster(folder, 2) as cluster:
+        server = cluster[1]
+        create(server, "mail")
+        cluster[2].produce("/jobs/a", "1")
+        cluster.wait_equal()
+        cluster[2].stop()  # so the start cannot be checked
+        server.weir("subscriptions", "reset", "mail", "--from", f"@{10**15}.2")
+        cluster[2].start()
+        cluster.wait_ready()
+        set_policy(server, "--done-by", "mail")
+        wait_left(server)
+        post(server, "/subscriptions/mail/reset?from=end", status=200)
+        cluster.wait_equal()
+        cluster[2].produce("/jobs/a", "2")
+        cluster.wait_equal()
+        wait_for_keeper(server)
+        expect_equal(work(server, "mail"), ["2"])
 
 
 @test

@@ -6,6 +6,7 @@ import os
 import shutil
 
 from cluster import Cluster, Member
+from http_requests import ask
 from link_tools import (
     FAILURE,
     GONE,
@@ -393,7 +394,7 @@ def a_halted_bookmark_covers_no_event(folder: str) -> None:
         reset_to(site, hub, "beginning", *SALES)
         move_position(hub, "@5000.1")
         site.weir("subscriptions", "delete", "link.shop", "--yes")
-        site.weir("subscriptions", "create", "link.shop", "-n", "/sales/**", "--from", "@5000.1")
+        ask(site, "PUT", "/subscriptions/link.shop?namespace=/sales/**&from=@5000.1", status=201)
         site.weir(*arguments(action, hub, *SALES), status=FAILURE)
         site.produce("/sales/a", "new")
         expect(not is_bookmark_past(site, "/sales/a"), "the bookmark covers the new sale", action)

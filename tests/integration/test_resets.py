@@ -67,8 +67,24 @@ def a_reset_asks_only_if_a_policy_would_remove_the_skipped_jobs(folder: str) -> 
     wait_until(lambda: jobs_left(server) == 0, "the policy to remove the jobs")
     server.produce("/other", "6")
     expect("skips 1 unfinished job\n" in server.weir(*words).stderr, "the policy leaves this job")
-    ahead = change(server, "reset", "mail", "--from", "@900000.1", status=USAGE)
-    expect("at least" in ahead.stderr, "a start in the future", ahead)
+    ahead = change(server, "reset", "mail", "--from", "@900000.1", "--yes", status=FAILED)
+    expect("another cluster" in ahead.stderr, "a start in the future", ahead)
+
+
+@test
+def a_reset_of_a_bookmark_says_that_it_replays_nothing(folder: str) -> None:
+    server, _ = start_queue(folder)
+    for name, owner, advice in (
+        ("process.seen", "processor-0123abcd", "--rebuild"),
+        ("export.jobs", "archive-0123abcd", "the archive goes on"),
+        ("link.shop", "link-0123abcd", "weir link reset"),
+    ):
+        change(server, "create", name, "--from", "end", "--group-key", f"attribute:{owner}")
+        for start in ("beginning",), ("@", "--yes"):
+            said = change(server, "reset", name, "--from", *start).stderr
+            expect("replays nothing" in said and advice in said, f"the remark on {name}", said)
+        answer = post(server, f"/subscriptions/{name}/reset?from=beginning", status=200)
+        expect(b"replays nothing" in answer.body, "the remark over HTTP", answer)
 
 
 @test

@@ -166,14 +166,17 @@ static int take_of_pass(struct resp_call *call, const struct session_item *item)
 
 // --- Waiting -----------------------------------------------------------------------------------
 
+// Only "$" skips the entries that this node has yet to fetch. Other ids go on from the pass, so
+// they start after the last event that the node has.
 static int subscribe_to_key(struct resp_call *call, uint32_t key)
 {
     const struct xread *xread = call->state;
+    const struct wanted *wanted = &xread->wanted[key];
     struct request request = {
         .kind = REQUEST_SUBSCRIBE,
         .subscribe = {.entries = {{.text = xread->options.keys[key], .is_exact = true}},
                       .entries_count = 1,
-                      .start = START_END,
+                      .start = wanted->is_new_only && !wanted->is_last ? START_END : START_LAST,
                       .number_min = 1},
     };
     return resp_submit(call, 1 + key, &request);

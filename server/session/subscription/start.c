@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "server/session/reported_end.h"
 #include "server/session/session.h"
 #include "server/session/start_read.h"
 #include "server/session/subscription/subscription.h"
@@ -33,9 +34,19 @@ static void find_last(struct subscription *subscription)
     }
 }
 
+// A bounded read ends in this node's log. The latest events are compared with those before the
+// start, so the node must hold these.
+bool subscription_starts_at_reported_end(const struct subscription *subscription)
+{
+    return subscription->start.kind == START_END && subscription->end.kind == END_NEVER &&
+           !subscription->latest;
+}
+
 static void begin_at_end(struct subscription *subscription)
 {
-    if (version_vector_copy(&subscription->cursor, &subscription->upper)) {
+    if (subscription_starts_at_reported_end(subscription)
+            ? reported_end_copy(subscription->session->service, &subscription->cursor)
+            : version_vector_copy(&subscription->cursor, &subscription->upper)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return;
     }

@@ -12,6 +12,7 @@ bool subscription_would_only_wait(const struct subscription *subscription)
         return false;
     }
     return subscription->start.kind == START_END ||
+           (subscription->start.kind == START_LAST && subscription->start.last == 0) ||
            (subscription->start.kind == START_AT_CURSOR &&
             version_vector_includes(&subscription->cursor, store_port_served(service->port)));
 }

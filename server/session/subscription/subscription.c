@@ -25,6 +25,7 @@ enum {
     PROGRESS_MS = 1000, // a mark after so long without a match, while there is something to read
     HEARTBEAT_MS_MIN = 10,
     LATEST_CURSOR_WAIT_MS = 20000,
+    FIRST_REPORT_WAIT_MS = 1000, // as long as a dial may take
 };
 
 static const char TEXT_STUCK[] = "this node's disk is full, so it does not receive the new events "
@@ -423,9 +424,27 @@ static void start_resolved(struct waiter *waiter, int result)
     }
 }
 
-// `after` is covered. The wait for the start has the same deadline.
+// A node that has just started learns of its backlog from the first member that it reaches.
+static void await_first_report(struct subscription *subscription)
+{
+    struct waiter *waiter = &subscription->waiter;
+    waiter->resolve = start_resolved;
+    waiter->needs_report = true;
+    subscription->session->service->awaits_report = true;
+    waiter->deadline = service_timeout_at(subscription->session->service, FIRST_REPORT_WAIT_MS);
+    if (waiter_begin(waiter)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    }
+}
+
+// `after` is covered. The wait for an id has the same deadline.
 static void begin_or_await_start(struct subscription *subscription)
 {
+    if (subscription_starts_at_reported_end(subscription) &&
+        atomic_load(&subscription->session->service->node->reported_end.is_awaited)) {
+        await_first_report(subscription);
+        return;
+    }
     if (!subscription_starts_ahead(subscription)) {
         subscription_begin(subscription);
         return;

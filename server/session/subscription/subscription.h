@@ -125,6 +125,7 @@ int subscribe_make_filter(const struct session *session, const struct request_su
                           struct reason *reason) MUST_CHECK;
 
 // start
+bool subscription_starts_at_reported_end(const struct subscription *subscription);
 void subscription_begin(struct subscription *subscription);   // once `after` is covered
 void subscription_started(struct subscription *subscription); // a read of the start is back
 

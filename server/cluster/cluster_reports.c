@@ -1,0 +1,182 @@
+// Uses the members' notes for the starts of readers: they say where the log ends, and whether a
+// position can be one of this cluster.
+//
+// An entry of a cursor is harmless once the actor's next id lies above it: the actor has issued
+// that id, has promised to stay above it, or is retired. Only the actor's own node knows that none
+// of this is true. For an actor without a node, and for a bare id, it takes all members.
+
+#include <inttypes.h>
+
+#include "server/cluster/cluster_state.h"
+
+// --- The end -----------------------------------------------------------------------------------
+
+// Leaves out the events that this node would not take. Its own ids may name other events at a
+// member, after a fork. ERR_MEMORY.
+static int add_report(const struct cluster *cluster, const struct version_vector *held,
+                      struct version_vector *end)
+{
+    for (uint32_t i = 0; i < held->count; i++) {
+        const struct version_entry entry = held->entries[i];
+        if (entry.actor == node_actor(cluster->node) ||
+            entry.counter <= version_vector_get(end, entry.actor)) {
+            continue;
+        }
+        uint64_t limit = replica_takes_up_to(cluster->replica, entry.actor);
+        if (version_vector_raise(end, entry.actor, entry.counter < limit ? entry.counter : limit)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+// Without memory, the next turn tries again.
+static void update_end(struct cluster *cluster)
+{
+    struct replica_link links[LINKS_MAX];
+    uint32_t count = replica_links(cluster->replica, links);
+    struct version_vector end = {0};
+    bool has_report = false;
+    int err = 0;
+    for (uint32_t i = 0; i < count && err == 0; i++) {
+        has_report |= links[i].held != NULL;
+        err = links[i].held ? add_report(cluster, links[i].held, &end) : 0;
+    }
+    if (err == 0) {
+        reported_end_swap(&cluster->node->reported_end, &end);
+        cluster->has_had_report |= has_report;
+        cluster->has_new_reports = false;
+    }
+    version_vector_deinit(&end);
+}
+
+bool cluster_publish_reports(struct cluster *cluster)
+{
+    if (cluster->has_new_reports) {
+        update_end(cluster);
+    }
+    bool is_comparing = replica_is_comparing(cluster->replica);
+    bool is_awaited = is_comparing && !cluster->has_had_report;
+    atomic_bool *published = &cluster->node->reported_end.is_awaited;
+    atomic_store_explicit(&cluster->node->view.is_comparing, is_comparing, memory_order_relaxed);
+    if (is_awaited == atomic_load(published)) {
+        return false;
+    }
+    atomic_store(published, is_awaited);
+    return true;
+}
+
+// --- Judging a start ---------------------------------------------------------------------------
+
+static bool find_member(const struct cluster *cluster, uint16_t actor,
+                        struct replica_member *member_out)
+{
+    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
+        replica_member_at(cluster->replica, i, member_out);
+        if (member_out->actor == actor) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_living(const struct replica_member *member)
+{
+    return member->state == MEMBER_ACTIVE || member->state == MEMBER_JOINING;
+}
+
+// The verdict on a start that lies beyond this member's last report.
+static enum start_verdict judge_by_member(const struct cluster *cluster,
+                                          const struct replica_member *member)
+{
+    if (member->is_self) {
+        return replica_may_produce(cluster->replica, NULL) ? START_FOREIGN : START_UNCHECKED;
+    }
+    return member->holds ? START_UNREPORTED : START_UNCHECKED;
+}
+
+// The same for a start that any member might have reached.
+static enum start_verdict judge_by_all(const struct cluster *cluster)
+{
+    enum start_verdict verdict = START_FOREIGN;
+    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
+        struct replica_member member;
+        replica_member_at(cluster->replica, i, &member);
+        if (is_living(&member) && !member.is_series) {
+            enum start_verdict own = judge_by_member(cluster, &member);
+            verdict = own < verdict ? own : verdict;
+        }
+    }
+    return verdict;
+}
+
+static enum start_verdict judge_unknown_actor(const struct cluster *cluster, uint16_t actor,
+                                              struct reason *why)
+{
+    reason_set(why, 0, "names actor %u, which this cluster does not have", actor);
+    return judge_by_all(cluster);
+}
+
+static enum start_verdict judge_entry(const struct cluster *cluster, struct version_entry entry,
+                                      uint64_t known, struct reason *why)
+{
+    struct replica_member member;
+    if (entry.counter <= known) {
+        return START_REACHED;
+    }
+    if (!find_member(cluster, entry.actor, &member)) {
+        return known > 0 ? START_UNCHECKED : judge_unknown_actor(cluster, entry.actor, why);
+    }
+    if (!is_living(&member) || entry.counter <= member.held || entry.counter <= member.claimed ||
+        entry.counter <= member.promised) {
+        return START_REACHED;
+    }
+    reason_set(why, 0, "covers event %" PRIu64 ".%u, but that actor has only reached %" PRIu64,
+               entry.counter, entry.actor, known);
+    return member.is_series ? judge_by_all(cluster) : judge_by_member(cluster, &member);
+}
+
+static enum start_verdict judge_cursor(const struct cluster *cluster,
+                                       const struct version_vector *cursor,
+                                       const struct version_vector *known, struct reason *why)
+{
+    enum start_verdict worst = START_REACHED;
+    for (uint32_t i = 0; i < cursor->count; i++) {
+        const struct version_entry entry = cursor->entries[i];
+        struct reason cause = {0};
+        enum start_verdict verdict =
+            judge_entry(cluster, entry, version_vector_get(known, entry.actor), &cause);
+        if (verdict > worst) {
+            worst = verdict;
+            *why = cause;
+        }
+    }
+    return worst;
+}
+
+// The id need not exist, so it is enough that any actor has reached its counter.
+static enum start_verdict judge_id(const struct cluster *cluster, const struct start_claim *claim,
+                                   struct reason *why)
+{
+    const struct event_id id = claim->id;
+    struct replica_member member;
+    if (version_vector_get(claim->known, id.actor) == 0 &&
+        !find_member(cluster, id.actor, &member)) {
+        return judge_unknown_actor(cluster, id.actor, why);
+    }
+    uint64_t highest = version_vector_highest(claim->known);
+    if (id.counter - (claim->kind == START_AT_ID) <= highest) {
+        return START_REACHED;
+    }
+    reason_set(why, 0, "is the id %" PRIu64 ".%u, but no node has passed the counter %" PRIu64,
+               id.counter, id.actor, highest);
+    return judge_by_all(cluster);
+}
+
+enum start_verdict cluster_judge_start(void *context, const struct start_claim *claim,
+                                       struct reason *why)
+{
+    const struct cluster *cluster = context;
+    return claim->kind == START_AT_CURSOR ? judge_cursor(cluster, claim->cursor, claim->known, why)
+                                          : judge_id(cluster, claim, why);
+}
