@@ -148,6 +148,7 @@ static bool is_passing(const struct attachment *attachment, enum wire_error erro
         return false;
     }
     return error == WIRE_SHUTTING_DOWN ||
+           (error == WIRE_REFUSED && attachments_await_peers(attachment->attachments)) ||
            (error == WIRE_NOT_FOUND && (attachment->has_begun || is_known(attachment, false))) ||
            (error == WIRE_BUSY && attachment->has_begun);
 }

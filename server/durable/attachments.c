@@ -384,6 +384,11 @@ static void attach_here(struct attachment *attachment)
         attachment_refused(attachment, denied, reason.text);
         return;
     }
+    if (!attachment->peer && attachments_await_peers(attachments)) {
+        cluster_why_not(attachments->node, &reason);
+        attachment_refused(attachment, WIRE_REFUSED, reason.text);
+        return;
+    }
     recipient->actor = attachment->peer ? attachment->peer->actor : node_actor(attachments->node);
     int err = groups_attach(attachments->groups, attach->name, recipient, &reason);
     if (err) {

@@ -97,6 +97,12 @@ static inline struct bytes attachment_name(const struct attachment *attachment)
     return attachment->request->request.attach.name;
 }
 
+// A node that has just started does not know which jobs were finished while it was away.
+static inline bool attachments_await_peers(const struct attachments *attachments)
+{
+    return atomic_load(&attachments->node->view.is_comparing);
+}
+
 // NULL: the link is gone.
 static inline struct peer_forwards *attachments_peer(const struct attachments *attachments,
                                                      link_id id)

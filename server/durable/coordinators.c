@@ -146,6 +146,7 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
     bool is_changed = remove_gone(coordinators, links, count, now);
     bool own_counts = true;
     coordinators->own_seed = seed_of(self);
+    coordinators->lacks_history = false;
     for (uint32_t i = 0; i < count; i++) {
         if (!(links[i].abilities & PEER_COORDINATES)) {
             continue;
@@ -154,7 +155,9 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
         if (other) {
             is_changed |= judge(other, &links[i], own, now);
             watch_old_member(other, &links[i], own, now);
-            own_counts &= !other->is_ahead || !other->counts || has_stayed(coordinators, other);
+            bool is_behind = other->is_ahead && !has_stayed(coordinators, other);
+            own_counts &= !is_behind || !other->counts;
+            coordinators->lacks_history |= is_behind && !other->counts;
         }
     }
     is_changed |= own_counts != coordinators->own_counts;

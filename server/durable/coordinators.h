@@ -29,6 +29,7 @@ struct coordinator {
 struct coordinators {
     uint64_t own_seed;
     bool own_counts;
+    bool lacks_history; // of a member that does not count yet, and so cannot coordinate instead
     enum fitness own_fitness;
     struct coordinator others[LINKS_MAX];
     uint32_t others_count;

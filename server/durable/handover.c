@@ -110,7 +110,7 @@ static bool is_informed(const struct groups *groups)
     const struct service *service = groups->service;
     struct instant linked_by =
         instant_add(groups->started_at, node_timeout(service->node, HANDOVER_MS));
-    return groups->has_all_news &&
+    return groups->has_all_news && !groups->coordinators->lacks_history &&
            (writer_may_write(groups) || !service_has_other_members(groups->service) ||
             instant_reached(linked_by, service->now) || IS_PLANTED(PLANTED_HANDOVER_UNAWAITED));
 }

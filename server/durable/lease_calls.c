@@ -76,6 +76,13 @@ static bool only_looks(const struct lease_call *call)
            (request->kind == REQUEST_PENDING && request->pending.which <= PENDING_LIST_HOLDER);
 }
 
+static bool is_claim(const struct lease_call *call)
+{
+    const struct request *request = request_of(call);
+    return request->kind == REQUEST_PENDING && request->pending.which >= PENDING_RESEND &&
+           request->pending.which <= PENDING_CLAIM_RANGE;
+}
+
 static struct bytes name_of(const struct lease_call *call)
 {
     return request_subscription_of(request_of(call));
@@ -215,6 +222,8 @@ static bool lacks_numbers(const struct lease_call *call)
     return durable && !durable_is_numbered(durable);
 }
 
+static void call_answered(struct lease_call *call);
+
 static void call_place(struct lease_call *call)
 {
     struct attachments *attachments = call->attachments;
@@ -252,9 +261,12 @@ static void call_place(struct lease_call *call)
         return;
     }
     // A node that has just started may not know what was acknowledged while it was away.
-    if (is_take(call) && !call->asker && !atomic_load(&attachments->node->view.may_produce)) {
+    bool is_early = is_take(call) ? !atomic_load(&attachments->node->view.may_produce)
+                                  : is_claim(call) && attachments_await_peers(attachments);
+    if (is_early && !call->asker) {
         cluster_why_not(attachments->node, &reason);
-        call_fail(call, WIRE_NOT_MEMBER, reason.text);
+        call_set_error(call->job.call, WIRE_NOT_MEMBER, reason.text);
+        call_answered(call);
         return;
     }
     call->place = CALL_HERE;
@@ -274,6 +286,10 @@ static bool should_retry(const struct lease_call *call)
     if ((is_show(call) && !is_report(request_of(call))) || call->asker || call->cancel.code ||
         call->attachments->is_closed || call->retries == retries_ms / CALL_RETRY_MS) {
         return false;
+    }
+    if (error == WIRE_NOT_MEMBER) { // HTTP workers try another node, but those of Redis would end
+        return is_for_named(call) &&
+               (call->retries > 0 || attachments_await_peers(call->attachments));
     }
     if (error != WIRE_NOT_FOUND) {
         return error == WIRE_SHUTTING_DOWN;
