@@ -53,9 +53,40 @@ int group_member_open(struct group_member *member, const struct cli *cli, int si
     return cli_open_with(&woken, &client, &member->weir);
 }
 
+// The consumer would acknowledge the jobs of other workers. Returns 0 or the exit status.
+static int refuse_other_events(const struct group_member *member,
+                               const struct weir_definition *actual)
+{
+    const char *option = member->filter && actual && !member->is_leaving
+                             ? definition_exceeded_filter(member->filter, actual)
+                             : NULL;
+    if (!option) {
+        return 0;
+    }
+    cli_say("subscription \"%s\" already exists, and may have events outside this %s: choose "
+            "another name, or use the filter that `weir subscriptions show %s' shows",
+            member->name, option, member->name);
+    return STATUS_FAILURE;
+}
+
+static int check_filter(const struct group_member *member)
+{
+    const struct weir_definition *actual = NULL;
+    int status =
+        member->filter ? definition_find(member->cli, member->weir, member->name, &actual) : 0;
+    return status != 0 ? status : refuse_other_events(member, actual);
+}
+
 int group_member_attach(struct group_member *member, const struct weir_attach_options *options)
 {
     assert(member->places_count < GROUP_MEMBER_PLACES_MAX);
+    if (options->definition && definition_has_filter(options->definition)) {
+        member->filter = options->definition;
+        int status = check_filter(member);
+        if (status != 0) {
+            return status;
+        }
+    }
     if (member->places_count == 0) {
         member->attach = *options;
     }
@@ -70,13 +101,9 @@ void group_member_close(struct group_member *member)
     wakes_close(&member->wakes);
 }
 
-static void compare(const struct group_member *member)
+static void say_difference(const struct group_member *member, const struct weir_definition *actual)
 {
-    const struct weir_definition *actual;
-    if (definition_find(member->cli, member->weir, member->name, &actual) != 0 || !actual) {
-        return;
-    }
-    const char *option = definition_difference(member->asked, actual);
+    const char *option = member->asked ? definition_difference(member->asked, actual) : NULL;
     if (option) {
         cli_say("subscription \"%s\" already exists with a different %s, which is kept; "
                 "`weir subscriptions show %s' shows it",
@@ -84,22 +111,37 @@ static void compare(const struct group_member *member)
     }
 }
 
-// It was there. Whether it is what was asked for is worth a question only if something was.
-static void on_joined(struct group_member *member)
+// Another client may have created or replaced the subscription since the last check. Returns 0 or
+// the exit status.
+static int compare(const struct group_member *member, bool is_first)
 {
     const struct weir_definition nothing = {0};
+    const struct weir_definition *actual;
+    bool has_options = is_first && member->asked && definition_difference(member->asked, &nothing);
+    if ((!has_options && !member->filter) || member->is_leaving ||
+        definition_find(member->cli, member->weir, member->name, &actual) != 0 || !actual) {
+        return 0;
+    }
+    int status = refuse_other_events(member, actual);
+    if (status == 0 && is_first) {
+        say_difference(member, actual);
+    }
+    return status;
+}
+
+static void on_joined(struct group_member *member)
+{
     if (member->asked && member->asked->start == WEIR_START_NUMBER) {
         cli_remark(member->cli,
                    "--from-number is ignored: subscription \"%s\" already exists and keeps its "
                    "position; `weir subscriptions reset' moves it",
                    member->name);
     }
-    if (member->asked && definition_difference(member->asked, &nothing)) {
-        compare(member);
-    }
 }
 
-static void on_attached(struct group_member *member, const struct weir_attached *attached)
+// Returns 0 or the exit status.
+static int on_attached(struct group_member *member, const struct weir_attached *attached,
+                       bool is_new_generation)
 {
     const struct cli *cli = member->cli;
     bool is_first = !member->is_attached;
@@ -123,6 +165,7 @@ static void on_attached(struct group_member *member, const struct weir_attached 
     }
     member->is_attached = true;
     member->is_lost = false;
+    return is_new_generation && !(is_first && attached->is_created) ? compare(member, is_first) : 0;
 }
 
 static void on_disconnected(struct group_member *member, const struct weir_connection *connection)
@@ -237,14 +280,26 @@ static void on_acked(struct group_member *member, const struct weir_acked *acked
     }
 }
 
+static bool ends_with(int status, int *status_out)
+{
+    if (status != 0) {
+        *status_out = status;
+    }
+    return status != 0;
+}
+
 bool group_member_notice(struct group_member *member, const struct weir_notice *notice,
                          int *status_out)
 {
+    const struct weir_id known = member->generation.id;
     generation_notice(&member->generation, member->weir, member->name, notice);
+    bool is_new_generation = weir_id_compare(known, member->generation.id) != 0;
     switch (notice->kind) {
     case WEIR_NOTICE_ATTACHED:
-        on_attached(member, notice->attached);
-        return false;
+        return ends_with(on_attached(member, notice->attached, is_new_generation), status_out);
+    case WEIR_NOTICE_RESULT:
+        return is_new_generation &&
+               ends_with(refuse_other_events(member, member->generation.definition), status_out);
     case WEIR_NOTICE_DISCONNECTED:
         on_disconnected(member, notice->connection);
         return false;
@@ -269,7 +324,6 @@ bool group_member_notice(struct group_member *member, const struct weir_notice *
     case WEIR_NOTICE_PRODUCED:
     case WEIR_NOTICE_SUBSCRIBED:
     case WEIR_NOTICE_CONNECTED:
-    case WEIR_NOTICE_RESULT:
         break;
     }
     return false;

@@ -19,10 +19,11 @@ struct group_member {
     const char *name;
     struct generation generation;
     struct wakes wakes;
-    const struct weir_definition *asked; // what the options say, where that is worth a remark if
-                                         // the subscription differs from it; NULL: nothing
-    bool is_lost;                        // the connection, and that was said
-    struct losses losses;                // since then
+    const struct weir_definition *asked;  // what the options say, where that is worth a remark if
+                                          // the subscription differs from it; NULL: nothing
+    const struct weir_definition *filter; // of the first place; NULL: it takes any events
+    bool is_lost;                         // the connection, and that was said
+    struct losses losses;                 // since then
     bool is_attached;
     int signal_fd;
     struct weir_attach_options attach; // of the first place
@@ -46,6 +47,8 @@ enum { GROUP_MEMBER_SIGNAL = 0 };
 int group_member_open(struct group_member *member, const struct cli *cli, int signal_fd,
                       bool reconnects, const struct weir_attach_options *options);
 // Takes a place; more of them once the first is attached. 0 or the exit status, after saying why.
+// A subscription with events outside the definition's filter is refused, now or when it is
+// replaced, so the definition must stay valid.
 int group_member_attach(struct group_member *member, const struct weir_attach_options *options);
 void group_member_close(struct group_member *member);
 

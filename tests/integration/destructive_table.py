@@ -130,7 +130,7 @@ POSITIONS = [
     Row(Jobs, "weir subscriptions create {name} -n {ns} --from end", "refused: untouched",
         "weir subscriptions create {name} -n {ns}/below", "refused", **REFUSED, wrong_node="done"),
     Row(Jobs, "weir consume --subscription {name} --stop-when-empty", "done: abcd, to do -",
-        "weir consume --subscription {name} -n {ns}/below --stop-when-empty", "done",
+        "weir consume --subscription {name} -n {ns}/below --stop-when-empty", "refused",
         wrong_node="done"),
     Row(Jobs, "weir exec --subscription {name} --stop-when-empty -- true", "done: abcd, to do -",
         "weir exec --subscription {name} --from beginning --stop-when-empty -- true", "done",

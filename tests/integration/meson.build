@@ -176,6 +176,7 @@ integration_tests = {
   'replication': 300,
   'replies': 120,
   'reverted_alone': 180,
+  'reader_starts': 300,
   'resets': 180,
   'restart': 180,
   'restore': 120,
@@ -211,6 +212,7 @@ integration_tests = {
   'unused_node': 120,
   'upgrade': 120,
   'wire': 30,
+  'worker_filters': 60,
   'write_errors': 120,
 }
 # All files run with the address sanitizer too, except those about packaging and the manual's site,

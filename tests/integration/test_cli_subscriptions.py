@@ -111,10 +111,9 @@ def what_was_asked_for_and_is_not_so_is_said(folder):
     for options, said in (
         (made, ""),
         (("-n", "/b*", "-n", "/a", "--from", "end"), ""),
-        (("-n", "/a"), "--namespace"),
+        (("-n", "/a", "-n", "/b*", "-n", "/c"), "--namespace"),
         (("--attempts", "4"), "--attempts"),
         (("--group-key", "namespace"), "--group-key"),
-        (("--attr", "a=b"), "--attr"),
         (("--transient",), "--transient"),
     ):
         stderr = consume(server, "s", "-l", "1", *options).stderr
