@@ -111,6 +111,7 @@ cli_library = static_library(
     'link/direction.c',
     'link/direction_report.c',
     'link/direction_voice.c',
+    'link/first_end.c',
     'link/link.c',
     'link/link_batch.c',
     'link/link_copy.c',

@@ -187,10 +187,10 @@ static struct weir_subscribe_options select_events(const struct outbound *out,
 }
 
 // The caller frees the cursor.
-static enum run_outcome find_cursor(struct outbound *out, enum weir_start start, char **cursor_out)
+static enum run_outcome find_cursor(struct outbound *out, struct weir_subscribe_options start,
+                                    char **cursor_out)
 {
-    int result = link_scan_find_start(&out->run->node, select_events(out, start), cursor_out);
-    return run_check_node(out->run, result);
+    return run_check_node(out->run, link_scan_find_start(&out->run->node, start, cursor_out));
 }
 
 // Ends the previous subscription, if there is one.
@@ -364,8 +364,9 @@ static enum run_outcome start_afresh(struct outbound *out)
     if (is_projection(out)) {
         return start_at(out, "@");
     }
-    enum weir_start start =
-        out->run->options->starts_at_end ? WEIR_START_END : WEIR_START_BEGINNING;
+    struct weir_subscribe_options start = select_events(
+        out, out->run->options->starts_at_end ? WEIR_START_END : WEIR_START_BEGINNING);
+    first_end_apply(&out->run->first_end, &out->run->node, &start);
     char *cursor = NULL;
     enum run_outcome outcome = find_cursor(out, start, &cursor);
     if (outcome == RUN_OK) {
@@ -445,13 +446,17 @@ static enum run_outcome start_reading(struct outbound *out)
 {
     enum run_outcome outcome = load_position(out, &out->position);
     if (outcome == RUN_OK && out->run->options->is_once && !out->goal) {
-        outcome = find_cursor(out, WEIR_START_END, &out->goal);
+        outcome = find_cursor(out, select_events(out, WEIR_START_END), &out->goal);
     }
     if (outcome == RUN_OK) {
         outcome = out->run->starts_over || out->position.version == 0 ? start_afresh(out)
                                                                       : resume_position(out);
     }
-    return outcome == RUN_OK ? read_from_position(out) : outcome;
+    if (outcome != RUN_OK) {
+        return outcome;
+    }
+    first_end_deinit(&out->run->first_end);
+    return read_from_position(out);
 }
 
 // --- Collecting --------------------------------------------------------------------------------
@@ -768,9 +773,13 @@ int outbound_main(const struct cli *cli, const struct connect_options *options, 
     }
     int status = run_open(&run, cli, options);
     if (status == 0) {
+        if (options->starts_at_end) {
+            first_end_init(&run.first_end);
+        }
         while (run_begin_attempt(&run)) {
             run_end_attempt(&run, attempt_outbound(&out));
         }
+        first_end_deinit(&run.first_end);
         status = run_close(&run);
     }
     connect_position_deinit(&out.position);

@@ -368,7 +368,12 @@ static enum run_outcome open_node(struct connect_run *run)
 {
     char *cluster = run->state->cluster;
     int result = link_end_open(&run->node);
+    if (result == 0) {
+        const struct patterns *patterns = &run->options->patterns;
+        result = first_end_take(&run->first_end, &run->node, patterns->texts, patterns->count);
+    }
     if (result != 0) {
+        first_end_miss(&run->first_end);
         return run_check_node(run, result);
     }
     if (cluster[0] && strcmp(cluster, run->node.cluster.id) != 0) {

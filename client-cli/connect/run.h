@@ -6,6 +6,7 @@
 
 #include "client-cli/common/command.h"
 #include "client-cli/connect/options.h"
+#include "client-cli/link/first_end.h"
 #include "client-cli/link/link_end.h"
 
 enum {
@@ -30,9 +31,10 @@ enum run_outcome {
 struct connect_run {
     const struct cli *cli; // every wait watches its wake_fd, or checks its signal each 100 ms
     const struct connect_options *options;
-    struct link_end node; // open during an attempt; node.cluster.id is the cluster's uuid
-    bool has_rival;       // from RUN_CONFLICT until run_note_stored
-    bool starts_over;     // --rebuild or --reset has yet to be stored; the loop clears it
+    struct link_end node;       // open during an attempt; node.cluster.id is the cluster's uuid
+    struct first_end first_end; // the loop begins and ends it, and the first attempt takes it
+    bool has_rival;             // from RUN_CONFLICT until run_note_stored
+    bool starts_over;           // --rebuild or --reset has yet to be stored; the loop clears it
     char failure[RUN_FAILURE_SIZE];
     struct run_state *state; // private: bookmark, reporter, progress, backoff and counts
 };

@@ -13,6 +13,7 @@
 #include "client-cli/common/views.h"
 #include "client-cli/link/direction_report.h"
 #include "client-cli/link/direction_voice.h"
+#include "client-cli/link/first_end.h"
 #include "client-cli/link/link_review.h"
 #include "client-cli/link/link_rights.h"
 #include "client-cli/link/link_twin.h"
@@ -29,6 +30,7 @@ struct direction {
     struct copier copier;
     struct link_end source;
     struct link_end target;
+    struct first_end first_end;
     struct link_rights rights;
     struct direction_report report;
     char bookmark[sizeof LINK_BOOKMARK_PREFIX + LINK_NAME_BYTES_MAX];
@@ -64,12 +66,19 @@ static int connect_ends(struct direction *direction)
     if (sleep_until(direction, direction->copier.until) != 0) {
         return WEIR_WOKEN;
     }
-    struct link_end *ends[] = {&direction->source, &direction->target};
-    for (size_t i = 0; i < 2; i++) {
-        int outcome = link_end_open(ends[i]);
-        if (outcome != 0) {
-            return report_failure(direction, ends[i], outcome);
-        }
+    const struct copier_config *config = &direction->copier.config;
+    int outcome = link_end_open(&direction->source);
+    if (outcome == 0) {
+        outcome = first_end_take(&direction->first_end, &direction->source, config->patterns,
+                                 config->patterns_count);
+    }
+    if (outcome != 0) {
+        first_end_miss(&direction->first_end);
+        return report_failure(direction, &direction->source, outcome);
+    }
+    outcome = link_end_open(&direction->target);
+    if (outcome != 0) {
+        return report_failure(direction, &direction->target, outcome);
     }
     copier_on_connected(&direction->copier, &direction->source.cluster, &direction->target.cluster,
                         clock_now());
@@ -219,6 +228,7 @@ static int subscribe_source(struct direction *direction)
     struct copier *copier = &direction->copier;
     struct link_end *source = &direction->source;
     struct position_finding finding;
+    first_end_deinit(&direction->first_end); // the copier has its cursor
     int outcome = check_position(direction, &finding);
     if (outcome != 0) {
         return report_failure(direction, source, outcome);
@@ -253,8 +263,9 @@ static int review_start(struct direction *direction)
         }
     }
     const struct link_end *failed;
-    int outcome =
-        link_review(ends[0], ends[1], &direction->copier, direction->config->subscribe, &failed);
+    struct weir_subscribe_options start = direction->config->subscribe;
+    first_end_apply(&direction->first_end, &direction->source, &start);
+    int outcome = link_review(ends[0], ends[1], &direction->copier, start, &failed);
     return outcome != 0 ? report_failure(direction, failed, outcome) : 0;
 }
 
@@ -449,6 +460,9 @@ int direction_run(const struct direction_config *config)
     copier.context = &direction.config;
     int outcome = copier_init(&direction.copier, &copier, clock_now());
     direction.copier.review.is_confirmed = config->is_reviewed;
+    if (config->subscribe.start == WEIR_START_END && !copier.is_reset) {
+        first_end_init(&direction.first_end);
+    }
     direction_report_open(&direction.report, config, direction.bookmark);
     while (outcome == 0 && direction.copier.step != COPIER_STOP) {
         enum copier_step step = direction.copier.step;
@@ -465,6 +479,7 @@ int direction_run(const struct direction_config *config)
     direction_report_close(&direction.report, status);
     link_end_close(&direction.source);
     link_end_close(&direction.target);
+    first_end_deinit(&direction.first_end);
     copier_deinit(&direction.copier);
     return status;
 }

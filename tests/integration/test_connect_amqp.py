@@ -280,6 +280,21 @@ def unconfirmed_events_are_sent_again_and_reset_refills_a_wiped_broker(folder: s
     expect_equal(first_arrivals(rabbit().take("wiped")), ids)
 
 
+@slow_test
+def the_end_is_that_of_the_start_although_the_broker_is_away(folder: str) -> None:
+    node, arguments = Server(folder), declared("late")
+    node.produce("/mail/a", "old")
+    rabbit().stop()
+    try:
+        running = Connector(node, *arguments, "--start", "end")
+        running.wait_said("amqp://")
+        node.produce("/mail/a", "new")
+    finally:
+        rabbit().start()
+    expect_equal(texts(rabbit().take("late", 1)), ["new"])
+    running.stop()
+
+
 if __name__ == "__main__":
     with shared:
         main()

@@ -378,6 +378,24 @@ def the_bookmark_replaces_a_removed_position(folder):
 
 
 @test
+def the_end_is_that_of_the_start_although_the_hub_is_away(folder):
+    site, hub = start(folder, "site"), start(folder, "hub")
+    site.produce("/sales/a", "old")
+    hub.produce("/prices/a", "old")
+    proxy = FaultProxy()
+    with contextlib.closing(proxy):
+        port = proxy.add(1)
+        process = link(site, [port], *SALES, "--receive", "/prices/**", "--from", "end")
+        for direction in "send", "receive":
+            process.stderr.wait_line(f"{direction}: .*127.0.0.1:{port}", SECONDS)
+        site.produce("/sales/a", "new")
+        hub.produce("/prices/a", "new")
+        proxy.set_target(1, hub.port)
+        wait_for(hub, "/shop/**", ["new"])
+        wait_for(site, "/prices/**", ["new"])
+
+
+@test
 def a_link_that_began_at_the_end_skips_nothing_for_a_wiped_target(folder):
     site, hub = start(folder, "site"), start(folder, "hub")
     hub.produce("/sales/a", "old")

@@ -140,7 +140,7 @@ TABLE = {
     "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
     "client-cli/bucket": COMMAND,
     "client-cli/connect": COMMAND
-    + ["client-cli/link/link_end.h", "client-cli/link/link_scan.h"]
+    + ["client-cli/link/first_end.h", "client-cli/link/link_end.h", "client-cli/link/link_scan.h"]
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"]  # positions are cursors
     + ["proto/model/namespace.h"]  # whether data is UTF-8
     + ["proto/model/attribute_match.h"]  # the longest name of an attribute
