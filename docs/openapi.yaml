@@ -1359,6 +1359,8 @@ components:
         default. An id includes its event, and need not exist. With follow, the node waits for an id
         that is ahead of it, and then answers 503. Here and in until and before, a short id that
         looks like a time, such as 2020-11, is refused unless the node has events of that actor.
+        For follow and for subscriptions, the end includes the events that connected members have
+        reported. A subscription refuses an id or cursor that the cluster has not reached.
       schema: {type: string, examples: [beginning]}
     since:
       name: since
