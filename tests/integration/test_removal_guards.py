@@ -122,7 +122,7 @@ def a_name_with_wildcards_can_be_removed_and_the_removal_repeated(folder):
 @test
 def reads_refuse_such_an_id_unless_its_actor_exists(folder):
     server = Server(folder, "--actor-id", "7")
-    server.produce("/n", "today")
+    server.produce_lines("/n", ["today"] * 2020)  # a subscription cannot start in the future
     server.weir("subscriptions", "create", "s")
     readers = ("consume --from", "consume -s", "consume --until", "last --before")
     durable = ("subscriptions reset s --from", "subscriptions create t --from")
