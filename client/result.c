@@ -383,6 +383,8 @@ int weir_result_subscription(const struct weir_result *result,
         .gone = gone->names.length > 0 ? &asked->gone : NULL,
         .is_lag_unknown = row.flags & SUBSCRIPTION_ROW_LAG_UNKNOWN,
         .is_at_open_limit = row.flags & SUBSCRIPTION_ROW_AT_OPEN_LIMIT,
+        .is_delayed_known = row.flags & SUBSCRIPTION_ROW_DELAYED_KNOWN,
+        .delayed = row.delayed,
     };
     *row_out = &asked->subscription;
     return 0;
@@ -452,6 +454,7 @@ int weir_result_follower(const struct weir_result *result, const struct weir_fol
         .is_stalled = row.is_stalled,
         .is_lag_partial = row.is_lag_partial,
         .is_parked_partial = row.is_parked_partial,
+        .skipped = row.skipped,
     };
     *row_out = &asked->follower;
     return 0;

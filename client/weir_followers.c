@@ -1,26 +1,48 @@
 // Requests about followers. A repeated report does no harm, so none is tied to one connection.
 
+#include "client/size.h"
 #include "client/weir_state.h"
 #include "proto/model/follower.h"
 
-static int fill_request(struct asked *asked, const char *name, const char *stuck_reason,
+static int keep_reason(struct asked *asked, const char *text, struct bytes *kept_out)
+{
+    uint8_t room[FOLLOWER_REASON_BYTES_MAX];
+    return asked_keep(asked, follower_clean_reason(bytes_of_text(text ? text : ""), room),
+                      kept_out);
+}
+
+static int fill_request(struct asked *asked, const char *name, const struct weir_report *given,
                         struct reason *reason)
 {
     struct request_subscriptions *request = &asked->request.subscriptions;
     const struct bytes name_bytes = bytes_of_text(name ? name : "");
-    uint8_t room[FOLLOWER_REASON_BYTES_MAX];
+    struct weir_report report;
     if (!subscription_name_is_valid(name_bytes, reason)) {
         return ERR_INVALID;
     }
-    struct bytes clean =
-        follower_clean_reason(bytes_of_text(stuck_reason ? stuck_reason : ""), room);
-    int err = asked_keep(asked, name_bytes, &request->name);
-    return err ? err : asked_keep(asked, clean, &request->reason);
+    if (!given) {
+        return reason_set(reason, ERR_INVALID, "the report is NULL");
+    }
+    int err = size_read(given, &report, sizeof report, reason);
+    if (err) {
+        return err;
+    }
+    request->has_ended = report.has_ended;
+    if (report.behind_ms > FOLLOWER_BEHIND_MS) {
+        request->definition.ack_wait_ms = report.behind_ms;
+    }
+    request->skips = (struct request_skips){.is_given = report.has_skips,
+                                            .total = report.skipped,
+                                            .in_row = report.skipped_in_row,
+                                            .age_ms = report.skipping_ms};
+    err = asked_keep(asked, name_bytes, &request->name);
+    err = err ? err : keep_reason(asked, report.reason, &request->reason);
+    return err ? err : keep_reason(asked, report.skip_reason, &request->skips.reason);
 }
 
 static int ask(struct weir *weir, enum subscriptions_request_kind which, const char *name,
-               const char *stuck_reason, bool has_ended, uint32_t behind_ms,
-               const struct weir_request_options *options, uint64_t *ticket_out)
+               const struct weir_report *report, const struct weir_request_options *options,
+               uint64_t *ticket_out)
 {
     struct reason reason = {0};
     struct asked *asked = NULL;
@@ -30,11 +52,7 @@ static int ask(struct weir *weir, enum subscriptions_request_kind which, const c
     int err = asked_new(REQUEST_SUBSCRIPTIONS, options, &asked, &reason);
     if (err == 0) {
         asked->request.subscriptions.which = which;
-        asked->request.subscriptions.has_ended = has_ended;
-        if (behind_ms > FOLLOWER_BEHIND_MS) {
-            asked->request.subscriptions.definition.ack_wait_ms = behind_ms;
-        }
-        err = fill_request(asked, name, stuck_reason, &reason);
+        err = fill_request(asked, name, report, &reason);
     }
     return weir_ask(weir, err, asked, ticket_out, &reason);
 }
@@ -59,12 +77,22 @@ int weir_followers_list(struct weir *weir, struct weir_bytes after_name,
 int weir_followers_show(struct weir *weir, const char *name,
                         const struct weir_request_options *options, uint64_t *ticket_out)
 {
-    return ask(weir, SUBSCRIPTIONS_FOLLOWER, name, NULL, false, 0, options, ticket_out);
+    const struct weir_report nothing = {.size = sizeof nothing};
+    return ask(weir, SUBSCRIPTIONS_FOLLOWER, name, &nothing, options, ticket_out);
 }
 
 int weir_followers_report(struct weir *weir, const char *name, const char *reason, bool has_ended,
                           uint32_t behind_ms, const struct weir_request_options *options,
                           uint64_t *ticket_out)
 {
-    return ask(weir, SUBSCRIPTIONS_REPORT, name, reason, has_ended, behind_ms, options, ticket_out);
+    const struct weir_report report = {
+        .size = sizeof report, .reason = reason, .has_ended = has_ended, .behind_ms = behind_ms};
+    return weir_followers_report_with(weir, name, &report, options, ticket_out);
+}
+
+int weir_followers_report_with(struct weir *weir, const char *name,
+                               const struct weir_report *report,
+                               const struct weir_request_options *options, uint64_t *ticket_out)
+{
+    return ask(weir, SUBSCRIPTIONS_REPORT, name, report, options, ticket_out);
 }

@@ -999,7 +999,7 @@ paths:
     parameters: *subscription_name
     post:
       operationId: reportFollower
-      summary: Report that the owner of a bookmark is alive
+      summary: Report that the owner of a bookmark is alive, or that a scheduled worker has ended
       parameters:
         - name: reason
           in: query
@@ -1007,7 +1007,7 @@ paths:
           schema: {type: string, examples: [full]}
         - name: ended
           in: query
-          description: Its run has ended as planned.
+          description: Its run has ended as planned. A worker can report only this.
           schema: {type: boolean}
       requestBody: *options
       responses:
@@ -1757,8 +1757,8 @@ components:
       required: [name, kind, state, stalled]
       properties:
         name: *string
-        kind: {type: string, examples: [worker, link, archive, backup, processor]}
-        state: {type: string, examples: [stuck, silent, behind, unknown, away, ok]}
+        kind: {type: string, examples: [worker, link, incoming, archive, backup, processor]}
+        state: {type: string, examples: [stuck, silent, failing, behind, partial, unknown, away, ok]}
         stalled: *boolean
         lag_events: {type: [integer, "null"], format: int64}
         lag_at_least: *boolean
@@ -1766,6 +1766,7 @@ components:
         heard_ago_ms: {type: [integer, "null"], format: int64}
         parked: {type: [integer, "null"], format: int64}
         parked_at_least: *boolean
+        skipped: *integer
         consumers: *integer
         reason: {type: [string, "null"]}
         report_every_ms: *integer
@@ -1805,6 +1806,7 @@ components:
         consumers: *integer_or_null
         in_flight: *integer_or_null
         waiting: *integer_or_null
+        delayed: *integer_or_null
         delivered: *integer_or_null
         redelivered: *integer_or_null
         acknowledged: *integer_or_null

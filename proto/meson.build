@@ -98,6 +98,7 @@ wire_sources = files(
   'wire/peer_encode.c',
   'wire/reply_decode.c',
   'wire/reply_encode.c',
+  'wire/report_skips.c',
   'wire/request_decode.c',
   'wire/request_encode.c',
   'wire/unpack.c',

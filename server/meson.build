@@ -55,6 +55,7 @@ group_sources = files(
   'durable/core/group_check.c',
   'durable/core/group_clients.c',
   'durable/core/group_due.c',
+  'durable/core/group_health.c',
   'durable/core/group_keys.c',
   'durable/core/group_leases.c',
   'durable/core/group_open.c',
@@ -141,6 +142,7 @@ node_sources = files(
   'durable/coordinators.c',
   'durable/follower_calls.c',
   'durable/follower_notes.c',
+  'durable/follower_workers.c',
   'durable/followers.c',
   'durable/forwards.c',
   'durable/group_backlog.c',
@@ -172,6 +174,7 @@ node_sources = files(
   'durable/holder_settles.c',
   'durable/holder_takes.c',
   'durable/holders.c',
+  'durable/incoming_links.c',
   'durable/lease_calls.c',
   'durable/lease_job.c',
   'durable/peer_forwards.c',
@@ -294,9 +297,9 @@ node_sources = files(
 node_library = static_library(
   'weir-server-node',
   node_sources,
-  dependencies: [group, storage, replication],
+  dependencies: [group, storage, replication, text],
 )
-node = declare_dependency(link_with: node_library, dependencies: [group, storage, replication])
+node = declare_dependency(link_with: node_library, dependencies: [group, storage, replication, text])
 
 frontend_sources = files(
   'frontend/choose.c',

@@ -171,6 +171,9 @@ static void give_back_read(struct service *service, struct read *read)
     case READ_OF_LAG_COUNT:
         groups_lag_read(read);
         break;
+    case READ_OF_INCOMING:
+        groups_incoming_read(read);
+        break;
     case READ_OF_GONE_CHECK:
         groups_gone_check_read(read);
         break;

@@ -12,8 +12,6 @@
 
 #define LINK_NAME_RULE "use 1 to 64 letters, digits, - and _, beginning with a letter or digit"
 
-enum { LINK_NAME_BYTES_MAX = 64 };
-
 // Whether the name follows LINK_NAME_RULE. Letters and digits are those of ASCII.
 static inline bool link_name_is_valid(const char *name)
 {

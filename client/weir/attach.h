@@ -329,6 +329,8 @@ struct weir_subscription_row {
     const struct weir_gone *gone; // from weir_subscriptions_show: its last notice; or NULL
     bool is_lag_unknown;          // lag_events is 0, but the node that counted may lack events
     bool is_at_open_limit;        // it has 65,536 unfinished events, and delivers no further ones
+    bool is_delayed_known;        // false for an idle one in a list, and from nodes up to 1.1.0
+    uint64_t delayed;             // events that wait for the end of a retry delay
 };
 
 // SUBSCRIPTIONS: takes the next row of a result, like weir_result_event.

@@ -75,6 +75,16 @@ bool tail_open(struct bytes tail, struct tail_head *head_out, struct bytes *runs
     return true;
 }
 
+struct bytes tail_rest(struct bytes tail)
+{
+    struct tail_head head;
+    struct bytes runs;
+    if (!tail_open(tail, &head, &runs)) {
+        return (struct bytes){0};
+    }
+    return bytes_of(runs.data + runs.length, tail.length - TAIL_HEAD_LENGTH - runs.length);
+}
+
 static bool is_sound(const struct recorded_run *run)
 {
     return run->first.actor != 0 && run->count > 0 && run->first.counter > 0 &&

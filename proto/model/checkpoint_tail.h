@@ -56,5 +56,9 @@ void tail_end(struct buffer *out, size_t offset);
 // Reads the bytes that follow a checkpoint's position. Returns false if they are not a tail.
 bool tail_open(struct bytes tail, struct tail_head *head_out, struct bytes *runs_out);
 
+// Returns the bytes after the runs, which may be a worker's note (follower.h). They are empty if it
+// is not a tail.
+struct bytes tail_rest(struct bytes tail);
+
 // Returns false at the end, and at a run that is malformed. The name points into `runs`.
 bool tail_next(struct bytes *runs, struct recorded_run *run_out);

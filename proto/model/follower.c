@@ -16,7 +16,9 @@ enum {
     NOTE_MARK = 0x80,        // in the place of the layout version of checkpoint_tail.h
     NOTE_HEARD_LATER = 0x80, // added to the phase
     NOTE_HEAD_LENGTH = 14,
+    NOTE_FAILURES_LENGTH = 32, // an optional second part, before its text
     ROW_HEAD_LENGTH = 41,
+    ROW_SKIPPED_LENGTH = 8, // optional, after the texts
     TEXT_HEAD_LENGTH = 2,
 };
 
@@ -143,6 +145,42 @@ static bool take_text(struct bytes *rest, struct bytes *text_out)
 
 // --- Notes -------------------------------------------------------------------------------------
 
+bool follower_is_failing(const struct follower_failures *failures, uint64_t now_ms,
+                         uint64_t timeout_ms)
+{
+    return failures->count >= FOLLOWER_FAILURES_MIN && now_ms >= failures->first_ms &&
+           now_ms - failures->first_ms >= timeout_ms;
+}
+
+static int append_failures(const struct follower_note *note, struct buffer *out)
+{
+    uint8_t head[NOTE_FAILURES_LENGTH];
+    if (note->skipped == 0 && note->failures.count == 0) {
+        return 0;
+    }
+    store_be64(head, note->skipped);
+    store_be64(head + 8, note->failures.count);
+    store_be64(head + 16, note->failures.first_ms);
+    store_be64(head + 24, note->failures.last_ms);
+    int err = buffer_append(out, bytes_of(head, sizeof head));
+    return err ? err : append_text(out, note->failures.reason);
+}
+
+static void take_failures(struct bytes rest, struct follower_note *note)
+{
+    if (rest.length < NOTE_FAILURES_LENGTH) {
+        return;
+    }
+    const uint8_t *head = rest.data;
+    rest = bytes_of(head + NOTE_FAILURES_LENGTH, rest.length - NOTE_FAILURES_LENGTH);
+    if (take_text(&rest, &note->failures.reason)) {
+        note->skipped = load_be64(head);
+        note->failures.count = load_be64(head + 8);
+        note->failures.first_ms = load_be64(head + 16);
+        note->failures.last_ms = load_be64(head + 24);
+    }
+}
+
 int follower_note_encode(const struct follower_note *note, struct buffer *out)
 {
     assert(note->phase != FOLLOWER_UNHEARD);
@@ -150,8 +188,10 @@ int follower_note_encode(const struct follower_note *note, struct buffer *out)
     head[1] |= note->may_be_heard_later ? NOTE_HEARD_LATER : 0;
     store_be64(head + 2, note->heard_ms);
     store_be32(head + 10, note->behind_ms);
-    int err = buffer_append(out, bytes_of(head, sizeof head));
-    return err ? err : append_text(out, note->reason);
+    if (buffer_append(out, bytes_of(head, sizeof head)) || append_text(out, note->reason)) {
+        return ERR_MEMORY;
+    }
+    return append_failures(note, out);
 }
 
 bool follower_note_decode(struct bytes tail, struct follower_note *note_out)
@@ -171,18 +211,23 @@ bool follower_note_decode(struct bytes tail, struct follower_note *note_out)
     if (!take_text(&rest, &note.reason)) {
         return false;
     }
+    take_failures(rest, &note);
     *note_out = note;
     return true;
 }
 
 // --- Rows --------------------------------------------------------------------------------------
 
-void follower_row_judge(struct follower_row *row, enum follower_phase phase, bool is_behind)
+void follower_row_judge(struct follower_row *row, enum follower_phase phase, struct bytes failure,
+                        bool is_behind)
 {
     bool is_stuck = row->reason.length > 0;
-    row->is_stalled = is_stuck || phase == FOLLOWER_SILENT || is_behind;
+    row->is_failing = !is_stuck && phase != FOLLOWER_SILENT && failure.length > 0;
+    row->reason = row->is_failing ? failure : row->reason;
+    row->is_stalled = is_stuck || phase == FOLLOWER_SILENT || row->is_failing || is_behind;
     row->state = bytes_of_text(is_stuck                    ? "stuck"
                                : phase == FOLLOWER_SILENT  ? "silent"
+                               : row->is_failing           ? "failing"
                                : is_behind                 ? "behind"
                                : phase == FOLLOWER_UNHEARD ? "unknown"
                                : phase == FOLLOWER_ENDED   ? "away"
@@ -206,7 +251,9 @@ int follower_row_encode(const struct follower_row *row, struct buffer *out)
         append_text(out, row->reason)) {
         return ERR_MEMORY;
     }
-    return 0;
+    uint8_t skipped[ROW_SKIPPED_LENGTH];
+    store_be64(skipped, row->skipped);
+    return row->skipped > 0 ? buffer_append(out, bytes_of(skipped, sizeof skipped)) : 0;
 }
 
 int follower_row_decode(struct bytes encoded, struct follower_row *row_out)
@@ -231,6 +278,7 @@ int follower_row_decode(struct bytes encoded, struct follower_row *row_out)
         !take_text(&rest, &row.state) || !take_text(&rest, &row.reason)) {
         return ERR_INVALID;
     }
+    row.skipped = rest.length >= ROW_SKIPPED_LENGTH ? load_be64(rest.data) : 0;
     *row_out = row;
     return 0;
 }

@@ -373,6 +373,15 @@ enum change_mode {
 // On the wire, the mode is a part of `which`, so that older nodes refuse a dry run.
 enum { CHANGE_MODE_FACTOR = 16 };
 
+// The events that the owner of a bookmark has left out.
+struct request_skips {
+    bool is_given;
+    uint64_t total;
+    uint64_t in_row;     // since it last stored an event
+    uint64_t age_ms;     // of the first of these
+    struct bytes reason; // of the last one
+};
+
 struct request_subscriptions {
     struct request_after after;
     enum subscriptions_request_kind which;
@@ -385,6 +394,7 @@ struct request_subscriptions {
     struct subscription_definition definition; // to be checked
     struct bytes reason;                       // REPORT: why the follower is stuck, or empty
     bool has_ended;                            // REPORT
+    struct request_skips skips;                // REPORT
     struct tuning tuning;                      // TUNE; to be checked
     bool shows_backoff;                        // LIST, SHOW: the asker can decode it
     // Not on the wire. LIST has only the names GROUP@KEY with a key in this range, in their order.

@@ -9,6 +9,11 @@ enum { FIXED_LENGTH = 104, CONSUMER_LENGTH = 39 };
 // Released clients refuse a definition with an unknown flag, but ignore such a flag of the row.
 enum { FLAG_NUMBERED = 1 << 1 };
 
+// A row cannot grow, so the upper bits of its flags hold the number of delayed events.
+enum { DELAYED_SHIFT = 14, DELAYED_MAX = UINT32_MAX >> DELAYED_SHIFT };
+enum { FLAGS_MASK = (1 << DELAYED_SHIFT) - 1 };
+static_assert(DELAYED_MAX >= 2 * GROUP_OPEN_MAX, "all open events of a group may be delayed");
+
 static void store_fixed(uint8_t *at, const struct subscription_row *row)
 {
     event_id_encode_key(row->generation, at);
@@ -16,7 +21,8 @@ static void store_fixed(uint8_t *at, const struct subscription_row *row)
     store_be64(at + 18, row->lag_ms);
     store_be32(at + 26, row->voids);
     event_id_encode_key(row->void_last, at + 30);
-    store_be32(at + 40, row->flags);
+    uint32_t delayed = row->delayed < DELAYED_MAX ? (uint32_t)row->delayed : DELAYED_MAX;
+    store_be32(at + 40, (row->flags & FLAGS_MASK) | delayed << DELAYED_SHIFT);
     store_be16(at + 44, row->coordinator);
     store_be32(at + 46, row->consumers);
     store_be64(at + 50, row->in_flight);
@@ -35,6 +41,9 @@ void subscription_row_set_lag(struct buffer *rows, uint64_t lag_events, bool is_
     uint32_t flags = load_be32(rows->data + 40) & ~(uint32_t)SUBSCRIPTION_ROW_LAG_UNKNOWN;
     if (lag_events == 0 && !is_complete) {
         flags |= SUBSCRIPTION_ROW_LAG_UNKNOWN;
+    }
+    if (is_complete && lag_events < flags >> DELAYED_SHIFT) {
+        flags = (flags & FLAGS_MASK) | (uint32_t)lag_events << DELAYED_SHIFT;
     }
     store_be64(rows->data + 10, lag_events);
     store_be32(rows->data + 40, flags);
@@ -87,7 +96,8 @@ static void load_fixed(const uint8_t *at, struct subscription_row *row)
     row->lag_ms = load_be64(at + 18);
     row->voids = load_be32(at + 26);
     row->void_last = event_id_decode_key(at + 30);
-    row->flags = load_be32(at + 40);
+    row->flags = load_be32(at + 40) & FLAGS_MASK;
+    row->delayed = load_be32(at + 40) >> DELAYED_SHIFT;
     row->coordinator = load_be16(at + 44);
     row->consumers = load_be32(at + 46);
     row->in_flight = load_be64(at + 50);

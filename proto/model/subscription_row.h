@@ -12,6 +12,7 @@ enum subscription_row_flag {
     SUBSCRIPTION_ROW_LAG_UNKNOWN = 1 << 2,
     // It has GROUP_OPEN_MAX unfinished events, and reads no further until some are done.
     SUBSCRIPTION_ROW_AT_OPEN_LIMIT = 1 << 3,
+    SUBSCRIPTION_ROW_DELAYED_KNOWN = 1 << 4,
 };
 
 // From this bit on, the flags say which options were changed in place (tuning.h).
@@ -27,6 +28,7 @@ struct subscription_row {
     uint32_t voids;            // creations that do not hold
     struct event_id void_last; // the highest of them; none: there are none
     uint32_t flags;            // enum subscription_row_flag
+    uint64_t delayed;          // events that wait for the end of a retry delay
 
     uint16_t coordinator; // its actor
     uint32_t consumers;
@@ -57,7 +59,8 @@ int subscription_consumer_append(struct buffer *out,
 int subscription_consumer_next(struct bytes *rest,
                                struct subscription_consumer *consumer_out) MUST_CHECK;
 
-// Sets the lag of the first row. A count of 0 that is not complete makes it unknown.
+// Sets the lag of the first row. A count of 0 that is not complete makes it unknown. A complete
+// count also limits `delayed`, which may include removed events.
 void subscription_row_set_lag(struct buffer *rows, uint64_t lag_events, bool is_complete);
 
 // Fixed layout, big-endian (docs/protocol.md). The definition must be sound. ERR_MEMORY leaves

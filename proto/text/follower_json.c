@@ -30,6 +30,7 @@ void follower_json_write(struct json_writer *to, const struct follower_row *row)
     write_number(to, "heard_ago_ms", row->heard_ago_ms);
     write_number(to, "parked", row->parked);
     write_flag(to, "parked_at_least", row->is_parked_partial);
+    write_number(to, "skipped", row->skipped);
     write_number(to, "consumers", row->consumers);
     if (row->reason.length > 0) {
         json_write_field(to, ",\"reason\":", row->reason);

@@ -122,6 +122,7 @@ void subscription_json_open(struct json_writer *to, const struct subscription_ro
     write_number(to, "consumers", row->consumers, is_known);
     write_number(to, "in_flight", row->in_flight, is_known);
     write_number(to, "waiting", row->waiting, is_known);
+    write_number(to, "delayed", row->delayed, row->flags & SUBSCRIPTION_ROW_DELAYED_KNOWN);
     write_number(to, "delivered", row->delivered, is_known);
     write_number(to, "redelivered", row->redelivered, is_known);
     write_number(to, "acknowledged", row->acked, is_known);

@@ -13,6 +13,7 @@
 #include "proto/wire/numbered_fields.h"
 #include "proto/wire/produce_tail.h"
 #include "proto/wire/removal_requests.h"
+#include "proto/wire/report_skips.h"
 
 _Static_assert(PATTERNS_TOTAL_MAX == PATTERNS_MAX, "a request holds as many as a filter takes");
 
@@ -565,6 +566,7 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     subscriptions->rights = subscriptions->asker = subscriptions->reason = (struct bytes){0};
     subscriptions->is_by_key = subscriptions->has_ended = subscriptions->shows_backoff = false;
     subscriptions->tuning = (struct tuning){0};
+    subscriptions->skips = (struct request_skips){0};
     subscriptions->first_key = subscriptions->last_key = (struct bytes){0};
     unpack_durable_options(unpack, NULL, &subscriptions->definition, &subscriptions->start);
 }
@@ -588,7 +590,10 @@ static uint32_t unpack_subscriptions_tail(struct unpack *unpack, uint32_t more,
     }
     subscriptions->reason = unpack_text(unpack, "reason");
     subscriptions->has_ended = more >= 3 && unpack_bool(unpack, "ended");
-    return more < 3 ? more : 3;
+    if (more >= 4) {
+        unpack_skips(unpack, &subscriptions->skips);
+    }
+    return more < 4 ? more : 4;
 }
 
 static void unpack_access(struct unpack *unpack, struct request_access *access)

@@ -9,6 +9,7 @@
 #include "proto/wire/numbered_fields.h"
 #include "proto/wire/produce_tail.h"
 #include "proto/wire/removal_requests.h"
+#include "proto/wire/report_skips.h"
 
 static const uint8_t EMPTY_MAP[] = {0x80};
 
@@ -461,7 +462,8 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
     struct options options = {0};
     bool is_report = subscriptions->which == SUBSCRIPTIONS_REPORT;
     bool is_tuning = subscriptions->which == SUBSCRIPTIONS_TUNE;
-    uint32_t after_rights = is_report ? 2 : is_tuning || subscriptions->shows_backoff;
+    uint32_t report_elements = subscriptions->skips.is_given ? 3 : 2;
+    uint32_t after_rights = is_report ? report_elements : is_tuning || subscriptions->shows_backoff;
     bool has_rights = after_rights > 0 || subscriptions->rights.length > 0;
     pack_envelope(pack, request, out, has_rights + after_rights);
     pack_after(pack, &subscriptions->after);
@@ -482,6 +484,7 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
     if (is_report) {
         pack_text(pack, subscriptions->reason);
         pack_bool(pack, subscriptions->has_ended);
+        pack_skips(pack, &subscriptions->skips);
     } else if (is_tuning) {
         uint8_t tuning[TUNING_LENGTH];
         tuning_encode(&subscriptions->tuning, tuning);

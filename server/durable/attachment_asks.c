@@ -71,6 +71,8 @@ static int append_row(const struct attachments *attachments, const struct group_
         .void_last = row->void_last,
         .flags = row->tuned << SUBSCRIPTION_ROW_TUNED_SHIFT,
     };
+    out.flags |= row->is_delayed_known ? SUBSCRIPTION_ROW_DELAYED_KNOWN : 0U;
+    out.delayed = row->delayed;
     if (row->is_coordinated) {
         out.flags |= SUBSCRIPTION_ROW_COORDINATED;
         out.flags |= row->is_at_open_limit ? SUBSCRIPTION_ROW_AT_OPEN_LIMIT : 0U;

@@ -282,3 +282,6 @@ void change_call_begin(struct attachments *attachments, struct call *call);
 // Serves a FOLLOWER or REPORT whose `token` and `attachments` are set. Returns true if the call can
 // be answered now. Otherwise it takes over the call, and puts it into `shown` later.
 bool follower_call_begin(struct call *call);
+
+// Whether it is a FOLLOWER that every node answers by itself.
+bool is_about_incoming_link(struct groups *groups, const struct request *request);

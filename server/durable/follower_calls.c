@@ -23,6 +23,14 @@ struct inquiry {
     struct follower_count lag;
 };
 
+static void refuse_unknown(struct call *call)
+{
+    const struct bytes name = call->request.subscriptions.name;
+    struct reason reason;
+    reason_set(&reason, 0, "there is no follower %.*s", (int)name.length, (const char *)name.data);
+    call_set_error(call, WIRE_NOT_FOUND, reason.text);
+}
+
 // Returns NULL if it has made the reply an error.
 static struct durable *find_follower(struct call *call)
 {
@@ -41,9 +49,7 @@ static struct durable *find_follower(struct call *call)
     }
     struct durable *durable = durable_find(groups, request->name);
     if (!durable || durable->follower.kind == FOLLOWER_NONE) {
-        reason_set(&reason, 0, "there is no follower %.*s", (int)request->name.length,
-                   (const char *)request->name.data);
-        call_set_error(call, WIRE_NOT_FOUND, reason.text);
+        refuse_unknown(call);
         return NULL;
     }
     return durable;
@@ -54,7 +60,8 @@ static void put_row(struct call *call, const struct durable *durable, uint64_t r
 {
     bool is_stand_in =
         call->token == 0 && attachments_coordinator(call->attachments, durable_name(durable));
-    follower_describe(durable, is_stand_in, ready_ms, row);
+    uint8_t room[FOLLOWER_REASON_BYTES_MAX];
+    follower_describe(durable, is_stand_in, ready_ms, row, room);
     if (follower_row_encode(row, &call->rows)) {
         call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
     }
@@ -68,17 +75,58 @@ static void queue_answer(struct call *call)
 
 // --- FOLLOWER ----------------------------------------------------------------------------------
 
-static void list_names(struct call *call)
+// A token sees an incoming link if it may consume the link's position, as the link's own token may.
+static enum wire_error check_link(const struct call *call, const struct incoming_link *link,
+                                  struct reason *reason)
+{
+    struct subscription_definition definition = {.entries_count = 1};
+    char room[INCOMING_NAMESPACE_SIZE];
+    definition.entries[0] =
+        (struct filter_entry){.text = incoming_link_namespace(link, room), .is_exact = true};
+    return check_rights(call->attachments, incoming_link_name(link),
+                        call->request.subscriptions.rights, &definition, reason);
+}
+
+// The places in the two sorted tables of names.
+struct name_merge {
+    uint32_t durable;
+    size_t link;
+};
+
+// Takes the lowest name of both tables. It is empty if the call must not list it.
+static struct bytes next_name(const struct call *call, struct name_merge *merge)
 {
     const struct request_subscriptions *request = &call->request.subscriptions;
+    struct groups *groups = call->attachments->groups;
+    const struct incoming_link *link = incoming_links_at(&groups->incoming, merge->link);
+    const struct durable *durable =
+        merge->durable < groups->durables_count ? groups->durables[merge->durable] : NULL;
+    struct reason ignored;
+    assert(link || durable);
+    if (durable && (!link || bytes_compare(durable_name(durable), incoming_link_name(link)) <= 0)) {
+        const struct bytes name = durable_name(durable);
+        merge->durable++;
+        bool is_listed = durable->follower.kind != FOLLOWER_NONE &&
+                         bytes_compare(name, request->after_name) > 0 &&
+                         !check_request(call->attachments, name, request->rights, NULL, &ignored);
+        return is_listed ? name : (struct bytes){0};
+    }
+    const struct bytes name = incoming_link_name(link);
+    merge->link++;
+    bool is_listed = bytes_compare(name, request->after_name) > 0 &&
+                     incoming_links_own_name(groups, name) && !check_link(call, link, &ignored);
+    return is_listed ? name : (struct bytes){0};
+}
+
+static void list_names(struct call *call)
+{
     const struct groups *groups = call->attachments->groups;
+    struct name_merge merge = {0};
     uint32_t names_count = 0;
-    for (uint32_t i = 0; i < groups->durables_count; i++) {
-        const struct bytes name = durable_name(groups->durables[i]);
-        struct reason ignored;
-        if (groups->durables[i]->follower.kind == FOLLOWER_NONE ||
-            bytes_compare(name, request->after_name) <= 0 ||
-            check_request(call->attachments, name, request->rights, NULL, &ignored)) {
+    while (merge.durable < groups->durables_count ||
+           incoming_links_at(&groups->incoming, merge.link)) {
+        const struct bytes name = next_name(call, &merge);
+        if (name.length == 0) {
             continue;
         }
         if (names_count++ == NAMES_PAGE_MAX) {
@@ -90,6 +138,36 @@ static void list_names(struct call *call)
             return;
         }
     }
+}
+
+static void show_link(struct call *call)
+{
+    const struct groups *groups = call->attachments->groups;
+    const struct bytes name = call->request.subscriptions.name;
+    const struct incoming_link *link = incoming_links_find(&groups->incoming, name);
+    struct reason reason;
+    if (!link) {
+        refuse_unknown(call);
+        return;
+    }
+    enum wire_error wrong = check_link(call, link, &reason);
+    const struct follower_row row = incoming_link_describe(groups, link);
+    if (wrong) {
+        call_set_error(call, wrong, reason.text);
+    } else if (follower_row_encode(&row, &call->rows)) {
+        call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
+    }
+}
+
+// The call may have an error already.
+static void answer_with_links(struct call *call)
+{
+    if (!call_error(call) && request_lists_followers(&call->request)) {
+        list_names(call);
+    } else if (!call_error(call)) {
+        show_link(call);
+    }
+    queue_answer(call);
 }
 
 static void inquiry_end(struct inquiry *inquiry)
@@ -217,34 +295,59 @@ static void inquiry_begin(struct call *call, struct durable *durable)
 
 // --- REPORT ------------------------------------------------------------------------------------
 
+// ERR_MEMORY.
+static int take_end_of_run(struct durable *durable, uint32_t behind_ms)
+{
+    if (!worker_hear_end(durable, behind_ms)) {
+        return 0;
+    }
+    if (!durable->hosting && host_open(durable)) {
+        return ERR_MEMORY;
+    }
+    group_repeat_checkpoint(durable->hosting->group, durable->groups->service->now);
+    host_mark(durable->hosting);
+    return 0;
+}
+
 static void take_report(struct call *call, struct durable *durable)
 {
     const struct request_subscriptions *request = &call->request.subscriptions;
     struct follower_row row = {
         .lag_events = FOLLOWER_UNKNOWN, .lag_ms = FOLLOWER_UNKNOWN, .parked = FOLLOWER_UNKNOWN};
+    bool is_worker = durable->follower.kind == FOLLOWER_WORKER;
     if (rights_are_for_url(request->rights)) {
         call_set_error(call, WIRE_DENIED,
                        "others may see a token for URLs, so it may not report: use a token that "
                        "was made without --url");
-    } else if (!follower_has_bookmark(durable->follower.kind)) {
+    } else if (is_worker && (!request->has_ended || request->reason.length > 0)) {
         call_set_error(call, WIRE_INVALID_ARGUMENT,
                        "this subscription is not a bookmark: a worker is heard when it consumes, "
-                       "and needs no reports");
-    } else if (follower_hear_report(durable, request->reason, request->has_ended,
-                                    request->definition.ack_wait_ms)) {
+                       "and reports only the end of a scheduled run, without a reason");
+    } else if (is_worker ? take_end_of_run(durable, request->definition.ack_wait_ms)
+                         : follower_hear_report(durable, request)) {
         call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
     } else {
         put_row(call, durable, UINT64_MAX, &row);
-        follower_save(durable);
+        if (!is_worker) {
+            follower_save(durable);
+        }
     }
+}
+
+bool is_about_incoming_link(struct groups *groups, const struct request *request)
+{
+    return request->kind == REQUEST_SUBSCRIPTIONS &&
+           request->subscriptions.which == SUBSCRIPTIONS_FOLLOWER &&
+           incoming_links_own_name(groups, request->subscriptions.name);
 }
 
 bool follower_call_begin(struct call *call)
 {
     assert(call->attachments && request_is_about_follower(&call->request));
-    if (request_lists_followers(&call->request)) {
-        list_names(call);
-        return true;
+    struct groups *groups = call->attachments->groups;
+    if (request_lists_followers(&call->request) || is_about_incoming_link(groups, &call->request)) {
+        incoming_links_await(groups, call, answer_with_links);
+        return false;
     }
     struct durable *durable = find_follower(call);
     if (durable && call->request.subscriptions.which == SUBSCRIPTIONS_FOLLOWER) {

@@ -15,6 +15,12 @@ static void note_written(void *context, int err, const char *text)
     }
 }
 
+static bool say_the_same(const struct follower_note *a, const struct follower_note *b)
+{
+    return bytes_equal(a->reason, b->reason) && a->behind_ms == b->behind_ms &&
+           a->skipped == b->skipped && a->failures.count == b->failures.count;
+}
+
 void follower_save(struct durable *durable)
 {
     struct groups *groups = durable->groups;
@@ -29,8 +35,7 @@ void follower_save(struct durable *durable)
     const struct follower_note note = follower_current_note(durable);
     if (note.phase == stored.phase) {
         struct instant now = groups->service->now;
-        if ((bytes_equal(note.reason, stored.reason) && note.behind_ms == stored.behind_ms) ||
-            !instant_reached(follower->reason_due_at, now)) {
+        if (say_the_same(&note, &stored) || !instant_reached(follower->reason_due_at, now)) {
             return;
         }
         follower->reason_due_at = instant_add(now, duration_ms(followers_timeout_ms(groups)));

@@ -7,21 +7,14 @@
 #include <assert.h>
 
 #include "proto/base/bookmark_name.h"
-#include "proto/model/checkpoint_tail.h"
 #include "server/durable/coordinators.h"
 #include "server/durable/groups_state.h"
 
-enum {
-    REPORTS_PER_TIMEOUT = 4,
-    LINK_TIMEOUTS = 3, // the line of a link may be metered, so it reports less often
-};
+enum { REPORTS_PER_TIMEOUT = 4 };
 
 #define TEXT_HALTED                                                                                \
     "the link has found its position ahead of this cluster, and has halted: its log says how to "  \
     "start it again"
-#define TEXT_OPEN_LIMIT                                                                            \
-    "too many unfinished events keep new ones from being delivered: fix the consumers, so that "   \
-    "they acknowledge the events that they have refused or still hold"
 
 uint32_t followers_timeout_ms(const struct groups *groups)
 {
@@ -40,9 +33,15 @@ static uint64_t ms_since(const struct durable *durable, struct instant then)
     return ns > 0 ? (uint64_t)ns / 1000000 : 0;
 }
 
+uint64_t followers_wall_ms(const struct groups *groups, struct instant then)
+{
+    int64_t ns = groups->service->now.ns - then.ns;
+    return service_wall_ms(groups->service) - (ns > 0 ? (uint64_t)ns / 1000000 : 0);
+}
+
 static uint64_t timeout_ms_of(const struct durable *durable)
 {
-    uint64_t timeouts = durable->follower.kind == FOLLOWER_LINK ? LINK_TIMEOUTS : 1;
+    uint64_t timeouts = durable->follower.kind == FOLLOWER_LINK ? FOLLOWER_LINK_TIMEOUTS : 1;
     return timeouts * followers_timeout_ms(durable->groups);
 }
 
@@ -54,14 +53,14 @@ static bool is_recent(const struct durable *durable, struct instant then)
 // --- Coordinating ------------------------------------------------------------------------------
 
 // While another node coordinates, the follower talks to that node, and this one's news go stale.
-static bool has_heard(const struct durable *durable)
+bool follower_was_heard(const struct durable *durable)
 {
     const struct follower *follower = &durable->follower;
     return follower->phase != FOLLOWER_UNHEARD &&
            (!follower->is_foreign || is_recent(durable, follower->heard_at));
 }
 
-static bool has_listened_long_enough(const struct durable *durable)
+bool follower_had_time(const struct durable *durable)
 {
     return !durable->follower.is_foreign && !is_recent(durable, durable->follower.taken_at);
 }
@@ -70,7 +69,7 @@ static void follow_ranking(struct durable *durable)
 {
     const struct groups *groups = durable->groups;
     struct follower *follower = &durable->follower;
-    if (!has_heard(durable)) {
+    if (!follower_was_heard(durable)) {
         follower->phase = FOLLOWER_UNHEARD;
     }
     if (follower->is_foreign) {
@@ -91,6 +90,12 @@ void followers_follow_ranking(struct groups *groups)
     }
 }
 
+void follower_deinit(struct follower *follower)
+{
+    buffer_deinit(&follower->reason);
+    buffer_deinit(&follower->failure);
+}
+
 void follower_note_generation(struct durable *durable)
 {
     struct followers *followers = &durable->groups->followers;
@@ -107,7 +112,7 @@ void follower_note_generation(struct durable *durable)
     if (kind != follower->kind) {
         followers->bookmarks_count -= follower_has_bookmark(follower->kind);
         followers->bookmarks_count += follower_has_bookmark(kind);
-        buffer_deinit(&follower->reason);
+        follower_deinit(follower);
         *follower =
             (struct follower){.kind = kind, .is_foreign = true, .is_writing = follower->is_writing};
         follow_ranking(durable);
@@ -142,20 +147,44 @@ static struct event_id find_note(const struct durable *durable, struct follower_
     return found;
 }
 
-int follower_hear_report(struct durable *durable, struct bytes reason, bool has_ended,
-                         uint32_t behind_ms)
+// A move of the bookmark discards its notes, but the next owner needs the count to continue it.
+void follower_note_checkpoint(struct durable *durable)
 {
     struct follower *follower = &durable->follower;
+    struct follower_note note;
+    if (follower_has_bookmark(follower->kind) &&
+        (follower->is_foreign || follower->phase == FOLLOWER_UNHEARD) &&
+        !event_id_is_none(find_note(durable, &note))) {
+        follower->skipped = note.skipped;
+    }
+}
+
+int follower_hear_report(struct durable *durable, const struct request_subscriptions *report)
+{
+    struct follower *follower = &durable->follower;
+    const struct request_skips *skips = &report->skips;
+    const uint64_t now_ms = service_wall_ms(durable->groups->service);
+    const uint32_t behind_ms = report->definition.ack_wait_ms;
     uint8_t room[FOLLOWER_REASON_BYTES_MAX];
-    struct buffer copy = {0};
+    struct buffer reason = {0};
+    struct buffer failure = {0};
     assert(follower_has_bookmark(follower->kind));
-    if (buffer_append(&copy, follower_clean_reason(reason, room))) {
+    if (buffer_append(&reason, follower_clean_reason(report->reason, room)) ||
+        buffer_append(&failure, follower_clean_reason(skips->reason, room))) {
+        buffer_deinit(&reason);
         return ERR_MEMORY;
     }
-    buffer_deinit(&follower->reason);
-    follower->reason = copy;
+    follower_deinit(follower);
+    follower->reason = reason;
+    follower->failure = failure;
+    follower->failures = (struct follower_failures){
+        .count = skips->in_row,
+        .first_ms = skips->age_ms < now_ms ? now_ms - skips->age_ms : 0,
+        .reason = buffer_bytes(&failure),
+    };
+    follower->skipped = skips->is_given ? skips->total : follower->skipped;
     follower->behind_ms = behind_ms > FOLLOWER_BEHIND_MS ? behind_ms : 0;
-    follower->phase = has_ended ? FOLLOWER_ENDED : FOLLOWER_RUNNING;
+    follower->phase = report->has_ended ? FOLLOWER_ENDED : FOLLOWER_RUNNING;
     follower->heard_at = durable->groups->service->now;
     return 0;
 }
@@ -173,99 +202,40 @@ struct follower_note follower_current_note(const struct durable *durable)
     const struct service *service = durable->groups->service;
     struct follower_note note;
     struct event_id id = find_note(durable, &note);
-    uint64_t heard_ms = service_wall_ms(service) - ms_since(durable, follower->heard_at);
-    bool is_quiet = !has_heard(durable) || !is_recent(durable, follower->heard_at);
+    uint64_t heard_ms = followers_wall_ms(durable->groups, follower->heard_at);
+    bool is_quiet = !follower_was_heard(durable) || !is_recent(durable, follower->heard_at);
     // During a partition, the owner may have reported to another node.
     bool is_outdated =
         is_quiet && id.actor != node_actor(service->node) && note.heard_ms > heard_ms;
-    if (has_heard(durable) && !is_outdated) {
-        note = (struct follower_note){follower->phase, heard_ms, buffer_bytes(&follower->reason),
-                                      follower->behind_ms};
+    if (follower_was_heard(durable) && !is_outdated) {
+        note = (struct follower_note){.phase = follower->phase,
+                                      .heard_ms = heard_ms,
+                                      .reason = buffer_bytes(&follower->reason),
+                                      .behind_ms = follower->behind_ms,
+                                      .skipped = follower->skipped,
+                                      .failures = follower->failures};
     } else if (note.phase == FOLLOWER_RUNNING) {
         note.may_be_heard_later = true;
     }
-    if (note.phase == FOLLOWER_RUNNING && is_quiet && has_listened_long_enough(durable)) {
+    if (note.phase == FOLLOWER_RUNNING && is_quiet && follower_had_time(durable)) {
         note.phase = FOLLOWER_SILENT;
     }
     return note;
 }
 
 static enum follower_phase describe_bookmark(const struct durable *durable,
+                                             const struct follower_note *note,
                                              struct follower_row *row)
 {
-    const struct follower_note note = follower_current_note(durable);
-    bool is_halted = note.reason.length == 0 && durable->follower.is_halted;
-    row->reason = is_halted ? bytes_of_text(TEXT_HALTED) : note.reason;
-    if (note.phase == FOLLOWER_UNHEARD || note.may_be_heard_later) {
-        return note.phase == FOLLOWER_RUNNING ? FOLLOWER_UNHEARD : note.phase;
+    row->skipped = note->phase == FOLLOWER_UNHEARD ? durable->follower.skipped : note->skipped;
+    bool is_halted = note->reason.length == 0 && durable->follower.is_halted;
+    row->reason = is_halted ? bytes_of_text(TEXT_HALTED) : note->reason;
+    if (note->phase == FOLLOWER_UNHEARD || note->may_be_heard_later) {
+        return note->phase == FOLLOWER_RUNNING ? FOLLOWER_UNHEARD : note->phase;
     }
     uint64_t now_ms = service_wall_ms(durable->groups->service);
-    row->heard_ago_ms = now_ms > note.heard_ms ? now_ms - note.heard_ms : 0;
-    return note.phase;
-}
-
-// --- Workers -----------------------------------------------------------------------------------
-
-void follower_hear_worker(struct durable *durable)
-{
-    if (durable->follower.kind == FOLLOWER_WORKER) {
-        durable->follower.phase = FOLLOWER_RUNNING;
-        durable->follower.heard_at = durable->groups->service->now;
-    }
-}
-
-// Whether a Redis consumer has read a job, and has not acknowledged it.
-static bool has_pending_job(const struct durable *durable)
-{
-    const struct hosting *hosting = durable->hosting;
-    if (hosting) {
-        return hosting->named_count > 0 && group_counts(hosting->group).in_flight > 0;
-    }
-    struct event_id id = {0};
-    struct bytes tail;
-    while (subscription_fold_next_tail(durable->fold, &id, &tail)) {
-        struct tail_head head;
-        struct bytes runs;
-        struct recorded_run run;
-        bool is_open = tail_open(tail, &head, &runs);
-        while (is_open && tail_next(&runs, &run)) {
-            if (run.holder_kind == TAIL_NEW_NAME) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-static enum follower_phase describe_worker(const struct durable *durable, uint64_t wait_ms,
-                                           struct follower_row *row)
-{
-    const struct hosting *hosting = durable->hosting;
-    bool has_lease = false; // a worker may be quiet for as long as its lease lasts
-    if (has_heard(durable)) {
-        row->heard_ago_ms = ms_since(durable, durable->follower.heard_at);
-    }
-    if (hosting) {
-        const struct group_counts counts = group_counts(hosting->group);
-        if (counts.waiting + counts.in_flight + counts.again >= GROUP_OPEN_MAX) {
-            row->reason = bytes_of_text(TEXT_OPEN_LIMIT);
-        }
-        if (hosting->recipients_count > hosting->holders_count || hosting->sleeping_jobs.first) {
-            row->heard_ago_ms = 0;
-        }
-        has_lease = counts.in_flight > 0 && hosting->holders_count > hosting->passive_count;
-    }
-    uint32_t timeout_ms = followers_timeout_ms(durable->groups);
-    if (has_lease || row->heard_ago_ms < timeout_ms) {
-        return FOLLOWER_RUNNING;
-    }
-    // Such a consumer says nothing while it works, and its lease has no end. It may as well be
-    // dead.
-    if (has_pending_job(durable)) {
-        return FOLLOWER_UNHEARD;
-    }
-    return wait_ms > timeout_ms && has_listened_long_enough(durable) ? FOLLOWER_SILENT
-                                                                     : FOLLOWER_ENDED;
+    row->heard_ago_ms = now_ms > note->heard_ms ? now_ms - note->heard_ms : 0;
+    return note->phase;
 }
 
 // --- Rows --------------------------------------------------------------------------------------
@@ -286,10 +256,27 @@ static uint64_t longest_wait_ms(const struct durable *durable, uint64_t lag_ms, 
     return wait_ms < lag_ms ? wait_ms : lag_ms;
 }
 
+// Returns the last reason if the follower is failing.
+static struct bytes find_failure(const struct durable *durable, const struct follower_note *note,
+                                 const struct follower_row *row)
+{
+    const struct groups *groups = durable->groups;
+    if (!follower_is_failing(&note->failures, service_wall_ms(groups->service),
+                             followers_timeout_ms(groups)) ||
+        (durable->follower.kind == FOLLOWER_WORKER &&
+         !worker_has_failed_jobs(durable, note, row))) {
+        return (struct bytes){0};
+    }
+    return note->failures.reason.length > 0 ? note->failures.reason
+                                            : bytes_of_text(TEXT_SKIPS_EVERY_EVENT);
+}
+
 void follower_describe(const struct durable *durable, bool is_stand_in, uint64_t ready_ms,
-                       struct follower_row *row)
+                       struct follower_row *row, uint8_t room[FOLLOWER_REASON_BYTES_MAX])
 {
     const enum follower_kind kind = durable->follower.kind;
+    const struct follower_note note = kind == FOLLOWER_WORKER ? worker_current_note(durable, room)
+                                                              : follower_current_note(durable);
     row->name = durable_name(durable);
     row->kind = bytes_of_text(follower_kind_name(kind));
     row->reason = (struct bytes){0};
@@ -297,11 +284,14 @@ void follower_describe(const struct durable *durable, bool is_stand_in, uint64_t
     row->consumers = durable->hosting ? durable->hosting->recipients_count : 0;
     row->report_every_ms = (uint32_t)(timeout_ms_of(durable) / REPORTS_PER_TIMEOUT);
     uint64_t wait_ms = longest_wait_ms(durable, row->lag_ms, ready_ms);
-    bool is_behind =
-        wait_ms > FOLLOWER_BEHIND_MS && wait_ms > follower_current_note(durable).behind_ms;
+    bool is_behind = wait_ms > FOLLOWER_BEHIND_MS && wait_ms > note.behind_ms;
     // An old coordinator takes no reports, so a stand-in's notes may have been wrong for long.
-    enum follower_phase phase = is_stand_in               ? FOLLOWER_UNHEARD
-                                : kind == FOLLOWER_WORKER ? describe_worker(durable, wait_ms, row)
-                                                          : describe_bookmark(durable, row);
-    follower_row_judge(row, phase, is_behind);
+    if (is_stand_in) {
+        follower_row_judge(row, FOLLOWER_UNHEARD, (struct bytes){0}, is_behind);
+        return;
+    }
+    enum follower_phase phase = kind == FOLLOWER_WORKER
+                                    ? worker_describe(durable, &note, wait_ms, row)
+                                    : describe_bookmark(durable, &note, row);
+    follower_row_judge(row, phase, find_failure(durable, &note, row), is_behind);
 }

@@ -1,5 +1,6 @@
 // A node's knowledge of the programs that follow the log (docs/internals/groups.md, "Followers").
 // followers.c hears and judges them, follower_notes.c stores changes, and follower_calls.c answers.
+// follower_workers.c has the part for workers.
 #pragma once
 
 #include "proto/model/follower.h"
@@ -7,6 +8,13 @@
 
 struct durable;
 struct groups;
+struct hosting;
+struct request_subscriptions;
+
+// The line of a link may be metered, so it reports less often, and may be silent for longer.
+enum { FOLLOWER_LINK_TIMEOUTS = 3 };
+
+#define TEXT_SKIPS_EVERY_EVENT "it skips every event: see its log"
 
 // The result of a bounded count in the log.
 struct follower_count {
@@ -29,7 +37,10 @@ struct follower {
     enum follower_phase phase; // as heard by this node, so never FOLLOWER_SILENT
     struct instant heard_at;
     struct buffer reason;
-    uint32_t behind_ms;           // as in the note
+    uint32_t behind_ms; // this and the next two: as in the note
+    uint64_t skipped;
+    struct follower_failures failures; // of a bookmark; the reason is in `failure`
+    struct buffer failure;
     struct instant reason_due_at; // a note with the same phase is not stored earlier
 
     struct follower_count lag;
@@ -54,21 +65,53 @@ void followers_follow_ranking(struct groups *groups);
 // Call it after the generation has changed.
 void follower_note_generation(struct durable *durable);
 
-void follower_hear_worker(struct durable *durable);
-// Copies the reason. ERR_MEMORY changes nothing.
-int follower_hear_report(struct durable *durable, struct bytes reason, bool has_ended,
-                         uint32_t behind_ms) MUST_CHECK;
+// Call it after the fold has taken a checkpoint.
+void follower_note_checkpoint(struct durable *durable);
+void follower_deinit(struct follower *follower);
+
+// Whether `phase` and `heard_at` are this node's own news, and have not gone stale.
+bool follower_was_heard(const struct durable *durable);
+// Whether this node has been the coordinator for a whole timeout.
+bool follower_had_time(const struct durable *durable);
+// Returns the time since 1970 of an instant in the past.
+uint64_t followers_wall_ms(const struct groups *groups, struct instant then);
+
+// Takes the REPORT for a bookmark, and copies its texts. ERR_MEMORY changes nothing.
+int follower_hear_report(struct durable *durable,
+                         const struct request_subscriptions *report) MUST_CHECK;
 
 // These return the newest note in the log, and the note that should be there. The phase is
 // FOLLOWER_UNHEARD without a note. The reason is valid until the next event or report.
 struct follower_note follower_stored_note(const struct durable *durable);
 struct follower_note follower_current_note(const struct durable *durable);
 
-// Fills all of the row but its counts and `lag_ms`, which must be set. `is_stand_in`: this node
-// answers because the coordinator does not. `ready_ms` is from the count of the lag. Views are
-// valid as above.
+// Fills all of the row but `lag_events`, `lag_ms` and `parked`, which must be set. `is_stand_in`:
+// this node answers because the coordinator does not. `ready_ms` is from the count of the lag.
+// Views are valid as above, or point to `room`.
 void follower_describe(const struct durable *durable, bool is_stand_in, uint64_t ready_ms,
-                       struct follower_row *row);
+                       struct follower_row *row, uint8_t room[FOLLOWER_REASON_BYTES_MAX]);
+
+// --- follower_workers.c ------------------------------------------------------------------------
+
+void follower_hear_worker(struct durable *durable);
+// The worker has left until its next scheduled run. Returns whether a checkpoint must say so.
+bool worker_hear_end(struct durable *durable, uint32_t behind_ms) MUST_CHECK;
+
+// Keeps the note of a tail that the group inherits, in the place of the previous one. ERR_MEMORY.
+int worker_inherit(struct hosting *hosting, struct bytes tail) MUST_CHECK;
+
+// Returns the note for the next checkpoint. It is empty for a bookmark. The reason may be in
+// `room`.
+struct follower_note worker_current_note(const struct durable *durable,
+                                         uint8_t room[FOLLOWER_REASON_BYTES_MAX]);
+
+// Sets the row's reason and `heard_ago_ms`. `wait_ms` is for how long a job has been ready.
+enum follower_phase worker_describe(const struct durable *durable, const struct follower_note *note,
+                                    uint64_t wait_ms, struct follower_row *row);
+
+// Whether a job may have failed that is still unfinished or parked. The row's counts must be set.
+bool worker_has_failed_jobs(const struct durable *durable, const struct follower_note *note,
+                            const struct follower_row *row);
 
 // --- follower_notes.c --------------------------------------------------------------------------
 

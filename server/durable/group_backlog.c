@@ -40,17 +40,32 @@ static bool is_coordinated_here(const struct durable *durable)
                                coordinators_choose(coordinators, durable_name(durable)) == 0);
 }
 
+static_assert(FOLLOWER_UNKNOWN == BACKLOG_UNKNOWN, "numbers pass between rows and backlogs");
+
+static void take_verdict(struct backlog *backlog, const char *kind, const struct follower_row *row)
+{
+    backlog->follower_kind = kind;
+    backlog->is_stalled = row->is_stalled;
+    backlog->is_failing = row->is_failing;
+    backlog->silence_ms = row->heard_ago_ms;
+    backlog->skipped = row->skipped;
+}
+
 static void judge_follower(const struct durable *durable, uint64_t ready_ms,
                            struct backlog *backlog)
 {
     if (durable->follower.kind == FOLLOWER_NONE) {
         return;
     }
-    struct follower_row row = {.lag_ms = backlog->lag_events > 0 ? backlog->lag_ms : 0};
-    follower_describe(durable, false, ready_ms, &row);
-    backlog->follower_kind = follower_kind_name(durable->follower.kind);
-    backlog->is_stalled = row.is_stalled;
-    backlog->silence_ms = row.heard_ago_ms == FOLLOWER_UNKNOWN ? BACKLOG_UNKNOWN : row.heard_ago_ms;
+    uint8_t room[FOLLOWER_REASON_BYTES_MAX];
+    struct follower_row row = {.lag_events = backlog->lag_events,
+                               .lag_ms = backlog->lag_events > 0 ? backlog->lag_ms : 0,
+                               .parked = backlog->parked_waiting};
+    follower_describe(durable, false, ready_ms, &row, room);
+    take_verdict(backlog, follower_kind_name(durable->follower.kind), &row);
+    if (durable->follower.kind != FOLLOWER_LINK && durable->follower.kind != FOLLOWER_PROCESSOR) {
+        backlog->skipped = BACKLOG_UNKNOWN;
+    }
 }
 
 static int read_backlog(struct durable *durable, struct backlog *backlog_out)
@@ -92,6 +107,29 @@ static int read_backlog(struct durable *durable, struct backlog *backlog_out)
     return 0;
 }
 
+// Every node knows all incoming links, so the ranking only chooses the node that reports each.
+static int append_incoming_links(struct groups *groups, struct backlogs *head, struct buffer *out)
+{
+    const struct incoming_link *link;
+    head->omitted_count += groups->incoming.omitted_count;
+    for (size_t i = 0; (link = incoming_links_at(&groups->incoming, i)) != NULL; i++) {
+        const struct follower_row row = incoming_link_describe(groups, link);
+        if (!incoming_links_own_name(groups, row.name) ||
+            coordinators_choose(groups->survey.coordinators, row.name) != 0) {
+            continue;
+        }
+        struct backlog backlog = {.is_only_follower = true,
+                                  .name_length = (uint32_t)row.name.length};
+        memcpy(backlog.name, row.name.data, row.name.length);
+        take_verdict(&backlog, INCOMING_KIND, &row);
+        if (buffer_append(out, bytes_of(&backlog, sizeof backlog))) {
+            return ERR_MEMORY;
+        }
+        head->count++;
+    }
+    return 0;
+}
+
 static int append_backlogs(struct groups *groups, struct buffer *out)
 {
     struct backlogs head = {.removed_unfinished = groups->removed_unfinished};
@@ -117,6 +155,9 @@ static int append_backlogs(struct groups *groups, struct buffer *out)
         }
         head.count++;
     }
+    if (append_incoming_links(groups, &head, out)) {
+        return ERR_MEMORY;
+    }
     memcpy(out->data, &head, sizeof head);
     return 0;
 }
@@ -138,6 +179,13 @@ static void answer_waiting_scrape(struct groups *groups)
     if (survey->call) {
         answer_scrape(groups, survey->call);
         survey->call = NULL;
+    }
+}
+
+void survey_answer_if_ready(struct groups *groups)
+{
+    if (!groups->survey.current && (!groups->incoming.reading || groups->is_over)) {
+        answer_waiting_scrape(groups);
     }
 }
 
@@ -258,7 +306,7 @@ static void survey_end(struct groups *groups)
     struct duration pause = {(now.ns - groups->survey.begun.ns) * PAUSE_FACTOR};
     groups->survey.next =
         instant_earlier(instant_add(now, pause), instant_add(now, duration_ms(PAUSE_MS_MAX)));
-    answer_waiting_scrape(groups);
+    survey_answer_if_ready(groups);
 }
 
 // A count that needs no read ends at once. The loop goes on then, so that calls do not nest.
@@ -317,7 +365,7 @@ void groups_answer_backlogs(struct groups *groups, const struct coordinators *co
     struct service *service = groups->service;
     survey->coordinators = coordinators;
     survey->timer.expired = wait_expired;
-    if (survey->current || !instant_reached(survey->next, service->now) ||
+    if (survey->current || survey->call || !instant_reached(survey->next, service->now) ||
         timer_set(&service->timers, &survey->timer,
                   instant_add(service->now, duration_ms(SURVEY_WAIT_MS)))) {
         answer_scrape(groups, call);
@@ -326,6 +374,7 @@ void groups_answer_backlogs(struct groups *groups, const struct coordinators *co
     survey->call = call;
     survey->begun = service->now;
     survey->steps_left = SURVEY_STEPS;
+    incoming_links_refresh(groups);
     fill_queue(groups);
     survey_advance(groups);
 }

@@ -77,7 +77,7 @@ void durable_free(struct durable *durable)
     subscription_fold_free(durable->fold);
     subscription_fold_free(durable->next_fold);
     kept_notice_deinit(&durable->gone);
-    buffer_deinit(&durable->follower.reason);
+    follower_deinit(&durable->follower);
     free(durable);
 }
 

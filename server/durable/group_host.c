@@ -176,6 +176,7 @@ static void stop_group(struct hosting *hosting)
     group_free(hosting->group);
     hosting->group = NULL;
     version_vector_deinit(&hosting->handover.inherited);
+    buffer_deinit(&hosting->inherited_note);
     hosting->handover = (struct handover){.requested_at = hosting->handover.requested_at};
     hosting->has_caught_up = false;
     hosting->untold_count = hosting->recipients_count;
@@ -426,6 +427,9 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
     hosting->recipients_count++;
     hosting->untold_count += !recipient->is_told;
     hosting->idle_since = INSTANT_NEVER;
+    if (!recipient->is_holder) {
+        follower_hear_worker(durable);
+    }
     host_mark(hosting);
     return 0;
 }
@@ -541,6 +545,7 @@ int groups_ack(struct recipient *recipient, const struct request *request, struc
     uint64_t count = 0;
     assert(!hosting->piece_to); // nothing is on its way to it
     host_mark(hosting);
+    follower_hear_worker(hosting->durable);
     if (request->kind == REQUEST_EXTEND && request->extend.is_leaving) {
         group_read_only(group, id, ranges, now);
         return 0;

@@ -118,7 +118,7 @@ int host_inherit(struct hosting *hosting)
             continue;
         }
         has_new = true;
-        if (inherit_tail(hosting, tail) ||
+        if (worker_inherit(hosting, tail) || inherit_tail(hosting, tail) ||
             version_vector_set(&handover->inherited, id.actor, id.counter)) {
             return ERR_MEMORY;
         }

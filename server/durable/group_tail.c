@@ -83,21 +83,70 @@ int host_append_tail(struct hosting *hosting, struct buffer *data)
     const struct tail_head head = {.is_active = hosting->handover.is_active,
                                    .written_ms = service_wall_ms(service)};
     const size_t offset = data->length;
+    const size_t length_max = offset + TAIL_BYTES_MAX < SUBSCRIPTION_EVENT_BYTES_MAX
+                                  ? offset + TAIL_BYTES_MAX
+                                  : SUBSCRIPTION_EVENT_BYTES_MAX;
+    uint8_t reason[FOLLOWER_REASON_BYTES_MAX];
+    const struct follower_note note = worker_current_note(hosting->durable, reason);
+    bool has_note = (note.phase == FOLLOWER_ENDED || note.failures.count > 0) &&
+                    offset + TAIL_HEAD_LENGTH + FOLLOWER_NOTE_BYTES_MAX <= length_max;
     struct tail_writer writer = {
         .hosting = hosting,
         .out = data,
-        .length_max = offset + TAIL_BYTES_MAX < SUBSCRIPTION_EVENT_BYTES_MAX
-                          ? offset + TAIL_BYTES_MAX
-                          : SUBSCRIPTION_EVENT_BYTES_MAX,
+        .length_max = length_max - (has_note ? FOLLOWER_NOTE_BYTES_MAX : 0),
     };
     assert(offset + TAIL_HEAD_LENGTH <= SUBSCRIPTION_EVENT_BYTES_MAX); // see POSITION_BYTES_MAX
     hosting->handover.tails_count++;
     int err = tail_begin(&head, data);
     err = err ? err : group_record_all(hosting->group, service->now, write_record, &writer);
-    if (err == 0 && (head.is_active || data->length > offset + TAIL_HEAD_LENGTH)) {
+    if (err == 0 && (head.is_active || has_note || data->length > offset + TAIL_HEAD_LENGTH)) {
         tail_end(data, offset);
+        err = has_note ? follower_note_encode(&note, data) : 0;
     } else {
         data->length = offset;
     }
+    return err;
+}
+
+static int add_delayed(struct bytes tail, uint64_t now_ms, const struct position *done,
+                       struct position *delayed)
+{
+    struct tail_head head;
+    struct bytes runs;
+    struct recorded_run run;
+    bool is_open = tail_open(tail, &head, &runs);
+    while (is_open && tail_next(&runs, &run)) {
+        bool is_delayed = (run.ending & TAIL_FAILED) && run.holder_kind == TAIL_NOBODY &&
+                          head.written_ms + run.wait_ms > now_ms &&
+                          (run.is_retry || !position_is_done(done, run.first));
+        if (is_delayed && position_add(delayed, run.first.actor, run.first.counter,
+                                       run.first.counter + run.count - 1)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+// The tails of several writers may have the same event.
+int durable_count_delayed(const struct durable *durable, uint64_t *count_out)
+{
+    const uint64_t now_ms = service_wall_ms(durable->groups->service);
+    struct position done = {0};
+    struct position delayed = {0};
+    struct event_id id = {0};
+    struct bytes tail;
+    int err = subscription_fold_position(durable->fold, &done);
+    while (err == 0 && subscription_fold_next_tail(durable->fold, &id, &tail)) {
+        err = add_delayed(tail, now_ms, &done, &delayed);
+    }
+    if (err == 0) {
+        *count_out = 0;
+        for (uint32_t i = 0; i < position_spans_count(&delayed); i++) {
+            const struct done_range span = position_span(&delayed, i);
+            *count_out += span.last - span.first + 1;
+        }
+    }
+    position_deinit(&delayed);
+    position_deinit(&done);
     return err;
 }

@@ -21,6 +21,7 @@ int groups_new(struct service *service, struct groups **groups_out)
     list_init(&groups->ready);
     list_init(&groups->holding);
     list_init(&groups->lag_counts);
+    list_init(&groups->incoming.calls);
     *groups_out = groups;
     return 0;
 }
@@ -143,6 +144,9 @@ static int take(struct groups *groups, struct durable *durable,
         durable_pin_key(durable);
         durable_sort_by_prefix(durable);
         follower_note_generation(durable);
+    }
+    if (event->kind == SUBSCRIPTION_CHECKPOINT) {
+        follower_note_checkpoint(durable);
     }
     if (!durable->hosting) {
         return 0;
@@ -298,6 +302,8 @@ int groups_look(struct groups *groups, struct bytes name, bool after, struct gro
     row_out->voids = subscription_fold_void(durable->fold, &row_out->void_last);
     struct hosting *hosting = durable->hosting;
     if (!hosting) {
+        row_out->is_delayed_known =
+            !after && durable_count_delayed(durable, &row_out->delayed) == 0;
         return stored_cursor(durable, &row_out->cursor);
     }
     reader_note(hosting); // what did not match since the last event is no lag
@@ -306,6 +312,8 @@ int groups_look(struct groups *groups, struct bytes name, bool after, struct gro
     row_out->counts = group_counts(hosting->group);
     const struct group_counts *counts = &row_out->counts;
     row_out->open = counts->waiting + counts->in_flight + counts->again;
+    row_out->is_delayed_known = true;
+    row_out->delayed = group_delayed_count(hosting->group);
     row_out->lag_ms = lag_ms_of(hosting);
     row_out->is_at_open_limit = row_out->open >= GROUP_OPEN_MAX;
     int err = group_cursor(hosting->group, &row_out->cursor);
@@ -362,6 +370,7 @@ void groups_shut_down(struct groups *groups)
     timer_clear(&groups->service->timers, &groups->followers.round);
     changes_close(groups);
     lag_counts_close(groups);
+    incoming_links_close(groups);
     LIST_FOR_EACH(&groups->hostings, hosting_link)
     {
         struct hosting *hosting = container_of(hosting_link, struct hosting, link);
@@ -381,6 +390,7 @@ void groups_free(struct groups *groups)
     for (uint32_t i = 0; i < groups->durables_count; i++) {
         durable_free(groups->durables[i]);
     }
+    incoming_links_deinit(&groups->incoming);
     free(groups->durables);
     free(groups->by_key);
     free(groups->by_prefix);

@@ -43,6 +43,7 @@ void groups_redelivery_read(struct read *read);
 void groups_parking_read(struct read *read);
 void groups_retries_read(struct read *read);
 void groups_lag_read(struct read *read);
+void groups_incoming_read(struct read *read);
 void groups_gone_check_read(struct read *read);
 void groups_checkpoint_appended(struct append *append);
 void groups_parking_appended(struct append *append);
@@ -197,6 +198,8 @@ struct group_row {
     uint64_t open;         // events that were read and are not done; see groups_count_lag
     uint64_t lag_ms;       // how old the oldest event is that was read and is not done; 0: none is
     bool is_at_open_limit; // it reads no further until some of the open events are done
+    bool is_delayed_known; // a list does not count them in the checkpoints
+    uint64_t delayed;      // events that wait for the end of a retry delay
 };
 
 // The subscription of that name, or with `after` the next one behind it in byte order.

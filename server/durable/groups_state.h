@@ -17,6 +17,7 @@
 #include "proto/model/subscription_row.h"
 #include "server/durable/followers.h"
 #include "server/durable/groups.h"
+#include "server/durable/incoming_links.h"
 #include "server/durable/progress.h"
 #include "server/durable/start_judge.h"
 #include "server/session/block_run.h"
@@ -234,6 +235,7 @@ struct hosting {
     struct instant idle_since; // INSTANT_NEVER: somebody is attached
     struct instant shrink_at;  // INSTANT_NEVER: the group has little spare memory
     struct handover handover;
+    struct buffer inherited_note; // the worker's, from the newest inherited tail; may be empty
 
     // reading
     struct session *session; // NULL: to be opened
@@ -335,6 +337,7 @@ struct groups {
     bool is_resigning; // see groups_resign
     struct survey survey;
     struct followers followers;
+    struct incoming_links incoming;
     uint64_t parkings_heard;     // parked events that the log has brought in this run
     uint64_t removed_unfinished; // see groups_note_removed
     policy_finder *find_policies;
@@ -525,6 +528,9 @@ int retry_unwrap(const struct hosting *hosting, struct block **block) MUST_CHECK
 // Appends the tail to the data of a checkpoint, if there is anything to say. ERR_MEMORY.
 int host_append_tail(struct hosting *hosting, struct buffer *data) MUST_CHECK;
 
+// Counts the events whose retry delay has not ended, according to the checkpoints. ERR_MEMORY.
+int durable_count_delayed(const struct durable *durable, uint64_t *count_out) MUST_CHECK;
+
 // --- group_gone.c ------------------------------------------------------------------------------
 
 // Looks whether new removals may take events that were read and are not done. Call it before any
@@ -607,6 +613,11 @@ void groups_take_removals(struct groups *groups);
 
 // Raises the group's serials past the removals of other namespaces.
 void host_skip_removals(struct hosting *hosting);
+
+// --- group_backlog.c ---------------------------------------------------------------------------
+
+// Answers a waiting scrape if the survey and the read of the incoming links have both ended.
+void survey_answer_if_ready(struct groups *groups);
 
 // --- group_lag.c -------------------------------------------------------------------------------
 

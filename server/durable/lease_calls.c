@@ -464,6 +464,7 @@ void attachments_take_call(struct attachments *attachments, struct call *call)
     if (request->kind != REQUEST_SUBSCRIPTIONS ||
         ((request->subscriptions.which == SUBSCRIPTIONS_SHOW ||
           (request_is_about_follower(request) && !request_lists_followers(request))) &&
+         !is_about_incoming_link(attachments->groups, request) &&
          attachments_coordinator(attachments, request->subscriptions.name))) {
         call_begin(attachments, call, NULL, bytes_of(NULL, 0));
     } else {

@@ -61,7 +61,10 @@ struct call *ask_call_new(const struct session *session, const struct request *r
         own.subscriptions.asker = bytes_of_text(asker.text);
     }
     uint8_t reason[FOLLOWER_REASON_BYTES_MAX]; // a long one must not travel to the coordinator
+    uint8_t skip_reason[FOLLOWER_REASON_BYTES_MAX];
     if (request_is_about_follower(&own)) {
+        struct request_skips *skips = &own.subscriptions.skips;
+        skips->reason = follower_clean_reason(skips->reason, skip_reason);
         own.subscriptions.reason = follower_clean_reason(own.subscriptions.reason, reason);
     }
     struct call *call = call_from(&own);

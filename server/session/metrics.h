@@ -65,7 +65,7 @@ void metrics_count_produce(const struct queued_produce *queued, uint32_t events_
 // A node reports its first subscriptions by name, and those of the others that are furthest behind.
 enum { BACKLOGS_BY_NAME_MAX = 1000, BACKLOGS_BY_LAG_MAX = 1000 };
 
-// A durable subscription that this node coordinates.
+// A durable subscription that this node coordinates, or an incoming link.
 struct backlog {
     uint64_t lag_events;
     uint64_t lag_is_exact; // 1, or 0 if the lag may be higher
@@ -78,7 +78,10 @@ struct backlog {
     uint64_t parked_waiting;   // in its namespace of parked events; BACKLOG_UNKNOWN until counted
     uint64_t is_at_open_limit; // 1 or 0
     uint64_t is_stalled;       // 1 or 0
+    uint64_t is_failing;       // 1 or 0
     uint64_t silence_ms;       // may be BACKLOG_UNKNOWN
+    uint64_t skipped;          // likewise
+    bool is_only_follower;     // an incoming link, which has no subscription
     const char *follower_kind; // static; NULL if it is not a follower
     uint32_t name_length;
     char name[SUBSCRIPTION_NAME_BYTES_MAX];

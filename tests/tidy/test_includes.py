@@ -70,6 +70,7 @@ TABLE = {
     + ["storage/numbered_names.h"],  # a produce asks it without a read
     "server/durable": MODEL
     + ["storage/store.h", "server/durable/core/group.h", "server/session/"]
+    + ["proto/text/json_members.h", "proto/text/parse.h"]  # the positions of incoming links
     + ["replication/replica.h", "replication/fitness.h"],  # for the links that the cluster passes
     "server/numbered": MODEL
     + ["storage/store.h", "storage/row_lookup.h"]
@@ -149,6 +150,7 @@ TABLE = {
     "client-cli/link": COPYING_COMMAND
     + ["client-cli/produce/event_identity.h"]  # the attributes of a copy
     + ["proto/model/glob.h", "proto/model/token.h"]  # mistakes in its options
+    + ["proto/model/follower.h"]  # when a link counts as failing
     + ["proto/model/version_vector.h"]  # how far the backup of a restored target reached
     + ["proto/model/resume_cursor.h"],  # a transaction may end inside a batch
     "client-cli/produce": COPYING_COMMAND

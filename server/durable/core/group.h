@@ -397,6 +397,22 @@ struct group_counts {
 };
 struct group_counts group_counts(const struct group *group);
 
+// Returns how many events wait for the end of a retry delay.
+uint64_t group_delayed_count(const struct group *group);
+
+// The attempts that have failed since the last acknowledgement. The first refusal of an event does
+// not count if it has a delay of its own and no reason, because that only postpones the event.
+struct group_failures {
+    uint64_t count;
+    struct instant first_at;
+    struct instant last_at;
+    struct bytes reason; // of the last one, as its consumer gave it; valid until the group changes
+};
+struct group_failures group_failures(const struct group *group);
+
+// Whether a consumer other than a holder has joined, and has not gone silent.
+bool group_has_responsive_consumer(const struct group *group);
+
 // Up to where everything was offered, or passed. Valid until the group changes.
 const struct version_vector *group_read(const struct group *group);
 

@@ -12,6 +12,7 @@ struct sums {
     uint64_t waiting_bytes;
     uint64_t parkings;
     uint64_t reserved;
+    uint64_t delayed;
     uint64_t numbered; // segments
 };
 
@@ -26,6 +27,7 @@ static void add(struct sums *sums, const struct segment *segment)
     sums->waiting += is_waiting ? segment->count : 0;
     sums->waiting_bytes += is_waiting ? segment->bytes : 0;
     sums->numbered += segment->by_number.low != 0;
+    sums->delayed += segment->state == SEGMENT_DELAYED ? segment->count : 0;
     sums->reserved += segment_is_reserved(segment) ? segment->count : 0;
     sums->parkings += segment->state == SEGMENT_PARKING;
 }
@@ -81,4 +83,5 @@ void group_check(const struct group *group)
     assert(sums.waiting == group->first_waiting && sums.parkings == group->parkings);
     assert(sums.waiting_bytes == group->first_waiting_bytes);
     assert(sums.reserved == group->reserved_count);
+    assert(sums.delayed == group->delayed_count);
 }

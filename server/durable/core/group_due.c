@@ -3,10 +3,6 @@
 #include "proto/base/planted.h"
 #include "server/durable/core/group_state.h"
 
-static const char SILENT_TEXT[] = "it was not acknowledged in time";
-static const char GONE_TEXT[] = "its consumer has gone";
-static const char REFUSED_TEXT[] = "it was refused";
-
 static struct segment *delayed_first(const struct group *group)
 {
     struct tree_node *first = group->delayed.first;
@@ -91,22 +87,6 @@ bool due_divide(struct group *group, struct segment *segment, uint64_t count, st
 
 // --- Parking -----------------------------------------------------------------------------------
 
-static struct bytes reason_of(const struct segment *segment)
-{
-    if (segment->reason) {
-        return bytes_of(segment->reason->text, segment->reason->length);
-    }
-    switch (segment->ended) {
-    case ENDED_REFUSED:
-        return bytes_of_text(REFUSED_TEXT);
-    case ENDED_SILENT:
-        return bytes_of_text(SILENT_TEXT);
-    case ENDED_GONE:
-        return bytes_of_text(GONE_TEXT);
-    }
-    return (struct bytes){0};
-}
-
 static bool may_park(const struct group *group)
 {
     return !list_is_empty(&group->to_park) && group->parkings < PARKINGS_AT_ONCE;
@@ -127,7 +107,7 @@ bool due_park(struct group *group, struct instant now, struct group_action *acti
         .kind = GROUP_PARK,
         .run = segment_run(segment),
         .attempt = segment->failures,
-        .reason = reason_of(segment),
+        .reason = segment_reason(segment),
     };
     return true;
 }

@@ -251,6 +251,7 @@ void segment_leave_state(struct group *group, struct segment *segment)
         land(group, segment);
         break;
     case SEGMENT_DELAYED:
+        group->delayed_count -= segment->count;
         group->reserved_count -= segment_is_reserved(segment) ? segment->count : 0;
         tree_remove(&group->delayed, &segment->place);
         list_remove(&segment->list);
@@ -315,6 +316,7 @@ static void segment_delay(struct group *group, struct segment *segment, struct i
                           bool is_nacked)
 {
     segment->state = SEGMENT_DELAYED;
+    group->delayed_count += segment->count;
     group->reserved_count += segment_is_reserved(segment) ? segment->count : 0;
     segment->due = due;
     place(&group->delayed, segment, instant_number(due));
@@ -408,6 +410,11 @@ void segment_again(struct group *group, struct segment *segment, const struct en
         segment_note_change(group, segment, now);
     }
     bool is_refused_last = ending->ended == ENDED_REFUSED && is_to_park(group, segment);
+    bool is_postponed = ending->ended == ENDED_REFUSED && !ending->is_backoff && !ending->reason &&
+                        segment->failures == 1 && !is_refused_last;
+    if (ending->is_failure && !is_postponed) {
+        failures_add(group, segment, now);
+    }
     if (is_refused_last || instant_reached(ending->due, now)) {
         segment_return(group, segment);
     } else {

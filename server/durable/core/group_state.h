@@ -241,6 +241,7 @@ struct group {
     struct list_node in_flight; // segments, by when they are due
     struct tree delayed;        // segments, by when they are due
     uint64_t reserved_count;    // events of the delayed segments; see group_reserve
+    uint64_t delayed_count;     // the same, reserved or not
     struct list_node to_park;
     uint32_t parkings;           // that are being written
     struct instant held_until;   // see group_hold_back; INSTANT_NEVER if it delivers
@@ -268,6 +269,10 @@ struct group {
     struct tree inherited;             // records of events that were not offered yet
     uint32_t inherited_count;
     uint32_t inherited_retries; // of them
+
+    struct group_failures failures; // its reason points to `failure_text`
+    uint64_t acked_at_failure;      // a higher count of acknowledgements makes `failures` void
+    uint8_t failure_text[GROUP_REASON_BYTES_MAX];
 
     struct group_counts counts; // but what is of now
 };
@@ -481,3 +486,11 @@ void due_look(struct group *group, struct instant now);
 bool due_park(struct group *group, struct instant now, struct group_action *action_out);
 bool due_checkpoint(struct group *group, struct instant now);
 void due_flush(struct group *group); // a checkpoint soon, if there is anything to say
+
+// --- group_health.c ----------------------------------------------------------------------------
+
+// Says why the last attempt of the segment has ended.
+struct bytes segment_reason(const struct segment *segment);
+
+// Call it for a failed attempt, when the segment has its ending.
+void failures_add(struct group *group, const struct segment *segment, struct instant now);

@@ -379,8 +379,16 @@ static const struct backlog_family {
       "1 if too many unfinished events keep new ones from being delivered, otherwise 0."},
      offsetof(struct backlog, is_at_open_limit)},
     {{"weir_follower_stalled", "gauge",
-      "1 if the follower is stuck, silent or far behind, otherwise 0."},
+      "1 if the follower is stuck, silent, failing or far behind, otherwise 0."},
      offsetof(struct backlog, is_stalled),
+     true},
+    {{"weir_follower_failing", "gauge",
+      "1 if the follower fails or skips every event, otherwise 0."},
+     offsetof(struct backlog, is_failing),
+     true},
+    {{"weir_follower_skipped_events_total", "counter",
+      "Events that a link, projection or connector has left out."},
+     offsetof(struct backlog, skipped),
      true},
     {{"weir_follower_silence_seconds", "gauge", "Time since the follower was last heard."},
      offsetof(struct backlog, silence_ms),
@@ -409,7 +417,8 @@ static void put_backlogs(struct json_writer *to, const struct backlog_family *co
         }
         uint64_t value;
         memcpy(&value, (const char *)backlog + column->offset, sizeof value);
-        if (value == BACKLOG_UNKNOWN || (column->is_of_follower && !backlog->follower_kind)) {
+        if (value == BACKLOG_UNKNOWN ||
+            (column->is_of_follower ? !backlog->follower_kind : backlog->is_only_follower)) {
             continue;
         }
         json_write_format(to, "%s{subscription=", column->family.name);

@@ -25,10 +25,52 @@ START_TEST(the_first_state_that_matches_wins)
     };
     for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
         struct follower_row row = {.reason = bytes_of_text(CASES[i].reason)};
-        follower_row_judge(&row, CASES[i].phase, CASES[i].is_behind);
+        follower_row_judge(&row, CASES[i].phase, (struct bytes){0}, CASES[i].is_behind);
         ck_assert_msg(bytes_equal(row.state, bytes_of_text(CASES[i].state)), "case %zu", i);
         ck_assert_int_eq(row.is_stalled, CASES[i].is_stalled);
     }
+}
+END_TEST
+
+START_TEST(failing_ranks_between_silent_and_behind)
+{
+    const struct bytes failure = bytes_of_text("exit status 1");
+    struct follower_row row = {0};
+    follower_row_judge(&row, FOLLOWER_SILENT, failure, true);
+    ck_assert(bytes_equal(row.state, bytes_of_text("silent")) && row.reason.length == 0);
+    follower_row_judge(&row, FOLLOWER_ENDED, failure, true);
+    ck_assert(bytes_equal(row.state, bytes_of_text("failing")) && row.is_stalled);
+    ck_assert(bytes_equal(row.reason, failure));
+}
+END_TEST
+
+START_TEST(failing_takes_several_failures_and_the_timeout)
+{
+    struct follower_failures failures = {.count = 1, .first_ms = 100};
+    ck_assert(!follower_is_failing(&failures, 9000, 60));
+    failures.count++;
+    ck_assert(!follower_is_failing(&failures, 99, 60) && !follower_is_failing(&failures, 159, 60));
+    ck_assert(follower_is_failing(&failures, 160, 60));
+}
+END_TEST
+
+START_TEST(a_workers_note_follows_the_runs_of_a_tail)
+{
+    const struct follower_note note = {
+        .phase = FOLLOWER_ENDED, .skipped = 1, .failures = {2, 3, 4, bytes_of_text("no")}};
+    const struct recorded_run run = {.first = {.counter = 1, .actor = 1}, .count = 1};
+    struct buffer out = {0};
+    struct follower_note read;
+    ck_assert_int_eq(tail_begin(&(struct tail_head){0}, &out), 0);
+    ck_assert_int_eq(tail_append(&run, &out), 0);
+    tail_end(&out, 0);
+    ck_assert_uint_eq(tail_rest(buffer_bytes(&out)).length, 0);
+    ck_assert_int_eq(follower_note_encode(&note, &out), 0);
+    ck_assert(follower_note_decode(tail_rest(buffer_bytes(&out)), &read));
+    ck_assert(read.phase == FOLLOWER_ENDED && read.skipped == 1 && read.failures.count == 2);
+    ck_assert(read.failures.first_ms == 3 && read.failures.last_ms == 4);
+    ck_assert(bytes_equal(read.failures.reason, note.failures.reason));
+    buffer_deinit(&out);
 }
 END_TEST
 
@@ -87,6 +129,9 @@ int main(void)
 {
     Suite *suite = suite_create("follower");
     suite_add(suite, the_first_state_that_matches_wins);
+    suite_add(suite, failing_ranks_between_silent_and_behind);
+    suite_add(suite, failing_takes_several_failures_and_the_timeout);
+    suite_add(suite, a_workers_note_follows_the_runs_of_a_tail);
     suite_add(suite, a_reason_becomes_one_line_of_utf8);
     suite_add(suite, a_note_has_the_published_bytes_and_is_no_tail_of_attempts);
     suite_add(suite, a_row_may_grow_but_not_be_cut);

@@ -158,6 +158,9 @@ static void assert_same_subscriptions(const struct request_subscriptions *a,
     assert_same_bytes(a->rights, b->rights);
     assert_same_bytes(a->reason, b->reason);
     ck_assert_int_eq(a->has_ended, b->has_ended);
+    ck_assert(a->skips.is_given == b->skips.is_given && a->skips.total == b->skips.total);
+    ck_assert(a->skips.in_row == b->skips.in_row && a->skips.age_ms == b->skips.age_ms);
+    assert_same_bytes(a->skips.reason, b->skips.reason);
     ck_assert_int_eq(a->shows_backoff, b->shows_backoff);
     ck_assert_mem_eq(&a->tuning, &b->tuning, sizeof a->tuning);
     assert_same_start(&a->start, &b->start);

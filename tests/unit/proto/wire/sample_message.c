@@ -152,6 +152,14 @@ static void sample_subscriptions(struct sample *sample, struct request_subscript
     bool is_report = subscriptions->which == SUBSCRIPTIONS_REPORT;
     subscriptions->reason = is_report ? bytes_up_to(sample, 300) : (struct bytes){0};
     subscriptions->has_ended = is_report && toss(sample);
+    subscriptions->skips = (struct request_skips){0};
+    if (is_report && toss(sample)) {
+        subscriptions->skips.is_given = true;
+        subscriptions->skips.total = random_below(&sample->random, UINT64_MAX);
+        subscriptions->skips.in_row = random_below(&sample->random, UINT32_MAX);
+        subscriptions->skips.age_ms = random_below(&sample->random, UINT32_MAX);
+        subscriptions->skips.reason = bytes_up_to(sample, 300);
+    }
     subscriptions->start = start(sample);
     sample_definition(&sample->random, &subscriptions->definition);
 }
