@@ -4,6 +4,7 @@
 #include "client-cli/admin/follower_list.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -197,6 +198,10 @@ static int print_row(struct output *output, const struct weir_follower *row)
                     cell_of_count(row->parked, row->is_parked_partial).text,
                     output_paint(output, PAINT_NONE)) != 0 ||
         status_append_plain(&output->buffer, row->name) != 0 || output_text(output, "\n") != 0) {
+        return ERR_MEMORY;
+    }
+    if (row->skipped > 0 && output_text(output, "  skipped %" PRIu64 " event%s\n", row->skipped,
+                                        row->skipped == 1 ? "" : "s") != 0) {
         return ERR_MEMORY;
     }
     return screen_print_note(output, bytes_from(row->reason));

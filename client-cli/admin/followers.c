@@ -22,7 +22,8 @@ static const struct syntax followers_syntax = {
     .uses = {{&report_option_set, offsetof(struct options, format)}},
     .surplus = ": this command lists all followers",
     .description = "List the workers, links, archives, backups and processors that follow the log.",
-    .notes = "Stalled followers come first. They are stuck (the next line says why), silent, or "
+    .notes = "Stalled followers come first. They are stuck or failing (a line below says why), "
+             "silent, or "
              "far behind. LAG counts the events that wait, and LAG TIME is the age of the oldest. "
              "HEARD is the time since the follower's last sign of life. A count with + is a lower "
              "bound, and - is unknown. A token without --monitor sees only the followers whose "
@@ -46,6 +47,7 @@ static int print_json(const struct follower_list *list, struct output *output)
             .lag_ms = from->lag_ms,
             .heard_ago_ms = from->heard_ago_ms,
             .parked = from->parked,
+            .skipped = from->skipped,
             .consumers = from->consumers,
             .report_every_ms = from->report_every_ms,
             .is_stalled = from->is_stalled,

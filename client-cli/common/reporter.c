@@ -37,6 +37,9 @@ struct report {
     char failure[LAST_ERROR_SIZE];
     struct instant stuck_at; // when the failure counts; INSTANT_NEVER: the follower works
     struct instant due;
+    bool has_skips;
+    uint64_t skipped;
+    struct skip_series skipping;
 };
 
 struct reporter {
@@ -49,7 +52,9 @@ struct reporter {
     struct report shared;
     uint64_t interval_ms; // that the cluster asks for
 
-    size_t first_address; // modulo their number; only the thread uses it
+    size_t first_address; // modulo their number; only the thread uses it, and the next two
+    bool knows_earlier_skips;
+    uint64_t earlier_skips; // of earlier processes; see `adds_skips`
 };
 
 // The caller holds the mutex.
@@ -127,28 +132,49 @@ static uint32_t behind_ms(const struct reporter_config *config)
 }
 
 // Returns 0, or an outcome of libweir.
-static int request_report(struct reporter *reporter, struct weir *weir, const struct report *report)
+static int request_once(struct reporter *reporter, struct weir *weir, const struct report *report)
 {
     const struct weir_result *result;
     const struct weir_follower *row;
     uint64_t ticket = 0;
-    int outcome = weir_followers_report(
-        weir, reporter->config.bookmark, report->failure[0] ? report->failure : NULL,
-        report->phase == PHASE_ENDED, behind_ms(&reporter->config), NULL, &ticket);
+    struct weir_report sent = {.size = sizeof sent,
+                               .reason = report->failure[0] ? report->failure : NULL,
+                               .has_ended = report->phase == PHASE_ENDED,
+                               .behind_ms = behind_ms(&reporter->config)};
+    if (report->has_skips && reporter->knows_earlier_skips) {
+        skip_series_fill(&report->skipping, reporter->earlier_skips + report->skipped, clock_now(),
+                         &sent);
+    }
+    int outcome = weir_followers_report_with(weir, reporter->config.bookmark, &sent, NULL, &ticket);
     if (outcome == 0) {
         outcome = weir_wait_result(weir, ticket, REPORTER_TIMEOUT_MS, &result);
     }
     if (outcome != 0) {
         return outcome;
     }
-    if (result->err == 0 && weir_result_follower(result, &row) == 0 &&
-        row->report_every_ms >= INTERVAL_MS_MIN) {
+    if (result->err != 0 || weir_result_follower(result, &row) != 0) {
+        return result->err;
+    }
+    if (!reporter->knows_earlier_skips) {
+        reporter->knows_earlier_skips = true;
+        reporter->earlier_skips = row->skipped;
+    }
+    if (row->report_every_ms >= INTERVAL_MS_MIN) {
         pthread_mutex_lock(&reporter->mutex);
         reporter->interval_ms = row->report_every_ms;
         report_by(reporter, next_due(reporter, clock_now()));
         pthread_mutex_unlock(&reporter->mutex);
     }
-    return result->err;
+    return 0;
+}
+
+// Reports carry the whole count, so that repeating one does no harm. The first answer tells the
+// count to begin with.
+static int request_report(struct reporter *reporter, struct weir *weir, const struct report *report)
+{
+    bool lacks_skips = report->skipped > 0 && !reporter->knows_earlier_skips;
+    int outcome = request_once(reporter, weir, report);
+    return outcome == 0 && lacks_skips ? request_once(reporter, weir, report) : outcome;
 }
 
 static void send_report(struct reporter *reporter, const struct report *report)
@@ -241,6 +267,7 @@ struct reporter *reporter_open(const struct reporter_config *config)
             .changed = PTHREAD_COND_INITIALIZER,
             .shared.stuck_at = INSTANT_NEVER,
             .interval_ms = INTERVAL_MS,
+            .knows_earlier_skips = !config->adds_skips,
         };
         // Not at once: a follower that fails at each start must not look well in between.
         reporter->shared.due = next_due(reporter, clock_now());
@@ -327,6 +354,18 @@ void reporter_set_failure(struct reporter *reporter, const char *text)
     }
     message_format(shared->failure, sizeof shared->failure, "%s", text);
     utf8_clean(shared->failure);
+    pthread_mutex_unlock(&reporter->mutex);
+}
+
+void reporter_set_skips(struct reporter *reporter, uint64_t total, const struct skip_series *series)
+{
+    if (!reporter) {
+        return;
+    }
+    pthread_mutex_lock(&reporter->mutex);
+    reporter->shared.has_skips = true;
+    reporter->shared.skipped = total;
+    reporter->shared.skipping = *series;
     pthread_mutex_unlock(&reporter->mutex);
 }
 

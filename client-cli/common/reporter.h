@@ -5,6 +5,7 @@
 #pragma once
 
 #include "client-cli/common/connection_options.h"
+#include "client-cli/common/skip_series.h"
 #include "client-cli/common/unit_status.h"
 
 enum {
@@ -21,6 +22,7 @@ struct reporter_config {
     size_t unit_part;
     uint64_t pace_ms;   // of the follower; a short one also shortens the time between reports
     bool saves_at_pace; // events wait that long, so it is behind only after twice that time
+    bool adds_skips;    // its skipped events are added to the count that the cluster has
     // Optional. Runs in the reporter's thread after each report that a node has answered.
     // `is_missing`: the bookmark does not exist. Returns whether it has written the bookmark.
     bool (*update_bookmark)(void *context, struct weir *weir, bool is_missing);
@@ -49,6 +51,10 @@ void reporter_detach(struct reporter *reporter);
 // Sets the present failure, or "" if the follower works. Failures are reported when they have
 // lasted for the time between two reports, or for 15 s if that is less.
 void reporter_set_failure(struct reporter *reporter, const char *text);
+
+// Sets the skipped events for the next reports. Until then, the cluster keeps its count.
+void reporter_set_skips(struct reporter *reporter, uint64_t total,
+                        const struct skip_series *series);
 
 // Call it after each move of the bookmark, which discards the report that the cluster has stored.
 void reporter_report_now(struct reporter *reporter);

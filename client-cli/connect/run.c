@@ -57,6 +57,7 @@ struct run_state {
     struct unit_status unit;
     struct reporter *reporter;
     struct run_counts counts;
+    struct skip_series skipping;
     struct progress progress;
     uint64_t attempt_events;  // handled in this attempt
     uint64_t advanced_events; // the same, at the last run_advance
@@ -322,6 +323,23 @@ void run_restore_bookmark(struct connect_run *run)
 
 // --- Progress ----------------------------------------------------------------------------------
 
+static void note_skips(struct connect_run *run, struct run_counts counts)
+{
+    struct run_state *state = run->state;
+    assert(counts.misfits <= 1);
+    if (counts.misfits > 0) {
+        char reason[SKIP_REASON_SIZE];
+        message_format(reason, sizeof reason, "skipped: %s", run->failure);
+        skip_series_add(&state->skipping, reason, clock_now());
+    } else if (counts.stored > 0) {
+        state->skipping.count = 0;
+    }
+    // A new start also clears the count.
+    if (state->counts.misfits > 0 || run->options->starts_over) {
+        reporter_set_skips(state->reporter, state->counts.misfits, &state->skipping);
+    }
+}
+
 void run_note_stored(struct connect_run *run, struct run_counts counts)
 {
     struct run_state *state = run->state;
@@ -333,6 +351,7 @@ void run_note_stored(struct connect_run *run, struct run_counts counts)
     state->counts.stored += counts.stored;
     state->counts.ignored += counts.ignored;
     state->counts.misfits += counts.misfits;
+    note_skips(run, counts);
     state->attempt_events += counts.stored + counts.ignored + counts.misfits;
     progress_update(&state->progress, state->attempt_events, clock_now());
 }
@@ -524,7 +543,8 @@ int run_open(struct connect_run *run, const struct cli *cli, const struct connec
     state->reporter = reporter_open(&(struct reporter_config){.connection = &cli->connection,
                                                               .bookmark = state->bookmark.name,
                                                               .unit = &state->unit,
-                                                              .pace_ms = RUN_RECHECK_MS});
+                                                              .pace_ms = RUN_RECHECK_MS,
+                                                              .adds_skips = !options->starts_over});
     return 0;
 }
 

@@ -88,7 +88,8 @@ struct run_counts {
     uint64_t misfits; // skipped
 };
 
-// Adds a durable batch to the progress, and ends the failure, the backoff and the standby.
+// Adds a durable batch to the progress, and ends the failure, the backoff and the standby. A
+// skipped event is a batch of its own, and `failure` says why it was refused.
 void run_note_stored(struct connect_run *run, struct run_counts counts);
 
 // Call it after each batch and each idle wait. Ends the failure. The bookmark follows the cursor

@@ -601,6 +601,7 @@ static void leave_group(struct webhook *webhook)
         group_member_unread(member, member->places[i], (struct weir_id){0});
     }
     group_member_leave(member);
+    backlog_report_end(&webhook->backlog, member->weir);
     outage_report_close(&webhook->report);
     if (webhook->failed > 0) {
         cli_remark(webhook->cli, "`weir subscriptions show %s' says whether events were parked",

@@ -200,6 +200,12 @@ static int prepare_transaction(struct copier *copier, struct instant now)
     snprintf(position.stuck, sizeof position.stuck, "%s",
              stuck_text(copier, copier->batch.chosen > 0));
     memcpy(position.partial, partial_text(copier), sizeof position.partial);
+    position.heartbeat_ms = (uint64_t)copier->config.heartbeat.ns / 1000000;
+    if (copier->batch.chosen == 0) {
+        position.skipped_in_row = copier->skipping.count;
+        position.skipping_ms = skip_series_age_ms(&copier->skipping, now);
+        snprintf(position.skip_reason, sizeof position.skip_reason, "%s", copier->skipping.reason);
+    }
     buffer_clear(&copier->sent_json);
     struct json_writer to = {.out = &copier->sent_json};
     link_position_write(&position, &to);
@@ -225,6 +231,7 @@ static bool is_bookmark_behind(const struct copier *copier)
 static int choose_step(struct copier *copier, struct instant now)
 {
     const struct copier_obstacle obstacle = copier->obstacle;
+    copier->skipping.since = instant_earlier(copier->skipping.since, now);
     if (copier->batch.count == 0 && obstacle.text[0]) {
         memcpy(copier->next.stuck, obstacle.text, sizeof copier->next.stuck);
     }
@@ -306,8 +313,14 @@ static bool meet_misfit(struct copier *copier, struct weir_id id, struct weir_by
     }
     char shown[NAME_SHOWN_SIZE];
     message_format(shown, sizeof shown, "%.*s", (int)name.length, (const char *)name.data);
-    copier_say(copier, COPIER_WARNING, "skipped event %" PRIu64 ".%u of %s: %s", id.counter,
-               id.actor, shown, why);
+    char text[COPIER_TEXT_SIZE];
+    message_format(text, sizeof text, "skipped event %" PRIu64 ".%u of %s: %s", id.counter,
+                   id.actor, shown, why);
+    copier_say(copier, COPIER_WARNING, "%s", text);
+    if (weir_id_compare(id, copier->last_skipped) != 0) {
+        skip_series_add(&copier->skipping, text, INSTANT_NEVER);
+    }
+    copier->last_skipped = id;
     copier->next.stuck[0] = '\0';
     return true;
 }
@@ -445,6 +458,7 @@ static int on_stored(struct copier *copier, uint64_t version, struct instant now
     if (copier->batch.chosen > 0) {
         copier->next.stuck[0] = '\0';
         copier->pace.failures = 0;
+        copier->skipping.count = 0;
         note_working(copier);
     }
     link_pace_note_stored(&copier->pace, copier->batch.chosen_bytes,

@@ -6,6 +6,7 @@
 
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/position_check.h"
+#include "client-cli/common/skip_series.h"
 #include "client-cli/link/link_batch.h"
 #include "client-cli/link/link_pace.h"
 #include "client-cli/link/link_position.h"
@@ -161,6 +162,8 @@ struct copier {
     char *batch_end;  // the cursor after the batch; NULL if an obstacle follows it
     uint64_t skipped; // events after the last copy of the batch, which `next` does not count yet
     uint64_t missed;  // the same for the notices in the whole batch
+    struct skip_series skipping; // its `since` is INSTANT_NEVER until the next step is chosen
+    struct weir_id last_skipped; // it comes again after a failure, but counts once in `skipping`
     struct copier_obstacle obstacle;
     struct reason denial; // for COPIER_CHECK_RIGHTS
     char *sent_cursor;

@@ -174,7 +174,11 @@ static int go_on_from_stored(struct copier *copier, uint64_t age_ms, struct inst
     if (!check_stored(copier, now)) {
         return 0;
     }
+    // The target expects the next position after the heartbeat that the last one has named.
     struct duration left = copier->config.heartbeat;
+    if (copier->stored.heartbeat_ms < (uint64_t)left.ns / 1000000) {
+        left = duration_ms((int64_t)copier->stored.heartbeat_ms);
+    }
     left.ns = age_ms < (uint64_t)left.ns / 1000000 ? left.ns - duration_ms((int64_t)age_ms).ns : 0;
     bool is_restored = strcmp(copier->stored.source, copier->source.id) != 0;
     if (is_restored) {

@@ -64,6 +64,11 @@ void direction_report_step(struct direction_report *report, const struct copier 
         reporter_detach(report->reporter);
     }
     reporter_set_failure(report->reporter, text);
+    if (report->owns_bookmark) {
+        report->skipped = copier->next.report.skipped;
+        report->skipping = copier->skipping;
+        reporter_set_skips(report->reporter, report->skipped, &report->skipping);
+    }
     if (done == COPIER_MOVE_BOOKMARK) {
         reporter_report_now(report->reporter);
     }
@@ -83,7 +88,9 @@ void direction_report_send(struct direction_report *report, struct weir *source)
     if (instant_reached(report->due, clock_now())) {
         report->sent_at = clock_now();
         report->due = instant_add(report->sent_at, report->interval); // unless it is answered
-        (void)!weir_followers_report(source, report->bookmark, NULL, false, 0, &options, NULL);
+        struct weir_report sent = {.size = sizeof sent};
+        skip_series_fill(&report->skipping, report->skipped, report->sent_at, &sent);
+        (void)!weir_followers_report_with(source, report->bookmark, &sent, &options, NULL);
     }
 }
 

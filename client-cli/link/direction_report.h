@@ -14,6 +14,8 @@ struct direction_report {
     struct instant sent_at;
     struct instant due; // INSTANT_NEVER: not before the next move or connection
     struct duration interval;
+    uint64_t skipped; // as at the last step
+    struct skip_series skipping;
 };
 
 // `config` and `bookmark` must outlive the report.

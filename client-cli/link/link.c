@@ -18,7 +18,7 @@
 
 enum { ACTION_RUN, ACTION_RESET, ACTION_LIST };
 enum { SEND, RECEIVE, DIRECTIONS_COUNT };
-enum { HEARTBEAT_MS = 5 * 60 * 1000, HEARTBEAT_MIN_MS = 100 };
+enum { HEARTBEAT_MIN_MS = 100 };
 
 struct options {
     struct connection_options remote;
@@ -407,7 +407,7 @@ static int run_command(struct cli *cli, int argc, char **argv)
 {
     struct options options = {
         .remote = {.is_remote = true},
-        .copier = {.start = "the beginning", .heartbeat = duration_ms(HEARTBEAT_MS)},
+        .copier = {.start = "the beginning", .heartbeat = duration_ms(LINK_HEARTBEAT_MS_DEFAULT)},
     };
     command_parse(&command_link, cli, argc, argv, &options);
     if (options.action == ACTION_LIST) {

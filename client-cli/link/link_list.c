@@ -13,6 +13,7 @@
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
 #include "client-cli/link/link_position.h"
+#include "proto/model/follower.h"
 #include "proto/text/calendar.h"
 
 struct listing {
@@ -20,7 +21,7 @@ struct listing {
     enum format format;
     uint64_t stale_ms;
     size_t count;
-    size_t unwell; // stale or stuck
+    size_t unwell; // stale, stuck or failing
 };
 
 struct link_row {
@@ -29,6 +30,7 @@ struct link_row {
     uint64_t age_ms;
     const char *state;
     bool is_valid;
+    bool is_failing;
     struct link_position position;
 };
 
@@ -86,7 +88,9 @@ static int print_human(struct listing *listing, const struct link_row *row)
         status_append_labelled(&output->buffer, " into ", weir_text(position->into)) != 0) {
         return ERR_MEMORY;
     }
-    const char *why = position->stuck[0] ? position->stuck : position->partial;
+    const char *why = position->stuck[0] ? position->stuck
+                      : row->is_failing  ? position->skip_reason
+                                         : position->partial;
     if (row->is_valid && why[0] &&
         status_append_labelled(&output->buffer, "\n  ", weir_text(why)) != 0) {
         return ERR_MEMORY;
@@ -111,13 +115,16 @@ static int print_link(struct listing *listing, const struct weir_event *event)
     int err = link_position_parse(bytes_from(event->data), &row.position, &ignored);
     row.is_valid = err == 0;
     bool is_stale = listing->stale_ms > 0 && row.age_ms > listing->stale_ms;
+    row.is_failing = row.position.skipped_in_row >= FOLLOWER_FAILURES_MIN &&
+                     row.position.skipping_ms + row.age_ms >= FOLLOWER_TIMEOUT_MS_DEFAULT;
     row.state = !row.is_valid             ? "invalid"
                 : is_stale                ? "stale"
                 : row.position.stuck[0]   ? "stuck"
+                : row.is_failing          ? "failing"
                 : row.position.partial[0] ? "partial"
                                           : "ok";
     listing->count++;
-    listing->unwell += !row.is_valid || is_stale || row.position.stuck[0];
+    listing->unwell += !row.is_valid || is_stale || row.position.stuck[0] || row.is_failing;
     if (err != ERR_MEMORY) {
         err =
             listing->format == FORMAT_JSON ? print_json(listing, &row) : print_human(listing, &row);

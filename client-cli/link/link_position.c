@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/base/link_folder.h"
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
 #include "proto/text/json_members.h"
@@ -126,6 +127,19 @@ static int read_member(void *context, struct bytes name, struct bytes value)
     if (bytes_equal(name, bytes_of_text("partial"))) {
         return read_text(value, position->partial, sizeof position->partial, reader->reason);
     }
+    if (bytes_equal(name, bytes_of_text("heartbeat_ms"))) {
+        return read_number(value, &position->heartbeat_ms, reader->reason);
+    }
+    if (bytes_equal(name, bytes_of_text("skipped_in_row"))) {
+        return read_number(value, &position->skipped_in_row, reader->reason);
+    }
+    if (bytes_equal(name, bytes_of_text("skipping_ms"))) {
+        return read_number(value, &position->skipping_ms, reader->reason);
+    }
+    if (bytes_equal(name, bytes_of_text("skip_reason"))) {
+        return read_text(value, position->skip_reason, sizeof position->skip_reason,
+                         reader->reason);
+    }
     return read_report_member(&position->report, name, value, reader->reason);
 }
 
@@ -143,6 +157,7 @@ int link_position_parse(struct bytes data, struct link_position *position, struc
 {
     assert(!position->cursor && !position->patterns);
     struct position_reader reader = {.position = position, .reason = reason};
+    position->heartbeat_ms = LINK_HEARTBEAT_MS_DEFAULT;
     int err = json_members_read(data, read_member, &reader, reason);
     position->patterns = steal_text(&reader.patterns);
     if (err != 0 || !position->patterns) {
@@ -194,6 +209,11 @@ static void write_members(const struct link_position *position, const char *form
         json_write_field(to, ",\"partial\":", bytes_of_text(position->partial));
     }
     write_report(&position->report, to);
+    if (position->skipped_in_row > 0) {
+        json_write_format(to, ",\"skipped_in_row\":%" PRIu64 ",\"skipping_ms\":%" PRIu64,
+                          position->skipped_in_row, position->skipping_ms);
+        json_write_field(to, ",\"skip_reason\":", bytes_of_text(position->skip_reason));
+    }
 }
 
 static void write_earlier(const struct link_coverage *earlier, struct json_writer *to)
@@ -222,6 +242,9 @@ void link_position_write(const struct link_position *position, struct json_write
     write_members(position, former_cursor, to);
     if (former_cursor) {
         json_write_field(to, ",\"older_cursor\":", bytes_of_text(position->cursor));
+    }
+    if (position->heartbeat_ms > 0 && position->heartbeat_ms != LINK_HEARTBEAT_MS_DEFAULT) {
+        json_write_format(to, ",\"heartbeat_ms\":%" PRIu64, position->heartbeat_ms);
     }
     write_earlier(&position->earlier, to);
     json_write(to, "}");

@@ -34,6 +34,12 @@ struct link_position {
     char stuck[LINK_STUCK_SIZE];        // why the link cannot go on; empty if it can
     char partial[LINK_STUCK_SIZE];      // why the source may deliver only some events; or empty
     struct link_report report;
+    uint64_t heartbeat_ms; // the next position is due after it
+    // The events that were skipped since the last copy: how many, the age of the first, and why the
+    // last one was.
+    uint64_t skipped_in_row;
+    uint64_t skipping_ms;
+    char skip_reason[LINK_STUCK_SIZE];
     // The events of former patterns that are copied. They may lie after `cursor`, and the link then
     // is catching up with the older events of its new patterns.
     struct link_coverage earlier;

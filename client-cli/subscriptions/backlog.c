@@ -6,7 +6,7 @@
 
 #include "client-cli/common/clock.h"
 
-enum { PAUSE_MS_FIRST = 5, PAUSE_MS_MAX = 1000 };
+enum { PAUSE_MS_FIRST = 5, PAUSE_MS_MAX = 1000, REPORT_TIMEOUT_MS = 2000 };
 
 void backlog_init(struct backlog *backlog, const char *name)
 {
@@ -94,4 +94,15 @@ void backlog_notice(struct backlog *backlog, const struct weir_notice *notice)
     backlog->pause_ms = backlog->pause_ms == 0                 ? PAUSE_MS_FIRST
                         : 2 * backlog->pause_ms < PAUSE_MS_MAX ? 2 * backlog->pause_ms
                                                                : PAUSE_MS_MAX;
+}
+
+// Nodes up to 1.1.0 refuse the report, which changes nothing for the jobs.
+void backlog_report_end(const struct backlog *backlog, struct weir *weir)
+{
+    const struct weir_result *result;
+    uint64_t ticket;
+    if (backlog->is_done &&
+        weir_followers_report(weir, backlog->name, NULL, true, 0, NULL, &ticket) == 0) {
+        (void)!weir_wait_result(weir, ticket, REPORT_TIMEOUT_MS, &result);
+    }
 }

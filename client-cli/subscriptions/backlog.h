@@ -27,3 +27,8 @@ struct instant backlog_ask(struct backlog *backlog, struct weir *weir, int *err_
 
 // Takes every notice; afterwards see backlog->is_done.
 void backlog_notice(struct backlog *backlog, const struct weir_notice *notice);
+
+// Call it after the consumer has left. If the backlog is done, it tells the cluster that the run
+// has ended as planned, so that the worker is not called silent before its next run. Waits at most
+// 2 s.
+void backlog_report_end(const struct backlog *backlog, struct weir *weir);

@@ -669,6 +669,7 @@ static int follow(struct exec *exec)
     }
     take_no_more(exec);
     group_member_leave(&exec->member);
+    backlog_report_end(&exec->backlog, exec->member.weir);
     return exec->status;
 }
 

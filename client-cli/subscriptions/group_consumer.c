@@ -385,6 +385,7 @@ static int consume(struct group_consumer *consumer)
         group_member_unread(&consumer->member, 0, (struct weir_id){0});
     }
     group_member_leave(&consumer->member);
+    backlog_report_end(&consumer->backlog, consumer->member.weir);
     bool was_refused = consumer->member.refused > 0 || consumer->has_bad_line;
     return status == STATUS_OK && consumer->options->is_manual && was_refused ? STATUS_FAILURE
                                                                               : status;

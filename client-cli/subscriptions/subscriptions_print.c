@@ -220,7 +220,9 @@ int subscriptions_print_whole(struct output *output, const struct weir_subscript
 {
     int err = print_definition(output, row);
     if (err != 0 || output_text(output, "\n  position     %s\n", row->cursor) != 0 ||
-        print_lag(output, row) != 0) {
+        print_lag(output, row) != 0 ||
+        (row->is_delayed_known &&
+         output_text(output, "  delayed      %" PRIu64 "\n", row->delayed) != 0)) {
         return ERR_MEMORY;
     }
     err = print_coordinated(output, row);
@@ -328,7 +330,9 @@ int subscriptions_print_json(struct output *output, const struct weir_subscripti
         .void_last = id_from(row->void_last),
         .flags = (row->is_coordinated ? (uint32_t)SUBSCRIPTION_ROW_COORDINATED : 0) |
                  (row->is_lag_unknown ? (uint32_t)SUBSCRIPTION_ROW_LAG_UNKNOWN : 0) |
-                 (row->is_at_open_limit ? (uint32_t)SUBSCRIPTION_ROW_AT_OPEN_LIMIT : 0),
+                 (row->is_at_open_limit ? (uint32_t)SUBSCRIPTION_ROW_AT_OPEN_LIMIT : 0) |
+                 (row->is_delayed_known ? (uint32_t)SUBSCRIPTION_ROW_DELAYED_KNOWN : 0),
+        .delayed = row->delayed,
         .coordinator = row->coordinator,
         .consumers = row->consumers,
         .in_flight = row->in_flight,

@@ -400,6 +400,7 @@ export interface Subscription {
   consumers: number | undefined;
   inFlight: number | undefined;
   waiting: number | undefined;
+  delayed: number | undefined;
   delivered: number | undefined;
   redelivered: number | undefined;
   acknowledged: number | undefined;

@@ -108,6 +108,7 @@ class Subscription(TypedDict):
     consumers: int | None
     in_flight: int | None
     waiting: int | None
+    delayed: NotRequired[int | None]
     delivered: int | None
     redelivered: int | None
     acknowledged: int | None
