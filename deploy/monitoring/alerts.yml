@@ -156,10 +156,31 @@ groups:
             It has 65,536 unfinished events. Fix the consumers, so that they acknowledge the events
             that they have refused or still hold.
 
+      - alert: WeirFollowerFailing
+        expr: max by (job, subscription, kind) (weir_follower_failing) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the {{ $labels.kind }} {{ $labels.subscription }} fails or skips every event"
+          description: >-
+            `weir followers` shows the last reason. Mend the cause. For a worker, then run
+            `weir subscriptions retry`, or `discard` if its parked jobs can never succeed.
+
+      - alert: WeirEventsSkipped
+        expr: >-
+          sum by (job, subscription) (increase(weir_follower_skipped_events_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subscription }} has skipped events in the last hour"
+          description: >-
+            Its target lacks them for good. The log of the link, projection or connector names each
+            event and the cause.
+
       # It gives way to the more specific alerts above.
       - alert: WeirFollowerStalled
         expr: >-
           max by (job, subscription, kind) (weir_follower_stalled) == 1
+          unless on (job, subscription) weir_follower_failing == 1
           unless on (job, subscription)
           ALERTS{alertname=~"Weir(.+Behind|SubscriptionLagging|SubscriptionStopped)",alertstate="firing"}
         for: 5m
@@ -168,7 +189,8 @@ groups:
           summary: "the {{ $labels.kind }} {{ $labels.subscription }} has stalled"
           description: >-
             `weir followers` says whether it is silent or stuck, and why. Start or repair it. If it
-            has ended for good, remove it with `weir subscriptions delete`.
+            has ended for good, remove it with `weir subscriptions delete`, or for an incoming link
+            with `weir rm --namespace /.links/NAME`.
 
       - alert: WeirSubscriptionsOmitted
         expr: weir_subscriptions_omitted > 0

@@ -1,13 +1,18 @@
 // The table of followers: workers, links, archives, backups and processors.
 
 import { addressOf, h } from "./dom.js";
-import { count, duration, elapsed, redisGroupOf, sentence } from "./format.js";
+import { count, counted, duration, elapsed, redisGroupOf, sentence } from "./format.js";
 import { badge, table } from "./widgets.js";
 
 /** @type {Record<string, string>} */
 const ADVICE = {
   silent: "Start it again. If it has ended for good, delete its subscription.",
   behind: "Its oldest event has waited too long.",
+};
+
+/** @type {Record<string, string>} */
+const INCOMING_ADVICE = {
+  silent: "Check its site and its line. If it has ended for good, remove its namespace in /.links.",
 };
 
 /**
@@ -27,14 +32,18 @@ export function followerBadge({ state, stalled }) {
 function cellsOf(follower) {
   const { name, kind, state, parked } = follower;
   const redis = redisGroupOf(name);
-  const reason = follower.reason ?? ADVICE[state];
+  const isIncoming = kind === "incoming";
+  const reason = follower.reason ?? (isIncoming ? INCOMING_ADVICE : ADVICE)[state];
   const heard = elapsed(follower.heard_ago_ms);
   return [
     h("div.described", {},
-      h("a.strong", { href: addressOf("subscriptions", { name }) },
+      h("a.strong",
+        { href: isIncoming ? addressOf("links") : addressOf("subscriptions", { name }) },
         redis ? `${redis.group}@${redis.key}` : name),
       h("span.muted.narrow", {}, follower.heard_ago_ms === null ? kind : `${kind} · ${heard}`),
-      reason && h("span.muted", {}, sentence(reason))),
+      reason && h("span.muted", {}, sentence(reason)),
+      follower.skipped > 0 &&
+        h("span.muted", {}, `It has skipped ${counted(follower.skipped, "event")}.`)),
     kind,
     followerBadge(follower),
     bounded(follower.lag_events, follower.lag_at_least),

@@ -37,7 +37,7 @@ function parsePosition({ data = "" }) {
 /** @param {Position} position */
 function notesOf(position) {
   return [
-    position.stuck || position.partial,
+    position.stuck || position.skip_reason || position.partial,
     position.older_cursor && "It is catching up with the older events of new patterns",
     position.unmatched && "No event has matched yet",
     position.skipped > 0 && `It has skipped ${counted(position.skipped, "event")}`,
@@ -51,8 +51,13 @@ function notesOf(position) {
 function linkOf(event) {
   const { namespace, timestamp } = event;
   const position = parsePosition(event);
-  const isStale = Date.now() - Date.parse(timestamp) > STALE_MS;
-  const fault = !position ? "invalid" : isStale ? "stale" : position.stuck ? "stuck" : "";
+  const name = `link.${namespace.slice(FOLDER.length)}.in`;
+  const state = followers.value?.find((follower) => follower.name === name)?.state;
+  // The node knows the link's heartbeat, but a token that only reads does not see the follower.
+  const isStale = state ? ["silent", "unknown"].includes(state)
+    : Date.now() - Date.parse(timestamp) > STALE_MS;
+  const fault = !position ? "invalid" : isStale ? "stale" : position.stuck ? "stuck"
+    : state === "failing" ? state : "";
   return { namespace, timestamp, position, fault };
 }
 

@@ -184,7 +184,7 @@ function healthOfFollowers() {
 
 /** @param {Follower[]} all none of which is stalled */
 function describeFollowers(all) {
-  const remarks = ["away", "unknown"].map((state) => {
+  const remarks = ["away", "partial", "unknown"].map((state) => {
     const some = all.filter((follower) => follower.state === state);
     return some.length > 0 ? ` ${sentence(`${state}: ${listOf(some)}`)}` : "";
   });

@@ -275,12 +275,13 @@ export class SubscriptionView {
 
   /** @param {Subscription} subscription */
   drawContent(subscription) {
-    const { lag_events: lag, lag_ms: age, attempts } = subscription;
+    const { lag_events: lag, lag_ms: age, attempts, delayed } = subscription;
     return h("div.stack", {},
       h("div.stats", {},
         stat("Lag", count(lag), lag && age ? `the oldest is ${duration(age)} old` : "events"),
         stat("In flight", count(subscription.in_flight ?? 0),
-          `ack wait ${duration(subscription.ack_wait_ms)}`),
+          `ack wait ${duration(subscription.ack_wait_ms)}` +
+            (delayed ? ` · ${count(delayed)} delayed` : "")),
         stat("Consumers", count(subscription.consumers ?? 0), "attached now"),
         stat("Parked", count(this.parked.value?.waiting),
           attempts ? `after ${counted(attempts, "attempt")}` : "attempts are unlimited")),

@@ -126,6 +126,7 @@
  * @property {number | null} lag_ms
  * @property {number | null} consumers
  * @property {number | null} in_flight
+ * @property {number | null} delayed
  * @property {number | null} parked
  * @property {Consumer[]} [attached]
  */
@@ -143,6 +144,7 @@
  * @property {number | null} heard_ago_ms
  * @property {number | null} parked
  * @property {boolean} parked_at_least
+ * @property {number} skipped
  * @property {string | null} reason
  */
 
