@@ -57,6 +57,7 @@ integration_tests = {
   'follower_reports': 300,
   'final': 120,
   'followers': 180,
+  'follower_states': 300,
   'follower_views': 120,
   'foreign_cluster': 120,
   'freshness': 120,

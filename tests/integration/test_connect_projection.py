@@ -407,5 +407,29 @@ events:
             expect_equal(postgres.sql(url, "TABLE latest"), [row])
 
 
+@test
+def skipped_events_are_counted_across_runs_until_a_rebuild(folder: str) -> None:
+    shop, skip = Shop(folder), ("--on-misfit", "skip")
+    shop.node.options = ["--follower-timeout=1s"]
+
+    def row() -> dict[str, Any]:
+        found: dict[str, Any] = shop.node.weir("followers", "-o", "json").json_lines()[0]
+        return found
+
+    for skipped in 2, 4:
+        shop.produce(*[{"data": {}, "attributes": {"type": "Deposited"}}] * 2)
+        shop.project(*skip, status=8)
+        shop.node.restart()
+        wait_until(lambda: row()["state"] == "failing", "the state failing", WAIT_SECONDS)
+        expect_equal(row()["skipped"], skipped)
+    shop.deposit(1)
+    shop.project(*skip)
+    expect_equal((row()["state"], row()["skipped"]), ("away", 4))
+    expect("  skipped 4 events" in shop.node.weir("followers").lines, "no count for people")
+    shop.write(BALANCES.replace(":data.cents", "1"))
+    shop.project("--rebuild")
+    expect_equal(row()["skipped"], 0)
+
+
 if __name__ == "__main__":
     main()

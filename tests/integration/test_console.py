@@ -358,6 +358,10 @@ def watch_links(browser, server, folder):
     expect_equal(browser.texts("td a"), ["bad", "odd", "site", "link.shop"], "links")
     expect_equal(browser.texts("td .badge"), ["invalid", "stuck", "ok", "stuck"], "states")
     expect_equal(browser.texts("main :is(img, b)"), [], "elements from a reason")
+    browser.click("nav a", "Overview")
+    browser.wait_for(".health", "link.bad.in, link.odd.in")
+    browser.click(".followers a", "link.odd.in")
+    browser.wait_for("h1", "Links")
 
 
 def manage_tokens(browser, server):

@@ -231,6 +231,171 @@ def the_delay_of_a_nack_does_not_count_as_waiting(folder: str) -> None:
     wait_row(server, "mail", state="silent")
 
 
+def refuse(node: Server, name: str, reason: str) -> None:
+    body = json.loads(take(node, name)) | {"reason": reason}
+    post(node, f"/subscriptions/{name}/nack", json.dumps(body), status=200)
+
+
+@test
+def a_worker_is_failing_until_a_job_succeeds_or_no_failed_job_is_left(folder: str) -> None:
+    server = Server(folder, QUICK)
+    names = ("mended", "discarded", "once", "postponing")
+    for name in names:
+        create(server, name, attempts=10 if name == "postponing" else 1)
+    server.produce("/jobs", "1", "2")
+    post(server, "/subscriptions/once/ack", take(server, "once"), status=200)
+    refuse(server, "once", "a bad job")
+    for _ in range(2):
+        lease = take(server, "postponing")
+        post(server, "/subscriptions/postponing/nack?delay=1h", lease, status=200)
+        for name in "mended", "discarded":
+            refuse(server, name, '"no"\n\x1b<b>')
+    for name in "mended", "discarded":
+        wait_row(server, name, state="failing", stalled=True, reason='"no"  <b>', parked=2)
+    server.restart()
+    states = dict(zip(names, ("failing", "failing", "away", "away"), strict=True))
+    expect_equal(column(server, "state"), states)
+    expect('\n  "no"  <b>\n' in server.weir("followers", "--check", status=1).stdout, "no reason")
+    server.weir("subscriptions", "discard", "discarded", "--yes")
+    server.produce("/jobs", "3")
+    post(server, "/subscriptions/mended/ack", take(server, "mended"), status=200)
+    expect_row(rows(server)["mended"], stalled=False, reason=None, parked=2)
+    wait_row(server, "discarded", state="silent", reason=None)
+    server.restart()
+    expect_row(rows(server)["mended"], state="away")
+
+
+@test
+def a_scheduled_worker_is_away_between_its_runs_until_it_is_behind(folder: str) -> None:
+    env = adjustable_env(folder)
+    server = Server(folder, QUICK, env=env)
+    runs = {"exec": ("--", "true"), "consume": ()}
+    for command, words in runs.items():
+        create(server, command)
+        server.weir(command, "--subscription", command, "--stop-when-empty", *words)
+    create(server, "never")
+    server.produce("/jobs", "1")
+    for _ in range(2):
+        wait_row(server, "never", state="silent")
+        expect_equal(column(server, "state"), dict.fromkeys(runs, "away") | {"never": "silent"})
+        server.restart()
+    server.weir("consume", "--subscription", "consume", "--limit", "1")  # not a scheduled run
+    server.produce("/jobs", "2")
+    wait_row(server, "consume", state="silent")
+    set_clock_offset(env, 1000)
+    wait_row(server, "exec", state="behind")
+
+
+@test
+def scheduled_runs_without_jobs_write_nothing(folder: str) -> None:
+    server = Server(folder)
+    create(server, "mail")
+    run = ("exec", "--subscription", "mail", "--stop-when-empty", "--", "true")
+    server.weir(*run)
+    server.restart()
+    cursor = server.status()["cursor"]
+    for _ in range(3):
+        server.weir(*run)
+    server.restart()
+    expect_equal(server.status()["cursor"], cursor)
+
+
+@test
+def the_states_of_workers_outlast_their_coordinator(folder: str) -> None:
+    with Cluster(folder, 3, QUICK) as cluster:
+        first, states = cluster[1], {"never": "silent"}
+        create(first, "never", namespace="/later")
+        first.produce("/jobs", "1", "2")
+        for number in range(12):  # enough that every member coordinates some
+            name, fails = f"w{number}", number % 2 == 0
+            create(first, name, attempts=1, namespace="/jobs" if fails else "/later")
+            first.weir("exec", "--subscription", name, "--stop-when-empty", "--", "false")
+            states[name] = "failing" if fails else "away"
+        first.produce("/later", "1")
+        wait_until(lambda: column(cluster[2], "state") == states, "the states", 30)
+        cluster.wait_equal()
+        for node in cluster[1], cluster[2]:
+            node.kill()
+            wait_until(lambda: column(cluster[3], "state") == states, "the same states", 30)
+        expect_row(rows(cluster[3])["w0"], reason="exit status 1")
+
+
+@test
+def delayed_jobs_are_counted_with_and_without_an_open_group(folder: str) -> None:
+    env = adjustable_env(folder)
+    server = Server(folder, env=env)
+    create(server, "mail")
+    server.produce("/jobs", "1", "2", "3")
+
+    def expect_delayed(count: int) -> None:
+        expect_row(ask(server, "GET", "/subscriptions/mail").json(), delayed=count)
+        show = ("subscriptions", "show", "mail")
+        expect_row(server.weir(*show, "--output", "json").json_lines()[0], delayed=count)
+        expect(f"  delayed      {count}" in server.weir(*show).lines, "no count for people")
+
+    expect_delayed(0)
+    for delay in "10m", "1h":
+        post(server, f"/subscriptions/mail/nack?delay={delay}", take(server, "mail"), status=200)
+    expect_delayed(2)
+    server.restart()
+    expect_delayed(2)
+    set_clock_offset(env, 1000)
+    expect_delayed(1)
+    server.weir("rm", "--namespace", "/jobs", "--yes")
+    expect_delayed(0)
+
+
+def put_position(node: Server, link: str, **members: Any) -> None:
+    node.produce(f"/.links/{link}", json.dumps({"source": "s", "cursor": "@", **members}))
+
+
+@test
+def incoming_links_are_judged_by_their_newest_positions(folder: str) -> None:
+    env = adjustable_env(folder)
+    server = Server(folder, QUICK, env=env)
+    create(server, "link.dead")
+    create(server, "link.taken.in")
+    put_position(server, "dead", stuck="no longer")
+    put_position(server, "dead", skipped=3)
+    put_position(server, "hourly", heartbeat_ms=3_600_000)
+    put_position(server, "stuck", stuck="no\nright", partial="a member is missing")
+    put_position(server, "partial", partial="a member is missing")
+    put_position(server, "odd", skipped="many")
+    for ignored in "connect/kafka", "taken", "x" * 65:
+        put_position(server, ignored)
+    states = {"link.dead": "unknown", "link.dead.in": "ok", "link.hourly.in": "ok"}
+    states |= {"link.odd.in": "stuck", "link.partial.in": "partial", "link.stuck.in": "stuck"}
+    states |= {"link.taken.in": "unknown"}
+    expect_equal(list(column(server, "state").items()), list(states.items()))
+    listed = {row["name"]: row for row in server.weir("followers", "-o", "json").json_lines()}
+    expect_row(listed["link.dead.in"], kind="incoming", skipped=3, lag_events=None)
+    expect_row(listed["link.stuck.in"], reason="no right", stalled=True)
+    expect_row(listed["link.taken.in"], kind="link")
+    page = ask(server, "GET", "/followers?limit=2&after=link.dead.in").json()
+    expect_equal([row["name"] for row in page["followers"]], ["link.hourly.in", "link.odd.in"])
+    set_clock_offset(env, 1000)
+    wait_row(server, "link.dead.in", state="silent")
+    expect_row(rows(server)["link.hourly.in"], state="ok")
+    wait_for(server, {'weir_follower_stalled{subscription="link.dead.in",kind="incoming"}': 1})
+    server.options = []
+    server.restart()
+    expect_row(rows(server)["link.dead.in"], state="unknown", stalled=False)
+    server.weir("rm", "--namespace", "/.links/dead", "--yes")
+    wait_until(lambda: "link.dead.in" not in rows(server), "the end of the link", 30)
+
+
+@test
+def a_site_sees_only_its_own_incoming_link(folder: str) -> None:
+    server = Server(folder)
+    for link in "a", "b":
+        put_position(server, link)
+    rights = {"a": ("--link", "a"), "monitor": ("--monitor",)}
+    tokens = {name: server.weir("access", "add", name, *rights[name]).lines[0] for name in rights}
+    server.weir("access", "on")
+    for name, seen in ("a", ["link.a.in"]), ("monitor", ["link.a.in", "link.b.in"]):
+        expect_equal(list(rows(server, {"Authorization": f"Bearer {tokens[name]}"})), seen)
+
+
 @test
 def a_redis_consumer_may_work_on_a_job_until_it_is_behind(folder: str) -> None:
     env = adjustable_env(folder)
