@@ -73,7 +73,10 @@ static bool redirect_request(struct weir *weir, struct asked *asked, const struc
 {
     uint32_t code = reply->kind == REPLY_ERROR ? reply->error.code : 0;
     bool has_lost_leader = code == WIRE_UNKNOWN_OUTCOME && asked->request.kind == REQUEST_BARRIER;
-    bool awaits_repair = code == WIRE_CORRUPT && asked->request.kind == REQUEST_VERSION;
+    bool is_lookup =
+        asked->request.kind == REQUEST_VERSION || asked->request.kind == REQUEST_BARRIER;
+    bool awaits_repair =
+        is_lookup && (code == WIRE_CORRUPT || code == WIRE_DISK_FULL || code == WIRE_INTERNAL);
     bool is_not_ready = code == WIRE_BUSY || code == WIRE_NOT_MEMBER || code == WIRE_NO_LEADER ||
                         has_lost_leader || awaits_repair;
     // A node that has no leader has waited already, and a repair may never come.

@@ -75,8 +75,8 @@ static int read_epoch(const struct sequences *sequences, struct weir *weir, cons
     return outcome;
 }
 
-// Asks again while the cluster has no leader or the nodes await a repair, and there is time for
-// another attempt. Returns 0, or the exit status with a reason.
+// Asks again while the cluster has no leader or the nodes await a repair or disk space, and there
+// is time for another attempt. Returns 0, or the exit status with a reason.
 static int wait_for_epoch(const struct sequences *sequences, struct weir *weir, const char *name,
                           uint64_t patience_ms, uint64_t *epoch_out, struct reason *reason)
 {
@@ -97,7 +97,9 @@ static int wait_for_epoch(const struct sequences *sequences, struct weir *weir, 
         }
         struct instant now = clock_now();
         bool has_time = patience_ms > 0 && until.ns - now.ns >= (now.ns - began.ns) * 3 / 2;
-        if ((outcome != WEIR_ERR_BUSY && outcome != WEIR_ERR_CORRUPT) || !has_time) {
+        bool may_pass =
+            outcome == WEIR_ERR_BUSY || outcome == WEIR_ERR_CORRUPT || outcome == WEIR_ERR_FULL;
+        if (!may_pass || !has_time) {
             reason_set(reason, 0, "not stored, because the producer got no epoch: %s", why.text);
             return outcome == WEIR_ERR_BUSY ? STATUS_TIMED_OUT : cli_status(outcome);
         }

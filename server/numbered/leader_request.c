@@ -48,7 +48,9 @@ void request_fail_for_read(struct leader *leader, struct leader_request *request
     // A leader that awaits a repair hands over if it can, and the request then goes to its
     // successor.
     enum wire_error damaged = leader->series.can_be_replaced ? WIRE_NO_LEADER : WIRE_CORRUPT;
-    request_fail(leader, request, read->result == ERR_CORRUPT ? damaged : WIRE_INTERNAL,
+    bool may_pass = read->result == ERR_BUSY && leader->series.can_be_replaced; // it is full
+    enum wire_error other = read->result == ERR_BUSY ? WIRE_DISK_FULL : WIRE_INTERNAL;
+    request_fail(leader, request, read->result == ERR_CORRUPT || may_pass ? damaged : other,
                  "nothing was stored: the leader cannot read its index: %s",
                  read->reason.text[0] != '\0' ? read->reason.text : err_text(read->result));
 }

@@ -51,7 +51,7 @@ void read_deinit(struct read *read)
 int read_fail_without_index(const struct store *store, struct read *read)
 {
     if (indexer_lacks_room(store)) {
-        return reason_set(&read->reason, ERR_IO,
+        return reason_set(&read->reason, ERR_BUSY,
                           "the disk is full, so the index of namespaces cannot catch up: free some "
                           "space, or use another node");
     }
