@@ -58,6 +58,7 @@ cli_library = static_library(
     'common/after_options.c',
     'common/ambiguous_id.c',
     'common/ancestry.c',
+    'common/best_node.c',
     'common/cell.c',
     'common/command.c',
     'common/command_help.c',

@@ -545,3 +545,22 @@ bool acks_take(struct acks *acks, struct weir_acked *acked_out)
     };
     return true;
 }
+
+static bool are_batches_covered(const struct list_node *list, const struct version_vector *vector)
+{
+    LIST_FOR_EACH((struct list_node *)list, node)
+    {
+        const struct ack_batch *batch = container_of(node, struct ack_batch, node);
+        for (uint32_t i = 0; i < batch->ranges_count; i++) {
+            if (batch->ranges[i].last > version_vector_get(vector, batch->ranges[i].actor)) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+bool acks_are_covered(const struct acks *acks, const struct version_vector *vector)
+{
+    return are_batches_covered(&acks->waiting, vector) && are_batches_covered(&acks->sent, vector);
+}

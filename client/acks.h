@@ -63,6 +63,9 @@ int acks_refuse(struct acks *acks, struct event_id id, uint32_t delay_ms, const 
 // Whether it is acknowledged in a batch that is repeated and not answered.
 bool acks_is_repeated(const struct acks *acks, struct event_id id);
 
+// Whether the vector covers the events of all batches that have no answer yet.
+bool acks_are_covered(const struct acks *acks, const struct version_vector *vector);
+
 // When what waits becomes due; INSTANT_NEVER: nothing waits, or it is due.
 struct instant acks_deadline(const struct acks *acks);
 

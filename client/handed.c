@@ -187,3 +187,14 @@ struct done_range handed_take(struct handed *handed, struct event_id until)
     }
     return taken;
 }
+
+bool handed_are_covered(const struct handed *handed, const struct version_vector *vector)
+{
+    for (uint32_t i = 0; i < handed->count; i++) {
+        const struct done_range *run = at(handed, i);
+        if (run->last > version_vector_get(vector, run->actor)) {
+            return false;
+        }
+    }
+    return true;
+}

@@ -31,6 +31,9 @@ void handed_add(struct handed *handed, struct event_id id, bool is_again);
 // It is not to be kept any more. Nothing if it is not there.
 void handed_remove(struct handed *handed, struct event_id id);
 
+// Whether the vector covers all of them.
+bool handed_are_covered(const struct handed *handed, const struct version_vector *vector);
+
 // Appends them as ranges that ascend. ERR_MEMORY.
 int handed_encode(const struct handed *handed, struct buffer *out) MUST_CHECK;
 

@@ -47,7 +47,14 @@ client_core = declare_dependency(link_with: client_core_library, dependencies: [
 
 blocking_library = static_library(
   'weir-blocking',
-  files('blocking/blocking.c', 'blocking/dialing.c', 'blocking/driver.c', 'blocking/look_up.c', 'blocking/tls.c'),
+  files(
+    'blocking/blocking.c',
+    'blocking/dialing.c',
+    'blocking/driver.c',
+    'blocking/look_up.c',
+    'blocking/tls.c',
+    'blocking/watch.c',
+  ),
   dependencies: [client_core, tls, threads],
   gnu_symbol_visibility: 'hidden',
 )

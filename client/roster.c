@@ -61,6 +61,11 @@ static uint32_t useful_count(const struct roster *roster)
 
 static void turn(struct roster *roster)
 {
+    if (roster->chosen_plus_1 > 0) {
+        roster->at = roster->chosen_plus_1 - 1;
+        roster->chosen_plus_1 = 0;
+        return;
+    }
     do {
         roster->at = (roster->at + 1) % roster->count;
     } while (roster->is_useless[roster->at]);

@@ -13,7 +13,8 @@ struct roster {
     bool is_useless[ROSTER_ADDRESSES_MAX]; // another protocol, or another cluster
     uint32_t count;
     uint32_t at;
-    uint32_t failures; // since the last success
+    uint32_t chosen_plus_1; // the address that is tried next, out of turn; 0: none
+    uint32_t failures;      // since the last success
     struct backoff backoff;
 };
 

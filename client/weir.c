@@ -127,6 +127,7 @@ int weir_new(const struct weir_options *options, int64_t now_ns, struct weir **w
     list_init(&weir->sending);
     list_init(&weir->telling);
     weir->retry_at = INSTANT_NEVER;
+    weir->watch_at = INSTANT_NEVER;
     list_init(&weir->produces.batches);
     requests_init(&weir->requests);
     err = take_options(weir, &read, &why);
@@ -151,6 +152,13 @@ void weir_free(struct weir *weir)
 {
     if (!weir) {
         return;
+    }
+    if (weir->watch) { // before the driver, from which the scouts borrow
+        for (uint32_t i = 0; i < weir->watch->scouts_count; i++) {
+            weir_free(weir->watch->scouts[i].weir);
+        }
+        version_vector_deinit(&weir->watch->better.held);
+        free(weir->watch);
     }
     if (weir->driver) {
         weir->driver_free(weir->driver);
@@ -569,6 +577,7 @@ int64_t weir_deadline(const struct weir *weir)
     } else if (weir->is_ready) {
         deadline = instant_earlier(deadline, produces_deadline(&weir->produces));
         deadline = instant_earlier(deadline, weir_acks_deadline(weir));
+        deadline = instant_earlier(deadline, weir->watch_at);
     }
     return deadline.ns;
 }

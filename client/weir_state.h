@@ -6,6 +6,7 @@
 #include "client/requests.h"
 #include "client/roster.h"
 #include "client/standing.h"
+#include "client/watch_state.h"
 #include "client/weir.h"
 #include "proto/base/list.h"
 #include "proto/model/uuid.h"
@@ -103,7 +104,9 @@ struct weir {
     struct buffer after; // scratch
     struct buffer reads; // of a notice: what the token may read
 
-    struct driver *driver; // of the blocking layer
+    struct driver *driver;   // of the blocking layer
+    struct watch *watch;     // NULL: the client never looks for a better node
+    struct instant watch_at; // when the watch needs a tick
     void (*driver_free)(struct driver *driver);
 };
 

@@ -907,6 +907,11 @@ paths:
                 properties:
                   ack_wait_ms: {type: integer, format: int64}
                   retry_delay_ms: {type: integer, description: The subscription's; left out if 0.}
+                  reach: &reach
+                    type: integer
+                    description: >-
+                      Only from a node that is cut off: the members that it reaches, itself
+                      included, or 0 while it cannot serve readers.
                   events: {type: array, items: {$ref: "#/components/schemas/Event"}}
                   gone: {$ref: "#/components/schemas/Gone"}
         default: *problem
@@ -1276,6 +1281,10 @@ paths:
           in: query
           description: If present, a node with a full disk is ready while it serves reads.
           schema: {type: boolean, enum: [true]}
+        - name: reach
+          in: query
+          description: The node must also reach this many members, itself included, or a majority.
+          schema: {type: integer, minimum: 1, maximum: 65535}
       responses:
         "200": {description: The node is ready., content: *text}
         "503": {description: The reason why the node is not ready., content: *text}
@@ -1560,6 +1569,7 @@ components:
       properties:
         mark: {type: string, enum: [end, caught-up, heartbeat, safe, error, gone]}
         cursor: *cursor
+        reach: *reach
         mixed: *skipped
         remark: *string
         type: *string

@@ -120,6 +120,12 @@ static struct weir *connect_node(const struct reporter *reporter, const struct r
         weir_open(&options, -1, &weir, NULL) != 0) {
         return NULL;
     }
+    // The other members would miss a report to a node that is cut off. A failure shows in the
+    // report.
+    if (options.addresses_count > 1) {
+        (void)!weir_wait_best_node(weir, report->phase == PHASE_RUNNING ? REPORTER_TIMEOUT_MS
+                                                                        : LAST_REPORT_MS / 2);
+    }
     return weir;
 }
 

@@ -52,6 +52,7 @@ struct outbound {
     char *goal;                       // the cursor at which --once ends
     size_t limit;                     // of a batch's events; lowered by a misfit
     uint64_t gone_hash;               // of the last notice that was printed
+    bool was_cut_off;                 // the node, when it was last looked at
     struct instant refresh_at;
     struct outbound_batch batch;
 
@@ -293,15 +294,22 @@ static enum run_outcome check_history(struct outbound *out)
 }
 
 // A position that is ahead is marked, because the node's ids will pass it, and the events below it
-// would then be skipped unnoticed.
+// would then be skipped unnoticed. Only a node that is cut off may be able to confirm the position.
+// So after a lag the attempts go to each node in turn, and move to the best one after the check.
 static enum run_outcome check_reached(struct outbound *out, const char *cursor)
 {
     struct position_finding finding;
-    int result = link_end_check_position(&out->run->node, cursor, &finding);
+    struct link_end *node = &out->run->node;
+    int result = link_end_check_position(node, cursor, &finding);
+    if (result == 0 && finding.verdict == POSITION_REACHED && !node->avoids_cut_off) {
+        node->avoids_cut_off = true;
+        result = link_end_choose_best(node);
+    }
     if (result != 0 || finding.verdict == POSITION_REACHED) {
         return run_check_node(out->run, result);
     }
     if (finding.verdict == POSITION_NODE_LAGS) {
+        node->avoids_cut_off = false;
         return run_fail(out->run, RUN_OUTAGE, "%s", finding.cause.text);
     }
     out->definition = DEFINITION_HALTED;
@@ -439,6 +447,19 @@ static enum run_outcome resume_position(struct outbound *out)
         outcome = check_reached(out, position->cursor);
     }
     return outcome == RUN_OK ? claim_bookmark(out, position->cursor) : outcome;
+}
+
+// libweir leaves such a node as soon as another one is better.
+static void warn_if_cut_off(struct outbound *out)
+{
+    struct weir_reason why;
+    bool is_cut_off = weir_is_cut_off(out->run->node.weir, &why);
+    if (is_cut_off && !out->was_cut_off) {
+        run_say(out->run,
+                "the node may lack events of other members: %s. See `weir cluster status'",
+                why.text);
+    }
+    out->was_cut_off = is_cut_off;
 }
 
 // The goal outlasts the attempt, or --once would never end beside a busy rival.
@@ -669,28 +690,11 @@ static enum run_outcome write_batch(struct outbound *out, const char *cursor)
 
 // --- Idling ------------------------------------------------------------------------------------
 
-// A node that is cut off from its cluster looks idle, but refuses a barrier. Other refusals say
-// nothing about its peers: the cluster may be too old for barriers.
-static enum run_outcome check_not_cut_off(struct connect_run *run)
-{
-    const struct weir_request_options options = {.size = sizeof options, .never_moves = true};
-    const struct weir_result *result;
-    uint64_t ticket = 0;
-    int err = weir_barrier(run->node.weir, &options, &ticket);
-    if (link_end_result(&run->node, err, ticket, &result) != ERR_BUSY) {
-        return RUN_OK;
-    }
-    return run_fail(run, RUN_OUTAGE, "the node may lack events of other members: %s",
-                    run->node.failure);
-}
-
 static enum run_outcome recheck_position(struct outbound *out, const char *cursor)
 {
     struct reading *reading = &out->reading;
     enum run_outcome outcome = confirm_position(out);
-    if (outcome == RUN_OK && is_projection(out) && !out->goal) {
-        outcome = check_not_cut_off(out->run); // reading a position in weir includes this
-    }
+    warn_if_cut_off(out);
     if (outcome == RUN_OK) {
         outcome = run_advance(out->run, reading->needs_bookmark ? cursor : NULL);
     }
@@ -740,6 +744,7 @@ static enum run_outcome attempt_outbound(struct outbound *out)
     assert(out->sink->events_max > 0);
     out->definition = hash_definition(out->sink, run->options->order);
     outcome = start_reading(out);
+    warn_if_cut_off(out);
     while (outcome == RUN_OK && !out->reading.has_ended) {
         const char *cursor = "@";
         outcome = collect_batch(out, &cursor);

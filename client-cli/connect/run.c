@@ -525,6 +525,7 @@ int run_open(struct connect_run *run, const struct cli *cli, const struct connec
         .node = {.options = &cli->connection,
                  .silence_ms = RUN_SILENCE_MS,
                  .wake_fd = cli->wake_fd,
+                 .avoids_cut_off = true,
                  .first = SIZE_MAX}, // each connection adds 1 beforehand
         .starts_over = options->starts_over,
     };

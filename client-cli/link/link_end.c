@@ -127,6 +127,23 @@ static int take_cluster(struct link_end *end)
     return 0;
 }
 
+int link_end_choose_best(struct link_end *end)
+{
+    int outcome = weir_wait_best_node(end->weir, REQUEST_TIMEOUT_MS);
+    if (outcome == WEIR_LATE) {
+        return link_end_fail(end, ERR_TIMEOUT, "the node has not answered in time");
+    }
+    if (outcome != 0) {
+        return outcome < 0 ? link_end_fail(end, outcome, weir_reason_text(end->weir)) : outcome;
+    }
+    struct connection_addresses addresses;
+    connection_options_addresses(end->options, &addresses);
+    for (size_t i = 0; i < addresses.count; i++) {
+        end->first = strcmp(addresses.list[i], weir_address(end->weir)) == 0 ? i : end->first;
+    }
+    return 0;
+}
+
 static int open_any(struct link_end *end, const char *const *addresses, size_t count)
 {
     assert(!end->weir);
@@ -154,7 +171,8 @@ static int open_any(struct link_end *end, const char *const *addresses, size_t c
         return outcome < 0 ? link_end_fail(end, outcome, text) : outcome;
     }
     connection_options_follow_token(end->options, end->weir);
-    return take_cluster(end);
+    outcome = end->avoids_cut_off ? link_end_choose_best(end) : 0;
+    return outcome != 0 ? outcome : take_cluster(end);
 }
 
 int link_end_open(struct link_end *end)

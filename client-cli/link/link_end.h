@@ -10,7 +10,8 @@ struct link_end {
     const struct connection_options *options;
     uint32_t silence_ms; // as in struct weir_options
     int wake_fd;
-    size_t first; // the address that is tried first, modulo their number
+    size_t first;        // the address that is tried first, modulo their number
+    bool avoids_cut_off; // link_end_open calls link_end_choose_best
 
     struct weir *weir;     // NULL: closed
     uint64_t subscription; // 0: it has none
@@ -24,6 +25,9 @@ struct link_end {
 // All functions that return int return 0, WEIR_WOKEN, or a negative error with `failure` set.
 int link_end_open(struct link_end *end) MUST_CHECK;
 void link_end_close(struct link_end *end);
+
+// Moves to the node that reaches the most members. Later, a better node ends the connection.
+int link_end_choose_best(struct link_end *end) MUST_CHECK;
 
 // Whether a connection without a subscription or a request has ended. It sends nothing.
 bool link_end_is_lost(struct link_end *end);

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "client-cli/common/best_node.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
@@ -263,8 +264,11 @@ static int send_and_wait(const struct cli *cli, const struct options *options, s
     if (status != 0) {
         return status;
     }
+    status = best_node_choose(cli, call.weir); // the workers leave a node that is cut off
     call.deadline = instant_add(clock_now(), duration_ms((int64_t)options->timeout_ms));
-    status = take_cursor(&call);
+    if (status == 0) {
+        status = take_cursor(&call);
+    }
     if (status == 0) {
         status = store_request(&call, data);
     }

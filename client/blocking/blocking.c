@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "client/blocking/driver.h"
+#include "client/blocking/watch.h"
 #include "client/size.h"
 #include "client/weir_state.h"
 
@@ -37,6 +38,7 @@ static struct instant until_of(int64_t timeout_ms)
 
 static void lose(struct weir *weir, int err, const char *text)
 {
+    watch_reset(weir);
     driver_hang_up(weir->driver);
     weir->driver->losses++;
     weir_disconnected(weir, err, text, weir_clock());
@@ -197,8 +199,8 @@ static void on_polled(struct weir *weir)
     (void)receive_some(weir);
 }
 
-// Dialing reports its timeout before the client reports its own. Returns whether the
-// time limit of a produce has ended, so that there is a result.
+// Dialing reports its timeout before the client reports its own. Returns whether the caller's wait
+// may be over: the time limit of a produce has ended, or the watch has decided.
 static bool tick(struct weir *weir)
 {
     struct driver *driver = weir->driver;
@@ -216,7 +218,12 @@ static bool tick(struct weir *weir)
         lose(weir, ERR_CONNECT, reason.text);
     }
     weir_tick(weir, weir_clock());
-    return weir->produces.given_up > given_up;
+    bool has_decided = weir->watch && watch_turn(weir);
+    if (has_decided) {
+        send_some(weir);
+        weir_check_leaving(weir);
+    }
+    return has_decided || weir->produces.given_up > given_up;
 }
 
 static struct pollfd poll_of(struct weir *weir)
@@ -350,16 +357,13 @@ int weir_open(const struct weir_options *options, int64_t timeout_ms, struct wei
     if (getrandom(key_seed, sizeof key_seed, GRND_NONBLOCK) == sizeof key_seed) {
         weir_seed_keys(weir, key_seed);
     }
-    struct driver *driver = calloc(1, sizeof *driver);
-    if (!driver) {
+    struct driver *driver = weir->driver = driver_new(given.insecure);
+    weir->driver_free = driver_free;
+    bool may_move = weir->roster.count > 1 && weir->reconnect != WEIR_RECONNECT_NEVER;
+    if (!driver || (may_move && !(weir->watch = watch_new(weir_turn)))) {
         weir_free(weir);
         return give_reason(reason, WEIR_ERR_MEMORY, err_text(ERR_MEMORY));
     }
-    driver->fd = -1;
-    driver->dialing.fd = -1;
-    driver->is_insecure = given.insecure;
-    weir->driver = driver;
-    weir->driver_free = driver_free;
     bool has_tls = given.tls || given.tls_ca_file;
     outcome = has_tls ? driver_use_tls(driver, given.tls_ca_file, &why) : 0;
     outcome = outcome != 0
@@ -417,6 +421,22 @@ static int turn_for_answers(struct weir *weir, struct instant until)
     if (weir->want == WEIR_WANT_BYTES) {
         weir_pump(weir);
     }
+    return outcome;
+}
+
+int weir_wait_best_node(struct weir *weir, int64_t timeout_ms)
+{
+    struct instant until = until_of(timeout_ms);
+    if (!weir->watch && !(weir->watch = watch_new(weir_turn))) {
+        return reason_set(&weir->reason, ERR_MEMORY, "no memory to compare the nodes");
+    }
+    watch_reset(weir);
+    weir->watch->is_awaited = true;
+    int outcome = 0;
+    while (outcome == 0 && weir->watch->is_awaited) {
+        outcome = turn_for_answers(weir, until);
+    }
+    weir->watch->is_awaited = false;
     return outcome;
 }
 

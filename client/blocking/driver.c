@@ -7,6 +7,25 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+struct driver *driver_new(bool is_insecure)
+{
+    struct driver *driver = malloc(sizeof *driver);
+    if (driver) {
+        *driver = (struct driver){.fd = -1, .dialing.fd = -1, .is_insecure = is_insecure};
+    }
+    return driver;
+}
+
+struct driver *driver_new_like(const struct driver *driver)
+{
+    struct driver *other = driver_new(driver->is_insecure);
+    if (other) {
+        other->trust = driver->trust;
+        other->is_trust_borrowed = true;
+    }
+    return other;
+}
+
 void driver_hang_up(struct driver *driver)
 {
     dialing_stop(&driver->dialing);
@@ -26,7 +45,9 @@ void driver_free(struct driver *driver)
 {
     driver_hang_up(driver);
     dialing_end(&driver->dialing);
-    tls_settings_free(driver->trust);
+    if (!driver->is_trust_borrowed) {
+        tls_settings_free(driver->trust);
+    }
     free(driver->ca_file);
     free(driver);
 }
@@ -53,7 +74,8 @@ static void refresh_trust(struct driver *driver)
     struct file_stamp stamp = stamp_of_authorities(driver);
     struct ssl_ctx_st *trust;
     struct reason ignored;
-    if (!stamp.is_regular || file_stamp_equal(&stamp, &driver->ca_stamp) ||
+    if (driver->is_trust_borrowed || !stamp.is_regular ||
+        file_stamp_equal(&stamp, &driver->ca_stamp) ||
         tls_trust_new(driver->ca_file, &trust, &ignored) != 0) {
         return;
     }

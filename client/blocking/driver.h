@@ -14,6 +14,7 @@ struct driver {
     struct dialing dialing;
     struct instant dial_until;  // then the next address of the name is tried, if there is one
     struct ssl_ctx_st *trust;   // NULL: without TLS
+    bool is_trust_borrowed;     // from a driver that outlives this one
     char *ca_file;              // NULL: the system's authorities
     struct file_stamp ca_stamp; // of the file that `trust` was read from
     struct tls_node node;       // whom it is with
@@ -25,6 +26,13 @@ struct driver {
     uint64_t losses;   // connections, and attempts to connect: each is a notice
     int64_t turned_ns; // when acknowledgements were sent last
 };
+
+// Returns NULL if there is no memory.
+struct driver *driver_new(bool is_insecure);
+
+// Makes a driver with the same settings. It borrows the authorities, so free it before `driver`
+// connects again.
+struct driver *driver_new_like(const struct driver *driver);
 
 void driver_free(struct driver *driver);
 

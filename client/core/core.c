@@ -174,6 +174,24 @@ struct instant core_deadline(const struct core *core)
     return instant_add(is_pinged ? core->pinged : core->heard, core->silence);
 }
 
+int core_ask_reach(struct core *core)
+{
+    struct request ping = {.kind = REQUEST_PING};
+    struct pending_request own = {.is_own = true};
+    return request_add(core, &core->others, &ping, &own, (struct bytes){0});
+}
+
+uint64_t core_reach(const struct core *core, struct reach *reach_out)
+{
+    *reach_out = core->reach;
+    return core->reach_count;
+}
+
+struct bytes core_held(const struct core *core)
+{
+    return buffer_bytes(&core->held);
+}
+
 void core_tick(struct core *core, struct instant now)
 {
     if (!instant_reached(core_deadline(core), now)) {
@@ -187,9 +205,7 @@ void core_tick(struct core *core, struct instant now)
         core_fail(core, ERR_TIMEOUT, "the node has not answered for too long");
         return;
     }
-    struct request ping = {.kind = REQUEST_PING};
-    struct pending_request own = {.is_own = true};
-    int err = request_add(core, &core->others, &ping, &own, (struct bytes){0});
+    int err = core_ask_reach(core);
     if (err != 0) {
         core_fail(core, err, "no memory for a ping");
         return;

@@ -109,6 +109,15 @@ bool core_has_safe_points(const struct core *core);
 // Whether a produce may have a last id. Older nodes refuse a transaction that has one.
 bool core_reads_last_id(const struct core *core);
 
+// Asks whether the node is cut off; no notice follows. ERR_MEMORY, or the core's error.
+int core_ask_reach(struct core *core) MUST_CHECK;
+
+// Returns how often the node has said so far whether it is cut off, and gives its last answer.
+uint64_t core_reach(const struct core *core, struct reach *reach_out);
+
+// The encoded cursor of the node's hello. It may be empty.
+struct bytes core_held(const struct core *core);
+
 // Requests whose answer is not handed out yet, without subscriptions.
 size_t core_pending(const struct core *core);
 

@@ -198,6 +198,8 @@ static int on_hello(struct core *core, struct notice *notice)
 // The core's own ping: of a subscription that ends with what the node holds, or to hear anything.
 static int on_own_answer(struct core *core, struct notice *notice)
 {
+    core->reach = notice->reply.kind == REPLY_PONG ? notice->reply.reach : (struct reach){0, 1};
+    core->reach_count++;
     struct client_subscription *subscription = core_subscription(core, notice->tag);
     int err = subscription ? client_subscription_note_held(subscription, notice->reply.cursor) : 0;
     return err == 0 ? QUIET : err == ERR_MEMORY ? err : protocol_error(core, "an invalid cursor");

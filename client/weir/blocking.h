@@ -66,6 +66,21 @@ WEIR_API int weir_wait_result(struct weir *weir, uint64_t ticket, int64_t timeou
 WEIR_API int weir_wait_acked(struct weir *weir, uint64_t attachment,
                              int64_t timeout_ms) WEIR_MUST_CHECK;
 
+// A node is cut off if it reaches no majority of the members, and then lacks their new events.
+// While a client with several addresses only follows (it has attachments, or subscriptions without
+// an end), it asks its node about that every 3 s. If the node is cut off, the client tries the
+// other addresses, and moves to a node that reaches more members. Otherwise it keeps its
+// connection.
+//
+// This function does the same at once, for programs that do not follow. Call it after weir_open.
+// With WEIR_RECONNECT_NEVER a client moves only during this call; if it follows afterwards, it ends
+// with WEIR_ERR_CLOSED when there is a better node. WEIR_LATE, WEIR_WOKEN; the errors of weir_next.
+WEIR_API int weir_wait_best_node(struct weir *weir, int64_t timeout_ms) WEIR_MUST_CHECK;
+
+// Whether the node was cut off when the client last asked it. If so, `reason` (may be NULL) says
+// how many members it reaches. Nodes up to version 1.1.0 never say that they are cut off.
+WEIR_API bool weir_is_cut_off(const struct weir *weir, struct weir_reason *reason);
+
 // To use a client of weir_open in your own loop, with other clients or descriptors, call in turn:
 //
 //   weir_turn                connects, sends and receives without waiting; call it when the

@@ -92,6 +92,12 @@ struct reply_hello {
     struct bytes seals;       // an encoded cursor for each of `formers`; empty: not known yet
 };
 
+// What a node says if it is cut off: it reaches no majority of the members. Otherwise both are 0.
+struct reach {
+    uint32_t reached; // members, itself included; 0 while it cannot serve readers
+    uint32_t members;
+};
+
 // Bits of reply_produced.remarks. The END of a subscription may have REMARK_MIXED.
 enum produce_remark {
     REMARK_NOT_AFTER_PARENT = 1 << 0, // the parent was not here in time
@@ -282,6 +288,7 @@ struct reply {
     struct bytes accounted;
     union {
         struct reply_hello hello;
+        struct reach reach; // PONG
         struct reply_produced produced;
         struct reply_numbered numbered;
         struct reply_version version;

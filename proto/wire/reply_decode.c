@@ -376,6 +376,7 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
         return;
     case REPLY_PONG:
     case REPLY_BARRIER:
+        reply->reach = (struct reach){0};
         return;
     case REPLY_NUMBERED:
         unpack_numbered(unpack, &reply->numbered);
@@ -469,6 +470,8 @@ static uint32_t unpack_tail(struct unpack *unpack, struct reply *reply)
         reply->error.part = reply->error.has_part ? unpack_u32(unpack, "part") : 0;
     } else if (reply->kind == DELIVERY_END) {
         reply->accounted = unpack_bin(unpack, "accounted");
+    } else if (reply->kind == REPLY_PONG) {
+        reply->reach.reached = unpack_u32(unpack, "reached members");
     } else {
         return 0;
     }
@@ -497,6 +500,8 @@ static uint32_t unpack_second_tail(struct unpack *unpack, struct reply *reply)
         unpack_status_tail(unpack, &reply->status);
     } else if (reply->kind == REPLY_HELLO && reply->hello.formers.length > 0) {
         reply->hello.restore_counter = unpack_u64(unpack, "the restore's counter");
+    } else if (reply->kind == REPLY_PONG) {
+        reply->reach.members = unpack_u32(unpack, "members");
     } else {
         return 0;
     }

@@ -53,6 +53,16 @@ static void pack_hello(struct pack *pack, const struct reply *reply, struct buff
     }
 }
 
+static void pack_pong(struct pack *pack, const struct reply *reply, struct buffer *out)
+{
+    bool is_cut_off = reply->reach.members > 0;
+    pack_front(pack, reply, is_cut_off ? 2 : 0, out);
+    if (is_cut_off) {
+        pack_uint(pack, reply->reach.reached);
+        pack_uint(pack, reply->reach.members);
+    }
+}
+
 static void pack_produced(struct pack *pack, const struct reply_produced *produced)
 {
     envelope_pack_event_id(pack, produced->first);
@@ -358,6 +368,8 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
 {
     switch ((enum reply_kind)reply->kind) {
     case REPLY_PONG:
+        pack_pong(pack, reply, out);
+        return;
     case REPLY_BARRIER:
         pack_front(pack, reply, 0, out);
         return;

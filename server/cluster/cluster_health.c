@@ -105,8 +105,24 @@ static bool may_lack_events(const struct cluster *cluster)
            replica_fitness(cluster->replica, 0) != FITNESS_GOOD;
 }
 
+// Members count even if only a linked member reaches them, because it passes their events on. In a
+// large cluster, a node that has a few links can only assume that they lead to all members.
+static uint32_t count_minority(const struct cluster *cluster)
+{
+    uint32_t members_count = atomic_load(&cluster->node->view.members);
+    if (members_count <= 1) {
+        return 0;
+    }
+    struct replica_link links[LINKS_MAX];
+    uint32_t reached = 1 + replica_links(cluster->replica, links) +
+                       replica_indirect_members(cluster->replica).count;
+    return 2 * reached <= members_count && 2 * reached <= LINKS_FULL_MESH ? reached : 0;
+}
+
 void cluster_publish_may_lack_events(struct cluster *cluster)
 {
+    atomic_store_explicit(&cluster->node->view.minority, count_minority(cluster),
+                          memory_order_relaxed);
     atomic_store_explicit(&cluster->node->view.may_lack_events, may_lack_events(cluster),
                           memory_order_relaxed);
 }

@@ -22,6 +22,7 @@ struct cluster_view {
     atomic_bool is_retired;      // this node knows that it is retired, so it gets no new events
     atomic_bool compress;        // every member reads LZ4
     atomic_bool reads_accounted; // every member reads HTTP cursors with accounted removals
+    atomic_uint minority;        // the members that it reaches, unless they are a majority; or 0
     atomic_bool has_majority;    // see replica_series_has_majority
     // As in struct known_seals. The driver writes these four in this order, after the store has
     // got the seals. So a loop that reads them backwards has all seals that its frontier passes.

@@ -98,6 +98,18 @@ bool readiness_allowing_full(const struct service *service, struct reason *why_o
     return is_full ? readiness_to_read(service, why_out) : readiness_to_produce(service, why_out);
 }
 
+struct reach readiness_reach(const struct service *service)
+{
+    const struct cluster_view *view = &service->node->view;
+    uint32_t members = atomic_load(&view->members);
+    struct reason ignored;
+    if (service->is_stuck || !readiness_to_read(service, &ignored)) {
+        return (struct reach){.members = members > 0 ? members : 1};
+    }
+    uint32_t minority = atomic_load(&view->minority);
+    return (struct reach){.reached = minority, .members = minority > 0 ? members : 0};
+}
+
 bool readiness_is_stopping(const struct service *service)
 {
     return service->is_shutting_down || atomic_load(&service->node->is_draining);

@@ -3,6 +3,8 @@
 
 #include <stdbool.h>
 
+#include "proto/model/reply.h"
+
 struct denial;
 struct reason;
 struct request;
@@ -26,6 +28,9 @@ bool readiness_to_produce(const struct service *service, struct reason *why_out)
 // As readiness_to_produce, but a full node only has to serve reads. All disks of a cluster fill
 // together, and its workers must still reach it to free space.
 bool readiness_allowing_full(const struct service *service, struct reason *why_out);
+
+// Whether the node is cut off. Readers with several addresses compare the nodes by this.
+struct reach readiness_reach(const struct service *service);
 
 // A node stops in two steps. From the signal on it is stopping: it is not ready, but still serves.
 // Then it shuts down, and refuses new requests.

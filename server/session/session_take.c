@@ -9,6 +9,7 @@
 #include "server/session/consumer.h"
 #include "server/session/metrics.h"
 #include "server/session/query.h"
+#include "server/session/readiness.h"
 #include "server/session/session.h"
 #include "server/session/status.h"
 #include "server/session/stripping.h"
@@ -86,8 +87,10 @@ static void fill_head(struct session *session, struct session_item *item)
         head->error.part = answer->part_plus_1 > 0 ? answer->part_plus_1 - 1 : 0;
         head->error.text = bytes_of_text(answer->text ? answer->text : "");
         return;
-    case REPLY_HELLO:
     case REPLY_PONG:
+        head->reach = readiness_reach(session->service);
+        return;
+    case REPLY_HELLO:
     case REPLY_BARRIER:
     case REPLY_SUBSCRIBED:
     case DELIVERY_CHUNKS:

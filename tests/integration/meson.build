@@ -44,6 +44,7 @@ integration_tests = {
   'console': 300,
   'containers': 120,
   'crowding': 120,
+  'cut_off_readers': 240,
   'damage': 180,
   'derived_tokens': 180,
   'destructive_commands': 600,

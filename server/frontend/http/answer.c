@@ -16,6 +16,7 @@
 #include "proto/model/namespace.h"
 #include "proto/model/uuid.h"
 #include "proto/text/calendar.h"
+#include "server/session/readiness.h"
 #include "server/session/refusals.h"
 
 enum {
@@ -138,6 +139,14 @@ static void write_cluster_header(const struct http *http, struct json_writer *to
     json_write(to, "Weir-Cluster: ");
     json_write(to, text);
     json_write(to, "\r\n");
+}
+
+void http_reach_write(const struct http *http, struct json_writer *to)
+{
+    struct reach reach = readiness_reach(http->config.service);
+    if (reach.members > 0) {
+        json_write_format(to, "\"reach\":%u,", (unsigned)reach.reached);
+    }
 }
 
 // `more`: the last headers, and the end of the head.

@@ -56,3 +56,6 @@ void http_piece_end(struct http *http, const struct json_writer *piece);
 void http_end(struct http *http);
 // The client must notice that something is missing: the connection ends without the answer's end.
 void http_cut(struct http *http);
+
+// Writes the key "reach" and a comma, if the node is cut off.
+void http_reach_write(const struct http *http, struct json_writer *to);

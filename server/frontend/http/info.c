@@ -18,17 +18,30 @@ int http_alive(struct http *http, struct http_request *asked)
     return 0;
 }
 
+static bool reaches_enough(const struct service *service, uint64_t wanted, struct reason *why_out)
+{
+    struct reach reach = readiness_reach(service);
+    reason_set(why_out, 0, "this node is cut off: it reaches too few members");
+    return wanted == 0 || reach.members == 0 || reach.reached >= wanted;
+}
+
 // Other parameters are ignored: probes add their own.
 int http_ready(struct http *http, struct http_request *asked)
 {
     const struct service *service = http->config.service;
     struct reason why;
     char line[sizeof why.text + 1];
+    uint64_t reach = 0;
+    int err = http_number_read(http, &asked->target, "reach", 1, ACTORS_MAX, &reach);
+    if (err != 0) {
+        return err;
+    }
     bool is_ready = http_parameter_find(&asked->target, "read") != NULL
                         ? readiness_to_read(service, &why)
                     : http_parameter_find(&asked->target, "allow-full") != NULL
                         ? readiness_allowing_full(service, &why)
                         : readiness_to_produce(service, &why);
+    is_ready = is_ready && reaches_enough(service, reach, &why);
     snprintf(line, sizeof line, "%s\n", is_ready ? "ok" : why.text);
     http_answer(http, is_ready ? 200 : 503, "text/plain", bytes_of_text(line));
     return 0;

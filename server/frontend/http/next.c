@@ -117,6 +117,7 @@ void http_next_take(struct http *http, struct session_item *item)
     } else {
         json_write(&to, "{");
     }
+    http_reach_write(http, &to);
     if (item->block == NULL) {
         json_write(&to, "\"events\":[]}\n");
         http_piece_end(http, &to);

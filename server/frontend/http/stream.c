@@ -232,8 +232,9 @@ static void put_mixed_keys(const struct http_stream *stream, struct json_writer 
     }
 }
 
-static void put_place(struct http_stream *stream, enum place place, struct json_writer *to)
+static void put_place(struct http *http, enum place place, struct json_writer *to)
 {
+    struct http_stream *stream = http->kept;
     static const char *const marks[] = {"heartbeat", "caught-up", "end", "safe"};
     stream->events_since_cursor = 0;
     stream->bytes_since_cursor = 0;
@@ -241,6 +242,9 @@ static void put_place(struct http_stream *stream, enum place place, struct json_
         json_write(to, "{\"mark\":\"");
         json_write(to, marks[place]);
         json_write(to, "\",");
+        if (place == PLACE_ON_THE_WAY && stream->options.is_followed) {
+            http_reach_write(http, to);
+        }
         put_mixed_keys(stream, to);
         put_cursor_key(stream, to);
     } else if (stream->options.format == HTTP_JSON) {
@@ -347,8 +351,9 @@ static bool is_cursor_line_due(const struct http_stream *stream)
 }
 
 // Fills the output, but writes at least one piece of an event.
-static void put_events(struct http_stream *stream, struct json_writer *to)
+static void put_events(struct http *http, struct json_writer *to)
 {
+    struct http_stream *stream = http->kept;
     size_t full = to->out->length < HTTP_OUT_BYTES ? HTTP_OUT_BYTES : to->out->length + 1;
     while (to->err == 0 && to->out->length < full && !has_written_final(stream)) {
         size_t before = to->out->length;
@@ -363,7 +368,7 @@ static void put_events(struct http_stream *stream, struct json_writer *to)
         to->err = stream->is_within ? 0 : to->err;
         stream->bytes_since_cursor += to->out->length - before;
         if (is_cursor_line_due(stream)) {
-            put_place(stream, PLACE_ON_THE_WAY, to);
+            put_place(http, PLACE_ON_THE_WAY, to);
         }
     }
 }
@@ -538,7 +543,7 @@ static void continue_page(struct http *http)
 {
     struct http_stream *stream = http->kept;
     struct json_writer to = http_piece(http);
-    put_events(stream, &to);
+    put_events(http, &to);
     if (is_at_gap(stream) && !stream->options.continues_on_gone) {
         http_piece_end(http, &to);
         fail_at_gap(http);
@@ -625,9 +630,9 @@ bool http_stream_make_more(struct http *http)
         return true;
     }
     struct json_writer to = http_piece(http);
-    put_events(stream, &to);
+    put_events(http, &to);
     if (has_written_final(stream)) {
-        put_place(stream, PLACE_END, &to);
+        put_place(http, PLACE_END, &to);
         http_piece_end(http, &to);
         http_end(http);
         return true;
@@ -639,7 +644,7 @@ bool http_stream_make_more(struct http *http)
         if (stream->options.format == HTTP_NDJSON && stream->events_since_cursor > 0 &&
             instant_reached(stream->tell_at, service_now(http->config.service))) {
             put_off_telling(http);
-            put_place(stream, PLACE_ON_THE_WAY, &to);
+            put_place(http, PLACE_ON_THE_WAY, &to);
         }
     }
     http_piece_end(http, &to);
@@ -702,11 +707,11 @@ static void take_mark(struct http *http, const struct reply *reply)
     }
     put_off_telling(http);
     if (kind == MARK_CAUGHT_UP && stream->options.is_followed) {
-        put_place(stream, PLACE_CAUGHT_UP, &to);
+        put_place(http, PLACE_CAUGHT_UP, &to);
     } else if (kind == MARK_SAFE) {
-        put_place(stream, PLACE_SAFE, &to);
+        put_place(http, PLACE_SAFE, &to);
     } else if (kind == MARK_HEARTBEAT || (kind == MARK_PROGRESS && !has_round)) {
-        put_place(stream, PLACE_ON_THE_WAY, &to);
+        put_place(http, PLACE_ON_THE_WAY, &to);
     } else if (kind == MARK_GONE && !IS_PLANTED(PLANTED_GONE_LINE_DROPPED)) {
         put_gone(stream, &reply->mark.gone, &to);
     }
@@ -743,7 +748,7 @@ static void take_end(struct http *http, const struct reply *end)
     struct json_writer to = http_piece(http);
     to.err = to.err != 0 ? to.err : err;
     stream->has_skipped_plain = end->end.remarks & REMARK_MIXED;
-    put_place(stream, PLACE_END, &to);
+    put_place(http, PLACE_END, &to);
     http_piece_end(http, &to);
     http_end(http);
 }

@@ -768,6 +768,9 @@ void assert_same_reply(const struct reply *a, const struct reply *b)
     assert_same_bytes(a->cursor, b->cursor);
     assert_same_bytes(a->accounted, b->accounted);
     assert_same_reply_fields(a, b);
+    if (a->kind == REPLY_PONG) {
+        ck_assert_mem_eq(&a->reach, &b->reach, sizeof a->reach);
+    }
     if (a->kind == REPLY_SUBSCRIBED) {
         assert_same_bytes(a->subscribed.replayed, b->subscribed.replayed);
     }

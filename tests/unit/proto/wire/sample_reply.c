@@ -332,6 +332,10 @@ void sample_reply(struct sample *sample, enum reply_kind kind, struct reply *rep
     *reply_out = (struct reply){.kind = kind, .id = number(sample, 64)};
     reply_out->cursor = toss(sample) ? cursor(sample) : (struct bytes){0};
     sample_reply_fields(sample, kind, reply_out);
+    if (kind == REPLY_PONG) {
+        reply_out->reach.members = (uint32_t)number(sample, 9);
+        reply_out->reach.reached = reply_out->reach.members / 2;
+    }
     if (kind == REPLY_SUBSCRIBED || kind == DELIVERY_MARK || kind == DELIVERY_END) {
         reply_out->accounted = bytes_up_to(sample, 40);
     }
