@@ -87,7 +87,8 @@ func (w *wireRemoval) removal() Removal {
 
 // A wireLine is a line of a read: a mark, or else an event.
 type wireLine struct {
-	Mark string
+	Mark  string
+	Reach *int
 	wireEvent
 	wireRemoval
 	remarks

@@ -18,6 +18,8 @@ import (
 const (
 	maxConnectTime = 3 * time.Second
 	maxSilence     = 10 * time.Second
+	probeTime      = 2 * time.Second
+	searchPause    = 5 * time.Second
 	largeBody      = 1 << 20
 
 	// maxDocument fits the largest event, 64 MiB, if JSON escapes each of its bytes.
@@ -27,6 +29,7 @@ const (
 var (
 	errSilent  = errors.New("timed out")
 	errNotWeir = errors.New("the answer is not from weir: check the URL or proxy")
+	errMoved   = errors.New("the client has changed to a better node")
 	errTooLong = errors.New("the answer is too long to be from weir")
 )
 
@@ -82,6 +85,27 @@ func (c *Client) newNode(address string, tlsConfig *tls.Config) (*node, error) {
 // silence returns the time after which a node that sends nothing has failed.
 func (c *Client) silence() time.Duration {
 	return min(maxSilence, c.timeout/2)
+}
+
+// findBetterNode changes to a node that reaches more members than a node that is cut off has said.
+func (c *Client) findBetterNode(ctx context.Context, reach *int) bool {
+	next := c.nextSearch.Load()
+	if reach == nil || len(c.nodes) == 1 || (next != nil && time.Now().Before(*next)) {
+		return false
+	}
+	query := params{"read": true, "reach": *reach + 1}
+	r := request{method: http.MethodGet, path: "/readyz", query: query}
+	for _, n := range c.nodes {
+		x, err := c.startInCluster(ctx, &exchange{node: n, silence: probeTime}, r, "")
+		x.Close()
+		if err == nil && x.response.StatusCode == http.StatusOK {
+			c.current.Store(n)
+			return true
+		}
+	}
+	later := time.Now().Add(searchPause)
+	c.nextSearch.Store(&later)
+	return false
 }
 
 // A request is the part of an HTTP request that is the same for every node.

@@ -110,6 +110,9 @@ func (r *reader) run(ctx context.Context) error {
 		if r.count != count || r.cursor != cursor {
 			r.call.progressed()
 		}
+		if errors.Is(err, errMoved) {
+			continue
+		}
 		if err := r.call.failed(ctx, x.node, err); err != nil {
 			return err
 		}
@@ -193,6 +196,8 @@ func (r *reader) receive(ctx context.Context, x *exchange) error {
 			r.note(ctx, &decoded)
 			if r.done {
 				_, _ = lines.Peek(1) // the end of the body frees the connection for reuse
+			} else if r.call.client.findBetterNode(ctx, decoded.Reach) {
+				return errMoved
 			}
 		case decoded.ID != "":
 			r.deliver(decoded.event())

@@ -65,11 +65,13 @@ type worker struct {
 	client *Client
 	config WorkConfig
 	handle Handler
+	reach  *int // of the last answer, if the node is cut off
 }
 
 type wireJobs struct {
 	AckWaitMillis int64 `json:"ack_wait_ms"`
 	Gone          *wireRemoval
+	Reach         *int
 	Events        []struct {
 		wireEvent
 		Attempt int
@@ -84,7 +86,8 @@ func (w *worker) request(verb string, query params) request {
 
 // fetch returns the next jobs, and the duration of their leases.
 func (w *worker) fetch(ctx context.Context, wait time.Duration) ([]*Job, time.Duration, error) {
-	id := randomKey() // a repeat with this ID gets the jobs of a lost answer
+	w.client.findBetterNode(ctx, w.reach) // only now: it may lack the last jobs
+	id := randomKey()                     // a repeat with this ID gets the jobs of a lost answer
 	poll := w.request("next", params{"limit": w.config.Batch, "request": id, "wait": wait})
 	immediate := w.request("next", params{"limit": w.config.Batch, "request": id})
 	call := w.client.newCall(w.client.timeout)
@@ -104,6 +107,7 @@ func (w *worker) fetch(ctx context.Context, wait time.Duration) ([]*Job, time.Du
 	if err != nil {
 		return nil, 0, err
 	}
+	w.reach = answer.Reach
 	if answer.Gone != nil && w.config.OnGone != nil {
 		w.config.OnGone(answer.Gone.removal())
 	} else if answer.Gone != nil {

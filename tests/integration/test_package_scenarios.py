@@ -82,6 +82,53 @@ def nothing_is_lost_or_doubled_while_each_node_is_killed(folder):
             expect_equal(followed, [*numbers(count), "end"], f"events that {package} followed")
 
 
+@test
+def readers_leave_a_node_that_is_cut_off(folder):
+    """A job of that node ends the worker's long poll, which would otherwise take 20 s."""
+    with Cluster(folder, 3) as cluster:
+        nodes = list(cluster.nodes.values())
+        for package in PACKAGES:
+            subscribe(nodes[0], package)
+        cluster.wait_equal()
+        tails, workers = (
+            [Client(package, *nodes, timeout=4 * MOMENT) for package in PACKAGES] for _ in range(2)
+        )
+        for package, tail, worker in zip(PACKAGES, tails, workers):
+            tail.send("consume", patterns=[f"/tail/{package}"], follow=True)
+            worker.send("work", subscription=package)
+
+        jobs_done = set()  # a job may come again after a change of nodes, but not a tail's event
+
+        def deliver(node, text, readers, prefix):
+            for package, reader in zip(PACKAGES, readers):
+                node.produce(prefix + package, text)
+                while (found := reader.take("item")["text"]) in jobs_done and readers is workers:
+                    pass
+                expect_equal(found, text, f"the next event of {package}")
+            jobs_done.update([text] if readers is workers else [])
+
+        deliver(nodes[0], "before", tails, "/tail/")
+        cluster.wait_equal()
+        cluster.proxy.part([1], [2, 3])
+        wait_until(lambda: ask(nodes[0], "GET", "/readyz?read&reach=2", status=None).status == 503,
+                   "the first node is cut off", 30)  # fmt: skip
+        deliver(nodes[0], "minority", workers, "/")
+        deliver(nodes[2], "majority", workers, "/")
+        deliver(nodes[2], "majority", tails, "/tail/")
+        for package in PACKAGES:
+            nodes[0].produce(f"/tail/{package}", "late")
+        cluster.proxy.rejoin()
+        for tail in tails:
+            expect_equal(tail.take("item")["text"], "late", f"the late event of {tail.package}")
+        cluster.wait_equal()
+        deliver(nodes[0], "healed", workers, "/")
+        nodes[1].kill()
+        nodes[2].kill()
+        for text in "alone", "still alone":
+            deliver(nodes[0], text, workers, "/")
+            deliver(nodes[0], text, tails, "/tail/")
+
+
 @scenario
 def repeats_a_produce_with_a_lost_answer_only_if_that_is_safe(folder, package):
     node = Server(folder)

@@ -9,6 +9,8 @@ import { checkOptions, checkText, checkTimeout, textList } from "./options.js";
 
 const PATIENCE_MIN = 1000;
 const PAUSE_MAX = 1000;
+const PROBE_MS = 2000;
+const SEARCH_PAUSE_MS = 5000;
 const UPLOAD_BYTES_PER_MS = 200; // An upload gets the time that it needs at this speed.
 const WARNINGS_REMEMBERED = 1000;
 const REFUSALS =
@@ -114,6 +116,7 @@ export class Retries {
 export class Nodes {
   current = 0;
   hasAnswered = false;
+  #nextSearch = 0;
   /** @type {Map<string, {snapshots: any, version: number}>} The last refusal in each namespace. */
   refusedSnapshots = new Map();
   /** @type {Set<string>} */
@@ -175,6 +178,31 @@ export class Nodes {
       this.current = (this.current + 1) % this.urls.length;
       this.hasAnswered = false;
     }
+  }
+
+  /**
+   * Changes to a node that reaches more members than a node that is cut off has said.
+   * @param {number | undefined} reach @param {AbortSignal} [signal]
+   */
+  async findBetterNode(reach, signal) {
+    if (reach === undefined || this.urls.length === 1 || performance.now() < this.#nextSearch) {
+      return false;
+    }
+    for (const [index, url] of this.urls.entries()) {
+      const exchange = new Exchange(url, PROBE_MS, signal);
+      try {
+        await this.start(exchange, `/readyz?read&reach=${reach + 1}`);
+        await exchange.readAll();
+        this.current = index;
+        return true;
+      } catch (error) {
+        signal?.throwIfAborted();
+      } finally {
+        exchange.close();
+      }
+    }
+    this.#nextSearch = performance.now() + SEARCH_PAUSE_MS;
+    return false;
   }
 
   /** @param {Call} call */

@@ -154,7 +154,9 @@ export class Reader {
       const exchange = new Exchange(nodes.url, nodes.patience, signal);
       try {
         await nodes.start(exchange, this.#nextTarget());
-        return yield* this.#readAnswer(exchange);
+        if (yield* this.#readAnswer(exchange)) {
+          return;
+        }
       } catch (error) {
         exchange.close();
         if (error instanceof BadRequest && error.restoredCursor && !this.wasAhead) {
@@ -184,7 +186,8 @@ export class Reader {
   }
 
   /**
-   * Yields the events of one answer, and throws if it is cut off.
+   * Yields the events of one answer, and throws if it is cut off. Returns false if the read is to
+   * go on at a better node.
    * @param {Exchange} exchange
    */
   async *#readAnswer(exchange) {
@@ -207,6 +210,9 @@ export class Reader {
         }
         this.#takeMark(line);
         hasEnded = line.mark === "end";
+        if (await this.#nodes.findBetterNode(line.reach, this.#options.signal)) {
+          return false;
+        }
       }
       if (events.length > 0) {
         yield events;
@@ -215,6 +221,7 @@ export class Reader {
     if (!hasEnded) {
       throw new Unavailable(`${exchange.url}: the answer was cut off`);
     }
+    return true;
   }
 
   /** @param {import("../index.js").GoneNotice} notice */

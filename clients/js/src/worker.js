@@ -201,14 +201,17 @@ function warnOfGone(subscription, { names, maybe }) {
 /**
  * Returns the next batch, or undefined if the worker is idle or told to stop.
  * @param {Leases} leases @param {import("../index.js").WorkOptions} options
+ * @param {number | undefined} reach Of the last answer, if the node is cut off.
  */
-async function fetchBatch(leases, { batch = 1, idle = Infinity, signal, onGone }) {
+async function fetchBatch(leases, { batch = 1, idle = Infinity, signal, onGone }, reach) {
   const deadline = performance.now() + idle;
   const timeout = idle === Infinity ? Infinity : idle + leases.nodes.timeout;
   try {
     do {
+      await leases.nodes.findBetterNode(reach, signal); // only now: it may lack the last jobs
       const wait = Math.max(0, Math.min(POLL_MS, deadline - performance.now()));
       const json = await leases.poll(batch, wait, { signal, timeout });
+      reach = json.reach;
       if (json.gone && onGone) {
         onGone(json.gone);
       } else if (json.gone) {
@@ -231,12 +234,14 @@ export async function* work(nodes, name, options) {
   checkOptions(options, "batch idle signal onGone retryDelay retryDelayMax");
   const ownBackoff = backoffOf(options);
   const isDefault = options.retryDelay === undefined && options.retryDelayMax === undefined;
+  let reach;
   while (true) {
     const leases = new Leases(nodes, name);
-    const batch = await fetchBatch(leases, options);
+    const batch = await fetchBatch(leases, options, reach);
     if (!batch) {
       return;
     }
+    reach = batch.reach;
     const backoff = isDefault && batch.retry_delay_ms ? () => undefined : ownBackoff;
     /** @type {Job[]} */
     const jobs = batch.events.map((/** @type {any} */ line) => new Job(line, leases, backoff));

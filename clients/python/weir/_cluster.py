@@ -1,5 +1,6 @@
 """Chooses the node for a request, and decides whether a failed request may be sent again."""
 
+import contextlib
 import json
 import logging
 import random
@@ -17,6 +18,8 @@ log = logging.getLogger("weir")
 
 SILENCE_SECONDS_MAX = 10.0
 PAUSE_SECONDS_MAX = 1.0
+PROBE_SECONDS = 2.0
+SEARCH_PAUSE_SECONDS = 5.0
 WARNINGS_REMEMBERED = 1000
 
 # After these errors nothing is stored, and another node or a later attempt may succeed.
@@ -35,6 +38,7 @@ class Cluster:
         self.credentials = nodes[0].credentials
         self.current = nodes[0]
         self.timeout = timeout
+        self._next_search = 0.0
         self._warned: set[str] = set()
         # For each namespace of snapshots: the settings and the version of the last refused one.
         self.refused_snapshots: dict[str, tuple[object, int]] = {}
@@ -55,6 +59,23 @@ class Cluster:
     def leave(self, node: Node) -> None:
         if self.current is node:
             self.current = self.nodes[(self.nodes.index(node) + 1) % len(self.nodes)]
+
+    async def find_better_node(self, reach: int | None) -> bool:
+        """Changes to a node that reaches more members than a node that is cut off has said."""
+        if reach is None or len(self.nodes) == 1 or time.monotonic() < self._next_search:
+            return False
+        request = Request("GET", "/readyz", {"read": True, "reach": reach + 1})
+        for node in self.nodes:
+            with contextlib.suppress(OSError):
+                exchange = Exchange(node, await node.connect(PROBE_SECONDS), PROBE_SECONDS)
+                with contextlib.closing(exchange):
+                    await exchange.start(self.identity.named(request, node))
+                    await exchange.read_all()
+                if exchange.status == 200:
+                    self.current = node
+                    return True
+        self._next_search = time.monotonic() + SEARCH_PAUSE_SECONDS
+        return False
 
     async def call(self, request: Request, timeout: float | None = None) -> Any:
         """Sends a request that is safe to repeat, and returns its JSON, or the first line of it."""

@@ -89,6 +89,7 @@ class AsyncEvents:
         self._next_number = query["from-number"] if self._counts and not has_start else None
         self._told = range(0)  # the numbers of the last notice
         self._keeps_cursor = False
+        self._reach: int | None = None  # of the last mark, if the node is cut off
 
     def __aiter__(self) -> Self:
         return self
@@ -154,6 +155,7 @@ class AsyncEvents:
                 f"plain events in {names[0] if isinstance(names, list) else names} were skipped",
                 "they were stored without an expect, so they have no numbers",
             )
+        self._reach = mark.get("reach")
         cursor = mark.get("cursor", self.cursor)
         self._has_advanced |= cursor != self.cursor
         if not self._keeps_cursor:
@@ -198,6 +200,9 @@ class AsyncEvents:
         left = self._deadline - time.monotonic()
         if left <= 0 and self._left != 0:
             raise Unavailable("the time for the read has passed")
+        reach, self._reach = self._reach, None
+        if self._left != 0 and await self._cluster.find_better_node(reach):
+            self._disconnect()
         if not self._exchange:
             await self._connect()
             return True

@@ -149,6 +149,7 @@ class Worker:
         self._attempt = 0  # of the current job
         self._held: set[str] = set()
         self._ack_wait = 0.0
+        self._reach: int | None = None  # of the last answer, if the node is cut off
         self._stop_extending: Callable[[], object] = lambda: None
 
     async def next(self) -> AsyncJob | None:
@@ -223,7 +224,9 @@ class Worker:
         return await self._poll(0)  # the wait may have outlasted the new token too
 
     async def _fetch(self, wait: float) -> None:
+        await self.cluster.find_better_node(self._reach)  # only now: it may lack the last jobs
         answer = await self._poll(wait)
+        self._reach = answer.get("reach")
         self._subscription_has_backoff = bool(answer.get("retry_delay_ms"))
         self._fetched.extend(answer["events"])
         self._held.update(fields["lease"] for fields in answer["events"])

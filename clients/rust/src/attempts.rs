@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use hyper::header::AUTHORIZATION;
+use hyper::{HeaderMap, Method};
 use ring::rand::SystemRandom;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
@@ -18,6 +19,8 @@ use crate::{Client, Error, ErrorKind, Result};
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+const PROBE_TIME: Duration = Duration::from_secs(2);
+const SEARCH_PAUSE: Duration = Duration::from_secs(5);
 
 fn random<const N: usize>() -> [u8; N] {
     ring::rand::generate(&SystemRandom::new()).expect("the system has random numbers").expose()
@@ -154,6 +157,25 @@ impl Attempts {
             200..300 => Ok(answer),
             status => Err(Error::from_answer(Some(status), &answer.bytes().await?).into()),
         }
+    }
+
+    /// Changes to a node that reaches more members than a node that is cut off has said.
+    pub async fn find_better_node(&self, reach: Option<u32>) -> bool {
+        let Cluster { nodes, current, identity, next_search, .. } = &*self.cluster;
+        let is_due = nodes.len() > 1 && Instant::now() >= *next_search.lock().unwrap();
+        let Some(reach) = reach.filter(|_| is_due) else { return false };
+        let mut request = Request::new(Method::GET, "/readyz");
+        request.set("read", true);
+        request.set("reach", reach.saturating_add(1));
+        for (index, node) in nodes.iter().enumerate() {
+            let answer = identity.send(node, &request, &HeaderMap::new(), PROBE_TIME).await;
+            if answer.is_ok_and(|answer| answer.status == 200) {
+                current.store(index, Relaxed);
+                return true;
+            }
+        }
+        *next_search.lock().unwrap() = Instant::now() + SEARCH_PAUSE;
+        false
     }
 
     /// Moves on to the next node, after a pause if all have failed; or gives up.

@@ -12,6 +12,7 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
+use tokio::time::Instant;
 
 use crate::http::{Connector, Node};
 use crate::identity::Identity;
@@ -32,6 +33,8 @@ pub(crate) struct Cluster {
     pub identity: Identity,
     pub token: Token,
     pub timeout: Duration,
+    /// When the next search for a better node may begin.
+    pub next_search: Mutex<Instant>,
     warned: Mutex<HashSet<String>>,
 }
 
@@ -138,6 +141,7 @@ impl ClientBuilder {
             identity: self.identity?,
             token: self.token?,
             timeout: self.timeout,
+            next_search: Instant::now().into(),
             warned: Mutex::default(),
         })))
     }

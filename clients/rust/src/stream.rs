@@ -37,6 +37,8 @@ enum State {
     Ready(Box<Source>),
     Waiting(BoxFuture<'static, Result<State>>),
     Broken(Box<Source>, Failure),
+    /// The client has changed to a better node.
+    Moved(Box<Source>),
     Done,
 }
 
@@ -99,7 +101,10 @@ impl Stream for Events {
                 State::Broken(source, failure) if progress.read.limit != Some(0) => {
                     State::Waiting(progress.connect(source.attempts, Some(failure)))
                 }
-                State::Broken(..) | State::Done => return Poll::Ready(None),
+                State::Moved(source) if progress.read.limit != Some(0) => {
+                    State::Waiting(progress.connect(source.attempts, None))
+                }
+                State::Broken(..) | State::Moved(_) | State::Done => return Poll::Ready(None),
             };
         }
     }
@@ -122,6 +127,8 @@ struct Source {
     attempts: Attempts,
     answer: Answer,
     buffer: BytesMut,
+    /// Of the last mark, if the node is cut off.
+    reach: Option<u32>,
 }
 
 impl Source {
@@ -131,6 +138,10 @@ impl Source {
 
     /// Waits for a whole line.
     async fn receive(mut self: Box<Self>) -> Result<State> {
+        let reach = self.reach.take();
+        if self.attempts.find_better_node(reach).await {
+            return Ok(State::Moved(self));
+        }
         let failure = loop {
             match self.answer.chunk().await {
                 Ok(Some(chunk)) if self.buffer.len() < JSON_BYTES_MAX => {
@@ -159,6 +170,7 @@ struct Mark {
     mark: String,
     cursor: Option<String>,
     remark: Option<String>,
+    reach: Option<u32>,
 }
 
 /// How far a read has come. The cursor and the limit in `read` move with each event.
@@ -234,6 +246,7 @@ impl Progress {
                 attempts,
                 answer: opened?,
                 buffer: BytesMut::new(),
+                reach: None,
             })))
         })
     }
@@ -244,7 +257,9 @@ impl Progress {
             let event: Event = match serde_json::from_slice(&line) {
                 Ok(event) => event,
                 Err(error) => {
-                    self.note(serde_json::from_slice(&line).map_err(|_| error)?, &line)?;
+                    let mark: Mark = serde_json::from_slice(&line).map_err(|_| error)?;
+                    source.reach = mark.reach;
+                    self.note(mark, &line)?;
                     continue;
                 }
             };

@@ -32,6 +32,7 @@ impl Client {
             batch: 1,
             idle: None,
             on_gone: None,
+            reach: None,
         }
     }
 }
@@ -45,6 +46,8 @@ pub struct Work {
     batch: u32,
     idle: Option<Duration>,
     on_gone: Option<OnGone>,
+    /// Of the last answer, if the node is cut off.
+    reach: Option<u32>,
 }
 
 impl Work {
@@ -89,6 +92,8 @@ impl Work {
             let mut long_poll = request.clone();
             let wait = WAIT_MAX.min(idle.saturating_sub(started.elapsed()));
             long_poll.set_duration("wait", wait);
+            // Only now, because the better node may lack the last jobs.
+            Attempts::new(&self.client).find_better_node(self.reach).await;
             let mut attempts = Attempts::within(&self.client, timeout).waiting(wait);
             let answer = tokio::select! {
                 answer = attempts.call(long_poll) => answer,
@@ -110,7 +115,8 @@ impl Work {
     }
 
     fn accept(&mut self, queue: &Arc<Queue>, fetched: Fetched) -> Option<Batch> {
-        let Fetched { events, ack_wait_ms, gone } = fetched;
+        let Fetched { events, ack_wait_ms, gone, reach } = fetched;
+        self.reach = reach;
         let batch = (!events.is_empty()).then(|| {
             let held = events.iter().map(|each| each.lease.clone()).collect();
             let leases = Leases::hold(Arc::clone(queue), held, Duration::from_millis(ack_wait_ms));
@@ -131,6 +137,7 @@ struct Fetched {
     #[serde(default)]
     ack_wait_ms: u64,
     gone: Option<Removal>,
+    reach: Option<u32>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -13,6 +13,7 @@ defmodule Weir.Cluster do
   @idle_connections_max 16
   # Well below the time after which a node closes an idle connection.
   @idle_ms_max 30_000
+  @search_pause_ms 5_000
   @warnings_max 1_000
 
   @spec start_link(Config.t()) :: GenServer.on_start()
@@ -39,6 +40,14 @@ defmodule Weir.Cluster do
   @spec leave(Weir.client(), URI.t()) :: :ok
   def leave(client, node), do: GenServer.cast(client, {:leave, node})
 
+  @doc "Returns the uuid if it is known, or `:later` if a search for a better node has just failed."
+  @spec begin_search(Weir.client()) :: {:ok, String.t() | nil} | :later
+  def begin_search(client), do: GenServer.call(client, :begin_search, :infinity)
+
+  @doc "Changes to the node that was found, if there is one."
+  @spec end_search(Weir.client(), URI.t() | nil) :: :ok
+  def end_search(client, node), do: GenServer.cast(client, {:end_search, node})
+
   @doc "Sets the cluster's uuid unless it is known, and returns the uuid in force."
   @spec adopt(Weir.client(), String.t()) :: String.t()
   def adopt(client, uuid), do: GenServer.call(client, {:adopt, uuid}, :infinity)
@@ -61,6 +70,7 @@ defmodule Weir.Cluster do
          uuid: config.cluster,
          last_id: nil,
          idle: [],
+         next_search: now(),
          warned: MapSet.new()
        }}
 
@@ -71,6 +81,9 @@ defmodule Weir.Cluster do
     {conn, idle} = take_idle(state.idle, caller)
     {:reply, {hd(state.nodes), state.uuid, state.last_id, conn}, %{state | idle: idle}}
   end
+
+  def handle_call(:begin_search, _from, state),
+    do: {:reply, if(now() < state.next_search, do: :later, else: {:ok, state.uuid}), state}
 
   def handle_call({:raise_last_id, id}, _from, state),
     do: {:reply, :ok, %{state | last_id: max(state.last_id || id, id)}}
@@ -96,6 +109,15 @@ defmodule Weir.Cluster do
   end
 
   def handle_cast({:leave, _node}, state), do: {:noreply, state}
+
+  def handle_cast({:end_search, nil}, state),
+    do: {:noreply, %{state | next_search: now() + @search_pause_ms}}
+
+  def handle_cast({:end_search, node}, state) do
+    for {conn, _since} <- state.idle, do: HTTP.close(conn)
+    {before, rest} = Enum.split_while(state.nodes, &(&1 != node))
+    {:noreply, %{state | nodes: rest ++ before, idle: []}}
+  end
 
   def handle_cast({:warn, text}, %{warned: warned} = state) do
     if text not in warned, do: Logger.warning("weir: " <> text)

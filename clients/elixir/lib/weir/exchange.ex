@@ -12,6 +12,7 @@ defmodule Weir.Exchange do
   # After these errors nothing is stored, and another node or a later attempt may succeed.
   @refusals for type <- ~w(no_leader busy shutting_down not_member disk_full slow),
                 do: "urn:weir:" <> type
+  @probe_ms 2_000
   @bad_certificate ~w(bad_certificate certificate_expired handshake_failure unknown_ca)a
 
   @typedoc """
@@ -41,6 +42,36 @@ defmodule Weir.Exchange do
     case on_connection(call, idle, &perform(call, &1, request)) do
       :legacy -> {node, on_connection(call, nil, &perform_legacy(call, &1, request))}
       outcome -> {node, outcome}
+    end
+  end
+
+  @doc "Changes to a node that reaches more members than a node that is cut off has said."
+  @spec find_better_node(Config.t(), non_neg_integer() | nil) :: boolean()
+  def find_better_node(%{nodes: [_, _ | _]} = config, reach) when is_integer(reach) do
+    case Cluster.begin_search(config.name) do
+      {:ok, uuid} ->
+        query = [read: true, reach: reach + 1]
+        request = HTTP.request("GET", "/readyz", query, "", [{"If-Weir-Cluster", uuid}])
+        found = Enum.find(config.nodes, &ready?(config, &1, request))
+        Cluster.end_search(config.name, found)
+        found != nil
+
+      :later ->
+        false
+    end
+  end
+
+  def find_better_node(_config, _reach), do: false
+
+  defp ready?(config, node, request) do
+    case HTTP.connect(node, config.ssl.(), @probe_ms) do
+      {:ok, conn} ->
+        answer = HTTP.start(conn, request, @probe_ms)
+        HTTP.close(conn)
+        match?({:ok, %{status: 200}}, answer)
+
+      {:error, _cause} ->
+        false
     end
   end
 

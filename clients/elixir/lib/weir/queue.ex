@@ -2,7 +2,7 @@ defmodule Weir.Queue do
   @moduledoc false
   # The requests that concern a durable subscription. All are safe to repeat.
 
-  alias Weir.{Attempts, Codec, Config, Error, Event, HTTP, Writer}
+  alias Weir.{Attempts, Codec, Config, Error, Event, Exchange, HTTP, Writer}
 
   @changeable ~w(attempts ack_wait concurrency retry_delay retry_delay_max)a
   @fixed ~w(from since from_number attributes order group_key queue
@@ -70,6 +70,9 @@ defmodule Weir.Queue do
   @spec next(t(), String.t(), pos_integer(), keyword()) :: Weir.result(map())
   def next({config, name}, id, limit, opts) do
     {per_key, opts} = Keyword.pop(opts, :per_key)
+    {reach, opts} = Keyword.pop(opts, :reach)
+    # Only now, because the better node may lack the last events.
+    Exchange.find_better_node(config, reach)
     query = [request: id, limit: limit, per_key: per_key, wait: Codec.duration(opts[:wait])]
     Attempts.call(config, HTTP.request("POST", path(name) <> "/next", query), opts)
   end

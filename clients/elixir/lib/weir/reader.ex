@@ -3,7 +3,7 @@ defmodule Weir.Reader do
   # A read that continues from its cursor, or from its next number, when an answer is cut off.
   # It takes bytes from the socket only on demand, so a slow consumer slows the node down.
 
-  alias Weir.{Attempts, Cluster, Codec, Error, HTTP, Mark}
+  alias Weir.{Attempts, Cluster, Codec, Error, Exchange, HTTP, Mark}
 
   @parameters ~w(follow from last from_number latest before until parent
                  order wait_for linearizable)a
@@ -145,7 +145,11 @@ defmodule Weir.Reader do
 
   defp take(reader, %{"mark" => kind} = mark) do
     if mark["mixed"], do: warn(reader, "has skipped plain events, which have no numbers")
-    %{reader | done?: kind == "end"} |> advance(mark) |> emit_mark(@marks[kind])
+
+    %{reader | done?: kind == "end"}
+    |> advance(mark)
+    |> leave_if_cut_off(mark["reach"])
+    |> emit_mark(@marks[kind])
   end
 
   defp take(reader, fields) do
@@ -153,6 +157,15 @@ defmodule Weir.Reader do
     next_number = if reader.counts?, do: event.number + 1
     reader = %{reader | left: reader.left && reader.left - 1, next_number: next_number}
     {[event], advance(%{reader | behind?: false, advanced?: true}, fields)}
+  end
+
+  defp leave_if_cut_off(reader, reach) do
+    if Exchange.find_better_node(reader.attempts.config, reach) do
+      HTTP.close(reader.conn)
+      %{reader | conn: nil, lines: [], partial: ""}
+    else
+      reader
+    end
   end
 
   defp advance(%{behind?: false} = reader, %{"cursor" => cursor}) when cursor != reader.cursor,

@@ -25,6 +25,7 @@ defmodule Weir.Subscription do
     :extend,
     :timer,
     :ack_wait,
+    :reach,
     held: [],
     lost: [],
     extensions: 0,
@@ -152,7 +153,7 @@ defmodule Weir.Subscription do
     if state.timer, do: Process.cancel_timer(state.timer)
     id = state.request || Codec.random_key()
     wait = if state.subscribed?, do: @wait_ms
-    opts = [timeout: :infinity, wait: wait, per_key: state.opts.per_key]
+    opts = [timeout: :infinity, wait: wait, per_key: state.opts.per_key, reach: state.reach]
     task = Task.async(Queue, :next, [state.queue, id, state.opts.batch, opts])
     %{state | fetch: task, request: id, extend: nil, timer: nil, lost: []}
   end
@@ -163,7 +164,8 @@ defmodule Weir.Subscription do
     events = Enum.map(answer["events"], &Codec.event/1)
     if not state.subscribed?, do: send(state.subscriber, {:subscribed, self()})
     tell_gone(state, answer["gone"])
-    state = %{state | subscribed?: true, request: nil, held: Enum.map(events, & &1.lease)}
+    held = Enum.map(events, & &1.lease)
+    state = %{state | subscribed?: true, request: nil, held: held, reach: answer["reach"]}
 
     if events == [] do
       {:noreply, fetch(state)}

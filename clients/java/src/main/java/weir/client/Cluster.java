@@ -2,7 +2,9 @@ package weir.client;
 
 import static java.lang.System.Logger.Level.WARNING;
 
+import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.IOException;
 import java.net.http.HttpClient;
 import java.util.List;
 import java.util.Set;
@@ -13,6 +15,8 @@ import java.util.concurrent.atomic.AtomicReference;
 final class Cluster {
   static final System.Logger LOG = System.getLogger("weir.client");
   private static final int WARNINGS_REMEMBERED = 1000;
+  private static final long PROBE_MILLIS = 2000;
+  private static final long SEARCH_PAUSE_MILLIS = 5000;
 
   final List<String> nodes;
   final Tokens tokens;
@@ -24,6 +28,7 @@ final class Cluster {
   private final AtomicReference<String> current;
   private volatile HttpClient http;
   private volatile boolean closing;
+  private volatile long nextSearchMillis = nowMillis();
 
   Cluster(
       HttpClient http, List<String> nodes, Tokens tokens, Identity identity, long timeoutMillis) {
@@ -53,6 +58,27 @@ final class Cluster {
 
   void leave(String node) {
     current.compareAndSet(node, nodes.get((nodes.indexOf(node) + 1) % nodes.size()));
+  }
+
+  /** Changes to a node that reaches more members than a node that is cut off has said. */
+  boolean findBetterNode(JsonNode reach, Cancellation cancellation) {
+    if (!reach.isInt() || nodes.size() == 1 || nowMillis() < nextSearchMillis) {
+      return false;
+    }
+    Request request = Request.get("/readyz?read&reach=" + (reach.asInt() + 1));
+    for (String node : nodes) {
+      try (Exchange exchange = cancellation.watch(new Exchange(node, PROBE_MILLIS))) {
+        exchange.start(http(), request, null, identity.uuid(), null);
+        if (exchange.status() == 200) {
+          current.set(node);
+          return true;
+        }
+      } catch (IOException e) {
+        cancellation.check();
+      }
+    }
+    nextSearchMillis = nowMillis() + SEARCH_PAUSE_MILLIS;
+    return false;
   }
 
   /** Sends a request that is safe to repeat. */

@@ -151,6 +151,7 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
         pending = line;
       } else {
         note(line);
+        leaveIfCutOff(line);
       }
     } catch (IOException e) {
       exchange.close();
@@ -159,6 +160,15 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
         restartTimeoutAfterProgress();
         attempts.failed(exchange.node, e);
       }
+    }
+  }
+
+  private void leaveIfCutOff(Line mark) {
+    if (cluster.findBetterNode(mark.get("reach"), cancellation)) {
+      exchange.close();
+      parser = null;
+    } else if (mark.get("reach").isInt()) {
+      cancellation.watch(exchange); // the search has replaced it there
     }
   }
 

@@ -4,6 +4,7 @@ import static java.lang.System.Logger.Level.WARNING;
 import static java.util.Objects.requireNonNull;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.MissingNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.time.Duration;
 import java.util.UUID;
@@ -76,6 +77,7 @@ public final class Worker implements Runnable, AutoCloseable {
   private final Cancellation cancellation = new Cancellation();
   private final AtomicReference<Thread> runner = new AtomicReference<>();
   private final CountDownLatch finished = new CountDownLatch(1);
+  private JsonNode reach = MissingNode.getInstance(); // of the last answer, if the node is cut off
 
   private Worker(Builder options, Handler handler) {
     this.handler = handler;
@@ -162,8 +164,11 @@ public final class Worker implements Runnable, AutoCloseable {
     long timeout = idleMillis == Attempts.FOREVER ? Attempts.FOREVER : cluster.timeoutMillis;
     var attempts = new Attempts(cluster, timeout, waitMillis, cancellation);
     try {
-      return attempts.call(
-          leases.request("next", next.with("wait", Duration.ofMillis(waitMillis))));
+      cluster.findBetterNode(reach, cancellation); // only now: it may lack the last jobs
+      JsonNode answer =
+          attempts.call(leases.request("next", next.with("wait", Duration.ofMillis(waitMillis))));
+      reach = answer.path("reach");
+      return answer;
     } catch (CancellationException e) {
       ObjectNode answer = Json.object();
       if (attempts.isInDoubt()) { // jobs may have been on their way, and must be given back
