@@ -198,6 +198,7 @@ cli_library = static_library(
     'transfer/export.c',
     'transfer/freshness.c',
     'transfer/import.c',
+    'transfer/import_claim.c',
     'transfer/import_data.c',
     'transfer/import_records.c',
     'transfer/import_target.c',

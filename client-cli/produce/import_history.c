@@ -63,8 +63,7 @@ static int add_run(struct tree *runs, uint64_t actor, uint64_t first, uint64_t e
 
 // --- Reading -----------------------------------------------------------------------------------
 
-// Takes a number and the space after it off the front of *rest.
-static bool take_number(struct bytes *rest, uint64_t *number_out)
+bool import_history_take_number(struct bytes *rest, uint64_t *number_out)
 {
     uint64_t number = 0;
     size_t i = 0;
@@ -87,7 +86,8 @@ static int read_runs(struct tree *runs, uint64_t actor, struct bytes rest)
     uint64_t end = 0;
     uint64_t distance;
     uint64_t length;
-    while (take_number(&rest, &distance) && take_number(&rest, &length)) {
+    while (import_history_take_number(&rest, &distance) &&
+           import_history_take_number(&rest, &length)) {
         uint64_t first;
         if (__builtin_add_overflow(end, distance, &first) ||
             __builtin_add_overflow(first, length, &end)) {
@@ -107,8 +107,8 @@ int import_history_read(struct import_history *history, const char *cluster,
     struct bytes rest = bytes_from(record->data);
     uint64_t source;
     uint64_t actor;
-    if (!take_number(&rest, &source) || source != hash64(bytes_of_text(cluster)) ||
-        !take_number(&rest, &actor)) {
+    if (!import_history_take_number(&rest, &source) || source != hash64(bytes_of_text(cluster)) ||
+        !import_history_take_number(&rest, &actor)) {
         return 0;
     }
     return read_runs(&history->recorded, actor, rest);

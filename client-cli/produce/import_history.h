@@ -14,6 +14,9 @@ struct import_history {
 
 void import_history_deinit(struct import_history *history);
 
+// Takes a number and the space after it off the front of a record's data. False: there is none.
+bool import_history_take_number(struct bytes *rest, uint64_t *number_out);
+
 // Takes in a record of the target. Ignores the records of other sources than `cluster`, and stops
 // at malformed data. ERR_MEMORY.
 int import_history_read(struct import_history *history, const char *cluster,

@@ -121,10 +121,11 @@ static int add_copy(struct stream *stream, struct weir_draft *draft, struct reas
         return outcome == COPIES_WAIT ? ERR_BUSY : outcome == COPIES_SKIP ? 0 : outcome;
     }
     const struct produce_input *input = stream->input;
-    if (input->check_copy && input->check_copy(input->context, draft->name, old, reason) != 0) {
-        return ERR_INVALID;
+    int err = input->check_copy ? input->check_copy(input->context, draft->name, old, reason) : 0;
+    if (err != 0) {
+        return err == ERR_BUSY ? err : ERR_INVALID;
     }
-    int err = add(stream, draft, 1, number, reason);
+    err = add(stream, draft, 1, number, reason);
     return err != 0 ? err : copies_sent(copies, old, reason);
 }
 
@@ -368,6 +369,7 @@ static int run(struct stream *stream)
                          ? input->before_turn(input->context, producer, is_idle ? readable.fd : -1)
                          : 0;
         if (status == 0) {
+            waits = waits && (wants_more || weir_pending(producer->weir) > 0);
             status = producer_turn(producer, wants_more ? &readable : &none, waits);
         }
         if (status != 0) {

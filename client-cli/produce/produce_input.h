@@ -19,7 +19,8 @@ struct produce_input {
     uint64_t in_flight_max; // events
     // Makes a line of JSON a bad one by returning an error with a reason. NULL: all names are fine.
     int (*check_name)(void *context, const char *name, struct reason *reason);
-    // The same, but only for a copy that is about to be stored. May be NULL.
+    // The same, but only for a copy that is about to be stored. After ERR_BUSY, the line is read
+    // again in the next turn. May be NULL.
     int (*check_copy)(void *context, const char *name, struct weir_id old, struct reason *reason);
     // Called for each line of JSON that is not an event. May be NULL.
     void (*note_mark)(void *context, struct bytes line);

@@ -1,17 +1,20 @@
 // An import begins by reading the events of the target, so that it can skip those that are there:
-// what was interrupted goes on, and so does an import whose connection was lost. Nothing can lock
-// a cluster against a second import, so it ends by reading what was stored meanwhile. It
-// records in the target what it has stored, so that removed events stay removed.
+// what was interrupted goes on, and so does an import whose connection was lost. Before it stores
+// the first event, it waits for other runs of the same import, and reads their events too. Imports
+// of other exports may still have the same events, so it ends by reading what was stored meanwhile.
+// It records in the target what it has stored, so that removed events stay removed.
 
 #include <dirent.h>
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "client-cli/common/best_node.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/produce/produce_input.h"
 #include "client-cli/transfer/archive_import.h"
+#include "client-cli/transfer/import_claim.h"
 #include "client-cli/transfer/import_data.h"
 #include "client-cli/transfer/import_records.h"
 #include "client-cli/transfer/import_target.h"
@@ -45,6 +48,8 @@ struct import {
     struct import_target target;
     struct import_records records;
     struct import_undo undo;
+    struct import_claim claim;
+    bool awaits_claim; // an event is to be stored
 };
 
 static void set_location(void *input, const char *text, struct option_parser *parser)
@@ -101,14 +106,16 @@ static const struct syntax import_syntax = {
     .usage = "FILE|-|DIRECTORY|s3://BUCKET/PREFIX",
     .description = "Store the events of another cluster, from a file or an archive that `weir "
                    "export' has written.",
-    .notes = "Events get new ids and times, also as parents. The attributes original-cluster, "
-             "original-id and original-time keep the old ones. Events that the cluster has "
-             "already, from an import, link or restore, are not stored again, so the same command "
-             "continues an import that was interrupted. Expired events are skipped, and so are "
-             "those that the cluster has removed since an earlier import. Exit status 8: events "
-             "were skipped because the cluster may have them; 9: a member that did not answer may "
-             "have copies too. Numbered events keep their numbers, which needs a majority; 10: a "
-             "namespace is at another version; see --renumber.",
+    .notes =
+        "Events get new ids and times, also as parents. The attributes original-cluster, "
+        "original-id and original-time keep the old ones. Events that the cluster has "
+        "already, from an import, link or restore, are not stored again, so the same command "
+        "continues an import that was interrupted. A second run of the same import waits for the "
+        "first. Expired events are skipped, and so are "
+        "those that the cluster has removed since an earlier import. Exit status 8: events "
+        "were skipped because the cluster may have them; 9: a member that did not answer may "
+        "have copies too. Numbered events keep their numbers, which needs a majority; 10: a "
+        "namespace is at another version; see --renumber.",
     .examples = {"weir import events.json", "zstd -dc events.json.zst | weir import -",
                  "weir import s3://acme/clicks", "weir import events.json --data-dir /tmp/trial"},
 };
@@ -165,19 +172,44 @@ static int check_name(void *context, const char *name, struct reason *reason)
 static int check_copy(void *context, const char *name, struct weir_id old, struct reason *reason)
 {
     struct import *import = context;
-    return import_undo_check(&import->undo, name, old, reason);
+    if (!import_claim_is_valid(&import->claim)) {
+        import->awaits_claim = true;
+        return ERR_BUSY;
+    }
+    return import_undo_check(&import->undo, name, old, reason) == 0 ? 0 : ERR_INVALID;
 }
 
 static void note_mark(void *context, struct bytes line)
 {
     struct import *import = context;
     import_undo_note_mark(&import->undo, line);
+    import_claim_note_mark(&import->claim, line);
 }
 
-static int save_history(void *context, struct producer *producer, int idle_fd)
+// Waits for other runs, and reads the events that they have stored.
+static int take_claim(struct import *import, struct producer *producer)
+{
+    enum import_rival rival = RIVAL_NONE;
+    import->awaits_claim = false;
+    int status = import_records_finish(&import->records, producer);
+    if (status == 0 && !import_claim_is_valid(&import->claim)) {
+        status = import_claim_take(&import->claim, producer, !import->target.is_forced, &rival);
+    }
+    if (status != 0 || rival == RIVAL_NONE) {
+        return status;
+    }
+    return import_target_read_again(&import->target, producer, rival == RIVAL_VANISHED);
+}
+
+static int before_turn(void *context, struct producer *producer, int idle_fd)
 {
     struct import *import = context;
-    return import_records_turn(&import->records, producer, idle_fd);
+    int status = import->awaits_claim ? take_claim(import, producer)
+                                      : import_records_turn(&import->records, producer, idle_fd);
+    if (status == 0) {
+        import_claim_turn(&import->claim, producer, idle_fd);
+    }
+    return status;
 }
 
 static int send_lines(struct import *import, struct producer *producer)
@@ -192,12 +224,19 @@ static int send_lines(struct import *import, struct producer *producer)
         .check_name = check_name,
         .check_copy = check_copy,
         .note_mark = note_mark,
-        .before_turn = save_history,
+        .before_turn = before_turn,
         .context = import,
     };
+    import_claim_init(&import->claim, import->cluster);
+    import->awaits_claim = false;
     int status = produce_input_run(&input, producer, &name, &names_several);
     buffer_deinit(&name);
-    if (producer->is_lost || (status != 0 && weir_pending(producer->weir) > 0)) {
+    if (producer->is_lost) {
+        return status;
+    }
+    bool is_cut_short = status != 0 && weir_pending(producer->weir) > 0;
+    import_claim_release(&import->claim, producer->weir);
+    if (is_cut_short) {
         return status;
     }
     int saved = import_records_finish(&import->records, producer);
@@ -207,7 +246,10 @@ static int send_lines(struct import *import, struct producer *producer)
 static int store_events(struct import *import, struct producer *producer)
 {
     struct copies *copies = &import->copies;
-    int status = import_target_read(&import->target, producer);
+    int status = best_node_choose(import->cli, producer->weir);
+    if (status == 0) {
+        status = import_target_read(&import->target, producer);
+    }
     if (status == 0) {
         status = import_undo_begin(&import->undo, producer->weir);
     }

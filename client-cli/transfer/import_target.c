@@ -322,13 +322,15 @@ int import_target_read(struct import_target *target, struct producer *producer)
     if (status == 0 && !target->is_forced) {
         status = check_members(target, producer->weir);
     }
-    if (status != 0) {
-        return status;
-    }
+    return status != 0 ? status : import_target_read_again(target, producer, true);
+}
+
+int import_target_read_again(struct import_target *target, struct producer *producer, bool settles)
+{
     return read_events(&(struct reading){.target = target,
                                          .producer = producer,
                                          .frontier_wanted = UINT64_MAX,
-                                         .quiet_ms = SETTLE_MS});
+                                         .quiet_ms = settles ? SETTLE_MS : 0});
 }
 
 int import_target_read_rest(struct import_target *target, struct producer *producer)

@@ -24,6 +24,10 @@ void import_target_deinit(struct import_target *target);
 // is lost.
 int import_target_read(struct import_target *target, struct producer *producer);
 
+// Between two produces: reads the events that have arrived since. If it `settles`, it also waits a
+// moment for more. Returns as import_target_read.
+int import_target_read_again(struct import_target *target, struct producer *producer, bool settles);
+
 // After sending: reads the events that any member has stored meanwhile, or sets is_unconfirmed.
 // Returns as import_target_read.
 int import_target_read_rest(struct import_target *target, struct producer *producer);

@@ -5,6 +5,7 @@ import base64
 import json
 import os
 import random
+import signal
 import struct
 import subprocess
 
@@ -145,20 +146,93 @@ def events_without_room_for_marks_are_not_stored_again(folder):
     expect_equal(len(target.events()), 3, "events")
 
 
-@test
-def imports_at_the_same_time_are_reported(folder):
-    text = written(1, ("1.1", "one"), ("2.1", "two"), ("3.1", "three"))
+THREE = written(1, ("1.1", "one"), ("2.1", "two"), ("3.1", "three"))
+WAITING = "another run of this import stores events; waiting"
+
+
+def begin_import(server, text=THREE):
+    """Starts an import that stores the first event, and returns a function that feeds the rest."""
     lines = text.encode().splitlines(keepends=True)
+    process = server.weir_start("import", "-", stdin=subprocess.PIPE)
+    process.popen.stdin.write(b"".join(lines[:2]))
+
+    def finish():
+        process.popen.stdin.write(b"".join(lines[2:]))
+        process.popen.stdin.close()
+        return process.wait(60)
+
+    return process, finish
+
+
+def file_with(folder, text):
+    path = os.path.join(folder, "export.json")
+    with open(path, "w", encoding="ascii") as file:
+        file.write(text)
+    return path
+
+
+@test
+def imports_of_other_patterns_do_not_wait_and_report_doubles(folder):
+    head, rest = THREE.split("\n", 1)
+    other = f'{head}\n{{"mark":"pattern","pattern":"/a"}}\n{rest}'
     with Cluster(folder, 2) as cluster:
-        slow = cluster[1].weir_start("import", "-", stdin=subprocess.PIPE)
-        slow.popen.stdin.write(b"".join(lines[:2]))
+        slow, finish = begin_import(cluster[1])
         wait_until(cluster[2].events, "the first event")
-        cluster[2].weir("import", "-", stdin=text)
-        slow.popen.stdin.write(b"".join(lines[2:]))
-        slow.popen.stdin.close()
-        expect_equal(slow.wait(30), FAILED, "exit")
+        cluster[2].weir("import", "-", stdin=other)
+        expect_equal(finish(), FAILED, "exit")
         expect("2 events are now stored twice" in slow.stderr.text(), "why", slow.stderr.text())
-        cluster[1].weir("import", "-", stdin=text)  # old doubles do not fail later imports
+        cluster[1].weir("import", "-", stdin=THREE)  # old doubles do not fail later imports
+
+
+@test
+def runs_that_start_together_at_different_nodes_store_each_event_once(folder):
+    texts = [str(number) for number in range(1, 1001)]
+    path = file_with(folder, written(1, *((f"{text}.1", text) for text in texts)))
+    with Cluster(folder, 3) as cluster:
+        runs = [each.weir_start("import", path) for each in cluster.running() * 2]
+        for run in runs:
+            expect(run.wait(60) == 0, "an import has failed", run.stderr.text())
+        cluster.wait_equal()
+        expect_equal(data_of(cluster[1]), texts, "events")
+
+
+@test
+def a_second_run_waits_while_the_first_lives(folder):
+    """The first one idles for longer than its claim would last without renewals."""
+    target = Server(folder)
+    _, finish = begin_import(target)
+    wait_until(target.events, "the first event")
+    second = target.weir_start("import", file_with(folder, THREE))
+    second.stderr.wait_line(WAITING, 30)
+    wait_until(lambda: len(target.events("-n", "/$weir/imports")) >= 7, "renewals", 60)
+    expect_equal(data_of(target), ["one"], "events so far")
+    expect_equal((finish(), second.wait(30)), (0, 0), "exits")
+    second.stderr.wait_line("0 events imported, 3 were there")
+    expect_equal(data_of(target), ["one", "two", "three"], "events")
+
+
+@test
+def a_frozen_run_is_overtaken_and_then_skips_what_the_other_has_stored(folder):
+    """To the second run it looks like one that was killed on another machine."""
+    target = Server(folder)
+    first, finish = begin_import(target)
+    wait_until(target.events, "the first event")
+    first.signal(signal.SIGSTOP)
+    target.weir("import", "-", stdin=THREE, seconds=60)
+    first.signal(signal.SIGCONT)
+    expect_equal(finish(), 0, "exit")
+    expect_equal(data_of(target), ["one", "two", "three"], "events")
+
+
+@test
+def nobody_waits_for_a_run_that_was_killed_on_this_machine(folder):
+    target = Server(folder)
+    first, _ = begin_import(target)
+    wait_until(target.events, "the first event")
+    first.kill()
+    ended = target.weir("import", "-", stdin=THREE)
+    expect(WAITING not in ended.stderr, "it has waited", ended)
+    expect_equal(data_of(target), ["one", "two", "three"], "events")
 
 
 @test

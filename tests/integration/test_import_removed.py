@@ -112,7 +112,8 @@ def a_killed_import_has_recorded_its_events(folder):
     text = exported(A, B)
     killed = target.weir_start("import", "-", stdin=subprocess.PIPE)
     killed.popen.stdin.write("".join(text.splitlines(keepends=True)[:2]).encode())
-    wait_until(lambda: target.events(*RECORDS), "the record")
+    # A claim has five numbers, and the list of one event has four.
+    wait_until(lambda: any(len(r["data"].split()) == 4 for r in target.events(*RECORDS)), "a list")
     killed.kill()
     remove(target, "/a")
     imported(target, text)
@@ -151,7 +152,7 @@ def a_token_reads_no_records_of_other_tokens(folder):
     imported(target, exported(A), env=first)
     for selection in ((), ("--attr", "writer=a")):
         target.weir("consume", *RECORDS, *selection, env=second, status=FAILED)
-    for token, count in ((first, 1), (second, 0)):
+    for token, count in ((first, 3), (second, 0)):  # a claim, its release, and a list
         own = target.weir("consume", *RECORDS, "--attr", "writer=*", "--output", "json", env=token)
         expect_equal(len(own.lines), count, "records")
     ask(target, "POST", "/events/$weir/imports", "1 1 1 1 ", bearer(hook), status=403)
