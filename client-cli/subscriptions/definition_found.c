@@ -10,11 +10,25 @@
 #include "proto/model/retry_backoff.h"
 
 struct search {
-    const struct cli *cli;
+    const struct cli *cli; // NULL: ask only this node, and say nothing if it cannot answer
     struct weir *weir;
     struct weir_bytes name;
     const struct weir_definition **definition_out;
 };
+
+// Returns 0 or the exit status.
+static int ask_page(const struct search *search, struct weir_bytes after,
+                    const struct weir_result **result_out)
+{
+    const struct weir_request_options here = {.size = sizeof here, .never_moves = true};
+    uint64_t ticket = 0;
+    int err = weir_subscriptions_list(search->weir, after, search->cli ? NULL : &here, &ticket);
+    if (search->cli) {
+        return cli_result(search->cli, search->weir, err, ticket, result_out);
+    }
+    err = err != 0 ? err : weir_wait_result(search->weir, ticket, -1, result_out);
+    return err != 0 || (*result_out)->err != 0 ? STATUS_FAILURE : 0;
+}
 
 // A page of subscriptions behind that name, up to ours. 0 or the exit status; *last_out: where the
 // next page begins, or empty: it is decided.
@@ -24,9 +38,7 @@ static int search_page(const struct search *search, struct weir_bytes after,
     struct weir_bytes name = search->name;
     const struct weir_result *result;
     const struct weir_subscription_row *row;
-    uint64_t ticket = 0;
-    int err = weir_subscriptions_list(search->weir, after, NULL, &ticket);
-    int status = cli_result(search->cli, search->weir, err, ticket, &result);
+    int status = ask_page(search, after, &result);
     buffer_clear(last_out);
     if (status != 0) {
         return status;
@@ -72,6 +84,12 @@ int definition_find(const struct cli *cli, struct weir *weir, const char *name,
     }
     buffer_deinit(&last);
     return status;
+}
+
+const struct weir_definition *definition_peek(struct weir *weir, const char *name)
+{
+    const struct weir_definition *definition;
+    return definition_find(NULL, weir, name, &definition) == 0 ? definition : NULL;
 }
 
 // --- What differs ------------------------------------------------------------------------------

@@ -9,6 +9,9 @@
 int definition_find(const struct cli *cli, struct weir *weir, const char *name,
                     const struct weir_definition **definition_out);
 
+// The same, but returns NULL in silence if the connected node cannot answer now.
+const struct weir_definition *definition_peek(struct weir *weir, const char *name);
+
 // The first option whose value is not what the subscription has; NULL: none. Where it starts was
 // decided when it was created, and options that were not given ask for nothing.
 const char *definition_difference(const struct weir_definition *asked,

@@ -69,20 +69,13 @@ static int refuse_other_events(const struct group_member *member,
     return STATUS_FAILURE;
 }
 
-static int check_filter(const struct group_member *member)
-{
-    const struct weir_definition *actual = NULL;
-    int status =
-        member->filter ? definition_find(member->cli, member->weir, member->name, &actual) : 0;
-    return status != 0 ? status : refuse_other_events(member, actual);
-}
-
 int group_member_attach(struct group_member *member, const struct weir_attach_options *options)
 {
     assert(member->places_count < GROUP_MEMBER_PLACES_MAX);
     if (options->definition && definition_has_filter(options->definition)) {
         member->filter = options->definition;
-        int status = check_filter(member);
+        // If this node is not ready, the attachment waits, and is checked afterwards.
+        int status = refuse_other_events(member, definition_peek(member->weir, member->name));
         if (status != 0) {
             return status;
         }
