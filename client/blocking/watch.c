@@ -185,8 +185,12 @@ static bool may_move(struct standing *standing, const struct version_vector *hel
     return core_has_begun(standing->core, standing->core_id, &end) && !is_inside_produce;
 }
 
-static bool may_all_move(struct weir *weir, const struct version_vector *held)
+// A node that is only not ready may still reach the coordinator, which would give the running jobs
+// to other workers. So a worker leaves such a node only while it has no job.
+static bool may_all_move(struct weir *weir, struct reach own)
 {
+    static const struct version_vector nothing = {0};
+    const struct version_vector *held = own.reached > 0 ? &weir->watch->better.held : &nothing;
     if (weir->standings_count > 0 && !only_follows(weir)) {
         return false;
     }
@@ -268,8 +272,7 @@ bool watch_turn(struct weir *weir)
     }
     weir->watch_at = watch->ask_at;
     bool is_wanted = watch->is_awaited || weir->standings_count > 0;
-    if (is_wanted && watch->better.rank > rank_of(reach) &&
-        may_all_move(weir, &watch->better.held)) {
+    if (is_wanted && watch->better.rank > rank_of(reach) && may_all_move(weir, reach)) {
         move(weir, watch);
         return true;
     }

@@ -4,13 +4,15 @@
 import os
 import pathlib
 import shutil
+import signal
 
 from archives import data_of, events_of, keys
 from backups import verified
-from cluster import Cluster
+from cluster import Cluster, secret_env
 from connectors import Connector, sqlite_rows
 from http_requests import ask
 from link_tools import arguments, start
+from released import Programs
 from small_disk import RESERVE_BYTES, small_disk
 from webhook_server import Webhook
 from weir_test import expect, expect_equal, main, slow_test, test, wait_until
@@ -149,6 +151,51 @@ def a_running_job_runs_once(folder):
         wait_until(lambda: shown()["lag_events"] == 0, "all jobs are done", SECONDS)
         expect_equal(worker.stdout.lines(), ["shared", "local", "majority"], "the runs")
         expect_equal(first.events("-n", "/$weir/parked/jobs"), [], "parked jobs")
+
+
+@test
+def a_worker_leaves_a_stopping_node_only_between_jobs(folder):
+    """The job outlasts two of the worker's questions to its node."""
+    script = 'read -r job; echo "$job"; sleep 7'
+    with Cluster(folder, 3, "--stop-delay", "60s") as cluster:
+        busy = work(cluster, script, "--concurrency", "2")
+        cluster[2].produce("/a", "job")
+        wait_all({"the worker": busy.stdout.lines}, "job")
+        idle = cluster[2].weir_start("exec", "--subscription", "jobs", "--", "cat")
+        cluster[1].process.signal(signal.SIGTERM)
+        busy.stderr.wait_line("connected again", SECONDS)
+        show = ("subscriptions", "show", "jobs", "-o", "json")
+        wait_until(lambda: cluster[2].weir(*show).json_lines()[0]["lag_events"] == 0,
+                   "the job is done", SECONDS)  # fmt: skip
+        expect_equal((busy.stdout.lines(), idle.stdout.text()), (["job"], ""), "the runs")
+
+
+@test
+def followers_without_a_token_stays_at_the_local_socket(folder):
+    with Cluster(folder, 3, env=secret_env(folder)) as cluster:
+        cluster[1].weir("subscriptions", "create", "jobs", "-n", "/a")
+        cluster[1].weir("access", "on")
+        cut_off_first(cluster)
+        wait_until(lambda: is_cut_off(cluster[1]), "the node is cut off", SECONDS)
+        for number in 2, 3:  # as if they were on other machines
+            os.unlink(os.path.join(cluster[number].data, "socket"))
+        ended = cluster[1].weir(*hosts(cluster), "followers", "--check")
+        expect("reaches only 1 of 3 members" in ended.stderr, "no warning", ended)
+
+
+@slow_test
+def a_projection_leaves_a_released_node_too(folder):
+    with Cluster(folder, 3, start=False) as cluster:
+        for node in cluster.nodes.values():
+            node.program = Programs("a123281b").server
+        cluster.start()
+        project, rows = projection(folder)
+        Connector(cluster[1], *project, *hosts(cluster))
+        cluster[1].produce("/a", "before")
+        wait_all({"the projection": rows}, "before")
+        cut_off_first(cluster)
+        cluster[2].produce("/a", "majority")
+        wait_all({"the projection": rows}, "before", "majority")
 
 
 @test
