@@ -84,38 +84,34 @@ static int check_list(const struct follower_list *list)
     return STATUS_OK;
 }
 
-// A node that is cut off judges the followers by old events. Without a token, the node's socket is
-// used if it is on this machine, so the node must be chosen first. Returns the exit status.
+// A node that is cut off judges the followers by old events. A client at the node's socket stays
+// there, because it has no token for the other nodes. Returns the exit status.
 static int open_best_node(const struct cli *cli, struct weir **weir_out)
 {
-    bool has_token = connection_options_has_token(&cli->connection);
     struct weir *weir;
-    int status = has_token ? administrator_open_at(cli, NULL, false, &weir)
-                           : cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
+    int status = administrator_open_at(cli, NULL, false, &weir);
     if (status != 0) {
         return status;
     }
-    struct weir_reason why;
     int outcome = weir_wait_best_node(weir, -1);
     if (outcome != 0) {
         status = outcome == WEIR_WOKEN ? cli_status_of_signal(cli) : cli_failed(weir, outcome);
-    } else if (weir_is_cut_off(weir, &why)) {
+        weir_free(weir);
+        return status;
+    }
+    struct weir_reason why;
+    if (weir_is_cut_off(weir, &why)) {
         cli_say("the list may be outdated: %s. See `weir cluster status'", why.text);
     }
-    if (status == 0 && has_token) {
-        *weir_out = weir;
-        return 0;
-    }
-    status = status != 0 ? status : administrator_open_at(cli, weir_address(weir), false, weir_out);
-    weir_free(weir);
-    return status;
+    *weir_out = weir;
+    return 0;
 }
 
 static int run_followers(struct cli *cli, int argc, char **argv)
 {
     struct options options = {0};
     command_parse(&command_followers, cli, argc, argv, &options);
-    struct weir *weir;
+    struct weir *weir = NULL;
     int status = open_best_node(cli, &weir);
     if (status != 0) {
         return status;
