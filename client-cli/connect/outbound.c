@@ -694,6 +694,9 @@ static enum run_outcome recheck_position(struct outbound *out, const char *curso
 {
     struct reading *reading = &out->reading;
     enum run_outcome outcome = confirm_position(out);
+    if (outcome == RUN_OK && is_projection(out) && !out->goal) {
+        outcome = run_check_barrier(out->run); // reading a position in weir includes this
+    }
     warn_if_cut_off(out);
     if (outcome == RUN_OK) {
         outcome = run_advance(out->run, reading->needs_bookmark ? cursor : NULL);

@@ -135,6 +135,25 @@ enum run_outcome run_check_node(struct connect_run *run, int result)
     }
 }
 
+// Nodes up to version 1.1.0 and large minorities do not say that they are cut off, but refuse a
+// barrier. Other refusals say nothing about the peers: the cluster may be too old for barriers.
+enum run_outcome run_check_barrier(struct connect_run *run)
+{
+    const struct weir_request_options options = {.size = sizeof options, .never_moves = true};
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    if (weir_is_cut_off(run->node.weir, NULL)) {
+        return RUN_OK;
+    }
+    int err = weir_barrier(run->node.weir, &options, &ticket);
+    if (link_end_result(&run->node, err, ticket, &result) != ERR_BUSY ||
+        weir_is_cut_off(run->node.weir, NULL)) {
+        return RUN_OK;
+    }
+    return run_fail(run, RUN_OUTAGE, "the node may lack events of other members: %s",
+                    run->node.failure);
+}
+
 static void report_failure(struct connect_run *run)
 {
     struct run_trouble *trouble = &run->state->trouble;

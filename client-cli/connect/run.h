@@ -71,6 +71,9 @@ int run_close(struct connect_run *run);
 // Turns the result of a link_end function on `node` into an outcome.
 enum run_outcome run_check_node(struct connect_run *run, int result) MUST_CHECK;
 
+// RUN_OUTAGE if the node seems to be cut off although it does not say so.
+enum run_outcome run_check_barrier(struct connect_run *run);
+
 // Creates the bookmark at the cursor or moves it there, also backwards, and starts the reports.
 // Replaces this owner's bookmark if its patterns differ. RUN_STOP: it has another owner. Call it in
 // each attempt, before subscribing. The patterns are copied.
