@@ -1,6 +1,9 @@
 // The positions are read when somebody asks, so copying pays nothing for them, and a removed
 // position takes its link out of the list. A table is used again for a multiple of the time that
 // its read took. Any holder of a link's token can write a position, so all its members are checked.
+//
+// Without an index the read scans the whole log, and it can fail at damage. That must not hide the
+// other followers, so one row stands for all links until a read has succeeded.
 
 #include "server/durable/incoming_links.h"
 
@@ -9,6 +12,7 @@
 #include <stdlib.h>
 
 #include "proto/base/bookmark_name.h"
+#include "proto/model/follower_names.h"
 #include "proto/text/json_members.h"
 #include "proto/text/parse.h"
 #include "server/durable/groups_state.h"
@@ -16,10 +20,14 @@
 enum {
     TABLE_MAX = 16384,
     STEP_BYTES = 64 * 1024, // parsed in one turn of the loop
+    CHEAP_STEPS_MAX = 4,
     PAUSE_FACTOR = 50,
+    PAUSE_FACTOR_MIN = 4, // for a read that is so slow that the interval of reports is no limit
     WAIT_MS = 5000,
     HEARTBEATS_MISSED = 3,
 };
+
+#define ALL_LINKS_NAME LINK_BOOKMARK_PREFIX "*" INCOMING_SUFFIX
 
 #define TEXT_INVALID                                                                               \
     "its newest event in " LINK_FOLDER " is not a position: reset the link, or remove that "       \
@@ -33,6 +41,7 @@ struct incoming_read {
     struct read read;
     struct buffer table;
     uint32_t omitted_count;
+    uint64_t steps;
     struct instant begun;
     bool may_lack_events;
 };
@@ -187,6 +196,18 @@ static int add_positions(struct incoming_read *reading, const struct block *bloc
 
 // --- Reading -----------------------------------------------------------------------------------
 
+// Returns false if only a successful read can answer the call, or if there is no memory.
+static bool stand_in_for_links(struct incoming_links *links, const struct request *request)
+{
+    const struct incoming_link all = {.name = ALL_LINKS_NAME};
+    assert(links->read_ms == 0);
+    if (!request_lists_followers(request) &&
+        !bytes_equal(request->subscriptions.name, incoming_link_name(&all))) {
+        return false;
+    }
+    return links->table.length > 0 || buffer_append(&links->table, bytes_of(&all, sizeof all)) == 0;
+}
+
 static void answer_calls(struct groups *groups)
 {
     struct incoming_links *links = &groups->incoming;
@@ -197,7 +218,7 @@ static void answer_calls(struct groups *groups)
         list_remove(node);
         if (groups->is_over) {
             call_set_error(call, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
-        } else if (links->read_ms == 0) {
+        } else if (links->read_ms == 0 && !stand_in_for_links(links, &call->request)) {
             call_set_error(call, WIRE_BUSY, TEXT_UNREAD);
         }
         links->ready(call);
@@ -227,11 +248,23 @@ static void take_table(struct incoming_read *reading)
     links->omitted_count = reading->omitted_count;
     links->read_ms = followers_wall_ms(groups, reading->begun);
     links->may_lack_events = reading->may_lack_events;
+}
 
+// Returns when the next read may begin, also if this one has failed.
+static struct instant end_of_pause(const struct incoming_read *reading)
+{
+    const struct groups *groups = reading->groups;
     const struct instant now = groups->service->now;
-    const struct duration pause = {(now.ns - reading->begun.ns) * PAUSE_FACTOR};
-    const struct duration longest = duration_ms(followers_interval_ms(groups));
-    links->valid_until = instant_add(now, pause.ns < longest.ns ? pause : longest);
+    const int64_t took_ns = now.ns - reading->begun.ns;
+    if (groups->incoming.table.length == 0 && reading->steps <= CHEAP_STEPS_MAX) {
+        return now; // an empty table would hide a link that has just begun
+    }
+    int64_t pause_ns = duration_ms(followers_interval_ms(groups)).ns;
+    pause_ns = pause_ns < took_ns * PAUSE_FACTOR ? pause_ns : took_ns * PAUSE_FACTOR;
+    if (reading->steps > CHEAP_STEPS_MAX && pause_ns < took_ns * PAUSE_FACTOR_MIN) {
+        pause_ns = took_ns * PAUSE_FACTOR_MIN;
+    }
+    return instant_add(now, (struct duration){pause_ns});
 }
 
 void groups_incoming_read(struct read *read)
@@ -239,6 +272,7 @@ void groups_incoming_read(struct read *read)
     struct incoming_read *reading = container_of(read, struct incoming_read, read);
     struct groups *groups = reading->groups;
     int err = groups->is_over ? ERR_CLOSED : read->result;
+    reading->steps++;
     if (err == 0 && read->block) {
         err = add_positions(reading, read->block);
     }
@@ -251,6 +285,7 @@ void groups_incoming_read(struct read *read)
     if (err == 0) {
         take_table(reading);
     }
+    groups->incoming.valid_until = end_of_pause(reading);
     reading_free(reading);
     groups->incoming.reading = NULL;
     answer_calls(groups);
@@ -263,9 +298,7 @@ void incoming_links_refresh(struct groups *groups)
     struct service *service = groups->service;
     struct incoming_links *links = &groups->incoming;
     const struct filter_entry entry = {.text = bytes_of_text(LINK_FOLDER "/*")};
-    // An empty table is cheap, and must not hide a link that has just begun.
-    bool is_valid = links->table.length > 0 && !instant_reached(links->valid_until, service->now);
-    if (links->reading || is_valid || groups->is_over) {
+    if (links->reading || !instant_reached(links->valid_until, service->now) || groups->is_over) {
         return;
     }
     struct incoming_read *reading = calloc(1, sizeof *reading);
@@ -326,15 +359,15 @@ void incoming_links_deinit(struct incoming_links *links)
 // --- Judging -----------------------------------------------------------------------------------
 
 // A link needs time to find a node that has just started, and a node that lacks events may lack
-// newer positions.
+// newer positions. So may an old table.
 static enum follower_phase phase_of(const struct groups *groups, const struct incoming_link *link)
 {
     const struct incoming_links *links = &groups->incoming;
     uint64_t timeout_ms = FOLLOWER_LINK_TIMEOUTS * (uint64_t)followers_timeout_ms(groups);
     uint64_t heartbeats_ms = HEARTBEATS_MISSED * link->heartbeat_ms;
-    uint64_t age_ms = links->read_ms > link->written_ms ? links->read_ms - link->written_ms : 0;
-    if (age_ms <= timeout_ms || age_ms <= heartbeats_ms) {
-        return FOLLOWER_RUNNING;
+    uint64_t due_ms = link->written_ms + (timeout_ms > heartbeats_ms ? timeout_ms : heartbeats_ms);
+    if (links->read_ms <= due_ms) {
+        return service_wall_ms(groups->service) <= due_ms ? FOLLOWER_RUNNING : FOLLOWER_UNHEARD;
     }
     bool is_new = links->read_ms < followers_wall_ms(groups, groups->started_at) + timeout_ms;
     return is_new || links->may_lack_events ? FOLLOWER_UNHEARD : FOLLOWER_SILENT;
@@ -356,6 +389,12 @@ struct follower_row incoming_link_describe(const struct groups *groups,
         .report_every_ms =
             link->heartbeat_ms < UINT32_MAX ? (uint32_t)link->heartbeat_ms : UINT32_MAX,
     };
+    if (groups->incoming.read_ms == 0) {
+        follower_row_judge(&row, FOLLOWER_UNHEARD, (struct bytes){0}, false);
+        row.reason = bytes_of_text(TEXT_UNREAD);
+        row.heard_ago_ms = FOLLOWER_UNKNOWN;
+        return row;
+    }
     const struct follower_failures failures = {
         .count = link->remark == INCOMING_SKIPPING ? link->skipped_in_row : 0,
         .first_ms = link->written_ms > link->skipping_ms ? link->written_ms - link->skipping_ms : 0,

@@ -3,10 +3,11 @@
 
 import json
 import os
+import shutil
 import time
 from typing import Any
 
-from cluster import Cluster, secret_env
+from cluster import Cluster, damage_tables, secret_env
 from http_requests import ask, post
 from metrics import scrape, wait_for
 from released import Programs
@@ -382,6 +383,24 @@ def incoming_links_are_judged_by_their_newest_positions(folder: str) -> None:
     expect_row(rows(server)["link.dead.in"], state="unknown", stalled=False)
     server.weir("rm", "--namespace", "/.links/dead", "--yes")
     wait_until(lambda: "link.dead.in" not in rows(server), "the end of the link", 30)
+
+
+@test
+def unreadable_positions_hide_no_other_follower(folder: str) -> None:
+    server = Server(folder)
+    server.produce_lines("/old", [os.urandom(200).hex() for _ in range(3000)])
+    put_position(server, "a")
+    create(server, "mail", **{"from": "end"})
+    server.restart()
+    server.stop()
+    damage_tables(os.path.join(server.data, "log"))
+    shutil.rmtree(os.path.join(server.data, "index"))  # so the positions are sought in the log
+    server.start()
+    listed = {row["name"]: row for row in server.weir("followers", "-o", "json").json_lines()}
+    expect_equal(sorted(listed), ["link.*.in", "mail"])
+    expect_row(listed["link.*.in"], kind="incoming", state="unknown", heard_ago_ms=None)
+    expect("/.links" in listed["link.*.in"]["reason"], "no reason", listed)
+    expect_equal(sorted(rows(server)), sorted(listed))
 
 
 @test
