@@ -162,6 +162,7 @@ cli_library = static_library(
     'subscriptions/generation.c',
     'subscriptions/group_consumer.c',
     'subscriptions/group_member.c',
+  'subscriptions/own_filter.c',
     'subscriptions/job.c',
     'subscriptions/program.c',
     'subscriptions/replay.c',

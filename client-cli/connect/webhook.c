@@ -189,6 +189,10 @@ static void make_room(struct webhook *webhook, uint64_t place)
 
 static void on_event(struct webhook *webhook, uint64_t place, const struct weir_event *event)
 {
+    if (!group_member_accepts(&webhook->member, place, event)) {
+        begin_ending(webhook, STATUS_FAILURE);
+        return;
+    }
     if (link_folder_has(event->name.data, event->name.length)) {
         tell_group(webhook, (struct acknowledgement){ACK_ONE, place, event->id});
         return;

@@ -5,9 +5,9 @@
 
 #include <string.h>
 
-#include "proto/base/bytes.h"
-#include "proto/model/glob.h"
 #include "proto/model/retry_backoff.h"
+
+#include "proto/base/bytes.h"
 
 struct search {
     const struct cli *cli; // NULL: ask only this node, and say nothing if it cannot answer
@@ -181,71 +181,6 @@ const char *definition_difference(const struct weir_definition *asked,
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         if (numbers[i].asked != 0 && numbers[i].asked != numbers[i].actual) {
             return numbers[i].option;
-        }
-    }
-    return NULL;
-}
-
-// --- Whether it has other events ---------------------------------------------------------------
-
-static size_t count_entries(const struct weir_definition *definition)
-{
-    return definition->patterns_count + definition->names_count;
-}
-
-// Compiles the pattern or name with this index. Returns NULL without memory.
-static struct glob *compile_entry(const struct weir_definition *definition, size_t index)
-{
-    struct glob *glob = NULL;
-    struct reason reason;
-    int err =
-        index < definition->patterns_count
-            ? glob_compile(bytes_of_text(definition->patterns[index]), &glob, &reason)
-            : glob_of_name(bytes_of_text(definition->names[index - definition->patterns_count]),
-                           &glob, &reason);
-    return err == 0 ? glob : NULL;
-}
-
-// `inner` is NULL for all namespaces.
-static bool covers_glob(const struct weir_definition *asked, const struct glob *inner)
-{
-    bool covers = false;
-    for (size_t i = 0; i < count_entries(asked) && !covers; i++) {
-        struct glob *outer = compile_entry(asked, i);
-        covers = outer && (inner ? glob_covers(outer, inner) : glob_is_everything(outer));
-        glob_free(outer);
-    }
-    return covers;
-}
-
-static bool covers_namespaces(const struct weir_definition *asked,
-                              const struct weir_definition *actual)
-{
-    bool covers = count_entries(actual) > 0 || covers_glob(asked, NULL);
-    for (size_t i = 0; i < count_entries(actual) && covers; i++) {
-        if (i >= actual->patterns_count || !has_pattern(asked, actual->patterns[i])) {
-            struct glob *inner = compile_entry(actual, i);
-            covers = inner && covers_glob(asked, inner);
-            glob_free(inner);
-        }
-    }
-    return covers;
-}
-
-bool definition_has_filter(const struct weir_definition *definition)
-{
-    return count_entries(definition) > 0 || definition->attributes_count > 0;
-}
-
-const char *definition_exceeded_filter(const struct weir_definition *asked,
-                                       const struct weir_definition *actual)
-{
-    if (count_entries(asked) > 0 && !covers_namespaces(asked, actual)) {
-        return "--namespace";
-    }
-    for (size_t i = 0; i < asked->attributes_count; i++) {
-        if (!has_attribute(actual, &asked->attributes[i])) {
-            return "--attr";
         }
     }
     return NULL;

@@ -16,11 +16,3 @@ const struct weir_definition *definition_peek(struct weir *weir, const char *nam
 // decided when it was created, and options that were not given ask for nothing.
 const char *definition_difference(const struct weir_definition *asked,
                                   const struct weir_definition *actual);
-
-// Whether it selects events by namespace or attribute.
-bool definition_has_filter(const struct weir_definition *definition);
-
-// Returns the option of `asked` that may not match every event of the subscription, or NULL.
-// --not-before does not count, because a relative time differs in each run.
-const char *definition_exceeded_filter(const struct weir_definition *asked,
-                                       const struct weir_definition *actual);

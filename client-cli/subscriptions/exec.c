@@ -278,6 +278,10 @@ static void on_event(struct exec *exec, uint64_t place, const struct weir_event 
         group_member_unread(&exec->member, place, event->id);
         return; // goes to others
     }
+    if (!group_member_accepts(&exec->member, place, event)) {
+        finish(exec, STATUS_FAILURE);
+        return;
+    }
     struct job *there = find_job(exec, event->id);
     if (there) {
         on_event_again(exec, there, place);

@@ -30,7 +30,6 @@ static void take(struct generation *generation, const char *name, const struct w
             .retry_delay_ms = row->definition->retry_delay_ms,
         };
         generation->has_tuning = true;
-        generation->definition = row->definition;
     }
 }
 
@@ -44,7 +43,6 @@ void generation_notice(struct generation *generation, struct weir *weir, const c
                        const struct weir_notice *notice)
 {
     generation->has_tuning = false;
-    generation->definition = NULL;
     if (notice->kind == WEIR_NOTICE_ATTACHED) {
         note(generation, name, notice->attached->generation);
     } else if (notice->kind == WEIR_NOTICE_MARK && notice->mark->kind == WEIR_MARK_MOVED) {

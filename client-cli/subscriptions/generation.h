@@ -5,10 +5,9 @@
 #include "client/weir.h"
 
 struct generation {
-    struct weir_id id; // of the subscription that it is attached to; zeros: not yet
-    uint64_t ticket;   // of the question which one holds now; 0: none is open
-    bool is_due;       // it is to be asked
-    const struct weir_definition *definition; // of the last notice, and valid as long; or NULL
+    struct weir_id id;             // of the subscription that it is attached to; zeros: not yet
+    uint64_t ticket;               // of the question which one holds now; 0: none is open
+    bool is_due;                   // it is to be asked
     bool has_tuning;               // the last notice was an answer, and has filled `tuning`
     struct weir_definition tuning; // only the attempts, the ack wait and the retry delay
 };

@@ -240,6 +240,10 @@ static int print(struct group_consumer *consumer, const struct weir_event *event
         group_member_unread(&consumer->member, 0, event->id);
         return 0; // goes to others
     }
+    if (!group_member_accepts(&consumer->member, 0, event)) {
+        int outcome = flush(consumer, status_out);
+        return outcome != 0 ? outcome : done(status_out, STATUS_FAILURE);
+    }
     int err = print_event(&consumer->output, options->format, event);
     if (err == 0 && options->is_manual) {
         err = open_add(consumer, event->id);

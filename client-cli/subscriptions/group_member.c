@@ -53,29 +53,55 @@ int group_member_open(struct group_member *member, const struct cli *cli, int si
     return cli_open_with(&woken, &client, &member->weir);
 }
 
-// The consumer would acknowledge the jobs of other workers. Returns 0 or the exit status.
-static int refuse_other_events(const struct group_member *member,
-                               const struct weir_definition *actual)
+static void say_other_events(const struct group_member *member, const char *verb,
+                             const char *option)
 {
-    const char *option = member->filter && actual && !member->is_leaving
-                             ? definition_exceeded_filter(member->filter, actual)
-                             : NULL;
-    if (!option) {
+    cli_say("subscription \"%s\" already exists, and %s events outside this %s: choose "
+            "another name, or use the filter that `weir subscriptions show %s' shows",
+            member->name, verb, option, member->name);
+}
+
+// A refusal before the attach costs no job an attempt. Returns 0 or the exit status.
+static int take_filter(struct group_member *member, const struct weir_definition *asked)
+{
+    struct reason reason = {0};
+    int err = own_filter_init(&member->filter, asked, &reason);
+    if (err) {
+        cli_say("%s", reason.text[0] != '\0' ? reason.text : err_text(err));
+        return cli_status(err);
+    }
+    if (own_filter_is_empty(&member->filter)) {
         return 0;
     }
-    cli_say("subscription \"%s\" already exists, and may have events outside this %s: choose "
-            "another name, or use the filter that `weir subscriptions show %s' shows",
-            member->name, option, member->name);
-    return STATUS_FAILURE;
+    // If this node is not ready, the attachment waits, and only its events are checked.
+    const struct weir_definition *actual = definition_peek(member->weir, member->name);
+    const char *option = actual ? own_filter_check_subscription(&member->filter, actual) : NULL;
+    if (option) {
+        say_other_events(member, "may have", option);
+    }
+    return option ? STATUS_FAILURE : 0;
+}
+
+bool group_member_accepts(struct group_member *member, uint64_t place,
+                          const struct weir_event *event)
+{
+    const char *option = own_filter_check_event(&member->filter, event);
+    if (!option) {
+        return true;
+    }
+    if (!member->has_met_other_event) {
+        say_other_events(member, "has", option);
+    }
+    member->has_met_other_event = true;
+    group_member_unread(member, place, event->id);
+    return false;
 }
 
 int group_member_attach(struct group_member *member, const struct weir_attach_options *options)
 {
     assert(member->places_count < GROUP_MEMBER_PLACES_MAX);
-    if (options->definition && definition_has_filter(options->definition)) {
-        member->filter = options->definition;
-        // If this node is not ready, the attachment waits, and is checked afterwards.
-        int status = refuse_other_events(member, definition_peek(member->weir, member->name));
+    if (options->definition && own_filter_is_empty(&member->filter)) {
+        int status = take_filter(member, options->definition);
         if (status != 0) {
             return status;
         }
@@ -92,11 +118,16 @@ void group_member_close(struct group_member *member)
 {
     weir_free(member->weir);
     wakes_close(&member->wakes);
+    own_filter_deinit(&member->filter);
 }
 
-static void say_difference(const struct group_member *member, const struct weir_definition *actual)
+static void compare(const struct group_member *member)
 {
-    const char *option = member->asked ? definition_difference(member->asked, actual) : NULL;
+    const struct weir_definition *actual;
+    if (definition_find(member->cli, member->weir, member->name, &actual) != 0 || !actual) {
+        return;
+    }
+    const char *option = definition_difference(member->asked, actual);
     if (option) {
         cli_say("subscription \"%s\" already exists with a different %s, which is kept; "
                 "`weir subscriptions show %s' shows it",
@@ -104,37 +135,22 @@ static void say_difference(const struct group_member *member, const struct weir_
     }
 }
 
-// Another client may have created or replaced the subscription since the last check. Returns 0 or
-// the exit status.
-static int compare(const struct group_member *member, bool is_first)
-{
-    const struct weir_definition nothing = {0};
-    const struct weir_definition *actual;
-    bool has_options = is_first && member->asked && definition_difference(member->asked, &nothing);
-    if ((!has_options && !member->filter) || member->is_leaving ||
-        definition_find(member->cli, member->weir, member->name, &actual) != 0 || !actual) {
-        return 0;
-    }
-    int status = refuse_other_events(member, actual);
-    if (status == 0 && is_first) {
-        say_difference(member, actual);
-    }
-    return status;
-}
-
+// It was there. Whether it is what was asked for is worth a question only if something was.
 static void on_joined(struct group_member *member)
 {
+    const struct weir_definition nothing = {0};
     if (member->asked && member->asked->start == WEIR_START_NUMBER) {
         cli_remark(member->cli,
                    "--from-number is ignored: subscription \"%s\" already exists and keeps its "
                    "position; `weir subscriptions reset' moves it",
                    member->name);
     }
+    if (member->asked && definition_difference(member->asked, &nothing)) {
+        compare(member);
+    }
 }
 
-// Returns 0 or the exit status.
-static int on_attached(struct group_member *member, const struct weir_attached *attached,
-                       bool is_new_generation)
+static void on_attached(struct group_member *member, const struct weir_attached *attached)
 {
     const struct cli *cli = member->cli;
     bool is_first = !member->is_attached;
@@ -158,7 +174,6 @@ static int on_attached(struct group_member *member, const struct weir_attached *
     }
     member->is_attached = true;
     member->is_lost = false;
-    return is_new_generation && !(is_first && attached->is_created) ? compare(member, is_first) : 0;
 }
 
 static void on_disconnected(struct group_member *member, const struct weir_connection *connection)
@@ -273,26 +288,14 @@ static void on_acked(struct group_member *member, const struct weir_acked *acked
     }
 }
 
-static bool ends_with(int status, int *status_out)
-{
-    if (status != 0) {
-        *status_out = status;
-    }
-    return status != 0;
-}
-
 bool group_member_notice(struct group_member *member, const struct weir_notice *notice,
                          int *status_out)
 {
-    const struct weir_id known = member->generation.id;
     generation_notice(&member->generation, member->weir, member->name, notice);
-    bool is_new_generation = weir_id_compare(known, member->generation.id) != 0;
     switch (notice->kind) {
     case WEIR_NOTICE_ATTACHED:
-        return ends_with(on_attached(member, notice->attached, is_new_generation), status_out);
-    case WEIR_NOTICE_RESULT:
-        return is_new_generation &&
-               ends_with(refuse_other_events(member, member->generation.definition), status_out);
+        on_attached(member, notice->attached);
+        return false;
     case WEIR_NOTICE_DISCONNECTED:
         on_disconnected(member, notice->connection);
         return false;
@@ -317,6 +320,7 @@ bool group_member_notice(struct group_member *member, const struct weir_notice *
     case WEIR_NOTICE_PRODUCED:
     case WEIR_NOTICE_SUBSCRIBED:
     case WEIR_NOTICE_CONNECTED:
+    case WEIR_NOTICE_RESULT:
         break;
     }
     return false;

@@ -7,6 +7,7 @@
 #include "client-cli/common/losses.h"
 #include "client-cli/common/wakes.h"
 #include "client-cli/subscriptions/generation.h"
+#include "client-cli/subscriptions/own_filter.h"
 #include "client/weir.h"
 
 enum { GROUP_MEMBER_PLACES_MAX = 1024 };
@@ -19,11 +20,12 @@ struct group_member {
     const char *name;
     struct generation generation;
     struct wakes wakes;
-    const struct weir_definition *asked;  // what the options say, where that is worth a remark if
-                                          // the subscription differs from it; NULL: nothing
-    const struct weir_definition *filter; // of the first place; NULL: it takes any events
-    bool is_lost;                         // the connection, and that was said
-    struct losses losses;                 // since then
+    const struct weir_definition *asked; // what the options say, where that is worth a remark if
+                                         // the subscription differs from it; NULL: nothing
+    bool is_lost;                        // the connection, and that was said
+    struct losses losses;                // since then
+    struct own_filter filter;
+    bool has_met_other_event; // one outside that filter
     bool is_attached;
     int signal_fd;
     struct weir_attach_options attach; // of the first place
@@ -47,10 +49,15 @@ enum { GROUP_MEMBER_SIGNAL = 0 };
 int group_member_open(struct group_member *member, const struct cli *cli, int signal_fd,
                       bool reconnects, const struct weir_attach_options *options);
 // Takes a place; more of them once the first is attached. 0 or the exit status, after saying why.
-// A subscription with events outside the definition's filter is refused, now or when it is
-// replaced, so the definition must stay valid.
+// A subscription that can have events outside the definition's filter is refused. The definition's
+// attributes must stay valid.
 int group_member_attach(struct group_member *member, const struct weir_attach_options *options);
 void group_member_close(struct group_member *member);
+
+// Call it for each event. If the event is outside the consumer's filter, it gives the event back,
+// says why and returns false. The consumer must then end with STATUS_FAILURE.
+bool group_member_accepts(struct group_member *member, uint64_t place,
+                          const struct weir_event *event);
 
 // Says what a notice that is no event tells. True: it is over, with the exit status.
 bool group_member_notice(struct group_member *member, const struct weir_notice *notice,

@@ -256,7 +256,9 @@ static int turn(struct replay *replay, int *status_out)
     }
     backlog_notice(&replay->backlog, notice);
     if (notice->kind == WEIR_NOTICE_EVENT) {
-        return put_back(replay, notice->event, status_out);
+        return group_member_accepts(&replay->member, 0, notice->event)
+                   ? put_back(replay, notice->event, status_out)
+                   : done(status_out, STATUS_FAILURE);
     }
     return group_member_notice(&replay->member, notice, status_out) ? STEP_DONE : 0;
 }

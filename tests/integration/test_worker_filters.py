@@ -33,6 +33,38 @@ def a_consumer_gets_no_events_outside_its_own_filter(folder: str) -> None:
 
 
 @test
+def a_wider_filter_only_gets_a_warning(folder: str) -> None:
+    server = Server(folder)
+    server.produce("/mail/ann", "mail")
+    server.produce("/a/b/1", "one")
+    for name, pattern, options, jobs in (
+        ("mail", "/mail/a*", ("-n", "/mail/*"), ["mail"]),
+        ("ones", "/a/*/1", ("-n", "/a/*/*"), ["one"]),
+        ("class", "/[ab]/?/1", ("-n", "/a/**", "-n", "/b/**"), ["one"]),
+        ("braces", "/a/{x,y}", ("-n", "/a/x", "-n", "/a/y"), []),
+    ):
+        server.weir("subscriptions", "create", name, "-n", pattern)
+        words = ("consume", "--subscription", name, "--stop-when-empty", "--output", "raw")
+        said = server.weir(*words, *options)
+        expect_equal(said.lines, jobs, name)
+        expect("different --namespace" in said.stderr, "the warning", said)
+
+
+@test
+def a_consumer_stops_at_the_first_event_outside_its_filter(folder: str) -> None:
+    server = Server(folder)
+    for name in "a", "b", "a":
+        server.produce(f"/mail/{name}", name)
+    for name, *command in ("consume", "--output", "raw"), ("exec", "--", "xargs", "echo"):
+        server.weir("subscriptions", "create", name, "-n", "/mail/[ab]", "--attempts", "1")
+        said = server.weir(name, "--subscription", name, "-n", "/mail/a", *command, status=1)
+        expect("has events outside this --namespace" in said.stderr, "the refusal", said)
+        words = ("consume", "--subscription", name, "--stop-when-empty", "--output", "raw")
+        rest = server.weir(*words)
+        expect_equal((said.lines, rest.lines), (["a"], ["b", "a"]), name)
+
+
+@test
 def a_worker_stops_if_its_subscription_was_replaced_by_a_wider_one(folder: str) -> None:
     server = Server(folder)
     worker = server.weir_start("exec", "--subscription", "s", "-n", "/images/**", "cat")

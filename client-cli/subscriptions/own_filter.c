@@ -1,0 +1,161 @@
+// It is hard to prove that some patterns cover another one, but a single name proves the opposite.
+// So a subscription is judged by a few examples of its names. --not-before does not count, because
+// a relative time differs in each run.
+
+#include "client-cli/subscriptions/own_filter.h"
+
+#include <string.h>
+
+#include "client-cli/common/views.h"
+#include "proto/model/namespace.h"
+
+static const char OPTION_NAMESPACE[] = "--namespace";
+static const char OPTION_ATTRIBUTE[] = "--attr";
+
+int own_filter_init(struct own_filter *filter, const struct weir_definition *definition,
+                    struct reason *reason)
+{
+    *filter = (struct own_filter){0};
+    const size_t patterns_count = definition->patterns_count;
+    const size_t count = patterns_count + definition->names_count;
+    if (count > PATTERNS_MAX || definition->attributes_count > ATTRIBUTE_MATCHES_MAX) {
+        return reason_set(reason, ERR_LIMIT, "use at most %d patterns and %d attributes",
+                          PATTERNS_MAX, ATTRIBUTE_MATCHES_MAX);
+    }
+    for (size_t i = 0; i < count; i++) {
+        struct glob **glob = &filter->globs[i];
+        int err =
+            i < patterns_count
+                ? glob_compile(bytes_of_text(definition->patterns[i]), glob, reason)
+                : glob_of_name(bytes_of_text(definition->names[i - patterns_count]), glob, reason);
+        if (err) {
+            return err;
+        }
+        filter->globs_count++;
+    }
+    for (size_t i = 0; i < definition->attributes_count; i++) {
+        const struct weir_attribute *attribute = &definition->attributes[i];
+        filter->matches[filter->matches_count++] =
+            (struct attribute_match){bytes_from(attribute->key), bytes_from(attribute->value)};
+    }
+    return 0;
+}
+
+void own_filter_deinit(struct own_filter *filter)
+{
+    for (size_t i = 0; i < filter->globs_count; i++) {
+        glob_free(filter->globs[i]);
+    }
+    *filter = (struct own_filter){0};
+}
+
+static bool takes_name(const struct own_filter *filter, struct bytes name)
+{
+    bool takes = filter->globs_count == 0;
+    for (size_t i = 0; i < filter->globs_count && !takes; i++) {
+        takes = glob_matches(filter->globs[i], name);
+    }
+    return takes;
+}
+
+const char *own_filter_check_event(const struct own_filter *filter, const struct weir_event *event)
+{
+    if (!takes_name(filter, bytes_from(event->name))) {
+        return OPTION_NAMESPACE;
+    }
+    bool matches =
+        filter->matches_count == 0 || attribute_matches_all(filter->matches, filter->matches_count,
+                                                            bytes_from(event->attributes));
+    return matches ? NULL : OPTION_ATTRIBUTE;
+}
+
+// --- Judging a subscription --------------------------------------------------------------------
+
+// Replaces the wildcards by the filler, and "**" by two components. The result need not match.
+static struct bytes make_example(const char *pattern, char filler,
+                                 char name[static NAMESPACE_BYTES_MAX])
+{
+    size_t length = 0;
+    for (const char *at = pattern; *at != '\0' && length + 2 <= NAMESPACE_BYTES_MAX; at++) {
+        const char *class_end = at[0] == '[' && at[1] != '\0' ? strchr(at + 2, ']') : NULL;
+        char next = *at;
+        if (class_end) {
+            next = at[1];
+            at = class_end;
+            if (next == '!') {
+                next = filler;
+            }
+        } else if (next == '\\' && at[1] != '\0') {
+            next = *++at;
+        } else if (next == '*' || next == '?') {
+            if (next == '*' && at[1] == '*') {
+                name[length++] = filler;
+                name[length++] = '/';
+                continue;
+            }
+            next = filler;
+        }
+        name[length++] = next;
+    }
+    return bytes_of(name, length);
+}
+
+// Braces are literal, but were probably meant as alternatives, so they give no likely name.
+static bool has_other_name(const struct own_filter *filter, const char *pattern)
+{
+    struct glob *glob;
+    struct reason reason;
+    if (strchr(pattern, '{') || glob_compile(bytes_of_text(pattern), &glob, &reason) != 0) {
+        return false;
+    }
+    bool has_other = false;
+    for (const char *filler = "x0"; *filler != '\0' && !has_other; filler++) {
+        char text[NAMESPACE_BYTES_MAX];
+        const struct bytes name = make_example(pattern, *filler, text);
+        has_other = namespace_validate(name, &reason) == 0 && glob_matches(glob, name) &&
+                    !takes_name(filter, name);
+    }
+    glob_free(glob);
+    return has_other;
+}
+
+static bool has_other_namespace(const struct own_filter *filter,
+                                const struct weir_definition *subscription)
+{
+    bool takes_all = subscription->patterns_count + subscription->names_count == 0;
+    bool has_other = takes_all && has_other_name(filter, "**");
+    for (size_t i = 0; i < subscription->patterns_count && !has_other; i++) {
+        has_other = has_other_name(filter, subscription->patterns[i]);
+    }
+    for (size_t i = 0; i < subscription->names_count && !has_other; i++) {
+        has_other = !takes_name(filter, bytes_of_text(subscription->names[i]));
+    }
+    return has_other;
+}
+
+static bool requires_attribute(const struct weir_definition *subscription,
+                               const struct attribute_match *match)
+{
+    for (size_t i = 0; i < subscription->attributes_count; i++) {
+        const struct weir_attribute *attribute = &subscription->attributes[i];
+        if (bytes_equal(bytes_from(attribute->key), match->name) &&
+            bytes_equal(bytes_from(attribute->value), match->value)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+const char *own_filter_check_subscription(const struct own_filter *filter,
+                                          const struct weir_definition *subscription)
+{
+    if (has_other_namespace(filter, subscription)) {
+        return OPTION_NAMESPACE;
+    }
+    for (uint32_t i = 0; i < filter->matches_count; i++) {
+        if (!requires_attribute(subscription, &filter->matches[i])) {
+            return OPTION_ATTRIBUTE;
+        }
+    }
+    return NULL;
+}

@@ -1,0 +1,33 @@
+// A consumer's own -n and --attr. An existing subscription keeps its filter, so it may have other
+// events, and these are the jobs of other workers.
+#pragma once
+
+#include "client/weir.h"
+#include "proto/base/limits.h"
+#include "proto/model/attribute_match.h"
+#include "proto/model/glob.h"
+
+// Zero-initialised, it takes any event.
+struct own_filter {
+    struct glob *globs[PATTERNS_MAX];
+    size_t globs_count;
+    struct attribute_match matches[ATTRIBUTE_MATCHES_MAX]; // views of the definition
+    uint32_t matches_count;
+};
+
+// Call own_filter_deinit also after a failure. ERR_LIMIT, or an error of glob_compile.
+int own_filter_init(struct own_filter *filter, const struct weir_definition *definition,
+                    struct reason *reason) MUST_CHECK;
+void own_filter_deinit(struct own_filter *filter);
+
+static inline bool own_filter_is_empty(const struct own_filter *filter)
+{
+    return filter->globs_count == 0 && filter->matches_count == 0;
+}
+
+// Returns the option that the event does not match, or NULL.
+const char *own_filter_check_event(const struct own_filter *filter, const struct weir_event *event);
+
+// Returns an option that some possible event of the subscription certainly does not match, or NULL.
+const char *own_filter_check_subscription(const struct own_filter *filter,
+                                          const struct weir_definition *subscription);
