@@ -467,7 +467,9 @@ static enum run_outcome start_reading(struct outbound *out)
 {
     enum run_outcome outcome = load_position(out, &out->position);
     if (outcome == RUN_OK && out->run->options->is_once && !out->goal) {
-        outcome = find_cursor(out, select_events(out, WEIR_START_END), &out->goal);
+        struct weir_subscribe_options end = select_events(out, WEIR_START_END);
+        end.stop = WEIR_STOP_NOW; // the reported end of a tail may never reach this node
+        outcome = find_cursor(out, end, &out->goal);
     }
     if (outcome == RUN_OK) {
         outcome = out->run->starts_over || out->position.version == 0 ? start_afresh(out)
