@@ -530,6 +530,7 @@ void cluster_free(struct service *service)
     version_vector_deinit(&cluster->series.vote_causes);
     cluster_refold_deinit(cluster);
     former_seals_deinit(&cluster->former_seals);
+    version_vector_deinit(&cluster->spare_end);
     buffer_deinit(&cluster->lost_changes.events);
     cluster_access_deinit(&cluster->access);
     cluster_reissue_deinit(cluster);

@@ -35,19 +35,19 @@ static void update_end(struct cluster *cluster)
 {
     struct replica_link links[LINKS_MAX];
     uint32_t count = replica_links(cluster->replica, links);
-    struct version_vector end = {0};
+    struct version_vector *end = &cluster->spare_end;
+    version_vector_clear(end);
     bool has_report = false;
     int err = 0;
     for (uint32_t i = 0; i < count && err == 0; i++) {
         has_report |= links[i].held != NULL;
-        err = links[i].held ? add_report(cluster, links[i].held, &end) : 0;
+        err = links[i].held ? add_report(cluster, links[i].held, end) : 0;
     }
     if (err == 0) {
-        reported_end_swap(&cluster->node->reported_end, &end);
+        reported_end_swap(&cluster->node->reported_end, end);
         cluster->has_had_report |= has_report;
         cluster->has_new_reports = false;
     }
-    version_vector_deinit(&end);
 }
 
 bool cluster_publish_reports(struct cluster *cluster)
@@ -110,6 +110,14 @@ static enum start_verdict judge_by_all(const struct cluster *cluster)
     return verdict;
 }
 
+// Every actor of a restored cluster issues its ids above this counter, even one that only the
+// former cluster has had so far. Returns 0 for a cluster that was not restored.
+static uint64_t restore_counter(const struct cluster *cluster)
+{
+    const struct former_clusters *formers = &node_lineage(cluster->node)->formers;
+    return formers->count > 0 ? formers->counters[0] : 0;
+}
+
 static enum start_verdict judge_unknown_actor(const struct cluster *cluster, uint16_t actor,
                                               struct reason *why)
 {
@@ -121,7 +129,7 @@ static enum start_verdict judge_entry(const struct cluster *cluster, struct vers
                                       uint64_t known, struct reason *why)
 {
     struct replica_member member;
-    if (entry.counter <= known) {
+    if (entry.counter <= known || entry.counter < restore_counter(cluster)) {
         return START_REACHED;
     }
     if (!find_member(cluster, entry.actor, &member)) {
@@ -160,6 +168,9 @@ static enum start_verdict judge_id(const struct cluster *cluster, const struct s
 {
     const struct event_id id = claim->id;
     struct replica_member member;
+    if (id.counter < restore_counter(cluster)) {
+        return START_REACHED;
+    }
     if (version_vector_get(claim->known, id.actor) == 0 &&
         !find_member(cluster, id.actor, &member)) {
         return judge_unknown_actor(cluster, id.actor, why);
@@ -168,7 +179,8 @@ static enum start_verdict judge_id(const struct cluster *cluster, const struct s
     if (id.counter - (claim->kind == START_AT_ID) <= highest) {
         return START_REACHED;
     }
-    reason_set(why, 0, "is the id %" PRIu64 ".%u, but no node has passed the counter %" PRIu64,
+    reason_set(why, 0,
+               "is the id %" PRIu64 ".%u, but the highest counter in this cluster is %" PRIu64,
                id.counter, id.actor, highest);
     return judge_by_all(cluster);
 }

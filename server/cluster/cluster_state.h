@@ -178,8 +178,9 @@ struct cluster {
     struct reason failure;
     bool has_new_reports; // a note has come or a link has ended since cluster_publish_reports
     bool has_had_report;
-    bool has_own_directory; // that was told
-    uint32_t next_format;   // of an identity that is saved but not yet published, otherwise 0
+    struct version_vector spare_end; // memory for the next reported end
+    bool has_own_directory;          // that was told
+    uint32_t next_format; // of an identity that is saved but not yet published, otherwise 0
 
     struct list_node peers;
     uint32_t peers_count;

@@ -182,8 +182,10 @@ static bool is_moved_by_owner(const struct attachments *attachments,
         return false;
     }
     if (request->which == SUBSCRIPTIONS_CREATE) {
-        return request->mode != CHANGE_DRY_RUN &&
-               follower_has_bookmark(follower_kind_of(request->name, &request->definition));
+        // A link counts the events before its start in a dry run; other dry runs are by people.
+        enum follower_kind kind = follower_kind_of(request->name, &request->definition);
+        return request->mode == CHANGE_DRY_RUN ? kind == FOLLOWER_LINK
+                                               : follower_has_bookmark(kind);
     }
     const struct durable *durable = durable_find(attachments->groups, request->name);
     return (request->mode == CHANGE_PLAIN && durable &&

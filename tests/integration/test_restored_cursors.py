@@ -323,6 +323,26 @@ def a_worker_goes_on_from_a_position_beyond_the_seals(folder: str) -> None:
 
 
 @test
+def a_start_may_name_an_actor_that_only_the_former_cluster_had(folder: str) -> None:
+    old, hub = start(folder, "old"), start(folder, "hub")
+    old.produce("/a", "saved")
+    new = restore(folder, old, "new")
+    link_tools.produce_numbered(old, "/a", "-d", "lost")
+    cursor, last_id = old.cursor(), old.events("-n", "/a")[-1]["id"]
+    go_live(new)
+    new.weir("subscriptions", "create", "jobs", "-n", "/a", "--from", cursor)
+    new.weir("subscriptions", "create", "by-id", "-n", "/a", "--start-after", last_id)
+    for name in "jobs", "by-id":
+        work = ("consume", "--subscription", name, "--stop-when-empty", "--output", "raw")
+        expect_equal(new.weir(*work).lines, ["new"], name)
+    new.weir("subscriptions", "create", "ahead", "--from", f"@{2**62}.7", status=FAILURE)
+    new.weir("subscriptions", "create", "link.dry", "--from", f"@{2**62}.7", "--dry-run")
+    new.produce("/sales/a", "new")
+    link_tools.link(new, hub, *SALES, "--from", cursor)
+    link_tools.wait_for(hub, "/shop/**", ["new"])
+
+
+@test
 def a_link_cuts_its_position_and_warns(folder: str) -> None:
     site, hub = start(folder, "site"), start(folder, "hub")
     site.produce("/sales/a", "saved")
