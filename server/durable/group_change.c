@@ -27,7 +27,8 @@ struct start_wait {
     struct instant until;
     bool is_trusted;
     bool *is_unchecked;
-    bool lacks_events; // that lie before the start, and that a member holds
+    bool is_behind;    // this node lacks events that lie before the start, and that a member holds
+    bool lacks_events; // it is behind, and must count these events
 };
 
 struct change {
@@ -476,7 +477,7 @@ static bool counts_skipped_jobs(struct change *change)
                                  patterns) > 0);
 }
 
-// Also sets `lacks_events`. ERR_MEMORY.
+// Also sets `is_behind` and `lacks_events`. ERR_MEMORY.
 static int judge_start(struct change *change, enum start_verdict *verdict_out, struct reason *why)
 {
     const struct groups *groups = change->groups;
@@ -492,9 +493,9 @@ static int judge_start(struct change *change, enum start_verdict *verdict_out, s
                            ? groups->judge_start(groups->judge_context, &claim, why)
                            : START_REACHED;
         version_vector_cut(&known, &change->read.vector);
-        change->wait.lacks_events =
-            !version_vector_includes(store_port_served(groups->service->port), &known) &&
-            counts_skipped_jobs(change);
+        change->wait.is_behind =
+            !version_vector_includes(store_port_served(groups->service->port), &known);
+        change->wait.lacks_events = change->wait.is_behind && counts_skipped_jobs(change);
     }
     version_vector_deinit(&known);
     return err;
@@ -511,6 +512,12 @@ static void warn_unchecked(struct change *change)
     env->log(env->context, LOG_WARNING, "subscriptions",
              "subscription \"%.*s\": " TEXT_START_UNCHECKED, (int)change->name_length,
              change->name);
+}
+
+// After a start at the end, a read of this node should have the events that the start skips.
+static bool awaits_events(const struct start_wait *wait)
+{
+    return wait->lacks_events || (wait->is_behind && wait->start.kind == START_END);
 }
 
 // Runs again and again while a report or an event may still change the outcome.
@@ -534,7 +541,7 @@ static void check_start(struct timer *timer)
                    "jobs: use one of this cluster, or a time",
                    why.text);
         change_end(change, ERR_INVALID, reason.text);
-    } else if (!is_late && (verdict != START_REACHED || change->wait.lacks_events)) {
+    } else if (!is_late && (verdict != START_REACHED || awaits_events(&change->wait))) {
         struct instant due = instant_add(service->now, duration_ms(START_POLL_MS));
         if (timer_set(&service->timers, timer, due)) {
             change_end(change, ERR_MEMORY, TEXT_NO_MEMORY);

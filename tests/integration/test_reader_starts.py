@@ -1,7 +1,11 @@
 #!/usr/bin/env python3
 """Where readers start at a node that lacks events, and at positions that the cluster never had."""
 
+import time
+from pathlib import Path
+
 from cluster import Cluster, Node
+from connectors import once, sqlite_rows
 from http_requests import ask, post
 from link_tools import start
 from raw_http import open_tails
@@ -66,6 +70,47 @@ def the_end_includes_the_backlog_of_a_node_that_returns(folder: str) -> None:
                 expect(piece, "the tail was closed", received)
                 received += piece
         expect(b'"old"' not in received, "the HTTP tail got the backlog")
+
+
+@test
+def a_read_after_a_start_at_the_end_has_the_skipped_events(folder: str) -> None:
+    with Cluster(folder, 3, "--cluster-timeout", "4s") as cluster:
+        node = return_with_backlog(cluster)
+        cluster.wait_ready()
+        began = time.monotonic()
+        tail = node.weir_start("consume", *MAIL, "--tail", "--from", "end", "-v", "--output", "raw")
+        wait_until(lambda: node.status()["subscriptions"] == 1, "the tail has arrived", SECONDS)
+        cluster[1].produce("/mail", "new")
+        tail.stderr.wait_line("subscribed", SECONDS)
+        expect(time.monotonic() - began >= 4, "the tail did not wait for the backlog")
+        began = time.monotonic()
+        node.weir("subscriptions", "create", "mail", *MAIL, "--from", "end")
+        expect(time.monotonic() - began >= 2, "the creation did not wait for the backlog")
+
+        began = time.monotonic()
+        second = node.weir_start("consume", *MAIL, "--tail", "--from", "end", "-v")
+        wait_until(lambda: node.status()["subscriptions"] >= 2, "the second has arrived", SECONDS)
+        release_events(cluster)
+        second.stderr.wait_line("subscribed", SECONDS)
+        has_given_up = time.monotonic() - began >= 4  # only on an overloaded machine
+        expect(has_given_up or len(node.events(*MAIL)) >= 300, "the read lacks the backlog")
+        tail.stdout.wait_line("new", SECONDS)
+        expect_equal(tail.stdout.lines(), ["new"])
+
+
+@test
+def a_single_run_of_a_projection_ends_with_the_events_of_its_node(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        cluster[3].produce("/mail", "held")
+        node = return_with_backlog(cluster)
+        cluster.wait_ready()
+        file, database = Path(folder, "mail.yaml"), Path(folder, "mail.db")
+        file.write_text(
+            "namespaces: /mail\ntables: seen\nsetup: CREATE TABLE seen (name)\n"
+            "events:\n  '*': INSERT INTO seen VALUES (:namespace)\n"
+        )
+        once(node, "project", str(file), "--to", f"sqlite:{database}")
+        expect_equal(sqlite_rows(database, "SELECT * FROM seen"), [("/mail",)])
 
 
 @slow_test
@@ -152,7 +197,7 @@ def a_start_that_the_cluster_has_not_reached_is_refused(folder: str) -> None:
     [own_id] = node.produce("/mail", "one")
     for where, words in (
         (foreign, "that actor has only reached"),
-        (foreign_id, "no node has passed"),
+        (foreign_id, "the highest counter in this cluster is"),
         ("@1.7", "actor 7"),
         ("1.7", "actor 7"),
     ):

@@ -167,7 +167,8 @@ static int take_of_pass(struct resp_call *call, const struct session_item *item)
 // --- Waiting -----------------------------------------------------------------------------------
 
 // Only "$" skips the entries that this node has yet to fetch. Other ids go on from the pass, so
-// they start after the last event that the node has.
+// they start after the last event that the node has. XREAD has no confirmation that could wait for
+// the skipped entries, and such a wait would use up a short block time.
 static int subscribe_to_key(struct resp_call *call, uint32_t key)
 {
     const struct xread *xread = call->state;
@@ -177,6 +178,7 @@ static int subscribe_to_key(struct resp_call *call, uint32_t key)
         .subscribe = {.entries = {{.text = xread->options.keys[key], .is_exact = true}},
                       .entries_count = 1,
                       .start = wanted->is_new_only && !wanted->is_last ? START_END : START_LAST,
+                      .after.timeout_ms = 1,
                       .number_min = 1},
     };
     return resp_submit(call, 1 + key, &request);

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "server/session/node.h"
 #include "server/session/reported_end.h"
 #include "server/session/session.h"
 #include "server/session/start_read.h"
@@ -42,15 +43,47 @@ bool subscription_starts_at_reported_end(const struct subscription *subscription
            !subscription->latest;
 }
 
+// After a timeout the tail begins too, because a node that is behind must still answer.
+static void end_resolved(struct waiter *waiter, int result)
+{
+    struct subscription *subscription = container_of(waiter, struct subscription, waiter);
+    if (result == ERR_CLOSED) {
+        subscription_fail(subscription, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+    } else {
+        subscription_begin_replay(subscription);
+    }
+}
+
+// A client that fills a cache reads the state once its tail is confirmed. That read must have the
+// events that the tail skips, so the confirmation waits for them.
+static void await_end(struct subscription *subscription)
+{
+    const struct service *service = subscription->session->service;
+    struct waiter *waiter = &subscription->waiter;
+    int64_t wait_ms =
+        cluster_timeout_scale_ms(service->node->cluster_timeout_ms, CLUSTER_TIMEOUT_MS_DEFAULT);
+    wait_ms = wait_ms < subscription->start.end_wait_ms ? wait_ms : subscription->start.end_wait_ms;
+    waiter->resolve = end_resolved;
+    waiter->needs_report = false;
+    waiter->deadline = instant_add(service->now, duration_ms(wait_ms));
+    if (version_vector_copy(&waiter->need, &subscription->cursor) || waiter_begin(waiter)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    }
+}
+
 static void begin_at_end(struct subscription *subscription)
 {
+    const struct service *service = subscription->session->service;
     if (subscription_starts_at_reported_end(subscription)
-            ? reported_end_copy(subscription->session->service, &subscription->cursor)
+            ? reported_end_copy(service, &subscription->cursor)
             : version_vector_copy(&subscription->cursor, &subscription->upper)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
-        return;
+    } else if (service->is_shutting_down ||
+               version_vector_includes(store_port_shown(service->port), &subscription->cursor)) {
+        subscription_begin_replay(subscription);
+    } else {
+        await_end(subscription);
     }
-    subscription_begin_replay(subscription);
 }
 
 // The filter selects the numbers. The rows only say how much of the log can be skipped.

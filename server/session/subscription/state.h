@@ -38,6 +38,7 @@ struct subscription_start {
     struct event_id id;
     uint64_t time_ms;
     uint64_t last;
+    uint32_t end_wait_ms;       // the longest wait for the events before the reported end
     struct number_lookup *rows; // NULL except while the start is looked up
     uint32_t searches_repeated; // because of removals
 };

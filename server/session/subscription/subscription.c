@@ -25,6 +25,7 @@ enum {
     PROGRESS_MS = 1000, // a mark after so long without a match, while there is something to read
     HEARTBEAT_MS_MIN = 10,
     LATEST_CURSOR_WAIT_MS = 20000,
+    END_WAIT_MS_MAX = 4500,      // below the timeouts of clients
     FIRST_REPORT_WAIT_MS = 1000, // as long as a dial may take
 };
 
@@ -502,6 +503,9 @@ static struct subscription *subscription_new(struct session *session, uint64_t i
     subscription->start.id = subscribe->start_id;
     subscription->start.time_ms = subscribe->start_time_ms;
     subscription->start.last = subscribe->start_last;
+    const uint32_t timeout_ms = subscribe->after.timeout_ms;
+    subscription->start.end_wait_ms =
+        timeout_ms > 0 && timeout_ms < END_WAIT_MS_MAX ? timeout_ms : END_WAIT_MS_MAX;
     subscription->options.number_min = subscribe->number_min;
     subscription->options.skips_numbers =
         subscribe->attributes_count > 0 || subscribe->timestamp_min_ms > 0 || subscribe->is_latest;
