@@ -327,8 +327,8 @@ def a_start_may_name_an_actor_that_only_the_former_cluster_had(folder: str) -> N
     old, hub = start(folder, "old"), start(folder, "hub")
     old.produce("/a", "saved")
     new = restore(folder, old, "new")
-    link_tools.produce_numbered(old, "/a", "-d", "lost")
-    cursor, last_id = old.cursor(), old.events("-n", "/a")[-1]["id"]
+    link_tools.produce_numbered(old, "/numbered", "-d", "lost")
+    cursor, last_id = old.cursor(), old.events("-n", "/numbered")[-1]["id"]
     go_live(new)
     new.weir("subscriptions", "create", "jobs", "-n", "/a", "--from", cursor)
     new.weir("subscriptions", "create", "by-id", "-n", "/a", "--start-after", last_id)

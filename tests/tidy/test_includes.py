@@ -160,6 +160,7 @@ TABLE = {
     + ["proto/model/parked_event.h"]  # a replay names its progress as the node does
     + ["proto/model/retry_backoff.h"]  # exec pauses as the coordinator does
     + ["proto/model/tuning_text.h"]  # a surplus consumer stands by
+    + ["proto/model/attribute_match.h", "proto/model/namespace.h"]  # a consumer checks its events
     + ["proto/model/glob.h"],  # exec must not receive its own replies
     "client-cli/serve": COMMAND
     + ["client-cli/bench/parse_address.h", "client-cli/connect/library.h", "proto/model/ttl.h"],
