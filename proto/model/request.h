@@ -136,7 +136,7 @@ struct request_page {
 
 enum start_kind {
     START_BEGINNING = 0,
-    START_END = 1, // what the node holds at that moment is behind the start
+    START_END = 1, // after the node's events; see subscription_starts_at_reported_end for tails
     START_AT_AFTER_ID = 2,
     START_AT_ID = 3,
     START_AT_CURSOR = 4,
