@@ -104,7 +104,8 @@ redis_reads: local
 # Addresses or names of other nodes of the cluster, each with or without a port (default: this node's
 # port); at most 16. One reachable node is enough to join a cluster: this node learns the others from
 # it. New nodes that have each other as peers found a cluster together; a new node without peers is a
-# cluster of its own. [--peer-addr, repeatable; WEIR_PEERS, separated by commas]
+# cluster of its own. Every address of a name is a peer.
+# [--peer-addr, repeatable; WEIR_PEERS, separated by commas]
 peers: []
 
 # The address or name at which other nodes reach this one, with or without a port. '': the address

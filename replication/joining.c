@@ -115,6 +115,31 @@ static bool founds_first(const struct replica *replica, const struct link *link)
     return rank != rank_theirs ? rank < rank_theirs : uuid_compare(&config->node, &link->node) < 0;
 }
 
+// A restored node says hello like a fresh one. Its note has its events, or, if it founds a cluster,
+// it sends none and ends the link.
+static bool is_first_of_peers(const struct replica *replica, struct reason *why_not)
+{
+    bool has_company = false;
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        const char *address = peers_address_of(replica, &link->node);
+        if (link->is_ended || address[0] == '\0') {
+            continue;
+        }
+        if (!link->is_noted) {
+            (void)reason_set(why_not, 0, "waiting for %.200s to answer", address);
+            return false;
+        }
+        if (!uuid_is_zero(&link->cluster) || !founds_first(replica, link)) {
+            (void)reason_set(why_not, 0, "waiting for %.200s, which is founding the cluster",
+                             address);
+            return false;
+        }
+        has_company = true;
+    }
+    return has_company || peers_are_this_node(replica, why_not);
+}
+
 // Whether every configured peer has answered and has no cluster either, and this node is the first
 // of them to found one; if not, `text` says for whom it waits.
 static bool may_found(struct replica *replica, char *text, size_t size)
@@ -132,28 +157,14 @@ static bool may_found(struct replica *replica, char *text, size_t size)
     if (config->bootstrap || config->peers_count == 0 || joining_is_anew(replica)) {
         return true;
     }
-    const char *lower = NULL;
-    for (uint32_t i = 0; i < config->peers_count; i++) {
-        const struct uuid *node = &replica->peer_nodes[i];
-        if (uuid_equal(node, &config->node) ||
-            strcmp(replica->peers[i].text, config->advertise.text) == 0) {
-            continue;
-        }
-        const struct link *link = link_of_node(replica, node);
-        // A restored node says hello like a fresh one. Its note has its events, or, if it founds a
-        // cluster, it sends none and ends the link.
-        if (!link || !link->is_noted) {
-            (void)snprintf(text, size, "waiting for %.200s to answer", replica->peers[i].text);
-            return false;
-        }
-        if (!uuid_is_zero(&link->cluster) || !founds_first(replica, link)) {
-            lower = replica->peers[i].text;
-        }
+    struct reason why = {0};
+    bool is_first = peers_allow_start(replica, &why) &&
+                    peers_have_answered(replica, PEERS_HAVE_NOTED, &why) &&
+                    is_first_of_peers(replica, &why);
+    if (!is_first) {
+        (void)snprintf(text, size, "%s", why.text);
     }
-    if (lower) {
-        (void)snprintf(text, size, "waiting for %.200s, which is founding the cluster", lower);
-    }
-    return lower == NULL;
+    return is_first;
 }
 
 static void found_cluster(struct replica *replica)

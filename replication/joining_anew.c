@@ -84,6 +84,9 @@ static bool is_free(const struct replica *replica, uint16_t actor)
 bool replica_may_begin(const struct replica *replica, struct reason *why)
 {
     uint16_t wanted = replica->config.wanted;
+    if (replica->has_started) {
+        return peers_allow_start(replica, why);
+    }
     if (!is_backup(replica) || wanted == 0 || is_free(replica, wanted)) {
         return true;
     }

@@ -57,6 +57,20 @@ static void report_full_member(struct replica *replica)
                 state->phase_text);
 }
 
+// This node does not dial its peers, which may be members of the backup's cluster. So it cannot see
+// whether they were restored too, and each is a cluster of its own.
+static void report_restored_alone(struct replica *replica)
+{
+    if (replica->config.peers_count == 0 || !joining_is_alone_since_restore(replica)) {
+        alarm_clear(&replica->alarms, ALARM_RESTORED_ALONE, 0);
+        return;
+    }
+    alarm_raise(&replica->alarms, ALARM_RESTORED_ALONE, 0,
+                "this node founded a new cluster from a backup, and none of its peers has joined. "
+                "Restore on one machine only, and start the others with empty data directories. "
+                "For a trial or a single node, start it without peers");
+}
+
 static void joining_describe(struct replica *replica)
 {
     struct joining_state *state = &replica->joining;
@@ -97,4 +111,5 @@ void joining_report(struct replica *replica)
 {
     joining_describe(replica);
     report_full_member(replica);
+    report_restored_alone(replica);
 }

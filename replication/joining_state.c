@@ -26,7 +26,7 @@ bool joining_gives_way(const struct replica *replica)
 
 bool replica_is_founder(const struct replica *replica, const struct peer_hello *other)
 {
-    bool keeps_name = other && replica->config.is_named && replica->config.peers_count == 0 &&
+    bool keeps_name = other && replica->config.is_named && !peers_name_others(replica) &&
                       !bytes_equal(other->cluster_name, bytes_of_text(replica->cluster_name));
     return !keeps_name && (joining_is_member(replica) || joining_gives_way(replica)) &&
            joining_knows_members(replica) && replica->members.count <= 1 &&

@@ -37,8 +37,7 @@ void links_start(struct replica *replica)
     struct links_state *state = &replica->links_state;
     targets_sync(replica);
     state->random_next = replica->now;
-    for (uint32_t i = 0; i < replica->config.peers_count; i++) {
-        memcpy(state->configured[i].address, replica->peers[i].text, PEER_ADDRESS_BYTES_MAX + 1);
+    for (uint32_t i = 0; i < state->configured_count; i++) {
         state->configured[i].next = replica->now;
     }
 }
@@ -164,15 +163,16 @@ static bool settle_duplicates(struct replica *replica, const struct replica_link
 // a member's address, the member was not reached: NULL, as for a connection that was accepted.
 static struct target *learn_target(struct replica *replica, const struct replica_link_up *up)
 {
-    struct links_state *state = &replica->links_state;
     struct target *target = target_of_dial(replica, up->dial);
     if (!target) {
         return NULL;
     }
     target_proved(replica, target);
-    if (target >= state->configured && target < state->configured + PEER_ADDRESSES_MAX) {
+    if (target->is_configured) {
+        target->had_member |= is_met_member(replica, &target->node);
         target->node = up->hello->node;
-        replica->peer_nodes[target - state->configured] = up->hello->node;
+        target->is_self = false; // until links_up finds it again
+        peers_check_advertise(replica, target, up->hello);
     } else if (!uuid_equal(&target->node, &up->hello->node)) {
         target_failed(replica, target, 0);
         return NULL;
@@ -191,11 +191,16 @@ static bool is_acceptable(struct replica *replica, const struct replica_link_up 
                    hello->runs[0] == replica->config.run.random;
     if (is_self) {
         push_drop(replica, up->id, REFUSAL_SELF, "the node connected to itself");
+        if (target) {
+            target_fits(replica, target);
+        }
         return false;
     }
     if (!cluster_fits(replica, up, is_newcomer_out)) {
         if (target) {
             target_refused(replica, target, REFUSAL_CLUSTER);
+        } else {
+            links_expected(replica, hello);
         }
         return false;
     }
@@ -206,6 +211,21 @@ static bool is_acceptable(struct replica *replica, const struct replica_link_up 
            make_room(replica, up);
 }
 
+// Whether the dial has only found the retired member again that was at this address before. A link
+// would bring it new events, and end with a warning.
+static bool meets_retired_again(struct replica *replica, const struct replica_link_up *up)
+{
+    struct target *target = target_of_dial(replica, up->dial);
+    const struct peer_hello *hello = up->hello;
+    if (!target || !uuid_equal(&target->node, &hello->node) || !is_only_watched(replica, target) ||
+        !uuid_equal(&hello->cluster, &replica->cluster)) {
+        return false;
+    }
+    target_failed(replica, target, REFUSAL_RETIRED);
+    push_drop(replica, up->id, 0, "that node is retired");
+    return true;
+}
+
 struct link *links_up(struct replica *replica, const struct replica_link_up *up)
 {
     const struct peer_hello *hello = up->hello;
@@ -213,7 +233,14 @@ struct link *links_up(struct replica *replica, const struct replica_link_up *up)
         push_drop(replica, up->id, 0, "this node is founding a cluster from a backup");
         return NULL;
     }
+    if (meets_retired_again(replica, up)) {
+        return NULL;
+    }
     struct target *target = learn_target(replica, up);
+    if (!peers_allow_start(replica, NULL)) {
+        push_drop(replica, up->id, 0, "this node advertises the address of another node");
+        return NULL;
+    }
     bool is_newcomer = false;
     if (!is_acceptable(replica, up, target, &is_newcomer)) {
         if (target) {
@@ -274,7 +301,7 @@ void links_accepted(struct replica *replica, struct link *link)
         }
     }
     struct links_state *state = &replica->links_state;
-    for (uint32_t i = 0; i < replica->config.peers_count; i++) {
+    for (uint32_t i = 0; i < state->configured_count; i++) {
         if (uuid_equal(&state->configured[i].node, &link->node)) {
             state->configured[i].was_linked = true;
             target_fits(replica, &state->configured[i]);
@@ -314,12 +341,6 @@ void links_down(struct replica *replica, const struct replica_link_down *down)
     }
     target_failed(replica, target, down->refusal);
     target_refused(replica, target, down->refusal);
-    struct links_state *state = &replica->links_state;
-    for (uint32_t i = 0; i < replica->config.peers_count; i++) {
-        if (state->configured[i].is_self) {
-            replica->peer_nodes[i] = replica->config.node;
-        }
-    }
 }
 
 void links_remove(struct replica *replica, struct link *link)

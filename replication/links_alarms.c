@@ -1,6 +1,5 @@
-// What an operator must know of a configured or known address that answers and is no peer of this
-// node: an alarm per address, which stands until a link to it comes up. And of links: one line when
-// the link to a member has come up, one when it has gone.
+// What an operator must know of links: an alarm for a member that stays unreachable, one line when
+// the link to a member has come up, and one when it has gone.
 
 #include <stdio.h>
 
@@ -14,46 +13,6 @@ enum {
     BROKEN_MS = 10000,
     UNREACHABLE_DIALS = 2, // in a large cluster, so many dials in a row must have failed
 };
-
-static uint64_t subject_of(const struct target *target)
-{
-    return hash64(bytes_of_text(target->address));
-}
-
-void target_refused(struct replica *replica, const struct target *target, uint32_t refusal)
-{
-    uint64_t subject = subject_of(target);
-    if (refusal == REFUSAL_CLUSTER) {
-        alarm_raise(
-            &replica->alarms, ALARM_ANOTHER_CLUSTER, subject,
-            "%s belongs to a different cluster, so this node exchanges nothing with it. "
-            "Correct the peer addresses; to change clusters, a node needs an empty data directory",
-            target->address);
-    } else if (refusal == REFUSAL_SECRET || refusal == REFUSAL_ADDRESS) {
-        alarm_raise(&replica->alarms, ALARM_SECRET, subject,
-                    "%s and this node have different cluster secrets, or one has none, so they "
-                    "exchange nothing. Give every member the same cluster_secret_file",
-                    target->address);
-    } else if (refusal == REFUSAL_VERSION) {
-        alarm_raise(&replica->alarms, ALARM_VERSION, subject,
-                    "%s and this node have no version of the peer protocol or no format of the "
-                    "cluster in common, so they "
-                    "exchange nothing. Upgrade the older one",
-                    target->address);
-    }
-}
-
-void target_proved(struct replica *replica, const struct target *target)
-{
-    alarm_clear(&replica->alarms, ALARM_SECRET, subject_of(target));
-    alarm_clear(&replica->alarms, ALARM_VERSION, subject_of(target));
-}
-
-void target_fits(struct replica *replica, const struct target *target)
-{
-    target_proved(replica, target);
-    alarm_clear(&replica->alarms, ALARM_ANOTHER_CLUSTER, subject_of(target));
-}
 
 // --- Unreachable members -----------------------------------------------------------------------
 
@@ -117,6 +76,10 @@ void links_watch(struct replica *replica)
     }
     state->watch_next = instant_add(replica->now, duration_ms(WATCH_MS));
     state->has_missing = false;
+    if (state->expected_until.ns != 0 && instant_reached(state->expected_until, replica->now)) {
+        state->expected_until = (struct instant){0};
+        alarm_clear(&replica->alarms, ALARM_ANOTHER_CLUSTER, 0);
+    }
     bool is_member = is_active(membership_of_node(&replica->members, &replica->config.node));
     uint32_t failures_min = is_large(replica) ? UNREACHABLE_DIALS : 0;
     for (uint32_t i = 0; i < state->members_count; i++) {
@@ -134,7 +97,8 @@ void links_watch(struct replica *replica)
 // While no member is missing, the ticks for heartbeats and dials are frequent enough.
 struct instant links_watch_deadline(const struct replica *replica)
 {
-    return replica->links_state.has_missing ? replica->links_state.watch_next : INSTANT_NEVER;
+    const struct links_state *state = &replica->links_state;
+    return state->has_missing || state->expected_until.ns != 0 ? state->watch_next : INSTANT_NEVER;
 }
 
 // --- Lines for the log -------------------------------------------------------------------------

@@ -1,9 +1,10 @@
 // Whom to dial. Up to LINKS_FULL_MESH members: everybody to whom there is no link. Beyond that a
 // random member every second, whether or not more links are wanted, so that what was parted grows
 // together again; more often while links are few; and the voters of the series dial each other.
-// Configured addresses are dialled by everybody until it is known who answers there, and while
-// links are few. A retired node dials nobody once it has left; it is dialled as long as events of
-// its strand are missing here.
+// Configured addresses are dialled until an active member answers there, and while links are few.
+// A retired node dials nobody once it has left; it is dialled as long as events of its strand are
+// missing here. Its configured address is dialled for ever, because an empty node that starts there
+// without peers would found a second cluster.
 
 #include <stdlib.h>
 
@@ -13,6 +14,7 @@
 enum {
     DIAL_FIRST_MS = 50,   // back-off after the first failure; doubles
     DIAL_NEEDED_MS = 200, // large clusters: the pace while links are few
+    DIAL_WATCH_MS = 5000, // for configured addresses from which this node needs no link
     DIALS_PER_TICK = 8,
     RANDOM_TRIES = 32,
     DIALS_AWAITED = 4, // at once, of members that are asked something
@@ -67,7 +69,7 @@ struct target *target_of_node(const struct replica *replica, const struct uuid *
 struct target *target_of_dial(struct replica *replica, uint64_t dial)
 {
     struct links_state *state = &replica->links_state;
-    for (uint32_t i = 0; dial != 0 && i < replica->config.peers_count; i++) {
+    for (uint32_t i = 0; dial != 0 && i < state->configured_count; i++) {
         if (state->configured[i].dial == dial) {
             return &state->configured[i];
         }
@@ -120,12 +122,20 @@ static int64_t jittered_ms(struct replica *replica, int64_t ms)
     return ms / 2 + (int64_t)random_below(&replica->random, (uint64_t)(ms / 2 + 1));
 }
 
+static bool needs_configured(const struct replica *replica)
+{
+    return !is_large(replica) ||
+           (links_settled_count(replica) < LINKS_WANTED && !IS_PLANTED(PLANTED_MANY_DIAL_NOBODY));
+}
+
 void target_failed(struct replica *replica, struct target *target, uint32_t refusal)
 {
     target->dial = 0;
     target->is_self |= refusal == REFUSAL_SELF;
     int64_t ms = DIAL_FIRST_MS << (target->failures < 5 ? target->failures : 5);
     ms = ms > DIAL_BACKOFF_MAX_MS || refusal != 0 ? DIAL_BACKOFF_MAX_MS : ms;
+    bool is_needless = !needs_configured(replica) || (target->is_self && replica->actor != 0);
+    ms = target->is_configured && is_needless ? DIAL_WATCH_MS : ms;
     target->failures++;
     target->failures_unlinked = refusal == 0 ? target->failures_unlinked + 1 : 0;
     target->next = instant_add(replica->now, duration_ms(jittered_ms(replica, ms)));
@@ -145,7 +155,7 @@ void targets_of_node_due(struct replica *replica, const struct uuid *node, bool 
                          bool is_brief)
 {
     struct links_state *state = &replica->links_state;
-    for (uint32_t i = 0; i < replica->config.peers_count; i++) {
+    for (uint32_t i = 0; i < state->configured_count; i++) {
         if (uuid_equal(&state->configured[i].node, node)) {
             target_due(replica, &state->configured[i], is_refused, is_brief);
         }
@@ -170,14 +180,14 @@ static bool has_left(const struct replica *replica)
 static bool is_on_its_way(const struct replica *replica, const struct uuid *node)
 {
     const struct links_state *state = &replica->links_state;
-    for (uint32_t i = 0; i < replica->config.peers_count; i++) {
+    for (uint32_t i = 0; i < state->configured_count; i++) {
         const struct target *configured = &state->configured[i];
         bool is_first = uuid_is_zero(&configured->node) && configured->failures == 0;
         if (configured->dial != 0 && (is_first || uuid_equal(&configured->node, node))) {
             return true;
         }
     }
-    return false;
+    return state->pending_names != 0;
 }
 
 static bool has_link(const struct replica *replica, const struct uuid *node)
@@ -197,25 +207,68 @@ static bool was_met(const struct replica *replica, const struct member *member)
     return starting_run_of(replica, &member->node).number != 0;
 }
 
+bool is_met_member(const struct replica *replica, const struct uuid *node)
+{
+    const struct member *member = membership_of_node(&replica->members, node);
+    return member && !uuid_is_zero(node) && !uuid_equal(node, &replica->config.node) &&
+           was_met(replica, member);
+}
+
+bool replica_expects_member(struct replica *replica, uint64_t dial)
+{
+    const struct target *target = target_of_dial(replica, dial);
+    if (!target) {
+        return false;
+    }
+    bool is_expected = target->had_member || is_met_member(replica, &target->node);
+    for (uint32_t i = 0; target->is_configured && !is_expected && i < replica->members.count; i++) {
+        const struct member *member = &replica->members.members[i];
+        // No event has the founder's address, so a restart forgets it.
+        bool may_be_there = strcmp(member->address, replica->peers[target->peer].text) == 0 ||
+                            strcmp(member->address, target->address) == 0 ||
+                            (member->address[0] == '\0' && event_id_is_none(member->admitted) &&
+                             !has_link(replica, &member->node));
+        is_expected = may_be_there && is_met_member(replica, &member->node);
+    }
+    return is_expected;
+}
+
+bool is_only_watched(const struct replica *replica, const struct target *target)
+{
+    const struct member *member = membership_of_node(&replica->members, &target->node);
+    return target->is_configured && member && member->is_retired && joining_is_member(replica) &&
+           !holds_frontier(replica, member);
+}
+
 static bool is_wanted(const struct replica *replica, const struct target *target)
 {
-    if (target->is_self || target->dial != 0 || target->address[0] == 0 ||
-        joining_is_anew(replica)) {
+    if (target->dial != 0 || target->address[0] == 0 || joining_is_anew(replica) ||
+        !peers_allow_start(replica, NULL)) {
         return false;
+    }
+    if (target->is_self) {
+        return target->is_configured && peers_may_dial(replica, target);
     }
     if (IS_PLANTED(PLANTED_NEVER_REDIAL) && target->was_linked) {
         return false;
     }
     if (uuid_is_zero(&target->node)) {
         // the address of a founder is in no event: it may be that of the old cluster's
-        return !replica->joining.is_refounder || IS_PLANTED(PLANTED_TRIAL_DIALS);
+        return (!replica->joining.is_refounder || IS_PLANTED(PLANTED_TRIAL_DIALS)) &&
+               (!target->is_configured || peers_may_dial(replica, target));
     }
     if (has_link(replica, &target->node) || is_on_its_way(replica, &target->node)) {
         return false;
     }
     const struct member *member = membership_of_node(&replica->members, &target->node);
+    if (!member || is_only_watched(replica, target)) {
+        return true;
+    }
+    if (target->is_configured && !needs_configured(replica)) {
+        return false;
+    }
     // A newcomer may know a node only by a retired actor, and lack the admission of its next one.
-    if (!member || (target->was_linked && !joining_is_member(replica))) {
+    if (target->was_linked && !joining_is_member(replica)) {
         return true;
     }
     // A newcomer may not know yet who is retired.
@@ -235,12 +288,6 @@ static void target_dial(struct replica *replica, struct target *target)
     action->connect.dial = target->dial;
     memcpy(action->connect.address.text, target->address, sizeof target->address);
     replica->counts.dials++;
-}
-
-static bool needs_configured(const struct replica *replica)
-{
-    return !is_large(replica) ||
-           (links_settled_count(replica) < LINKS_WANTED && !IS_PLANTED(PLANTED_MANY_DIAL_NOBODY));
 }
 
 static struct instant random_due(const struct replica *replica)
@@ -328,8 +375,8 @@ void links_dial(struct replica *replica)
     if (has_left(replica)) {
         return;
     }
-    uint32_t configured = needs_configured(replica) ? replica->config.peers_count : 0;
-    uint32_t dials_max = dial_due(replica, state->configured, configured, DIALS_PER_TICK);
+    uint32_t dials_max =
+        dial_due(replica, state->configured, state->configured_count, DIALS_PER_TICK);
     if (!is_large(replica)) {
         (void)dial_due(replica, state->members, state->members_count, dials_max);
         return;
@@ -364,10 +411,10 @@ struct instant links_dial_deadline(const struct replica *replica)
     if (has_left(replica)) {
         return INSTANT_NEVER;
     }
-    uint32_t configured = needs_configured(replica) ? replica->config.peers_count : 0;
     uint32_t members = is_large(replica) ? 0 : state->members_count;
-    struct instant next = instant_earlier(next_dial(replica, state->configured, configured),
-                                          next_dial(replica, state->members, members));
+    struct instant next =
+        instant_earlier(next_dial(replica, state->configured, state->configured_count),
+                        next_dial(replica, state->members, members));
     for (uint32_t i = 0; members == 0 && i < replica->series.term.voters.count; i++) {
         const struct target *target = voter_target(replica, i);
         next = instant_earlier(next, next_dial(replica, target, target ? 1 : 0));

@@ -1,4 +1,4 @@
-// The inside of links.c, links_dial.c and links_gossip.c, shared by these alone: where nodes can be
+// The inside of links.c and links_*.c, shared by these alone: where nodes can be
 // dialled, and what others were told of members.
 #pragma once
 
@@ -16,6 +16,9 @@ struct target {
     uint32_t briefs;            // links in a row that ended within LINK_BRIEF_MS
     uint32_t abilities;         // as its last hello said; 0: not heard
     uint64_t version;           // members: of links_state, when something of it changed last
+    uint32_t peer;              // configured: its place in replica->peers
+    bool is_configured;
+    bool had_member; // configured: a member answered there before `node` did
     bool is_self;
     bool was_linked;
     bool is_missing; // members: see links_watch
@@ -29,8 +32,17 @@ struct target {
 };
 
 struct links_state {
-    struct target configured[PEER_ADDRESSES_MAX]; // as replica->peers
-    struct target *members;                       // sorted by node
+    struct target configured[CONFIGURED_MAX]; // see links_peers.c
+    uint32_t configured_count;
+    uint32_t pending_names;                            // bit i: peer i awaits its first report
+    struct instant resolved_since[PEER_ADDRESSES_MAX]; // a name's first address; zero: none yet
+    enum {
+        ADVERTISE_OWN,
+        ADVERTISE_SHARED,  // another node answers there, and the log has said so
+        ADVERTISE_REFUSED, // the same, and this node must not join
+    } advertise;
+    struct instant expected_until; // the end of the alarm of links_expected; zero: none
+    struct target *members;        // sorted by node
     uint32_t members_count;
     uint32_t members_capacity;
     uint64_t dial_last;
@@ -60,13 +72,30 @@ void targets_sync(struct replica *replica); // with the table of members
 bool is_large(const struct replica *replica);
 uint32_t links_settled_count(const struct replica *replica); // that are there to stay
 
-// --- links_alarms.c ------------------------------------------------------------------------------
+// Whether the node has been met as a member of this cluster, and not only found in a backup.
+bool is_met_member(const struct replica *replica, const struct uuid *node);
+// Whether this node dials a retired member's address only to see if another node answers there.
+bool is_only_watched(const struct replica *replica, const struct target *target);
+
+// --- links_peers.c -------------------------------------------------------------------------------
+
+bool peers_may_dial(const struct replica *replica, const struct target *target);
+// Call when a node has answered at a configured address.
+void peers_check_advertise(struct replica *replica, const struct target *target,
+                           const struct peer_hello *hello);
+
+// --- links_refusals.c ----------------------------------------------------------------------------
 
 // An alarm stands for an address that answers and is no peer; nothing for the other refusals.
 void target_refused(struct replica *replica, const struct target *target, uint32_t refusal);
 void target_proved(struct replica *replica,
                    const struct target *target); // who answers has the secret
 void target_fits(struct replica *replica, const struct target *target); // and is of this cluster
+// A node of another cluster has dialled this one, and was refused.
+void links_expected(struct replica *replica, const struct peer_hello *hello);
+
+// --- links_alarms.c ------------------------------------------------------------------------------
+
 // Raises an alarm for each member that has been unreachable for a minute.
 void links_watch(struct replica *replica);
 struct instant links_watch_deadline(const struct replica *replica);

@@ -21,6 +21,8 @@ replication_sources = files(
   'links_alarms.c',
   'links_dial.c',
   'links_gossip.c',
+  'links_peers.c',
+  'links_refusals.c',
   'membership.c',
   'notes.c',
   'own_strand.c',

@@ -49,6 +49,7 @@ int replica_new(const struct replica_config *config, struct replica **replica_ou
     replica->forking.due = INSTANT_NEVER;
     replica->verifying.due = INSTANT_NEVER;
     series_init(replica);
+    peers_init(replica);
     replica->config.missing_removals = (struct version_vector){0};
     int err = version_vector_copy(&replica->config.missing_removals, &config->missing_removals);
     for (uint32_t i = 0; err == 0 && i < config->heads_count; i++) {
@@ -416,6 +417,15 @@ static void on_became(struct replica *replica)
     promises_membership_changed(replica);
 }
 
+static void on_raised(struct replica *replica, uint64_t counter)
+{
+    if (counter > replica->clock) {
+        replica->clock = counter;
+    }
+    promises_clock_raised(replica);
+    starting_raised(replica);
+}
+
 static void on_found(struct replica *replica, const struct replica_found *found)
 {
     forking_found(replica, found);
@@ -463,11 +473,7 @@ static int take_event(struct replica *replica, const struct replica_event *event
         joining_kept(replica);
         return 0;
     case REPLICA_RAISED:
-        if (event->raised > replica->clock) {
-            replica->clock = event->raised;
-        }
-        promises_clock_raised(replica);
-        starting_raised(replica);
+        on_raised(replica, event->raised);
         return 0;
     case REPLICA_FOUND:
         on_found(replica, &event->found);
@@ -483,6 +489,9 @@ static int take_event(struct replica *replica, const struct replica_event *event
         replica->wants = event->wants;
         notes_committed(replica);
         promises_clock_raised(replica);
+        return 0;
+    case REPLICA_RESOLVED:
+        peers_resolved(replica, &event->resolved);
         return 0;
     case REPLICA_TERM_EVENT:
     case REPLICA_VOTED:

@@ -64,6 +64,7 @@ struct replica_config {
     struct replica_address advertise; // empty: nowhere
     const struct replica_address *peers;
     uint32_t peers_count;
+    uint32_t peer_names; // bit i: peers[i] is a host name, whose addresses REPLICA_RESOLVED brings
     uint32_t abilities;
 
     // What the log holds.
@@ -112,6 +113,7 @@ enum replica_event_kind {
     REPLICA_PROPOSE,      // the leader begins a round: `slot`, or NULL (series_status.h)
     REPLICA_WANT_SERIES,  // a client waits for a series
     REPLICA_LOG_STATE,    // `log`; repeated while a series is open
+    REPLICA_RESOLVED,     // `resolved`; repeated, also if nothing has changed
 };
 
 struct replica_record { // owned by the replica's formats: opaque to the driver
@@ -129,6 +131,12 @@ struct replica_link_down {
     link_id id;       // 0: the dial failed before there was a link
     uint64_t dial;    // as above
     uint32_t refusal; // enum peer_refusal that the other side, or we, gave; 0: none
+};
+
+struct replica_resolved {
+    uint32_t peer;                           // its place in the configuration
+    const struct replica_address *addresses; // numeric, each once
+    uint32_t count;                          // at most NAME_ADDRESSES_MAX; 0: none is known
 };
 
 enum applied_outcome {
@@ -223,6 +231,7 @@ struct replica_event {
         int result;
         struct block *slot;
         struct replica_log_state log;
+        struct replica_resolved resolved;
     };
 };
 
@@ -335,7 +344,8 @@ struct instant replica_deadline(const struct replica *replica);
 void replica_check(const struct replica *replica);
 
 // Before REPLICA_START, behind the member events: whether this node can be what it was told to; if
-// not, why and what to do.
+// not, why and what to do. Afterwards it becomes false if a new node finds that its `advertise`
+// belongs to another node. The node then joins no cluster, and should stop.
 bool replica_may_begin(const struct replica *replica, struct reason *why);
 
 // --- State, between steps ----------------------------------------------------------------------
@@ -375,6 +385,9 @@ bool replica_is_founder(const struct replica *replica, const struct peer_hello *
 
 // Whether the sender of this hello is such a founder, and would give way to this node's cluster.
 bool replica_takes_founder(const struct replica *replica, const struct peer_hello *hello);
+
+// Whether this node's cluster has or had a member at the address of this dial.
+bool replica_expects_member(struct replica *replica, uint64_t dial);
 
 // Whether this node is the leader, and leaves once the driver has finished the requests that it has
 // judged. The driver says so with COMMAND_HANDED_OVER.

@@ -144,12 +144,7 @@ static const char *known_address(const struct replica *replica, const struct mem
         replica->config.advertise.text[0] != '\0') {
         return replica->config.advertise.text;
     }
-    for (uint32_t i = 0; i < PEER_ADDRESSES_MAX && !uuid_is_zero(&member->node); i++) {
-        if (uuid_equal(&replica->peer_nodes[i], &member->node)) {
-            return replica->peers[i].text;
-        }
-    }
-    return member->address;
+    return peers_address_of(replica, &member->node);
 }
 
 void replica_member_at(const struct replica *replica, uint32_t index,

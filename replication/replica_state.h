@@ -217,8 +217,6 @@ struct verifying_state {
 struct replica {
     struct replica_config config; // peers are copied
     struct replica_address peers[PEER_ADDRESSES_MAX];
-    // The node that last answered at peers[i], also this one; zero: none yet. Written by links.c.
-    struct uuid peer_nodes[PEER_ADDRESSES_MAX];
     struct instant now; // of this step
     struct random random;
     struct replica_actions *actions; // of this step; NULL between steps
@@ -371,6 +369,24 @@ bool links_is_silent(const struct replica *replica, const struct link *link);
 void links_try_again(struct replica *replica);
 void links_dial_awaited(struct replica *replica, const struct round *round);
 bool links_gave_up(const struct replica *replica, const struct uuid *node);
+
+// links_peers.c: the configured peers
+void peers_init(struct replica *replica);
+void peers_resolved(struct replica *replica, const struct replica_resolved *resolved);
+bool peers_name_others(const struct replica *replica); // whether one differs from `advertise`
+// The configured address at which the node has answered, or "".
+const char *peers_address_of(const struct replica *replica, const struct uuid *node);
+enum peers_test {
+    PEERS_ARE_THIS_NODE,
+    PEERS_ARE_NEWCOMERS, // or this node
+    PEERS_HAVE_NOTED,    // or are this node
+};
+// Whether every peer but `advertise` has answered in that way. `why_not` may be NULL.
+bool peers_have_answered(const struct replica *replica, enum peers_test test,
+                         struct reason *why_not);
+// Whether all peers lead to this node, and their names have had time to get more addresses.
+bool peers_are_this_node(const struct replica *replica, struct reason *why_not);
+bool peers_allow_start(const struct replica *replica, struct reason *why_not); // replica_may_begin
 
 void notes_tick(struct replica *replica);
 struct instant notes_deadline(const struct replica *replica);

@@ -25,20 +25,7 @@ static bool is_alone(const struct replica *replica)
 // new.
 static bool awaits_peers(const struct replica *replica)
 {
-    const struct replica_config *config = &replica->config;
-    for (uint32_t i = 0; i < config->peers_count; i++) {
-        const struct uuid *node = &replica->peer_nodes[i];
-        bool is_answered = uuid_equal(node, &config->node) ||
-                           strcmp(replica->peers[i].text, config->advertise.text) == 0;
-        for (uint32_t k = 0; !is_answered && k < replica->links_count; k++) {
-            const struct link *link = &replica->links[k];
-            is_answered = !link->is_ended && link->is_newcomer && uuid_equal(&link->node, node);
-        }
-        if (!is_answered) {
-            return true;
-        }
-    }
-    return false;
+    return !peers_have_answered(replica, PEERS_ARE_NEWCOMERS, NULL);
 }
 
 // Whether this disk may be older than what this node has issued, and no member has told it how far

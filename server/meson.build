@@ -87,6 +87,7 @@ node_sources = files(
   'cluster/cluster_refold.c',
   'cluster/cluster_reissue.c',
   'cluster/cluster_repair.c',
+  'cluster/cluster_names.c',
   'cluster/cluster_news.c',
   'cluster/cluster_replica.c',
   'cluster/cluster_reply.c',

@@ -130,7 +130,8 @@ static void say_identity(const struct identity *identity, struct logger *logger)
     }
 }
 
-// A package starts a node before anybody could configure it.
+// A package starts a node before anybody could configure it. With peers, that node would not wait
+// for them as a new one does, and machines that are made from one image would share its uuid.
 static int replace_unused(struct node_storage *storage, const struct config *config,
                           struct logger *logger, struct reason *reason)
 {
@@ -138,15 +139,18 @@ static int replace_unused(struct node_storage *storage, const struct config *con
     bool is_other_actor = config->actor_id != CONFIG_AUTO && config->actor_id != identity->actor;
     bool is_other_name = config->sources[CONFIG_CLUSTER_NAME].origin != CONFIG_FROM_DEFAULT &&
                          strcmp(config->cluster_name, identity->cluster_name) != 0;
-    if (identity->actor == 0 || !(is_other_actor || is_other_name) ||
+    bool asks_peers = config->peers_count > 0 && !config->bootstrap;
+    if (identity->actor == 0 || !(is_other_actor || is_other_name || asks_peers) ||
         !unused_node_is_in(storage->dir)) {
         return 0;
     }
     logger_write(logger, LOG_INFO, "server",
                  "the node in %s (actor %u of cluster %s) never had events or other members: "
-                 "replacing it with a new node, because %s differs",
+                 "replacing it with a new node, because %s",
                  config->data_dir, identity->actor, identity->cluster_name,
-                 is_other_actor ? "actor_id" : "cluster_name");
+                 is_other_actor  ? "actor_id differs"
+                 : is_other_name ? "cluster_name differs"
+                                 : "it has peers");
     storage->is_restored = false;
     int err = unused_node_remove(storage->dir, reason);
     return err != 0 ? err : IDENTITY_FRESH;

@@ -232,9 +232,11 @@ static void tell_systemd(const struct supervisor *supervisor)
                status.events, why.text[0] == '\0' ? "" : "; not accepting new events: ", why.text);
 }
 
-static void serve_until_stopped(struct supervisor *supervisor, const struct config *config,
-                                int signal_fd)
+// ERR_INVALID: the node has stopped by itself, because a peer has shown a setting to be wrong.
+static int serve_until_stopped(struct supervisor *supervisor, const struct config *config,
+                               int signal_fd, struct reason *reason)
 {
+    int err = 0;
     uint64_t watchdog_us = 0;
     supervisor->is_watched = sd_watchdog_enabled(0, &watchdog_us) > 0;
     int64_t quarter_ms = (int64_t)(watchdog_us / 4000);
@@ -250,8 +252,13 @@ static void serve_until_stopped(struct supervisor *supervisor, const struct conf
             tell_systemd(supervisor);
             process_release_memory(config->max_memory_mb * MIB);
             break;
+        case SUPERVISOR_REFUSED:
+            err = ERR_INVALID;
+            cluster_why_not(supervisor->node, reason);
+            stop_in_time(supervisor, config, "a setting is wrong");
+            break;
         case SUPERVISOR_STOPPED:
-            return;
+            return err;
         }
     }
 }
@@ -278,8 +285,9 @@ int run(const struct config *config, const struct machine *machine, char *const 
     }
     if (err == 0) {
         say_ready(server, config);
-        serve_until_stopped(server_supervisor(server), config, signals.fd);
-    } else {
+        err = serve_until_stopped(server_supervisor(server), config, signals.fd, &reason);
+    }
+    if (err != 0) {
         complain(config, options.logger, arguments, reason.text);
     }
     if (server_close(server, NULL) == ERR_TIMEOUT) {

@@ -267,7 +267,24 @@ static int open_node(struct server *server, struct reason *reason)
     return err;
 }
 
-// Peers without the addresses of this node itself: the same list may be given to every node.
+static bool is_listener(const struct server *server, const char *address)
+{
+    static const char LOCALHOST[] = "localhost:";
+    char numeric[PEER_ADDRESS_BYTES_MAX + 1];
+    if (strncmp(address, LOCALHOST, strlen(LOCALHOST)) == 0) {
+        snprintf(numeric, sizeof numeric, "127.0.0.1:%s", address + strlen(LOCALHOST));
+        address = numeric;
+    }
+    for (unsigned i = 0; i < net_listeners_count(server->net); i++) {
+        if (strcmp(address, net_listener_name(server->net, i)) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Each peer once, without this node's listeners: the same list may be given to every node. A peer
+// that equals `advertise` stays, because only a dial shows whether it is this node.
 static int collect_peers(struct server *server, struct reason *reason)
 {
     const struct config *config = server->config;
@@ -277,13 +294,15 @@ static int collect_peers(struct server *server, struct reason *reason)
         if (err != 0) {
             return err;
         }
-        bool is_own = strcmp(text, server->advertise.text) == 0;
-        for (unsigned j = 0; j < net_listeners_count(server->net); j++) {
-            is_own |= strcmp(text, net_listener_name(server->net, j)) == 0;
+        bool is_needless = is_listener(server, text);
+        for (unsigned j = 0; j < server->peers_count; j++) {
+            is_needless |= strcmp(text, server->peers[j].text) == 0;
         }
-        server->peers_count += is_own ? 0 : 1;
+        if (!is_needless) {
+            server->peers_count++;
+            server->storage.has_peers |= strcmp(text, server->advertise.text) != 0;
+        }
     }
-    server->storage.has_peers = server->peers_count > 0;
     return 0;
 }
 
@@ -536,7 +555,7 @@ int server_start(struct server *server, struct reason *reason)
         return err;
     }
     server->has_started = true;
-    if (server->peers_count == 0 && !server->config->read_only) {
+    if (!server->storage.has_peers && !server->config->read_only) {
         wait_alone(server);
     }
     return 0;

@@ -25,6 +25,7 @@ enum {
     DRAIN_MS_MAX = 1000,   // after the configured delay, for HTTP requests under way
     RESIGN_MS_MAX = 1500,  // for those requests and for the election of another leader
     DRAIN_STEP_MS = 5,
+    NEW_NODE_STEP_MS = 100, // only a new node can find that it must not start
 };
 
 static int64_t now_ms(void)
@@ -147,6 +148,10 @@ enum supervisor_event supervisor_wait(struct supervisor *supervisor, int fd)
             {.fd = net_event_fd(supervisor->net), .events = POLLIN},
         };
         int64_t left_ms = supervisor->next_ms - now_ms();
+        const struct cluster_view *view = &supervisor->node->view;
+        if (left_ms > NEW_NODE_STEP_MS && atomic_load(&view->is_catching_up)) {
+            left_ms = NEW_NODE_STEP_MS;
+        }
         int ready = poll(events, 2, left_ms < 0 ? 0 : (int)left_ms);
         if (ready > 0 && events[1].revents != 0) {
             eventfd_t count;
@@ -155,6 +160,11 @@ enum supervisor_event supervisor_wait(struct supervisor *supervisor, int fd)
         check_fatal(supervisor);
         if (ready > 0 && events[0].revents != 0) {
             return SUPERVISOR_READABLE;
+        }
+        if (atomic_load(&view->must_not_start) && !supervisor->has_refused &&
+            !supervisor->is_stopping) {
+            supervisor->has_refused = true;
+            return SUPERVISOR_REFUSED;
         }
         if (now_ms() >= supervisor->next_ms) {
             bool is_alive = !supervisor->is_stopping && look_for_life(supervisor);

@@ -28,6 +28,7 @@ struct supervisor {
 
     int64_t next_ms; // of the next check
     bool is_stopping;
+    bool has_refused;
     bool has_complained_of_loop;
     bool has_complained_of_disk;
     int refusal; // of the store, as last logged
@@ -37,6 +38,7 @@ enum supervisor_event {
     SUPERVISOR_READABLE, // the caller's descriptor
     SUPERVISOR_ALIVE,    // every loop has answered in the last period
     SUPERVISOR_STOPPED,  // every loop has ended
+    SUPERVISOR_REFUSED,  // once: a peer has shown that a setting is wrong, see cluster_why_not
 };
 
 // Watches the node and `fd` (-1: none) until the next event. If the store cannot commit any more,

@@ -3,6 +3,7 @@
 // half of a log looks damaged: so the log is first renamed, which is atomic.
 #include "storage/unused_node.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -21,6 +22,8 @@
 #define META_ACCESS_COPIED "access copied"     // written by version 1.0.0
 #define RUN_RECORD META_RECORD "run/"          // and an actor: the last known start of that member
 #define PROMISES_RECORD META_RECORD "promises" // a restart skips ids, and remembers that here
+
+enum { UNUSED_TABLE_BYTES_MAX = 64 * 1024 };
 
 static bool is_key_of_every_log(struct bytes key)
 {
@@ -63,6 +66,25 @@ static bool is_missing(const struct data_dir *dir, const char *name)
     return faccessat(data_dir_fd(dir), name, F_OK, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT;
 }
 
+// Every start with peers asks whether the node is unused, and a large log takes long to open.
+static bool has_large_table(const struct data_dir *dir)
+{
+    DIR *log = opendir(data_dir_log_path(dir));
+    bool is_large = false;
+    const struct dirent *entry;
+    while (log && !is_large && (entry = readdir(log)) != NULL) {
+        const char *suffix = strrchr(entry->d_name, '.');
+        struct stat status;
+        is_large = suffix && strcmp(suffix, ".sst") == 0 &&
+                   fstatat(dirfd(log), entry->d_name, &status, 0) == 0 &&
+                   status.st_size > UNUSED_TABLE_BYTES_MAX;
+    }
+    if (log) {
+        closedir(log);
+    }
+    return is_large;
+}
+
 bool unused_node_is_in(const struct data_dir *dir)
 {
     if (!is_missing(dir, "access-on")) {
@@ -75,7 +97,7 @@ bool unused_node_is_in(const struct data_dir *dir)
     struct stat status;
     struct write_log_damage damage;
     if (lstat(data_dir_log_path(dir), &status) != 0 || !S_ISDIR(status.st_mode) ||
-        write_log_is_missing(data_dir_log_path(dir), path) ||
+        has_large_table(dir) || write_log_is_missing(data_dir_log_path(dir), path) ||
         write_log_find_damage(data_dir_log_path(dir), &damage)) {
         return false;
     }

@@ -51,6 +51,8 @@
 #define LINKS_FULL_MESH 8     // up to so many members everybody has a link to everybody
 #define LINKS_WANTED 6        // links per node in a larger cluster
 #define PEER_ADDRESSES_MAX 16 // configured
+#define NAME_ADDRESSES_MAX 16 // that are used of one host name
+#define CONFIGURED_MAX 48     // addresses of all configured peers together
 #define PEER_ADDRESS_BYTES_MAX 263
 #define PEER_CREDIT_BYTES (4 * MIB)  // of chunks on their way over one link
 #define PEER_FRAME_BYTES (256 * KIB) // about, of chunks, unless one produce is larger

@@ -40,6 +40,7 @@
     ROW(ALARM_PROMISE_BROKEN, "promise_broken")                                                    \
     ROW(ALARM_READ_ONLY, "read_only")                                                              \
     ROW(ALARM_RESTORED, "restored")                                                                \
+    ROW(ALARM_RESTORED_ALONE, "restored_alone")                                                    \
     ROW(ALARM_RETIRED, "retired")                                                                  \
     ROW(ALARM_SEALED_TAIL, "sealed_tail")                                                          \
     ROW(ALARM_SECRET, "secret")                                                                    \

@@ -64,6 +64,8 @@ enum peer_ability {
     PEER_KNOWS_FOLLOWERS = 1 << 13,    // answers a forwarded FOLLOWER or REPORT; likewise
     PEER_KNOWS_TUNING = 1 << 14,       // and the backoff of subscriptions; version_gate.c
     PEER_TELLS_CAUSES = 1 << 15,       // sends and takes CAUSES; of each link alone
+    // The dialer's cluster has or had a member at the dialled address; of each link alone.
+    PEER_EXPECTS_MEMBER = 1 << 16,
 };
 #define PEER_ABILITIES ((uint32_t)(PEER_READS_CHUNK_1 | PEER_READS_LZ4 | PEER_COORDINATES))
 #define PEER_READS_ALL_FORMATS ((uint32_t)(PEER_READS_FORMAT_2 | PEER_READS_FORMAT_3))

@@ -260,6 +260,7 @@ static void arm(struct cluster *cluster)
     due = instant_earlier(due, cluster->retry_at);
     due = instant_earlier(due, cluster_refold_deadline(cluster));
     due = instant_earlier(due, cluster->upgrade_until);
+    due = instant_earlier(due, cluster->names.due);
     if (cluster->comparison.phase == COMPARISON_ASKING) {
         due = instant_earlier(due, cluster->comparison.until);
     }
@@ -285,6 +286,15 @@ static void tell_wants(struct cluster *cluster)
             cluster->is_stable_wanted = is_wanted;
             atomic_store(&cluster->node->is_stable_told, is_wanted);
         }
+    }
+}
+
+static void tell_names(struct cluster *cluster)
+{
+    struct replica_resolved resolved;
+    while (cluster_names_next(cluster, &resolved)) {
+        struct replica_event event = {.kind = REPLICA_RESOLVED, .resolved = resolved};
+        cluster_tell_surely(cluster, &event);
     }
 }
 
@@ -347,6 +357,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_repair(cluster);
     cluster_answer_verifies(cluster);
     cluster_reissue_retry(cluster);
+    tell_names(cluster);
     for (int i = 0; i < STEPS_PER_TURN_MAX && !cluster->is_over &&
                     instant_reached(cluster->due, cluster->service->now);
          i++) {
@@ -401,6 +412,7 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     cluster->lost_changes.stage = LOST_CHANGES_TO_FOLD; // the last run may not have finished
     cluster->lost_changes.retry_at = service->now;
     cluster->are_ends_stale = true;
+    cluster_names_init(cluster, config);
     list_init(&cluster->peers);
     list_init(&cluster->deferred);
     list_init(&cluster->commands);

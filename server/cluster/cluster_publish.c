@@ -50,8 +50,11 @@ void cluster_publish_why_not(struct cluster *cluster)
 {
     struct reason why = {0};
     struct reason known;
+    bool may_begin = true;
     if (cluster->failure.text[0] != '\0') {
         why = cluster->failure;
+    } else if (!replica_may_begin(cluster->replica, &why)) {
+        may_begin = false;
     } else if (replica_may_produce(cluster->replica, &why)) {
         reason_clear(&why);
         if (holds_own_events_back(cluster)) {
@@ -76,6 +79,7 @@ void cluster_publish_why_not(struct cluster *cluster)
         atomic_store(&cluster->node->view.refusal_summary,
                      replica_refusal_summary(cluster->replica));
         cluster_set_why_not(cluster->node, why.text);
+        atomic_store(&cluster->node->view.must_not_start, !may_begin);
     }
 }
 

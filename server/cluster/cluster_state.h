@@ -182,6 +182,17 @@ struct cluster {
     bool has_own_directory;          // that was told
     uint32_t next_format; // of an identity that is saved but not yet published, otherwise 0
 
+    struct peer_names { // see cluster_names.c
+        struct replica_address peers[PEER_ADDRESSES_MAX];
+        uint32_t all;       // bit i: peers[i] is a host name
+        uint32_t pending;   // those of which the replica has not been told yet
+        uint32_t unpolled;  // in this poll
+        bool is_refreshing; // this poll asks the name servers
+        struct replica_address found[NAME_ADDRESSES_MAX];
+        struct instant due;
+        struct instant refreshed; // INSTANT_NEVER: not yet
+    } names;
+
     struct list_node peers;
     uint32_t peers_count;
     link_id link_next;
@@ -268,6 +279,12 @@ void cluster_fail(struct cluster *cluster, const char *what);
 
 // A warning about a peer that may come again and again: logged once a minute per host and text.
 void cluster_complain(struct cluster *cluster, const char *name, const char *text);
+
+// --- cluster_names.c ---------------------------------------------------------------------------
+
+void cluster_names_init(struct cluster *cluster, const struct cluster_config *config);
+// Gives the addresses of the next name that is due, valid until the next call. False: none is due.
+bool cluster_names_next(struct cluster *cluster, struct replica_resolved *resolved_out);
 
 // --- dispatch.c --------------------------------------------------------------------------------
 

@@ -219,6 +219,9 @@ static void send_hello(struct peer *peer)
     if (hello->runs_count == 0) {
         hello->runs_count = 1;
     }
+    if (replica_expects_member(cluster->replica, peer->dial)) {
+        hello->abilities |= PEER_EXPECTS_MEMBER;
+    }
     if (env->random) {
         env->random(env->context, hello->nonce, sizeof hello->nonce);
     }

@@ -34,6 +34,7 @@ static void fill_replica_config(const struct cluster *cluster, const struct clus
         .advertise = from->advertise,
         .peers = from->peers,
         .peers_count = from->peers_count,
+        .peer_names = cluster->names.all,
         .abilities = PEER_ABILITIES,
         .clock = store_clock(cluster->node->store),
         .clock_unheard = counter_bound(store_counters_origin(cluster->node->store), now_ms),

@@ -79,6 +79,10 @@ int config_read_environment(struct config *config, char **environment, struct re
                 reason, ERR_INVALID,
                 "environment variable WEIR_ADMIN_TOKEN is empty: set it to a token, or unset it");
         }
+        if (strcmp(*variable, "WEIR_PEERS=") == 0) { // a template's variable may be missing
+            config_warn(config, "the environment variable WEIR_PEERS is empty: a new node without "
+                                "peers founds a cluster of its own");
+        }
         const char *equals = strchr(*variable, '=');
         if (strncmp(*variable, "WEIR_", 5) != 0 || equals == NULL || equals[1] == '\0') {
             continue;

@@ -158,16 +158,10 @@ static void on_called(struct ev_loop *ev, ev_async *watcher, int events)
     }
 }
 
-static void notify(void *context)
-{
-    struct dialer *dialer = context;
-    ev_async_send(dialer->loop->ev, &dialer->called);
-}
-
 int dialer_init(struct dialer *dialer, struct loop *loop)
 {
     dialer->dials = calloc(DIALS_MAX, sizeof *dialer->dials);
-    if (dialer->dials == NULL || resolver_new(notify, dialer, &dialer->resolver) != 0) {
+    if (dialer->dials == NULL || resolver_new(env_wake_dialer, dialer, &dialer->resolver) != 0) {
         free(dialer->dials);
         return ERR_MEMORY;
     }

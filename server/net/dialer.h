@@ -9,10 +9,10 @@
 #include "server/net/resolver.h"
 
 enum {
-    DIALS_MAX = 64, // at once
+    DIALS_MAX = 96, // at once
     DIAL_MS = 1000,
 };
-static_assert(DIALS_MAX > PEER_ADDRESSES_MAX + LINKS_MAX, "whoever a node may want");
+static_assert(DIALS_MAX > CONFIGURED_MAX + LINKS_MAX, "whoever a node may want");
 
 struct dialer;
 
@@ -42,3 +42,6 @@ struct dialer {
 int dialer_init(struct dialer *dialer, struct loop *loop) MUST_CHECK; // ERR_MEMORY
 // Gives up what is under way, and says nothing about it. Twice is fine.
 void dialer_close(struct dialer *dialer);
+
+// In env.c: lets the loop look at the dials of the dialer that `context` is. Any thread.
+void env_wake_dialer(void *context);

@@ -34,6 +34,12 @@ static void env_wake(void *context)
     }
 }
 
+void env_wake_dialer(void *context)
+{
+    struct dialer *dialer = context;
+    ev_async_send(dialer->loop->ev, &dialer->called);
+}
+
 static void env_connect(void *context, uint64_t dial, const char *address)
 {
     struct loop *loop = context;
@@ -50,7 +56,27 @@ static void env_connect(void *context, uint64_t dial, const char *address)
     memcpy(asked->address, address, strlen(address) + 1);
     asked->number = dial;
     asked->is_new = true;
-    ev_async_send(loop->ev, &dialer->called);
+    env_wake_dialer(dialer);
+}
+
+static bool env_resolve(void *context, const char *address, bool is_new, struct node_addresses *out)
+{
+    struct loop *loop = context;
+    struct resolver *resolver = loop->net->dialer.resolver; // NULL at the end
+    char host[PEER_ADDRESS_BYTES_MAX + 1];
+    uint16_t port = 0;
+    struct resolved resolved;
+    assert(loop->index == 0 && strlen(address) < sizeof host);
+    int outcome = resolver && net_address_split(address, host, &port)
+                      ? resolver_find(resolver, host, is_new, loop->now, &resolved)
+                      : ERR_NOT_FOUND;
+    out->count = outcome == 0 ? resolved.count : 0;
+    for (uint32_t i = 0; i < out->count; i++) {
+        union net_address *found = &resolved.items[i];
+        net_address_set_port(found, port);
+        net_address_format(found, net_address_length(found), out->items[i], sizeof out->items[i]);
+    }
+    return outcome != RESOLVER_PENDING;
 }
 
 // Node ids and nonces must be unguessable: abort if the kernel gives no random bytes.
@@ -82,6 +108,7 @@ struct node_env env_of(struct loop *loop)
         .wall_ms = env_wall_ms,
         .wake = env_wake,
         .connect = env_connect,
+        .resolve = env_resolve,
         .random = env_random,
         .log = env_log,
     };

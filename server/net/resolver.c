@@ -10,7 +10,7 @@
 
 #include "proto/base/limits.h"
 
-enum { NAMES_MAX = 64, FRESH_MS = 10000 };
+enum { NAMES_MAX = 64, FRESH_MS = 1000 };
 static_assert(NAMES_MAX >= 2 * PEER_ADDRESSES_MAX, "configured names stay");
 
 enum state { UNUSED, ASKING, ANSWERED };
@@ -35,6 +35,28 @@ struct resolver {
     struct name names[NAMES_MAX];
 };
 
+// Keeps the lowest addresses, so that the choice does not depend on the order of the answer.
+static void add_sorted(struct resolved *resolved, const struct addrinfo *info)
+{
+    union net_address address;
+    memset(&address, 0, sizeof address);
+    memcpy(&address, info->ai_addr, info->ai_addrlen);
+    unsigned place = 0;
+    int order = 1;
+    while (place < resolved->count &&
+           (order = memcmp(&address.storage, &resolved->items[place].storage, sizeof address)) >
+               0) {
+        place++;
+    }
+    if (order == 0 || place == NAME_ADDRESSES_MAX) {
+        return;
+    }
+    resolved->count += resolved->count < NAME_ADDRESSES_MAX;
+    memmove(&resolved->items[place + 1], &resolved->items[place],
+            (resolved->count - 1 - place) * sizeof address);
+    resolved->items[place] = address;
+}
+
 static void resolve(const char *host, int flags, struct resolved *out)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = flags};
@@ -43,10 +65,9 @@ static void resolve(const char *host, int flags, struct resolved *out)
     if (getaddrinfo(host, NULL, &hints, &infos) != 0) {
         return;
     }
-    for (struct addrinfo *info = infos; info != NULL && out->count < RESOLVED_ADDRESSES_MAX;
-         info = info->ai_next) {
+    for (struct addrinfo *info = infos; info != NULL; info = info->ai_next) {
         if (info->ai_addrlen <= sizeof out->items[0]) {
-            memcpy(&out->items[out->count++], info->ai_addr, info->ai_addrlen);
+            add_sorted(out, info);
         }
     }
     freeaddrinfo(infos);

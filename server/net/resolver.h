@@ -4,14 +4,13 @@
 
 #include "proto/base/err.h"
 #include "proto/base/instant.h"
+#include "proto/base/limits.h"
 #include "server/net/address.h"
 
 struct resolver;
 
-enum { RESOLVED_ADDRESSES_MAX = 8 };
-
 struct resolved {
-    union net_address items[RESOLVED_ADDRESSES_MAX]; // without a port
+    union net_address items[NAME_ADDRESSES_MAX]; // each once, without a port
     unsigned count;
 };
 

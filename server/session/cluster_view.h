@@ -13,6 +13,7 @@ struct node;
 struct cluster_view {
     atomic_bool has_cluster; // false: a node without a driver, as in tests: what it holds is stable
     atomic_bool may_produce;
+    atomic_bool must_not_start; // it has found a wrong setting, which cluster_why_not names
     _Atomic(const char *) refusal_summary; // see replica_refusal_summary
     atomic_bool is_catching_up;            // a new node that lacks events from before it joined
     atomic_bool may_lack_tokens; // it is catching up, or has just started and heard from nobody

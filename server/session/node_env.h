@@ -7,6 +7,7 @@
 
 #include "proto/base/err.h"
 #include "proto/base/instant.h"
+#include "proto/base/limits.h"
 
 enum log_level {
     LOG_ERROR,
@@ -14,6 +15,11 @@ enum log_level {
     LOG_INFO,
     LOG_DEBUG,
     LOG_TRACE,
+};
+
+struct node_addresses {
+    char items[NAME_ADDRESSES_MAX][PEER_ADDRESS_BYTES_MAX + 1]; // numeric, with the port
+    uint32_t count;
 };
 
 struct node_env {
@@ -31,6 +37,11 @@ struct node_env {
     // Dials "host:port" and opens a peer with that number; peer_dial_failed if there is none after
     // a second. The first loop's thread.
     void (*connect)(void *context, uint64_t dial, const char *address);
+
+    // Gives the addresses that are known for "host:port", without waiting. With `is_new`, it asks
+    // the system again in the background. False: none is known, and an answer is awaited. The first
+    // loop's thread. NULL: addresses are dialled as they are.
+    bool (*resolve)(void *context, const char *address, bool is_new, struct node_addresses *out);
 
     // Fills out[0..length) with bytes that nobody can guess. Any thread.
     void (*random)(void *context, uint8_t *out, size_t length);

@@ -325,7 +325,9 @@ START_TEST(events_behind_a_seal_are_issued_again)
         network->strands[2].length = network->nodes[0].held[2];
         ck_assert(network_run_until(network, network_is_level, SOON_MS));
         network_run(network, SOON_MS);
-        ck_assert_uint_eq(replica_alarms(restored->replica)->count, 0);
+        const struct alarm_set *alarms = replica_alarms(restored->replica);
+        ck_assert_uint_eq(alarms->count, !joins); // a founder has peers, and none has joined it
+        ck_assert(joins || alarms->alarms[0].kind == ALARM_RESTORED_ALONE);
         ck_assert_uint_eq(network->strands[restored->actor].length, issued);
         network_free(network);
     }

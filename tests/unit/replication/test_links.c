@@ -242,6 +242,63 @@ START_TEST(a_node_of_another_cluster_is_refused)
 }
 END_TEST
 
+START_TEST(a_lone_node_has_an_alarm_while_a_cluster_expects_its_member_there)
+{
+    struct network *network = network_new(2, test_seed(), true);
+    struct network *lone = network_new(1, test_seed(), true);
+    network_start_all(lone);
+    network_produce(lone, 0, NULL);
+    network_start_all(network);
+    struct peer_hello hello = {.cluster = {{7}}, .node = {{7}}, .actor = 2, .runs_count = 1};
+    struct replica_event event = {.kind = REPLICA_LINK_UP, .link_up = {.id = 999, .hello = &hello}};
+    network_step(lone, 0, &event);
+    ck_assert_uint_eq(alarms(lone, 0, "another_cluster", ""), 0);
+    hello.abilities = PEER_EXPECTS_MEMBER;
+    network_step(lone, 0, &event);
+    network_step(network, 0, &event);
+    ck_assert_uint_eq(alarms(network, 0, "another_cluster", "had a member"), 0);
+    network_run(lone, 10000);
+    ck_assert_uint_eq(alarms(lone, 0, "another_cluster", "had a member"), 1);
+    network_run(lone, 7000);
+    ck_assert_uint_eq(alarms(lone, 0, "another_cluster", ""), 0);
+    network_free(lone);
+    network_free(network);
+}
+END_TEST
+
+static void check_retired_address(int count)
+{
+    struct network *network = network_new(count, test_seed(), true);
+    network_start_all(network);
+    network_run(network, 15000);
+    struct replica_event event = {.kind = REPLICA_COMMAND};
+    event.command = (struct replica_command){.token = 1, .kind = COMMAND_RETIRE, .actor = 1};
+    network_step(network, 1, &event);
+    network_run(network, 30000);
+    ck_assert(network->nodes[1].has_answer && network->nodes[1].answer == 0);
+    uint64_t held = network_held(network, 0, 2);
+    network_produce(network, 1, NULL);
+    network_run(network, 10000);
+    ck_assert_uint_eq(network_held(network, 0, 2), held); // it still runs, and gets nothing
+    network_stop(network, 0);
+    network->nodes[0].node.bytes[15]++;
+    network->nodes[0].cluster.bytes[0]++;
+    network->nodes[0].cannot_dial = true;
+    network_start(network, 0);
+    network_run(network, 10000);
+    for (int i = 1; i < count; i++) {
+        ck_assert_uint_eq(alarms(network, i, "another_cluster", "node:0"), 1);
+    }
+    network_free(network);
+}
+
+START_TEST(the_configured_address_of_a_retired_member_is_watched)
+{
+    check_retired_address(3);
+    check_retired_address(LINKS_FULL_MESH + 4);
+}
+END_TEST
+
 // What becomes of the first dial of node 0: the driver of the other side refuses it.
 static void refuse_first_dial(struct network *network, uint32_t refusal)
 {
@@ -448,6 +505,8 @@ int main(void)
     suite_add(suite, a_member_is_dialled_after_another_has_answered_at_its_address);
     suite_add(suite, addresses_travel_by_gossip);
     suite_add(suite, a_node_of_another_cluster_is_refused);
+    suite_add(suite, a_lone_node_has_an_alarm_while_a_cluster_expects_its_member_there);
+    suite_add(suite, the_configured_address_of_a_retired_member_is_watched);
     suite_add(suite, a_refusal_stands_as_an_alarm_until_the_peer_proves_itself);
     suite_add(suite, a_member_that_is_unreachable_for_a_minute_raises_an_alarm_until_it_is_back);
     suite_add(suite, in_a_large_cluster_only_failed_dials_make_a_member_unreachable);

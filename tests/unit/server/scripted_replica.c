@@ -218,6 +218,7 @@ int replica_step(struct replica *replica, const struct replica_event *event,
     case REPLICA_VOTED:
     case REPLICA_PROPOSE:
     case REPLICA_WANT_SERIES:
+    case REPLICA_RESOLVED:
     case REPLICA_LOG_STATE:
         break;
     }
@@ -413,6 +414,13 @@ bool replica_is_founder(const struct replica *replica, const struct peer_hello *
 {
     (void)replica;
     (void)other;
+    return false;
+}
+
+bool replica_expects_member(struct replica *replica, uint64_t dial)
+{
+    (void)replica;
+    (void)dial;
     return false;
 }
 

@@ -450,6 +450,9 @@ START_TEST(an_empty_variable_counts_as_not_set_and_an_unknown_one_is_warned_of)
     ck_assert_uint_eq(config.warnings_count, 1);
     ck_assert_str_eq(config.warnings[0].text,
                      "ignoring the unknown environment variable WEIR_PROT");
+    ck_assert_int_eq(read_variables(&config, &reason, "WEIR_PEERS="), 0);
+    ck_assert_uint_eq(config.warnings_count, 2);
+    ck_assert_ptr_nonnull(strstr(config.warnings[1].text, "founds a cluster of its own"));
 }
 END_TEST
 
