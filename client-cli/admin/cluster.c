@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "client-cli/admin/cluster_options.h"
+#include "client-cli/admin/cluster_presence.h"
 #include "client-cli/admin/cluster_print.h"
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/clock.h"
@@ -17,18 +18,18 @@ enum { PAUSE_MS_FIRST = 50, PAUSE_MS_MAX = 1000 };
 
 // 0: somebody says yes. Else the exit status.
 static int make_sure(const struct cli *cli, const struct cluster_options *options,
-                     const char *address)
+                     const char *address, const char *presence)
 {
     if (!options->is_dangerous) {
         return 0;
     }
     char consequence[CLUSTER_CONSEQUENCE_LENGTH];
-    char text[2 * CLUSTER_CONSEQUENCE_LENGTH];
+    char text[2 * CLUSTER_CONSEQUENCE_LENGTH + CLUSTER_PRESENCE_LENGTH];
     const char *question = cluster_options_question(options, address, consequence);
     if (options->is_sure && options->request.kind != WEIR_CLUSTER_UPGRADE) {
-        cli_remark(cli, "%s", consequence);
+        cli_remark(cli, "%s%s", consequence, presence);
     }
-    snprintf(text, sizeof text, "%s %s", consequence, question);
+    snprintf(text, sizeof text, "%s%s %s", consequence, presence, question);
     return confirm(cli, text, options->is_sure);
 }
 
@@ -137,6 +138,27 @@ static int act(const struct cli *cli, const struct cluster_options *options, str
     return status != 0 ? status : output_end(output, print_answer(output, options, result));
 }
 
+// Asks for the state of the member that `retire` or `lost` names. 0 or the exit status.
+static int find_presence(const struct cli *cli, const struct cluster_options *options,
+                         char out[CLUSTER_PRESENCE_LENGTH])
+{
+    const struct cluster_options asking = {.request = {.kind = WEIR_CLUSTER_STATUS}};
+    const struct weir_result *result;
+    struct weir *weir;
+    int status = administrator_open_at(cli, NULL, false, &weir);
+    if (status != 0) {
+        return status;
+    }
+    status = ask(cli, &asking, weir, &result);
+    struct cluster_table table = {0};
+    if (status == 0 && cluster_table_read(&table, result) == 0) {
+        cluster_presence_describe(&table, &options->request, out);
+    }
+    cluster_table_deinit(&table);
+    weir_free(weir); // the answer of a person may take longer than a connection lasts
+    return status;
+}
+
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct cluster_options options = {0};
@@ -145,7 +167,15 @@ static int run(struct cli *cli, int argc, char **argv)
     struct connection_addresses addresses;
     connection_options_addresses(&cli->connection, &addresses);
     const char *address = options.is_about_this_node ? addresses.list[0] : NULL;
-    int status = make_sure(cli, &options, address);
+    enum weir_cluster_kind kind = options.request.kind;
+    char presence[CLUSTER_PRESENCE_LENGTH] = "";
+    int status = kind == WEIR_CLUSTER_RETIRE || kind == WEIR_CLUSTER_LOST
+                     ? find_presence(cli, &options, presence)
+                     : 0;
+    // A missing --yes is wrong usage, whether or not a node answers.
+    if (status == 0 || (!options.is_sure && !confirm_can_ask())) {
+        status = make_sure(cli, &options, address, presence);
+    }
     struct weir *weir;
     status = status != 0 ? status : administrator_open_at(cli, address, false, &weir);
     if (status != 0) {
@@ -153,8 +183,8 @@ static int run(struct cli *cli, int argc, char **argv)
     }
     struct output output;
     output_init(&output, cli->signal);
-    status = options.request.kind == WEIR_CLUSTER_VERIFY ? verify(cli, &options, weir, &output)
-                                                         : act(cli, &options, weir, &output);
+    status = kind == WEIR_CLUSTER_VERIFY ? verify(cli, &options, weir, &output)
+                                         : act(cli, &options, weir, &output);
     output_deinit(&output);
     weir_free(weir);
     return status;

@@ -14,6 +14,7 @@
 
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
+#include "proto/model/alarm.h"
 
 static bool is_equal(const struct weir_member *row)
 {
@@ -41,9 +42,41 @@ static bool has_own_row(const struct cluster_table *table)
     return i < table->members_count;
 }
 
+// Members with equal logs are not the whole story if a configured peer is outside their cluster.
+static bool tells_of_split(struct bytes code)
+{
+    return bytes_equal(code, bytes_of_text(alarm_code(ALARM_ANOTHER_CLUSTER))) ||
+           bytes_equal(code, bytes_of_text(alarm_code(ALARM_RESTORED_ALONE)));
+}
+
+// Finds the first such alarm, of this node or else of a member. `actor_out` gets 0 for this node.
+static bool find_split(const struct cluster_table *table, struct alarm_line *alarm_out,
+                       uint16_t *actor_out)
+{
+    *actor_out = 0;
+    for (size_t i = 0; i < table->alarms_count; i++) {
+        struct bytes rest = bytes_from(table->alarms[i].line);
+        if (alarm_next_line(&rest, alarm_out) && tells_of_split(alarm_out->code)) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < table->members_count; i++) {
+        struct bytes rest = bytes_from(table->members[i].alarms);
+        while (counts(&table->members[i]) && alarm_next_line(&rest, alarm_out)) {
+            if (tells_of_split(alarm_out->code)) {
+                *actor_out = table->members[i].actor;
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 bool cluster_are_equal(const struct cluster_table *table)
 {
-    bool equal = has_own_row(table);
+    struct alarm_line alarm;
+    uint16_t actor;
+    bool equal = has_own_row(table) && !find_split(table, &alarm, &actor);
     for (size_t i = 0; i < table->members_count; i++) {
         equal = equal && (!counts(&table->members[i]) || is_equal(&table->members[i]));
     }
@@ -104,6 +137,16 @@ void cluster_table_deinit(struct cluster_table *table)
 {
     free(table->members);
     free(table->alarms);
+}
+
+const struct weir_member *cluster_table_find(const struct cluster_table *table, uint16_t actor)
+{
+    for (size_t i = 0; i < table->members_count; i++) {
+        if (table->members[i].actor == actor) {
+            return &table->members[i];
+        }
+    }
+    return NULL;
 }
 
 // --- For people --------------------------------------------------------------------------------
@@ -183,24 +226,13 @@ static bool is_keeping_up(const struct weir_member *row)
     return row && row->is_connected && row->lag_ms < OVERDUE_MS;
 }
 
-// NULL: the actor has no row.
-static const struct weir_member *find_row(const struct cluster_table *table, uint16_t actor)
-{
-    for (size_t i = 0; i < table->members_count; i++) {
-        if (table->members[i].actor == actor) {
-            return &table->members[i];
-        }
-    }
-    return NULL;
-}
-
 static int print_frontier_line(struct output *output, const struct cluster_table *table)
 {
     const struct weir_cluster_status *cluster = table->status;
     if (cluster->waits_for == 0) {
         return output_text(output, "Frontier:  %" PRIu64 "\n", cluster->frontier);
     }
-    const struct weir_member *row = find_row(table, cluster->waits_for);
+    const struct weir_member *row = cluster_table_find(table, cluster->waits_for);
     if (!row && cluster->voters_count > 0) { // the series
         return output_text(output, "Frontier:  %" PRIu64 ", %s\n", cluster->frontier,
                            cluster->leader != 0 ? "advances with the next update from the leader"
@@ -432,6 +464,21 @@ static int print_verdict(struct output *output, const struct weir_member *row)
                             : "cannot be reached");
 }
 
+static int print_split(struct output *output, const struct cluster_table *table)
+{
+    struct alarm_line alarm;
+    uint16_t actor;
+    if (!find_split(table, &alarm, &actor)) {
+        return 0;
+    }
+    if (output_text(output, "%sALARM:%s ", output_paint(output, PAINT_ALARM),
+                    output_paint(output, PAINT_NONE)) != 0 ||
+        (actor != 0 && output_text(output, "actor %u: ", actor) != 0)) {
+        return ERR_MEMORY;
+    }
+    return status_append_lines(&output->buffer, bytes_to(alarm.line));
+}
+
 int cluster_print_verdicts(struct output *output, const struct cluster_table *table)
 {
     struct weir_bytes text = table->status->text;
@@ -454,7 +501,7 @@ int cluster_print_verdicts(struct output *output, const struct cluster_table *ta
         err = output_text(output, "checksum of this node's log: %016" PRIx64 "\n",
                           table->status->checksum);
     }
-    return err;
+    return err != 0 ? err : print_split(output, table);
 }
 
 // --- JSON --------------------------------------------------------------------------------------
@@ -565,6 +612,12 @@ int cluster_print_verdicts_json(struct output *output, const struct cluster_tabl
         json_write_format(&to, ",\"checksum\":\"%016" PRIx64 "\"", table->status->checksum);
     }
     write_members(&to, table, false);
+    struct alarm_line alarm;
+    uint16_t actor;
+    if (find_split(table, &alarm, &actor)) {
+        json_write(&to, ",\"alarm\":");
+        status_json_write_alarm(&to, alarm.code, alarm.text);
+    }
     json_write(&to, "}\n");
     return to.err;
 }

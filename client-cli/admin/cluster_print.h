@@ -18,6 +18,9 @@ struct cluster_table {
 int cluster_table_read(struct cluster_table *table, const struct weir_result *result) MUST_CHECK;
 void cluster_table_deinit(struct cluster_table *table);
 
+// NULL: the actor has no row.
+const struct weir_member *cluster_table_find(const struct cluster_table *table, uint16_t actor);
+
 // The whole status. ERR_MEMORY; ERR_INVALID when a text is not UTF-8 (JSON).
 int cluster_print_status(struct output *output, const struct cluster_table *table) MUST_CHECK;
 int cluster_print_status_json(struct output *output, const struct cluster_table *table) MUST_CHECK;
@@ -28,5 +31,5 @@ int cluster_print_verdicts(struct output *output, const struct cluster_table *ta
 int cluster_print_verdicts_json(struct output *output,
                                 const struct cluster_table *table) MUST_CHECK;
 
-// Whether all of those are equal.
+// Whether all of those are equal, and no alarm says that a configured peer is outside the cluster.
 bool cluster_are_equal(const struct cluster_table *table);

@@ -84,7 +84,9 @@ static const struct syntax restore_syntax = {
     .usage = "LOCATION --data-dir DIR",
     .description = "Make the data directory of a new node from a backup.",
     .notes = "LOCATION is a directory or s3://BUCKET/PREFIX. Run this on the machine of the new "
-             "node, as root or as the node's user, then start the node.",
+             "node, as root or as the node's user, then start the node. Without --join, restore on "
+             "one machine only: "
+             "the other members start empty, and fetch the events.",
     .examples = {"weir backup --verify /backup/weir",
                  "weir restore /backup/weir --data-dir /var/lib/weir/weir-data",
                  "weir restore /backup/weir --data-dir /tmp/trial",
@@ -262,6 +264,10 @@ static int restore_all(const struct cli *cli, const struct options *options,
     }
     cli_remark(cli, "restored %" PRIu64 " event%s. Start the node with this data directory: %s",
                sending.events, sending.events == 1 ? "" : "s", options->data_dir);
+    if (!options->joins) {
+        cli_remark(cli, "restore on one machine only, because this node founds a new cluster. "
+                        "Start the other members with empty data directories");
+    }
     return STATUS_OK;
 }
 

@@ -121,6 +121,7 @@ integration_tests = {
   'numbered_http': 120,
   'numbered_reading': 180,
   'numbered_cluster': 180,
+  'one_cluster': 300,
   'openapi': 120,
   'openapi_conformance': 900,
   'operations': 120,

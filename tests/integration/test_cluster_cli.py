@@ -19,7 +19,7 @@ CLUSTER, R_CLUSTER = 12, 73
 FRONTIER, WAITING = 4, 5
 NOT_MEMBER, REFUSED = 41, 42
 EQUAL, BEHIND, AHEAD, DIVERGED = 1, 2, 3, 4
-SELF = 1
+SELF, CONNECTED = 1, 2
 FEWER, NOT_EQUAL, TIMED_OUT, FAILED = 4, 6, 7, 1
 
 
@@ -175,16 +175,40 @@ def text_from_nodes_cannot_control_the_terminal(_):
 @test
 def a_command_says_what_was_done_or_why_not(_):
     answers = [
+        cluster(),  # the status, for the question
         cluster(text="actor 3 is retired at 17"),
         [[R_ERROR, {}, REFUSED, "actor 2 cannot be asked: start it, or use --force"]],
     ]
     node = Node(lambda _: answers.pop(0))
     result = node.weir("cluster", "retire", "3", "--yes", "--force")
     expect_equal(result.stdout, "actor 3 is retired at 17\n", "stdout")
-    kind, _, which, actor, _, _, is_forced, *_ = node.taken[0]
+    kind, _, which, actor, _, _, is_forced, *_ = node.taken[1]
     expect_equal((kind, which, actor, bool(is_forced)), (CLUSTER, 2, 3, True), "the request")
     result = node.weir("cluster", "leave", "--yes", status=FAILED)
     expect("cannot be asked" in result.stderr, "the reason is missing", result)
+
+
+@test
+def retire_and_lost_say_whether_the_member_is_running(_):
+    rows = [row(1, flags=SELF), row(2, flags=CONNECTED), row(3), row(4, state=3)]
+    node = Node(lambda _: cluster(*rows))
+    for words, said, unsaid in (
+        ("retire 2", "Actor 2 is running", "stopped"),
+        ("retire 3", "Actor 3 is not connected, but may only be stopped", "is running"),
+        ("retire 4", "Actor 4 will never", "Actor 4 is"),
+        ("lost 3 5..9", "Actor 3 is not connected, but may only be stopped", "is running"),
+        ("lost 2 5..9", "Actor 2 is running. Actor 3 is not connected", "leave"),
+    ):
+        arguments = ["cluster", *words.split()]
+        node.taken.clear()
+        texts = [answer_on_terminal(node.env, b"n\n", arguments)[1]]
+        texts.append(node.weir(*arguments, status=2).stderr)
+        expect_equal([message[2] for message in node.taken], [0, 0], "only questions for status")
+        texts.append(node.weir(*arguments, "--yes").stderr)
+        expect(all(said in text and unsaid not in text for text in texts), words, texts)
+    rows += [row(actor) for actor in range(5, 12)]
+    result = node.weir("cluster", "retire", "3", status=2)
+    expect("may be running" in result.stderr, "a large cluster has few connections", result)
 
 
 @test

@@ -127,6 +127,7 @@ TABLE = {
     "client-cli": PROGRAM + ["client-cli/"],
     "client-cli/admin": COMMAND
     + ["proto/model/glob.h"]  # which policies overlap
+    + ["proto/model/alarm.h"]  # the alarms that fail a verify
     # Signing needs no client.
     + ["proto/model/derived_token.h", "proto/model/rights_text.h", "proto/model/token.h"],
     "client-cli/common": PROGRAM
