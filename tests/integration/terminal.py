@@ -6,12 +6,12 @@ import pty
 from weir_test import CLI, Process
 
 
-def answer_on_terminal(env, answer, arguments):
+def answer_on_terminal(env, answer, arguments, program=CLI):
     """Runs weir on a terminal and types the answer. Returns the exit status and the question."""
     ours, theirs = pty.openpty()
     try:
         process = Process(
-            ["sh", "-c", 'exec "$@" 2>&0', "sh", CLI, *arguments], env=env, stdin=theirs
+            ["sh", "-c", 'exec "$@" 2>&0', "sh", program, *arguments], env=env, stdin=theirs
         )
         os.close(theirs)
         said = b""

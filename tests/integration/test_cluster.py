@@ -8,23 +8,21 @@ import signal
 import subprocess
 
 from cluster import free_base
+from terminal import answer_on_terminal
 from weir_test import BUILD, ENVIRONMENT, ROOT, expect, expect_equal, main, run_weir
 from weir_test import Skip, test, wait_until
 
 SCRIPT = os.path.join(ROOT, "deploy", "local-cluster")
 CLUSTER = os.path.join(BUILD, "cluster-of-tests")
 FOLDER = os.path.join(CLUSTER, "1")
+SETTINGS = {"WEIR_CLUSTER_BUILD": os.path.relpath(BUILD, ROOT), "WEIR_CLUSTER_DIRECTORY": CLUSTER}
 
 
 def cluster(*arguments, status=0):
     """Runs it over the build that is being tested, without building another one."""
     result = subprocess.run(
         [SCRIPT, *arguments],
-        env={
-            **ENVIRONMENT,
-            "WEIR_CLUSTER_BUILD": os.path.relpath(BUILD, ROOT),
-            "WEIR_CLUSTER_DIRECTORY": CLUSTER,
-        },
+        env={**ENVIRONMENT, **SETTINGS},
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
@@ -106,7 +104,11 @@ def a_network_is_parted_and_healed(_):
         for port in range(base, base + 3):
             wait_until(lambda at=port: len(data_on(at)) == 2, f"both events on {port}", 30)
 
-        cluster("stop", "2")
+        expect("majority" not in cluster("stop", "2").stderr, "a false warning")
+        for words in (["stop", "3"], ["partition", "1", "2,3"]):
+            status, question = answer_on_terminal(SETTINGS, b"n\n", words, SCRIPT)
+            expect(status == 1 and "majority" in question, "it does not ask", question)
+        expect("left" in data_on(base + 2), "node 3 was stopped")
         cluster("status", status=1)
         produce(base, "without 2")
         cluster("start", "2")

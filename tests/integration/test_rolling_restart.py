@@ -28,6 +28,7 @@ class Machines(socketserver.ThreadingUnixStreamServer):
     """node1, node2, ..., where `restart` is done by the function of that name, and noted."""
 
     def __init__(self, folder, cluster, restart):
+        os.makedirs(folder, exist_ok=True)
         self.cluster, self.restart, self.restarted = cluster, restart, []
         self.path = os.path.join(folder, "bin")
         os.mkdir(self.path)
@@ -48,9 +49,9 @@ class Machines(socketserver.ThreadingUnixStreamServer):
         result = node.weir(*command.split()[1:], status=None, program=weir)
         return result.status, result.stdout, result.stderr
 
-    def run(self, *options):
+    def run(self, *options, hosts=("node1", "node2", "node3")):
         """The exit status of the script, its output and its errors."""
-        command = (SCRIPT, "--command", "restart", *options, "node1", "node2", "node3")
+        command = (SCRIPT, "--command", "restart", *options, *hosts)
         script = Process(command, env={"PATH": f"{self.path}:{os.environ['PATH']}"})
         status = script.wait(60)
         self.shutdown()
@@ -111,6 +112,42 @@ def a_node_that_does_not_come_back_ends_it(folder):
         return 0, "", ""
 
     check_stop(folder, restart, "node2 is not ready after 3 s", "cannot connect")
+
+
+def restart_node(node):
+    node.restart()
+    return 0, "", ""
+
+
+def check_question(folder, cluster, cause):
+    """That the nodes 1 and 2 are restarted only with --yes."""
+    hosts = ("node1", "node2")
+    machines = Machines(os.path.join(folder, "asks"), cluster, restart_node)
+    status, _, errors = machines.run("--timeout", "2", hosts=hosts)
+    expect_equal((status, machines.restarted), (1, []), errors)
+    expect(cause in errors and "--yes" in errors, "it says something else", errors)
+    machines = Machines(os.path.join(folder, "sure"), cluster, restart_node)
+    status, _, errors = machines.run("--yes", hosts=hosts)
+    expect_equal((status, machines.restarted), (0, list(hosts)), errors)
+
+
+@test
+def it_asks_if_another_voter_is_down(folder):
+    with Cluster(folder, 3, "--start-wait", "100ms") as cluster:
+        cluster[1].produce("/a", "numbered", options=("--key", "k"))
+        cluster.wait_equal()
+        cluster[3].stop()
+        asked = cluster[1].weir("cluster", "retire", "2", "--force", status=2)
+        expect("no majority without it" in asked.stderr, "retire does not say it", asked)
+        check_question(folder, cluster, "actor 3 is down")
+
+
+@test
+def it_asks_with_two_voters(folder):
+    with Cluster(folder, 2) as cluster:
+        cluster[1].produce("/a", "numbered", options=("--key", "k"))
+        cluster.wait_equal()
+        check_question(folder, cluster, "only two voters")
 
 
 @test
