@@ -298,14 +298,6 @@ static void tell_names(struct cluster *cluster)
     }
 }
 
-void cluster_nudge(struct node *node)
-{
-    bool is_wanted = atomic_load_explicit(&node->view.stable_readers, memory_order_relaxed) > 0;
-    if (node->mailbox && is_wanted != atomic_load(&node->is_stable_told)) {
-        mailbox_wake(node);
-    }
-}
-
 static void tell_peers(struct cluster *cluster)
 {
     LIST_FOR_EACH(&cluster->peers, link)

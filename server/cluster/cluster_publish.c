@@ -96,3 +96,11 @@ bool cluster_holds_history_back(struct cluster *cluster)
     cluster->caught_up_counter = 0;
     return false;
 }
+
+void cluster_nudge(struct node *node)
+{
+    bool is_wanted = atomic_load_explicit(&node->view.stable_readers, memory_order_relaxed) > 0;
+    if (node->mailbox && is_wanted != atomic_load(&node->is_stable_told)) {
+        mailbox_wake(node);
+    }
+}
