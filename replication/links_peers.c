@@ -19,9 +19,23 @@ static bool is_advertised(const struct replica *replica, uint32_t peer)
     return strcmp(replica->peers[peer].text, replica->config.advertise.text) == 0;
 }
 
+// Debian gives a machine's own name this address, on which the node may not listen.
+static bool is_silent_own_name(const struct replica *replica, const struct target *target)
+{
+    static const char OWN_HOST[] = "127.0.1.1:";
+    return is_name(replica, target->peer) && is_advertised(replica, target->peer) &&
+           strncmp(target->address, OWN_HOST, strlen(OWN_HOST)) == 0 &&
+           uuid_is_zero(&target->node) && target->failures_unlinked > 0;
+}
+
 static bool leads_here(const struct replica *replica, const struct target *target)
 {
-    return target->is_self || uuid_equal(&target->node, &replica->config.node);
+    return target->is_self || is_silent_own_name(replica, target);
+}
+
+static bool leads_to_copy(const struct replica *replica, const struct target *target)
+{
+    return !target->is_self && uuid_equal(&target->node, &replica->config.node);
 }
 
 bool peers_name_others(const struct replica *replica)
@@ -170,6 +184,31 @@ static bool has_answered(const struct replica *replica, const struct target *tar
     return leads_here(replica, target);
 }
 
+static bool has_had_time(const struct replica *replica, uint32_t peer)
+{
+    struct instant since = replica->links_state.resolved_since[peer];
+    return instant_reached(instant_add(since, replica->config.start_wait), replica->now);
+}
+
+// Whether exactly one node has answered for this peer, also after start_wait. The name then counts
+// as one machine, whose other addresses may be on networks where the node does not listen.
+static bool is_one_machine(const struct replica *replica, uint32_t peer)
+{
+    const struct links_state *state = &replica->links_state;
+    const struct target *found = NULL;
+    for (uint32_t i = 0; i < state->configured_count; i++) {
+        const struct target *target = &state->configured[i];
+        if (target->peer != peer || uuid_is_zero(&target->node)) {
+            continue;
+        }
+        if (found && !uuid_equal(&found->node, &target->node)) {
+            return false;
+        }
+        found = target;
+    }
+    return found && has_answered(replica, found, PEERS_HAVE_NOTED) && has_had_time(replica, peer);
+}
+
 // Returns an address of the peer that has not answered, or NULL. A machine may have addresses of
 // IPv4 and IPv6 and listen on one kind only, so all addresses of one kind are enough.
 static const char *find_silent_address(const struct replica *replica, uint32_t peer,
@@ -197,21 +236,42 @@ static const char *find_silent_address(const struct replica *replica, uint32_t p
     return silent[0] ? silent[0] : silent[1] ? silent[1] : "no address yet";
 }
 
+static void describe_wait(const struct replica *replica, uint32_t peer, const char *silent,
+                          struct reason *out)
+{
+    const struct links_state *state = &replica->links_state;
+    const char *text = replica->peers[peer].text;
+    for (uint32_t i = 0; i < state->configured_count; i++) {
+        if (leads_to_copy(replica, &state->configured[i])) {
+            (void)reason_set(out, 0,
+                             "%.90s runs with a copy of this node's data directory: start one of "
+                             "the two with an empty data directory",
+                             state->configured[i].address);
+            return;
+        }
+    }
+    if (is_advertised(replica, peer)) {
+        (void)reason_set(out, 0,
+                         "waiting for %.90s to answer, which is both a peer and advertise: if that "
+                         "is this node, remove it from peers; if not, correct advertise",
+                         text);
+    } else if (is_name(replica, peer)) {
+        (void)reason_set(out, 0, "waiting for %.150s to answer (%.70s)", text, silent);
+    } else {
+        (void)reason_set(out, 0, "waiting for %.200s to answer", silent);
+    }
+}
+
 bool peers_have_answered(const struct replica *replica, enum peers_test test,
                          struct reason *why_not)
 {
     for (uint32_t peer = 0; peer < replica->config.peers_count; peer++) {
         const char *silent = find_silent_address(replica, peer, test);
-        if (!silent || is_advertised(replica, peer)) {
-            continue;
+        if (silent && !is_advertised(replica, peer) &&
+            !(test == PEERS_HAVE_NOTED && is_one_machine(replica, peer))) {
+            describe_wait(replica, peer, silent, why_not);
+            return false;
         }
-        if (is_name(replica, peer)) {
-            (void)reason_set(why_not, 0, "waiting for %.150s to answer (%.70s)",
-                             replica->peers[peer].text, silent);
-        } else {
-            (void)reason_set(why_not, 0, "waiting for %.200s to answer", silent);
-        }
-        return false;
     }
     return true;
 }
@@ -220,18 +280,13 @@ bool peers_are_this_node(const struct replica *replica, struct reason *why_not)
 {
     for (uint32_t peer = 0; peer < replica->config.peers_count; peer++) {
         const char *text = replica->peers[peer].text;
-        if (find_silent_address(replica, peer, PEERS_ARE_THIS_NODE)) {
-            (void)reason_set(why_not, 0,
-                             "waiting for %.90s to answer, which is both a peer and advertise: "
-                             "if that is this node, remove it from peers; if not, correct "
-                             "advertise",
-                             text);
+        const char *silent = find_silent_address(replica, peer, PEERS_ARE_THIS_NODE);
+        if (silent) {
+            describe_wait(replica, peer, silent, why_not);
             return false;
         }
         bool is_own_name = is_advertised(replica, peer) && count_addresses(replica, peer) == 1;
-        struct instant until =
-            instant_add(replica->links_state.resolved_since[peer], replica->config.start_wait);
-        if (is_name(replica, peer) && !is_own_name && !instant_reached(until, replica->now)) {
+        if (is_name(replica, peer) && !is_own_name && !has_had_time(replica, peer)) {
             (void)reason_set(why_not, 0,
                              "%.150s leads only to this node: waiting start_wait for more of its "
                              "addresses",
@@ -247,7 +302,7 @@ void peers_check_advertise(struct replica *replica, const struct target *target,
 {
     struct links_state *state = &replica->links_state;
     const char *own = replica->config.advertise.text;
-    if (!is_advertised(replica, target->peer) || leads_here(replica, target) ||
+    if (!is_advertised(replica, target->peer) || uuid_equal(&hello->node, &replica->config.node) ||
         !bytes_equal(hello->address, bytes_of_text(own)) || state->advertise != ADVERTISE_OWN) {
         return;
     }

@@ -32,11 +32,12 @@ class Machine(Member):
         self.options = list(options)
         return self
 
-    def resolve(self, name, *hosts):
+    def resolve(self, name, *hosts, **others):
         """Gives the node its own files for names, so that it asks no name server."""
         if os.getuid() != 0 or not shutil.which("unshare"):
             raise Skip("needs root and unshare, for a hosts file of its own")
-        text = "".join(f"{host} {name}\n" for host in hosts).ljust(256, "\n")
+        entries = [*((name, host) for host in hosts), *others.items()]
+        text = "".join(f"{host} {each}\n" for each, host in entries).ljust(256, "\n")
         with open(os.open(self.hosts, os.O_WRONLY | os.O_CREAT), "w", encoding="ascii") as file:
             file.write(text)  # in place, so that the file is never empty
         switch = os.path.join(self.folder, "nsswitch.conf")
@@ -129,6 +130,46 @@ def addresses_on_which_a_machine_does_not_listen_hold_nobody_up(folder):
     first.wipe().configure("--peer-addr=second")
     second.wipe().configure("--peer-addr=first", "-A1")
     wait_for_one_cluster(first.start(), second.start())
+
+
+@test
+def a_name_at_which_only_one_node_answers_counts_as_one_machine(folder):
+    nodes = machines(folder, 2)
+    for node in nodes:
+        node.resolve("first", nodes[0].host, "127.0.0.9", second=nodes[1].host)
+        node.configure("--peer-addr=first", "--peer-addr=second", "--start-wait=1ms").start()
+    wait_for_one_cluster(*nodes)
+
+
+@test
+def a_node_does_not_found_a_cluster_while_it_is_the_only_answer_of_a_name(folder):
+    first, second = machines(folder, 2)
+    for node in (first, second):
+        node.resolve("nodes", first.host, second.host)
+        node.configure("--peer-addr=nodes", "--start-wait=1ms")
+    wait_phase(first.start(), "(127.0.0.2:")
+    produce_is_refused(first)
+    wait_for_one_cluster(first, second.start())
+
+
+@test
+def the_first_node_may_be_its_own_peer_with_the_hosts_file_of_debian(folder):
+    (node,) = machines(folder, 1)
+    node.resolve("first", "127.0.1.1").configure("--peer-addr=first", "--advertise=first")
+    wait_until(node.start().may_produce, "the node founds a cluster", PATIENCE)
+
+
+@test
+def copies_of_a_node_that_waited_for_its_peers_found_no_clusters(folder):
+    first, second = machines(folder, 2)
+    first.configure(*as_peers([first, second])).start().stop()
+    shutil.copytree(first.data, second.data, symlinks=True)
+    first.start()
+    second.configure(*as_peers([first, second])).start()
+    for node in (first, second):
+        wait_phase(node, "a copy of this node's data directory")
+        produce_is_refused(node)
+    wait_for_one_cluster(first, second.wipe().start())
 
 
 @test
