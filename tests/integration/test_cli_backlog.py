@@ -99,7 +99,7 @@ def a_pattern_that_is_not_in_force_is_always_named(folder):
     for words in (("exec", "-q"), ("consume", "-q")):
         command = ("--", "cat") if words[0] == "exec" else ()
         for _ in range(10):
-            options = ("--subscription", "s", "-n", "/a", "--stop-when-empty")
+            options = ("--subscription", "s", "-n", "/a", "-n", "none/*", "--stop-when-empty")
             run = server.weir(*words, *options, *command)
             expect("a different --namespace" in run.stderr, "it is not said", run)
     server.stop()

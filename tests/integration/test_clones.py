@@ -8,6 +8,7 @@ from archives import LIMIT, data_of, events_of, keys, lines_of, wait_archived
 from backups import add_point, follow, generations, points, restored_events
 from cluster import Cluster
 from data_files import copy_data
+from http_requests import ask
 from s3_server import S3Server
 from weir_test import Result, Server, expect, expect_equal, main, test, wait_until
 from wire import CLUSTER, Connection
@@ -120,9 +121,9 @@ def a_stop_takes_back_a_bookmark_that_is_ahead(folder: str) -> None:
     high.produce("/sales/1", "high")
     high.weir("export", archive, *SALES)
     owner = next(line for line in lines_of(archive, "_start") if line["mark"] == "archive")
-    key = ("--group-key", f"attribute:archive-{owner['detail']}")
-    ahead = ("--from", str(bookmark(high)))  # as version 1.0.0 has moved it
-    low.weir("subscriptions", "create", "export.sales", *SALES[:2], *key, *ahead)
+    query = f"namespace={SALES[1]}&group-key=attribute:archive-{owner['detail']}"
+    ahead = f"from={bookmark(high)}"  # as version 1.0.0 has moved it
+    ask(low, "PUT", f"/subscriptions/export.sales?{query}&{ahead}", status=201)
     says(low.weir("export", archive, *SALES, status=FAILED), "is ahead of this cluster")
     expect_equal(bookmark(low), "@", "the bookmark")
     low.restart()

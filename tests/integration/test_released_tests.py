@@ -30,6 +30,10 @@ CORRECTED["b3eeece"] = {
 BAD_LINE = "a bad line ends with its number and keeps what was acknowledged"
 for old in FORMAT_1_VERSIONS:
     CORRECTED[old][BAD_LINE] = "one of its lines has a number as data, which is now stored"
+for old in VERSIONS[1:]:
+    CORRECTED[old]["what was asked for and is not so is said"] = (
+        "its consumer acknowledged events outside its own filter, and is now refused"
+    )
 
 # The scripted node in test_cluster_cli.py of 6bf7308 knows only the requests that the command sent
 # then. These lines make it answer the others as a real node of that version does.
@@ -53,10 +57,7 @@ IMPORT_RECORDS = """\
 """
 
 
-def adapt_scripted_node(version, tests):
-    path = os.path.join(tests, "test_cluster_cli.py")
-    with open(path, encoding="utf-8") as file:
-        text = file.read()
+def answer_other_requests(version, text):
     place = "            else:\n                self.taken.append(message)\n"
     expect(text.count(place) == 1, "the scripted node was not understood")
     if "R_PONG" not in text:
@@ -66,6 +67,22 @@ def adapt_scripted_node(version, tests):
     added = VERSION_REQUEST if version in FORMAT_1_VERSIONS else IMPORT_RECORDS
     if added not in text:
         text = text.replace(place, added + place)
+    return text
+
+
+def answer_status_before_retire(text):
+    """`weir cluster retire` first asks whether the member is running."""
+    retired = '        cluster(text="actor 3 is retired at 17"),\n'
+    text = text.replace(f"[\n{retired}", f"[\n        cluster(),\n{retired}")
+    return text.replace("is_forced, *_ = node.taken[0]", "is_forced, *_ = node.taken[1]")
+
+
+def adapt_scripted_node(version, tests):
+    path = os.path.join(tests, "test_cluster_cli.py")
+    with open(path, encoding="utf-8") as file:
+        text = answer_status_before_retire(file.read())
+    if version in FORMAT_1_VERSIONS + FORMAT_2_VERSIONS:
+        text = answer_other_requests(version, text)
     with open(f"{path}.{os.getpid()}", "w", encoding="utf-8") as file:
         file.write(text)
     os.replace(file.name, path)  # a run with another build may be reading it
@@ -90,8 +107,7 @@ def failures(version, tests, name, build=BUILD):
 @each_version
 def the_tests_of_that_day_pass(_, version):
     tests = os.path.join(Programs(version).source, "tests", "integration")
-    if version in FORMAT_1_VERSIONS + FORMAT_2_VERSIONS:
-        adapt_scripted_node(version, tests)
+    adapt_scripted_node(version, tests)
     with ThreadPoolExecutor(3) as pool:  # they mostly wait
         found = pool.map(lambda name: list(failures(version, tests, name)), FILES)
         what = "\n".join(failure for failed in found for failure in failed)
