@@ -328,7 +328,7 @@ START_TEST(a_full_disk_gets_no_part_of_the_index)
         ck_assert_uint_eq(index_ordinal(store->index), indexed);
         ck_assert(store->indexer->must_retry);
     }
-    ck_assert_int_eq(list_namespaces(&fixture, &reason), ERR_IO);
+    ck_assert_int_eq(list_namespaces(&fixture, &reason), ERR_BUSY);
     ck_assert_ptr_nonnull(strstr(reason.text, "the disk is full"));
     disk_medium_set_free(fixture.log_medium, 1000);
     fixture_index(&fixture);
