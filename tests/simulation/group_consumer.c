@@ -17,6 +17,7 @@ enum {
     IN_FLIGHT_MANY = 100,
     SILENCE_MS = 4000, // of the node: then it is given up
     HEARTBEAT_MS = 1000,
+    UNREACHED_TRIES = 3, // then the consumer starts at the beginning
 };
 
 static struct group_consumer *consumer_of(struct plain_client *client)
@@ -303,6 +304,30 @@ static void take_hint(struct group_consumer *consumer, struct bytes text)
     }
 }
 
+// The ledger invents its id. The refusal is wrong if the node holds an event of that actor, at or
+// above the id, that was stored before the consumer asked.
+static bool is_refused_as_unreached(const struct group_consumer *consumer,
+                                    const struct reply *reply)
+{
+    struct world *world = world_of(consumer);
+    const struct request_start *start = &consumer->ledger->start;
+    const struct bytes text = reply->error.text;
+    if (reply->error.code != WIRE_INVALID_ARGUMENT || consumer->starts_early ||
+        (start->kind != START_AT_ID && start->kind != START_AT_AFTER_ID) ||
+        !memmem(text.data, text.length, "another cluster", 15)) {
+        return false;
+    }
+    const struct machine *machine = world->machines[consumer->client.machine];
+    const struct history_strand *strand = history_strand(&world->history, start->id.actor);
+    uint32_t place = strand ? history_event_above(strand, start->id.counter - 1) : 0;
+    if (!machine->is_up || !strand || place == strand->events_count) {
+        return true;
+    }
+    const struct event_id next = {strand->events[place].counter, start->id.actor};
+    return version_vector_get(&machine->store->published.vector, next.actor) < next.counter ||
+           history_stored_at(&world->history, next).ns >= consumer->asked_at.ns;
+}
+
 static void take_refusal(struct group_consumer *consumer, const struct reply *reply)
 {
     struct world *world = world_of(consumer);
@@ -327,10 +352,12 @@ static void take_refusal(struct group_consumer *consumer, const struct reply *re
     bool skips_jobs = code == WIRE_INVALID_ARGUMENT && world->options.policies &&
                       !consumer->starts_early && consumer->ledger->start.kind != START_BEGINNING &&
                       memmem(reply->error.text.data, reply->error.text.length, "earlier start", 13);
-    consumer->starts_early |= skips_jobs;
-    if ((code == WIRE_INVALID_ARGUMENT && !skips_jobs) || code == WIRE_INVALID_GLOB ||
-        code == WIRE_UNSUPPORTED || (code == WIRE_INTERNAL && !world->options.disk_faults) ||
-        code == WIRE_NOT_IN_FLIGHT) {
+    bool is_unreached = is_refused_as_unreached(consumer, reply);
+    consumer->unreached_count += is_unreached;
+    consumer->starts_early |= skips_jobs || consumer->unreached_count >= UNREACHED_TRIES;
+    if ((code == WIRE_INVALID_ARGUMENT && !skips_jobs && !is_unreached) ||
+        code == WIRE_INVALID_GLOB || code == WIRE_UNSUPPORTED ||
+        (code == WIRE_INTERNAL && !world->options.disk_faults) || code == WIRE_NOT_IN_FLIGHT) {
         world_violation(world, "groups", "consumer %u of %s is refused: %.*s", consumer->index,
                         consumer->ledger->name, (int)reply->error.text.length,
                         reply->error.text.data);

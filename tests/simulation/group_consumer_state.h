@@ -48,14 +48,15 @@ struct group_consumer {
     bool is_attached;
     bool is_settled;
     bool creates;
-    bool starts_early;   // at the beginning, because the start of its ledger was refused
-    bool is_dying;       // of what it was given
-    bool is_stopping;    // it has said so
-    bool has_named_read; // and what it had read
-    bool is_dismissed;   // the node has ended the attachment, which is not a failure of its events
-    bool has_hung;       // something went silent since its last word, and that is counted
-    int64_t hung_at_ns;  // when that had come
-    int64_t word_at_ns;  // when it acknowledged or refused something last
+    unsigned unreached_count; // refusals of a start at an id that the cluster had not reached
+    bool starts_early;        // at the beginning, because the start of its ledger was refused
+    bool is_dying;            // of what it was given
+    bool is_stopping;         // it has said so
+    bool has_named_read;      // and what it had read
+    bool is_dismissed;  // the node has ended the attachment, which is not a failure of its events
+    bool has_hung;      // something went silent since its last word, and that is counted
+    int64_t hung_at_ns; // when that had come
+    int64_t word_at_ns; // when it acknowledged or refused something last
     int64_t hung_until_ns; // by which word something silent had ended
     unsigned coordinator;
     unsigned hint; // where it was sent to; UINT32_MAX: nowhere
