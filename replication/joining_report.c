@@ -67,8 +67,8 @@ static void report_restored_alone(struct replica *replica)
     }
     alarm_raise(&replica->alarms, ALARM_RESTORED_ALONE, 0,
                 "this node founded a new cluster from a backup, and none of its peers has joined. "
-                "Restore on one machine only, and start the others with empty data directories. "
-                "For a trial or a single node, start it without peers");
+                "Restore on one machine only: stop all others, then start them with empty data "
+                "directories. For a trial or a single node, start it without peers");
 }
 
 static void joining_describe(struct replica *replica)

@@ -59,7 +59,7 @@ void links_expected(struct replica *replica, const struct peer_hello *hello)
     replica->links_state.expected_until = instant_add(replica->now, duration_ms(EXPECTED_MS));
     alarm_raise(&replica->alarms, ALARM_ANOTHER_CLUSTER, 0,
                 "cluster %s had a member at this address, but this node is a cluster of its own. "
-                "To join, start it with peers and an empty data directory; otherwise remove it "
-                "from the peers of that cluster",
+                "Keep one of the two, and start the other's nodes with peers and empty data "
+                "directories; or correct that cluster's peers",
                 theirs);
 }
