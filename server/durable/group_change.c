@@ -25,6 +25,7 @@ struct start_wait {
     struct request_start start; // without its cursor, which is in the change's read
     struct timer timer;
     struct instant until;
+    bool awaits_peers; // the node had just started, and could not write yet
     bool is_trusted;
     bool *is_unchecked;
     bool is_behind;    // this node lacks events that lie before the start, and that a member holds
@@ -520,6 +521,24 @@ static bool awaits_events(const struct start_wait *wait)
     return wait->lacks_events || (wait->is_behind && wait->start.kind == START_END);
 }
 
+static void check_again_soon(struct change *change)
+{
+    struct service *service = change->groups->service;
+    struct instant due = instant_add(service->now, duration_ms(START_POLL_MS));
+    if (timer_set(&service->timers, &change->wait.timer, due)) {
+        change_end(change, ERR_MEMORY, TEXT_NO_MEMORY);
+    }
+}
+
+// The node learns of its backlog from its peers, so it takes the end anew when they have answered.
+static int end_wait_for_peers(struct change *change)
+{
+    change->wait.awaits_peers = false;
+    return change->wait.start.kind == START_END
+               ? reported_end_copy(change->groups->service, &change->read.vector)
+               : 0;
+}
+
 // Runs again and again while a report or an event may still change the outcome.
 static void check_start(struct timer *timer)
 {
@@ -529,7 +548,10 @@ static void check_start(struct timer *timer)
     enum start_verdict verdict = START_REACHED;
     struct reason why = {0};
     struct reason reason;
-    if (judge_start(change, &verdict, &why)) {
+    if (change->wait.awaits_peers && !is_late && !writer_may_write(change->groups)) {
+        check_again_soon(change);
+    } else if ((change->wait.awaits_peers && end_wait_for_peers(change)) ||
+               judge_start(change, &verdict, &why)) {
         change_end(change, ERR_MEMORY, TEXT_NO_MEMORY);
     } else if (change->kind == SUBSCRIPTION_RESET &&
                !groups_has(change->groups, change_name(change))) {
@@ -542,10 +564,7 @@ static void check_start(struct timer *timer)
                    why.text);
         change_end(change, ERR_INVALID, reason.text);
     } else if (!is_late && (verdict != START_REACHED || awaits_events(&change->wait))) {
-        struct instant due = instant_add(service->now, duration_ms(START_POLL_MS));
-        if (timer_set(&service->timers, timer, due)) {
-            change_end(change, ERR_MEMORY, TEXT_NO_MEMORY);
-        }
+        check_again_soon(change);
     } else {
         if (verdict == START_UNCHECKED) {
             warn_unchecked(change);
@@ -577,6 +596,7 @@ static void take_start(struct change *change, const struct change_order *order)
         .start = {.kind = start->kind, .id = start->id, .time_ms = start->time_ms},
         .timer.expired = check_start,
         .until = service_timeout_at(service, START_WAIT_MS),
+        .awaits_peers = atomic_load(&service->node->view.is_comparing),
         .is_trusted = order->is_start_trusted,
         .is_unchecked = order->is_start_unchecked,
     };

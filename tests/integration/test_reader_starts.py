@@ -73,6 +73,22 @@ def the_end_includes_the_backlog_of_a_node_that_returns(folder: str) -> None:
 
 
 @test
+def a_start_at_the_end_waits_for_peers_that_answer_late(folder: str) -> None:
+    with Cluster(folder, 3, "--start-wait", "10m", "--cluster-timeout", "20s") as cluster:
+        cluster[3].stop()
+        cluster[1].produce_lines("/mail", ["old"] * 300)
+        cluster.proxy.part([1, 2], [3])
+        node = cluster[3].start()
+        create = node.weir_start("subscriptions", "create", "mail", *MAIL, "--from", "end")
+        wait_until(lambda: node.status()["connections"] >= 2, "the creation waits", SECONDS)
+        cluster.proxy.rejoin()
+        expect(create.wait(SECONDS) == 0, "the creation has failed", create.stderr.text())
+        cluster[1].produce("/mail", "new")
+        cluster.wait_equal()
+        expect_equal(drain(node, "mail"), ["new"])
+
+
+@test
 def a_read_after_a_start_at_the_end_has_the_skipped_events(folder: str) -> None:
     with Cluster(folder, 3, "--cluster-timeout", "4s") as cluster:
         node = return_with_backlog(cluster)

@@ -63,9 +63,12 @@ static void await_end(struct subscription *subscription)
     int64_t wait_ms =
         cluster_timeout_scale_ms(service->node->cluster_timeout_ms, CLUSTER_TIMEOUT_MS_DEFAULT);
     wait_ms = wait_ms < subscription->start.end_wait_ms ? wait_ms : subscription->start.end_wait_ms;
+    struct instant deadline = instant_add(service->now, duration_ms(wait_ms));
+    // The wait for the first report counts too, or the client would give up.
+    waiter->deadline =
+        waiter->needs_report ? instant_earlier(deadline, waiter->deadline) : deadline;
     waiter->resolve = end_resolved;
     waiter->needs_report = false;
-    waiter->deadline = instant_add(service->now, duration_ms(wait_ms));
     if (version_vector_copy(&waiter->need, &subscription->cursor) || waiter_begin(waiter)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     }

@@ -25,8 +25,7 @@ enum {
     PROGRESS_MS = 1000, // a mark after so long without a match, while there is something to read
     HEARTBEAT_MS_MIN = 10,
     LATEST_CURSOR_WAIT_MS = 20000,
-    END_WAIT_MS_MAX = 4500,      // below the timeouts of clients
-    FIRST_REPORT_WAIT_MS = 1000, // as long as a dial may take
+    END_WAIT_MS_MAX = 4500, // below the timeouts of clients
 };
 
 static const char TEXT_STUCK[] = "this node's disk is full, so it does not receive the new events "
@@ -432,7 +431,8 @@ static void await_first_report(struct subscription *subscription)
     waiter->resolve = start_resolved;
     waiter->needs_report = true;
     subscription->session->service->awaits_report = true;
-    waiter->deadline = service_timeout_at(subscription->session->service, FIRST_REPORT_WAIT_MS);
+    waiter->deadline =
+        instant_add(subscription->session->service->now, duration_ms(END_WAIT_MS_MAX));
     if (waiter_begin(waiter)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     }
