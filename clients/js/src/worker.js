@@ -237,6 +237,7 @@ export async function* work(nodes, name, options) {
   let reach;
   while (true) {
     const leases = new Leases(nodes, name);
+    /** @type {any} */
     const batch = await fetchBatch(leases, options, reach);
     if (!batch) {
       return;
