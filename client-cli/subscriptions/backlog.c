@@ -79,8 +79,20 @@ static void take(struct backlog *backlog, const struct weir_result *result)
     }
 }
 
+// Whether the library has left a node that is cut off; see client/blocking/watch.c.
+static bool is_move(const struct weir_notice *notice)
+{
+    return notice->kind == WEIR_NOTICE_DISCONNECTED &&
+           strstr(notice->connection->text, "reaches more members");
+}
+
 void backlog_notice(struct backlog *backlog, const struct weir_notice *notice)
 {
+    if (is_move(notice) && !backlog->is_done) {
+        // The end may include events that the next node cannot get, so that node names a new one.
+        backlog_deinit(backlog);
+        backlog_init(backlog, backlog->name);
+    }
     if (notice->kind == WEIR_NOTICE_EVENT) {
         backlog->pause_ms = PAUSE_MS_FIRST;
     }
@@ -96,6 +108,19 @@ void backlog_notice(struct backlog *backlog, const struct weir_notice *notice)
                                                                : PAUSE_MS_MAX;
 }
 
+// A client with one address has not asked its node yet.
+static void warn_if_cut_off(struct weir *weir)
+{
+    struct weir_reason why;
+    if (!weir_is_cut_off(weir, NULL)) {
+        (void)!weir_wait_best_node(weir, REPORT_TIMEOUT_MS);
+    }
+    if (weir_is_cut_off(weir, &why)) {
+        cli_say("the node may lack events of other members: %s. See `weir cluster status'",
+                why.text);
+    }
+}
+
 // Nodes up to 1.1.0 refuse the report, which changes nothing for the jobs.
 void backlog_report_end(const struct backlog *backlog, struct weir *weir)
 {
@@ -104,5 +129,8 @@ void backlog_report_end(const struct backlog *backlog, struct weir *weir)
     if (backlog->is_done &&
         weir_followers_report(weir, backlog->name, NULL, true, 0, NULL, &ticket) == 0) {
         (void)!weir_wait_result(weir, ticket, REPORT_TIMEOUT_MS, &result);
+    }
+    if (backlog->is_done) {
+        warn_if_cut_off(weir);
     }
 }

@@ -29,6 +29,6 @@ struct instant backlog_ask(struct backlog *backlog, struct weir *weir, int *err_
 void backlog_notice(struct backlog *backlog, const struct weir_notice *notice);
 
 // Call it after the consumer has left. If the backlog is done, it tells the cluster that the run
-// has ended as planned, so that the worker is not called silent before its next run. Waits at most
-// 2 s.
+// has ended as planned, so that the worker is not called silent before its next run. It also warns
+// if the node is cut off. Waits at most 4 s.
 void backlog_report_end(const struct backlog *backlog, struct weir *weir);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client-cli/common/confirm.h"
+#include "client-cli/subscriptions/definition_found.h"
 #include "proto/base/bookmark_name.h"
 #include "proto/text/subscription_json.h"
 
@@ -207,7 +208,8 @@ int change_run(const struct cli *cli, const struct change_options *options)
         return confirm_change(cli, options, &(struct preview){0}); // refuses without a node
     }
     struct weir *weir = NULL;
-    int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
+    struct weir_options client = {.reconnect = WEIR_RECONNECT_NEVER};
+    int status = definition_open_node(cli, &client, options->change.name, &weir);
     if (status != 0) {
         return status;
     }
@@ -248,7 +250,8 @@ static int apply_tuning(const struct cli *cli, struct weir *weir,
 int change_run_set(const struct cli *cli, const struct change_options *options)
 {
     struct weir *weir = NULL;
-    int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
+    struct weir_options client = {.reconnect = WEIR_RECONNECT_NEVER};
+    int status = definition_open_node(cli, &client, options->change.name, &weir);
     if (status != 0) {
         return status;
     }

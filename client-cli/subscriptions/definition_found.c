@@ -3,6 +3,8 @@
 
 #include "client-cli/subscriptions/definition_found.h"
 
+#include "client-cli/common/best_node.h"
+
 #include <string.h>
 
 #include "proto/model/retry_backoff.h"
@@ -184,4 +186,42 @@ const char *definition_difference(const struct weir_definition *asked,
         }
     }
     return NULL;
+}
+
+// The subscription may have been created at the first node while that was cut off.
+static int go_back_if_only_there(const struct cli *cli, struct weir_options *options,
+                                 const char *name, struct weir **weir)
+{
+    if (definition_peek(*weir, name)) {
+        return 0;
+    }
+    struct weir *first = NULL;
+    int status = cli_open_with(cli, options, &first);
+    if (status == 0 && definition_peek(first, name)) {
+        weir_free(*weir);
+        *weir = first;
+    } else if (status == 0) {
+        weir_free(first);
+    }
+    return status;
+}
+
+int definition_open_node(const struct cli *cli, struct weir_options *options, const char *name,
+                         struct weir **weir_out)
+{
+    struct weir_options again = *options;
+    int status = cli_open_with(cli, options, weir_out);
+    if (status != 0) {
+        return status;
+    }
+    const char *first = weir_address(*weir_out); // it is valid as long as the client
+    status = best_node_choose(cli, *weir_out);
+    if (status == 0 && name && strcmp(first, weir_address(*weir_out)) != 0) {
+        status = go_back_if_only_there(cli, &again, name, weir_out);
+    }
+    if (status != 0) {
+        weir_free(*weir_out);
+        *weir_out = NULL;
+    }
+    return status;
 }

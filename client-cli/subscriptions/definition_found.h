@@ -16,3 +16,8 @@ const struct weir_definition *definition_peek(struct weir *weir, const char *nam
 // decided when it was created, and options that were not given ask for nothing.
 const char *definition_difference(const struct weir_definition *asked,
                                   const struct weir_definition *actual);
+
+// Connects to the node that reaches the most members, unless only the first node knows the
+// subscription `name` (may be NULL). Returns 0, or says why not and returns the exit status.
+int definition_open_node(const struct cli *cli, struct weir_options *options, const char *name,
+                         struct weir **weir_out);

@@ -438,8 +438,9 @@ int replay_run(const struct cli *cli, const struct replay_options *options)
     snprintf(replay->parked, sizeof replay->parked, "%s%s", PARKED_NAMESPACE, options->name);
     (void)replay_name(bytes_of_text(options->name), &replay->progress);
     output_init(&output, cli->signal);
-    const struct weir_attach_options attach = {.name = replay->progress.text};
+    const struct weir_attach_options attach = {.name = options->name}; // it decides on the node
     int status = group_member_open(&replay->member, &replay->silent, cli->wake_fd, true, &attach);
+    replay->member.name = replay->progress.text;
     bool is_open = status == 0;
     status = status != 0 ? status : look(replay, &has_parked);
     if (status == 0 && has_parked) {

@@ -12,6 +12,7 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/print_event.h"
 #include "client-cli/subscriptions/change.h"
+#include "client-cli/subscriptions/definition_found.h"
 #include "client-cli/subscriptions/definition_options.h"
 #include "client-cli/subscriptions/replay.h"
 #include "client-cli/subscriptions/replay_count.h"
@@ -526,7 +527,8 @@ static int run(struct cli *cli, int argc, char **argv)
     if (status == 0 && is_change(&options)) {
         return run_change(cli, &options);
     }
-    status = status != 0 ? status : cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
+    struct weir_options client = {.reconnect = WEIR_RECONNECT_NEVER};
+    status = status != 0 ? status : definition_open_node(cli, &client, options.name, &weir);
     if (status != 0) {
         return status;
     }

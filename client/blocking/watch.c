@@ -185,6 +185,12 @@ static bool may_move(struct standing *standing, const struct version_vector *hel
     return core_has_begun(standing->core, standing->core_id, &end) && !is_inside_produce;
 }
 
+// A subscription that was created or reset during the cut is unknown to the other nodes.
+static bool is_known(const struct attachment *attachment, const struct version_vector *held)
+{
+    return !attachment || version_vector_covers(held, attachment->generation);
+}
+
 // A node that is only not ready may still reach the coordinator, which would give the running jobs
 // to other workers. So a worker leaves such a node only while it has no job.
 static bool may_all_move(struct weir *weir, struct reach own)
@@ -196,7 +202,9 @@ static bool may_all_move(struct weir *weir, struct reach own)
     }
     LIST_FOR_EACH(&weir->standings, node)
     {
-        if (!may_move(container_of(node, struct standing, node), held)) {
+        struct standing *standing = container_of(node, struct standing, node);
+        if (!is_known(standing->attachment, &weir->watch->better.held) ||
+            !may_move(standing, held)) {
             return false;
         }
     }

@@ -88,7 +88,8 @@ func (c *Client) silence() time.Duration {
 }
 
 // findBetterNode changes to a node that reaches more members than a node that is cut off has said.
-func (c *Client) findBetterNode(ctx context.Context, reach *int) bool {
+// That node must know the subscription, unless its name is empty.
+func (c *Client) findBetterNode(ctx context.Context, reach *int, subscription string) bool {
 	next := c.nextSearch.Load()
 	if reach == nil || len(c.nodes) == 1 || (next != nil && time.Now().Before(*next)) {
 		return false
@@ -96,9 +97,7 @@ func (c *Client) findBetterNode(ctx context.Context, reach *int) bool {
 	query := params{"read": true, "reach": *reach + 1}
 	r := request{method: http.MethodGet, path: "/readyz", query: query}
 	for _, n := range c.nodes {
-		x, err := c.startInCluster(ctx, &exchange{node: n, silence: probeTime}, r, "")
-		x.Close()
-		if err == nil && x.response.StatusCode == http.StatusOK {
+		if c.answersOK(ctx, n, r, "") && (subscription == "" || c.knows(ctx, n, subscription)) {
 			c.current.Store(n)
 			return true
 		}
@@ -106,6 +105,18 @@ func (c *Client) findBetterNode(ctx context.Context, reach *int) bool {
 	later := time.Now().Add(searchPause)
 	c.nextSearch.Store(&later)
 	return false
+}
+
+func (c *Client) knows(ctx context.Context, n *node, subscription string) bool {
+	token, err := c.tokens.get(ctx, nil)
+	r := request{method: http.MethodGet, path: subscriptionPath(subscription)}
+	return err == nil && c.answersOK(ctx, n, r, *token)
+}
+
+func (c *Client) answersOK(ctx context.Context, n *node, r request, token string) bool {
+	x, err := c.startInCluster(ctx, &exchange{node: n, silence: probeTime}, r, token)
+	x.Close()
+	return err == nil && x.response.StatusCode == http.StatusOK
 }
 
 // A request is the part of an HTTP request that is the same for every node.

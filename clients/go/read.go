@@ -196,7 +196,7 @@ func (r *reader) receive(ctx context.Context, x *exchange) error {
 			r.note(ctx, &decoded)
 			if r.done {
 				_, _ = lines.Peek(1) // the end of the body frees the connection for reuse
-			} else if r.call.client.findBetterNode(ctx, decoded.Reach) {
+			} else if r.call.client.findBetterNode(ctx, decoded.Reach, "") {
 				return errMoved
 			}
 		case decoded.ID != "":

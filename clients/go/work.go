@@ -86,8 +86,9 @@ func (w *worker) request(verb string, query params) request {
 
 // fetch returns the next jobs, and the duration of their leases.
 func (w *worker) fetch(ctx context.Context, wait time.Duration) ([]*Job, time.Duration, error) {
-	w.client.findBetterNode(ctx, w.reach) // only now: it may lack the last jobs
-	id := randomKey()                     // a repeat with this ID gets the jobs of a lost answer
+	// Only now, because the better node may lack the last jobs.
+	w.client.findBetterNode(ctx, w.reach, w.config.Subscription)
+	id := randomKey() // a repeat with this ID gets the jobs of a lost answer
 	poll := w.request("next", params{"limit": w.config.Batch, "request": id, "wait": wait})
 	immediate := w.request("next", params{"limit": w.config.Batch, "request": id})
 	call := w.client.newCall(w.client.timeout)

@@ -236,6 +236,61 @@ def single_runs_take_the_best_node_or_warn(folder):
 
 
 @test
+def a_worker_begins_at_the_best_node_that_knows_its_subscription(folder):
+    with Cluster(folder, 3) as cluster:
+        first, anywhere = cluster[1], hosts(cluster)
+
+        def run(name, *options, addresses=anywhere):
+            command = ("exec", "--subscription", name, "--stop-when-empty", *options, "--", "cat")
+            ended = first.weir(*addresses, *command, seconds=SECONDS)
+            return ended.stdout, "reaches only 1 of 3 members" in ended.stderr
+
+        first.produce("/a", "1")
+        expect_equal(run("old", "-n", "/a"), ("1", False), "before the cut")
+        cut_off_first(cluster)
+        wait_until(lambda: is_cut_off(first), "the node is cut off", SECONDS)
+        cluster[2].produce("/a", "2")
+        first.weir("subscriptions", "create", "local", "-n", "/a")
+        staying = first.weir_start(*anywhere, "consume", "--subscription", "local", "-o", "raw")
+        wait_all({"the worker": staying.stdout.lines}, "1")
+        expect_equal(run("old", addresses=()), ("", True), "with one address")
+        expect_equal(run("old"), ("2", False), "an old subscription")
+        expect_equal(run("new", "-n", "/a"), ("12", False), "a new subscription")
+        first.weir(*anywhere, "subscriptions", "create", "created", "-n", "/a")
+        first.weir(*anywhere, "subscriptions", "show", "created")
+        expect_equal(run("created"), ("12", False), "a created subscription")
+        # By the time that a new tail has moved, the worker has probably found the better node.
+        tail = ("consume", "-n", "/a", "--tail", "--limit", "2")
+        first.weir(*anywhere, *tail, seconds=SECONDS)
+        first.produce("/a", "3")
+        wait_all({"the worker": staying.stdout.lines}, "1", "3")
+        expect("connecting again" not in staying.stderr.text(), "a move", staying.stderr.text())
+        expect_equal(run("local"), ("", True), "a subscription of the node that is cut off")
+
+
+@test
+def a_single_run_ends_after_a_move(folder):
+    gate = pathlib.Path(folder, "gate")
+    script = f'cat; echo; while [ ! -e "{gate}" ]; do sleep 0.05; done'
+    with Cluster(folder, 3) as cluster:
+        cluster[1].weir("subscriptions", "create", "jobs", "-n", "/a")
+        cluster[1].produce("/a", "shared")
+        cluster.wait_equal()
+        cluster[3].stop()  # no node is better until the run has begun
+        cluster.proxy.part([1], [2, 3])
+        wait_until(lambda: all(map(is_cut_off, cluster.running())), "all are cut off", SECONDS)
+        cluster[1].produce("/b", "only this node has it")
+        worker = work(cluster, script, "--stop-when-empty")
+        wait_all({"the worker": worker.stdout.lines}, "shared")
+        cluster[2].produce("/a", "majority")
+        cluster[3].start()
+        worker.stderr.wait_line("connected again", SECONDS)
+        gate.touch()
+        expect_equal(worker.wait(SECONDS), 0, "the exit status")
+        expect_equal(set(worker.stdout.lines()), {"shared", "majority"}, "the jobs")
+
+
+@test
 def a_node_that_reaches_the_others_through_a_member_is_not_cut_off(folder):
     with Cluster(folder, 4) as cluster:
         cluster.proxy.part([1], [3, 4])

@@ -129,6 +129,23 @@ def readers_leave_a_node_that_is_cut_off(folder):
             deliver(nodes[0], text, tails, "/tail/")
 
 
+@test
+def a_worker_stays_at_the_only_node_that_knows_its_subscription(folder):
+    with Cluster(folder, 3) as cluster:
+        nodes = list(cluster.nodes.values())
+        cluster.wait_equal()
+        cluster.proxy.part([1], [2, 3])
+        wait_until(lambda: ask(nodes[0], "GET", "/readyz?read&reach=2", status=None).status == 503,
+                   "the first node is cut off", 30)  # fmt: skip
+        for package in PACKAGES:
+            subscribe(nodes[0], package)
+            worker = Client(package, *nodes, timeout=4 * MOMENT)
+            worker.send("work", subscription=package)
+            for text in "first", "second":
+                nodes[0].produce(f"/{package}", text)
+                expect_equal(worker.take("item")["text"], text, f"the next job of {package}")
+
+
 @scenario
 def repeats_a_produce_with_a_lost_answer_only_if_that_is_safe(folder, package):
     node = Server(folder)

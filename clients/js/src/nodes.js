@@ -183,26 +183,36 @@ export class Nodes {
   /**
    * Changes to a node that reaches more members than a node that is cut off has said.
    * @param {number | undefined} reach @param {AbortSignal} [signal]
+   * @param {string} [needed] The target of a subscription, which that node must know.
    */
-  async findBetterNode(reach, signal) {
+  async findBetterNode(reach, signal, needed) {
     if (reach === undefined || this.urls.length === 1 || performance.now() < this.#nextSearch) {
       return false;
     }
     for (const [index, url] of this.urls.entries()) {
-      const exchange = new Exchange(url, PROBE_MS, signal);
-      try {
-        await this.start(exchange, `/readyz?read&reach=${reach + 1}`);
-        await exchange.readAll();
+      const isBetter = await this.#probe(url, `/readyz?read&reach=${reach + 1}`, signal);
+      if (isBetter && (!needed || (await this.#probe(url, needed, signal)))) {
         this.current = index;
         return true;
-      } catch (error) {
-        signal?.throwIfAborted();
-      } finally {
-        exchange.close();
       }
     }
     this.#nextSearch = performance.now() + SEARCH_PAUSE_MS;
     return false;
+  }
+
+  /** @param {string} url @param {string} target @param {AbortSignal} [signal] */
+  async #probe(url, target, signal) {
+    const exchange = new Exchange(url, PROBE_MS, signal);
+    try {
+      await this.start(exchange, target);
+      await exchange.readAll();
+      return true;
+    } catch (error) {
+      signal?.throwIfAborted();
+      return false;
+    } finally {
+      exchange.close();
+    }
   }
 
   /** @param {Call} call */

@@ -208,7 +208,8 @@ async function fetchBatch(leases, { batch = 1, idle = Infinity, signal, onGone }
   const timeout = idle === Infinity ? Infinity : idle + leases.nodes.timeout;
   try {
     do {
-      await leases.nodes.findBetterNode(reach, signal); // only now: it may lack the last jobs
+      // Only now, because the better node may lack the last jobs.
+      await leases.nodes.findBetterNode(reach, signal, subscriptionTarget(leases.subscription));
       const wait = Math.max(0, Math.min(POLL_MS, deadline - performance.now()));
       const json = await leases.poll(batch, wait, { signal, timeout });
       reach = json.reach;

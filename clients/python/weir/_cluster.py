@@ -60,22 +60,32 @@ class Cluster:
         if self.current is node:
             self.current = self.nodes[(self.nodes.index(node) + 1) % len(self.nodes)]
 
-    async def find_better_node(self, reach: int | None) -> bool:
-        """Changes to a node that reaches more members than a node that is cut off has said."""
+    async def find_better_node(self, reach: int | None, needed: str | None = None) -> bool:
+        """Changes to a node that reaches more members than a node that is cut off has said.
+
+        That node must know the subscription whose path is `needed`.
+        """
         if reach is None or len(self.nodes) == 1 or time.monotonic() < self._next_search:
             return False
         request = Request("GET", "/readyz", {"read": True, "reach": reach + 1})
         for node in self.nodes:
-            with contextlib.suppress(OSError):
-                exchange = Exchange(node, await node.connect(PROBE_SECONDS), PROBE_SECONDS)
-                with contextlib.closing(exchange):
-                    await exchange.start(self.identity.named(request, node))
-                    await exchange.read_all()
-                if exchange.status == 200:
-                    self.current = node
-                    return True
+            if await self._probe(node, request) and (
+                needed is None or await self._probe(node, Request("GET", needed, {}))
+            ):
+                self.current = node
+                return True
         self._next_search = time.monotonic() + SEARCH_PAUSE_SECONDS
         return False
+
+    async def _probe(self, node: Node, request: Request) -> bool:
+        try:
+            exchange = Exchange(node, await node.connect(PROBE_SECONDS), PROBE_SECONDS)
+            with contextlib.closing(exchange):
+                await exchange.start(self.identity.named(request, node))
+                await exchange.read_all()
+        except OSError:
+            return False
+        return exchange.status == 200
 
     async def call(self, request: Request, timeout: float | None = None) -> Any:
         """Sends a request that is safe to repeat, and returns its JSON, or the first line of it."""

@@ -224,7 +224,8 @@ class Worker:
         return await self._poll(0)  # the wait may have outlasted the new token too
 
     async def _fetch(self, wait: float) -> None:
-        await self.cluster.find_better_node(self._reach)  # only now: it may lack the last jobs
+        # Only now, because the better node may lack the last jobs.
+        await self.cluster.find_better_node(self._reach, subscription_path(self.name))
         answer = await self._poll(wait)
         self._reach = answer.get("reach")
         self._subscription_has_backoff = bool(answer.get("retry_delay_ms"))

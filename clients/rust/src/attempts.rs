@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::client::Cluster;
 use crate::http::{Answer, Failure, Request};
+use crate::subscription::path_of;
 use crate::token::{Bearer, Token};
 use crate::{Client, Error, ErrorKind, Result};
 
@@ -160,7 +161,8 @@ impl Attempts {
     }
 
     /// Changes to a node that reaches more members than a node that is cut off has said.
-    pub async fn find_better_node(&self, reach: Option<u32>) -> bool {
+    /// That node must know the subscription.
+    pub async fn find_better_node(&self, reach: Option<u32>, subscription: Option<&str>) -> bool {
         let Cluster { nodes, current, identity, next_search, .. } = &*self.cluster;
         let is_due = nodes.len() > 1 && Instant::now() >= *next_search.lock().unwrap();
         let Some(reach) = reach.filter(|_| is_due) else { return false };
@@ -169,13 +171,25 @@ impl Attempts {
         request.set("reach", reach.saturating_add(1));
         for (index, node) in nodes.iter().enumerate() {
             let answer = identity.send(node, &request, &HeaderMap::new(), PROBE_TIME).await;
-            if answer.is_ok_and(|answer| answer.status == 200) {
+            if answer.is_ok_and(|answer| answer.status == 200)
+                && self.knows(index, subscription).await
+            {
                 current.store(index, Relaxed);
                 return true;
             }
         }
         *next_search.lock().unwrap() = Instant::now() + SEARCH_PAUSE;
         false
+    }
+
+    async fn knows(&self, node: usize, subscription: Option<&str>) -> bool {
+        let Some(name) = subscription else { return true };
+        let Cluster { nodes, identity, token, timeout, .. } = &*self.cluster;
+        let Ok(bearer) = token.get(None, *timeout).await else { return false };
+        let headers = bearer.map(|value| (AUTHORIZATION, (*value).clone())).into_iter().collect();
+        let request = Request::new(Method::GET, path_of(name));
+        let answer = identity.send(&nodes[node], &request, &headers, PROBE_TIME).await;
+        answer.is_ok_and(|answer| answer.status == 200)
     }
 
     /// Moves on to the next node, after a pause if all have failed; or gives up.

@@ -139,7 +139,7 @@ impl Source {
     /// Waits for a whole line.
     async fn receive(mut self: Box<Self>) -> Result<State> {
         let reach = self.reach.take();
-        if self.attempts.find_better_node(reach).await {
+        if self.attempts.find_better_node(reach, None).await {
             return Ok(State::Moved(self));
         }
         let failure = loop {

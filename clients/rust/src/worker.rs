@@ -93,7 +93,7 @@ impl Work {
             let wait = WAIT_MAX.min(idle.saturating_sub(started.elapsed()));
             long_poll.set_duration("wait", wait);
             // Only now, because the better node may lack the last jobs.
-            Attempts::new(&self.client).find_better_node(self.reach).await;
+            Attempts::new(&self.client).find_better_node(self.reach, Some(&self.name)).await;
             let mut attempts = Attempts::within(&self.client, timeout).waiting(wait);
             let answer = tokio::select! {
                 answer = attempts.call(long_poll) => answer,

@@ -45,14 +45,20 @@ defmodule Weir.Exchange do
     end
   end
 
-  @doc "Changes to a node that reaches more members than a node that is cut off has said."
-  @spec find_better_node(Config.t(), non_neg_integer() | nil) :: boolean()
-  def find_better_node(%{nodes: [_, _ | _]} = config, reach) when is_integer(reach) do
+  @doc """
+  Changes to a node that reaches more members than a node that is cut off has said. That node must
+  know the subscription whose path is `needed`.
+  """
+  @spec find_better_node(Config.t(), non_neg_integer() | nil, String.t() | nil) :: boolean()
+  def find_better_node(config, reach, needed \\ nil)
+
+  def find_better_node(%{nodes: [_, _ | _]} = config, reach, needed) when is_integer(reach) do
     case Cluster.begin_search(config.name) do
       {:ok, uuid} ->
         query = [read: true, reach: reach + 1]
         request = HTTP.request("GET", "/readyz", query, "", [{"If-Weir-Cluster", uuid}])
-        found = Enum.find(config.nodes, &ready?(config, &1, request))
+        better? = &(ready?(config, &1, request) and knows?(config, &1, needed))
+        found = Enum.find(config.nodes, better?)
         Cluster.end_search(config.name, found)
         found != nil
 
@@ -61,7 +67,19 @@ defmodule Weir.Exchange do
     end
   end
 
-  def find_better_node(_config, _reach), do: false
+  def find_better_node(_config, _reach, _needed), do: false
+
+  defp knows?(_config, _node, nil), do: true
+
+  defp knows?(config, node, path) do
+    case Token.fetch(config, nil) do
+      {:ok, token} ->
+        ready?(config, node, HTTP.request("GET", path, [], "", [Token.header(token)]))
+
+      _error ->
+        false
+    end
+  end
 
   defp ready?(config, node, request) do
     case HTTP.connect(node, config.ssl.(), @probe_ms) do

@@ -72,7 +72,7 @@ defmodule Weir.Queue do
     {per_key, opts} = Keyword.pop(opts, :per_key)
     {reach, opts} = Keyword.pop(opts, :reach)
     # Only now, because the better node may lack the last events.
-    Exchange.find_better_node(config, reach)
+    Exchange.find_better_node(config, reach, path(name))
     query = [request: id, limit: limit, per_key: per_key, wait: Codec.duration(opts[:wait])]
     Attempts.call(config, HTTP.request("POST", path(name) <> "/next", query), opts)
   end

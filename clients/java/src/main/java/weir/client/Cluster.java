@@ -60,25 +60,39 @@ final class Cluster {
     current.compareAndSet(node, nodes.get((nodes.indexOf(node) + 1) % nodes.size()));
   }
 
-  /** Changes to a node that reaches more members than a node that is cut off has said. */
-  boolean findBetterNode(JsonNode reach, Cancellation cancellation) {
+  /**
+   * Changes to a node that reaches more members than a node that is cut off has said. That node
+   * must know the subscription, unless it is null.
+   */
+  boolean findBetterNode(JsonNode reach, String subscription, Cancellation cancellation) {
     if (!reach.isInt() || nodes.size() == 1 || nowMillis() < nextSearchMillis) {
       return false;
     }
     Request request = Request.get("/readyz?read&reach=" + (reach.asInt() + 1));
     for (String node : nodes) {
-      try (Exchange exchange = cancellation.watch(new Exchange(node, PROBE_MILLIS))) {
-        exchange.start(http(), request, null, identity.uuid(), null);
-        if (exchange.status() == 200) {
-          current.set(node);
-          return true;
-        }
-      } catch (IOException e) {
-        cancellation.check();
+      if (probe(node, request, null, cancellation)
+          && (subscription == null || knows(node, subscription, cancellation))) {
+        current.set(node);
+        return true;
       }
     }
     nextSearchMillis = nowMillis() + SEARCH_PAUSE_MILLIS;
     return false;
+  }
+
+  private boolean knows(String node, String subscription, Cancellation cancellation) {
+    Request request = Request.get("/subscriptions/" + Parameters.escape(subscription));
+    return probe(node, request, tokens.get().secret, cancellation);
+  }
+
+  private boolean probe(String node, Request request, String token, Cancellation cancellation) {
+    try (Exchange exchange = cancellation.watch(new Exchange(node, PROBE_MILLIS))) {
+      exchange.start(http(), request, token, identity.uuid(), null);
+      return exchange.status() == 200;
+    } catch (IOException e) {
+      cancellation.check();
+      return false;
+    }
   }
 
   /** Sends a request that is safe to repeat. */

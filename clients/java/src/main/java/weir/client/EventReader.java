@@ -164,7 +164,7 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
   }
 
   private void leaveIfCutOff(Line mark) {
-    if (cluster.findBetterNode(mark.get("reach"), cancellation)) {
+    if (cluster.findBetterNode(mark.get("reach"), null, cancellation)) {
       exchange.close();
       parser = null;
     } else if (mark.get("reach").isInt()) {

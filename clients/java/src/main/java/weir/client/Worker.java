@@ -164,7 +164,8 @@ public final class Worker implements Runnable, AutoCloseable {
     long timeout = idleMillis == Attempts.FOREVER ? Attempts.FOREVER : cluster.timeoutMillis;
     var attempts = new Attempts(cluster, timeout, waitMillis, cancellation);
     try {
-      cluster.findBetterNode(reach, cancellation); // only now: it may lack the last jobs
+      // Only now, because the better node may lack the last jobs.
+      cluster.findBetterNode(reach, leases.subscription, cancellation);
       JsonNode answer =
           attempts.call(leases.request("next", next.with("wait", Duration.ofMillis(waitMillis))));
       reach = answer.path("reach");
