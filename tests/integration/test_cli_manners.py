@@ -132,7 +132,7 @@ def quiet_is_quiet(folder):
         "-q ping",
     ):
         expect_equal(server.weir(*words.split()).stderr, "", f"stderr of weir {words}")
-    missing = server.weir("-q", "get", "9.1", status=None)
+    missing = server.weir("-q", "get", "900.1", status=None)
     expect("weir: " in missing.stderr, "an error is not said", missing)
     server.stop()
 
