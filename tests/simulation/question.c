@@ -337,7 +337,7 @@ static bool is_ended_by_full_disk(const struct question *question, const struct 
         return false;
     }
     if (question->request.kind == REQUEST_NAMESPACES) {
-        return reply->error.code == WIRE_INTERNAL && may_index_lack_room(question);
+        return reply->error.code == WIRE_BUSY && may_index_lack_room(question);
     }
     return question->request.kind == REQUEST_SUBSCRIBE && reply->error.code == WIRE_BUSY;
 }
