@@ -290,7 +290,7 @@ def find_coordinated(cluster):
     for number in range(60):
         name = f"work{number}"
         cluster[1].weir("subscriptions", "create", name, "-n", "/in/*", "--ack-wait", "2s")
-        consumer = cluster[1].weir_start("consume", "--subscription", name, "-n", "/none")
+        consumer = cluster[1].weir_start("consume", "--subscription", name)
         wait_until(lambda: coordinator(cluster[1], name), f"somebody coordinates {name}")
         found.setdefault(coordinator(cluster[1], name), name)
         consumer.kill()
