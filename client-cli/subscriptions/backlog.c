@@ -108,16 +108,27 @@ void backlog_notice(struct backlog *backlog, const struct weir_notice *notice)
                                                                : PAUSE_MS_MAX;
 }
 
-// A client with one address has not asked its node yet.
+static void warn_of_lack(const char *why)
+{
+    cli_say("the node may lack events of other members: %s. See `weir cluster status'", why);
+}
+
+// The client may not have asked its node yet. If it then moves, the run was at a cut-off node too.
 static void warn_if_cut_off(struct weir *weir)
 {
     struct weir_reason why;
+    const struct weir_notice *notice;
     if (!weir_is_cut_off(weir, NULL)) {
         (void)!weir_wait_best_node(weir, REPORT_TIMEOUT_MS);
+        while (weir_next(weir, &notice) == 0) {
+            if (is_move(notice)) {
+                warn_of_lack(notice->connection->text);
+                return;
+            }
+        }
     }
     if (weir_is_cut_off(weir, &why)) {
-        cli_say("the node may lack events of other members: %s. See `weir cluster status'",
-                why.text);
+        warn_of_lack(why.text);
     }
 }
 
