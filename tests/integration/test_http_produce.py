@@ -217,7 +217,12 @@ def status_and_cluster_have_the_keys_of_the_command_line(folder):
     with Cluster(folder, 2) as cluster:
         node = cluster[1]
         node.produce("/a", "x")
-        status, printed = ask(node, "GET", "/status").json(), node.status()
+
+        def status_views():  # the index may count the namespaces between the two
+            views = ask(node, "GET", "/status").json(), node.status()
+            return views[0]["namespaces"] == views[1]["namespaces"] and views
+
+        status, printed = wait_until(status_views, "the same number of namespaces", 30)
         expect_equal(shape(status), shape(printed), "status")
         for key in ("version", "cluster", "node", "events", "namespaces", "access"):
             expect_equal(status[key], printed[key], key)
