@@ -9,19 +9,30 @@
 
 #include "server/session/node.h"
 #include "server/session/service_state.h"
+#include "storage/causal/relayed_events.h"
 
 static_assert(4 * LAST_ID_ALLOWANCE_PER_MS <= COUNTERS_PER_MS_MAX, "most counters are for events");
 
-void missing_causes_init(struct missing_causes *causes, struct instant now)
+void missing_causes_init(struct missing_causes *causes, struct store *store, struct instant now)
 {
-    *causes = (struct missing_causes){.allowance = LAST_ID_ALLOWANCE_AT_START, .allowance_at = now};
+    struct relayed_events *kept = store_relayed_events(store);
+    *causes = (struct missing_causes){
+        .has_relayed = kept->awaited.count > 0,
+        .has_overtaken = kept->overtaken.count > 0,
+        .relayed = kept->awaited,
+        .overtaken = kept->overtaken,
+        .allowance = LAST_ID_ALLOWANCE_AT_START,
+        .allowance_at = now,
+    };
+    *kept = (struct relayed_events){0};
     pthread_mutex_init(&causes->lock, NULL);
 }
 
-void missing_causes_deinit(struct missing_causes *causes)
+void missing_causes_deinit(struct missing_causes *causes, struct store *store)
 {
-    version_vector_deinit(&causes->relayed);
-    version_vector_deinit(&causes->overtaken);
+    struct relayed_events *kept = store_relayed_events(store);
+    assert(kept->awaited.count == 0 && kept->overtaken.count == 0);
+    *kept = (struct relayed_events){.awaited = causes->relayed, .overtaken = causes->overtaken};
     pthread_mutex_destroy(&causes->lock);
 }
 
@@ -161,6 +172,7 @@ int missing_causes_add_overtaken(struct service *service, struct version_vector 
         return 0;
     }
     pthread_mutex_lock(&causes->lock);
+    store_port_cut_at_seals(service->port, &causes->overtaken);
     version_vector_drop_covered(&causes->overtaken, store_port_shown(service->port));
     atomic_store(&causes->has_overtaken, causes->overtaken.count > 0);
     int err = version_vector_merge(out, &causes->overtaken);

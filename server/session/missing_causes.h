@@ -8,6 +8,7 @@
 #include "proto/model/version_vector.h"
 
 struct service;
+struct store;
 
 enum cause_source {
     CAUSE_RELAYED, // this node has passed it to a client, or acknowledged it
@@ -44,8 +45,9 @@ struct missing_causes {
     struct instant allowance_at;
 };
 
-void missing_causes_init(struct missing_causes *causes, struct instant now);
-void missing_causes_deinit(struct missing_causes *causes);
+// These take the relayed events from the store, and give them back, so they survive a clean stop.
+void missing_causes_init(struct missing_causes *causes, struct store *store, struct instant now);
+void missing_causes_deinit(struct missing_causes *causes, struct store *store);
 
 // Makes all later produces of this node come after an event that another member has reported. Call
 // it before a client learns of the event. It does nothing if this node has the event.

@@ -40,7 +40,7 @@ int node_new(const struct node_config *config, struct node **node_out)
     node->services_max = config->services_max;
     node->resident_bytes = config->resident_bytes;
     pthread_mutex_init(&node->why_lock, NULL);
-    missing_causes_init(&node->causes, config->started);
+    missing_causes_init(&node->causes, node->store, config->started);
     reported_end_init(&node->reported_end);
     atomic_init(&node->view.may_produce, true);
     atomic_init(&node->view.refusal_summary, "does not accept new events");
@@ -64,7 +64,7 @@ void node_free(struct node *node)
         identity = previous;
     }
     pthread_mutex_destroy(&node->why_lock);
-    missing_causes_deinit(&node->causes);
+    missing_causes_deinit(&node->causes, node->store);
     reported_end_deinit(&node->reported_end);
     buffer_deinit(&node->cluster_alarms);
     access_unref(node->access);

@@ -448,6 +448,8 @@ void commit_deinit(struct store *store)
     version_vector_deinit(&store->commit->vector);
     causal_view_deinit(&store->commit->causal);
     holdback_deinit(&store->commit->holdback);
+    version_vector_deinit(&store->commit->relayed.awaited);
+    version_vector_deinit(&store->commit->relayed.overtaken);
     gone_state_deinit(&store->commit->gone);
     free(store->commit->compress_state);
     free(store->commit->blocks);

@@ -4,6 +4,7 @@
 
 #include "proto/model/chunk.h"
 #include "storage/causal/holdback.h"
+#include "storage/causal/relayed_events.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 
@@ -36,6 +37,7 @@ struct commit {
     struct version_vector vector; // what will be published
     struct causal_view causal;    // likewise
     struct holdback holdback;
+    struct relayed_events relayed;
     struct commit_undo *undo;
     struct buffer body; // scratch: the body of the chunk being built
     void *compress_state;
@@ -110,7 +112,8 @@ int builder_add_chunks(struct builder *builder, struct append *append) MUST_CHEC
 int builder_skip_cause(struct builder *builder, struct append *append) MUST_CHECK;
 // Sets the commit's `causal`, and writes its record. Call it after all appends are added.
 int commit_put_holdback(struct store *store) MUST_CHECK;
-void commit_apply_holdback(struct store *store); // before `causal` is published
+void commit_apply_holdback(struct store *store);        // before `causal` is published
+int commit_put_relayed(struct store *store) MUST_CHECK; // adds `relayed` to the commit's batch
 
 // --- commit_cluster.c: everything else ---------------------------------------------------------
 

@@ -6,9 +6,44 @@
 #include "storage/commit/lifetime.h"
 
 #define META_CAUSES "causes"
+#define META_RELAYED "relayed"
 
 // The simulator's limit is tiny, so that its short runs merge groups.
 enum { HOLDBACK_BYTES_MAX = IS_CHECKED ? 2 * KIB : MIB };
+
+struct relayed_events *store_relayed_events(struct store *store)
+{
+    return &store->commit->relayed;
+}
+
+// After a crash, the record is that of an earlier stop. Its events were relayed all the same.
+static int load_relayed(struct store *store)
+{
+    __attribute__((cleanup(buffer_deinit))) struct buffer record = {0};
+    struct relayed_events *relayed = &store->commit->relayed;
+    int err = disk_get(store->log, LOG_META, bytes_of_text(META_RELAYED), &record);
+    if (err) {
+        return err == DISK_NOT_FOUND ? 0 : err;
+    }
+    struct bytes rest = buffer_bytes(&record);
+    err = version_vector_decode(&rest, &relayed->awaited);
+    if (err == 0) {
+        err = version_vector_decode(&rest, &relayed->overtaken);
+    }
+    return err == ERR_INVALID ? ERR_CORRUPT : err;
+}
+
+int commit_put_relayed(struct store *store)
+{
+    __attribute__((cleanup(buffer_deinit))) struct buffer record = {0};
+    struct commit *commit = store->commit;
+    if (version_vector_encode(&commit->relayed.awaited, &record) ||
+        version_vector_encode(&commit->relayed.overtaken, &record)) {
+        return ERR_MEMORY;
+    }
+    disk_batch_put(commit->batch, LOG_META, bytes_of_text(META_RELAYED), buffer_bytes(&record));
+    return 0;
+}
 
 int commit_load_holdback(struct store *store)
 {
@@ -26,7 +61,8 @@ int commit_load_holdback(struct store *store)
     if (err) {
         return err == ERR_INVALID ? ERR_CORRUPT : err;
     }
-    return causal_view_copy(&store->published.causal, &holdback->view);
+    err = load_relayed(store);
+    return err ? err : causal_view_copy(&store->published.causal, &holdback->view);
 }
 
 int builder_skip_cause(struct builder *builder, struct append *append)

@@ -794,6 +794,9 @@ int store_mark_clean(struct store *store)
         disk_batch_delete(batch, LOG_META, bytes_of_text(META_GIVEN_UP));
     }
     batch_put_totals(store);
-    int result = disk_write(store->log, batch);
+    int result = commit_put_relayed(store);
+    if (result == 0) {
+        result = disk_write(store->log, batch);
+    }
     return result == 0 ? disk_sync(store->log) : result;
 }

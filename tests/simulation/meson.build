@@ -190,6 +190,13 @@ test(
   suite: 'simulation',
 )
 
+test(
+  'Redis write acknowledged by a stopping node that holds it back',
+  simulation,
+  args: ['--forgetting', '--seed', '24000120'],
+  suite: 'simulation',
+)
+
 # The checkers can fail. Most changes to the server make seeds stale. A search for a cheap bug is
 # then short and sure to succeed. A search for a costly bug is neither, so it has a time limit.
 foreach part : ['1', '2']

@@ -210,6 +210,46 @@ START_TEST(relayed_event_that_never_comes_delays_the_node_once)
 }
 END_TEST
 
+static void restart(void)
+{
+    client_close(&writer);
+    client_close(&other);
+    node_settle(&fixture);
+    service_free(fixture.service);
+    node_free(fixture.node);
+    fixture_close(&fixture.log);
+    node_fixture_open(&fixture);
+    client_open(&writer, &fixture);
+    client_open(&other, &fixture);
+}
+
+START_TEST(produce_waits_for_an_event_that_was_relayed_before_a_restart)
+{
+    missing_causes_note_relayed(fixture.service, (struct event_id){1, PEER});
+    restart();
+    restart();
+    uint64_t id = produce(&writer, 0, 0);
+    ck_assert_uint_eq(stored(&writer, id), 0);
+    uint64_t head = replicate();
+    ck_assert_uint_gt(stored(&writer, id), head);
+    assert_skipped(0, 0);
+}
+END_TEST
+
+START_TEST(skipped_event_stays_a_cause_after_a_restart_without_a_second_wait)
+{
+    missing_causes_note_relayed(fixture.service, (struct event_id){FAR, PEER});
+    produce(&writer, 0, 0);
+    node_pass_ms(&fixture, CLUSTER_TIMEOUT_MS_DEFAULT);
+    restart();
+    ck_assert_uint_gt(stored(&writer, produce(&writer, 0, 0)), FAR);
+    struct version_vector named = {0};
+    ck_assert_int_eq(missing_causes_add_overtaken(fixture.service, &named), 0);
+    ck_assert_uint_eq(version_vector_get(&named, PEER), FAR);
+    version_vector_deinit(&named);
+}
+END_TEST
+
 START_TEST(stopping_node_refuses_a_waiting_produce_and_those_after_it)
 {
     uint64_t first = produce(&writer, 1, PEER);
@@ -237,6 +277,8 @@ int main(void)
     tcase_add_test(test_case, last_id_is_skipped_if_waiting_produces_fill_their_memory);
     tcase_add_test(test_case, produce_waits_only_for_events_that_were_relayed_before_it);
     tcase_add_test(test_case, relayed_event_that_never_comes_delays_the_node_once);
+    tcase_add_test(test_case, produce_waits_for_an_event_that_was_relayed_before_a_restart);
+    tcase_add_test(test_case, skipped_event_stays_a_cause_after_a_restart_without_a_second_wait);
     tcase_add_test(test_case, stopping_node_refuses_a_waiting_produce_and_those_after_it);
     suite_add_tcase(suite, test_case);
     return check_main(suite);
