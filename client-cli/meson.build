@@ -61,6 +61,7 @@ cli_library = static_library(
     'common/ancestry.c',
     'common/best_node.c',
     'common/cell.c',
+    'common/cluster_table.c',
     'common/command.c',
     'common/command_help.c',
     'common/command_parse.c',

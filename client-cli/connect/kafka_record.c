@@ -177,7 +177,7 @@ bool kafka_record_is_echo(const struct kafka *kafka, const rd_kafka_message_t *m
         !has_header(kafka, headers, KAFKA_HEADER_TOPIC, kafka->topic_name)) {
         return false;
     }
-    const struct copier_cluster *cluster = &kafka->run->node.cluster;
+    const struct link_cluster *cluster = &kafka->run->node.cluster;
     for (size_t i = 0; i < cluster->former_count; i++) {
         if (has_header(kafka, headers, KAFKA_HEADER_CLUSTER, cluster->former[i])) {
             return true;

@@ -61,22 +61,9 @@ struct copier_config {
 };
 
 enum {
-    COPIER_FORMER_MAX = 16,
     COPIER_SAID_MAX = 64,
     COPIER_OWNER_SIZE = 64,
     COPIER_ROUTES_MAX = 4096,
-};
-
-// The uuids of a cluster, and of those from whose backups it was restored.
-struct copier_cluster {
-    char id[WEIR_UUID_TEXT_SIZE];
-    char former[COPIER_FORMER_MAX][WEIR_UUID_TEXT_SIZE];
-    size_t former_count;
-    const char *seals[COPIER_FORMER_MAX]; // of `former`, while it is connected; NULL: not told
-    bool may_lack_seals;
-    bool may_lack_former;              // the node is catching up, and cannot tell yet
-    uint64_t restore_counter;          // as in struct weir_connection
-    const struct version_vector *held; // of a target, when its position was read; or NULL
 };
 
 struct copier_time {
@@ -133,8 +120,8 @@ struct copier {
 
     struct copier_config config;
     char name[sizeof LINK_FOLDER "/" + LINK_NAME_BYTES_MAX]; // of the position's namespace
-    struct copier_cluster source;
-    struct copier_cluster target;
+    struct link_cluster source;
+    struct link_cluster target;
     struct link_pace pace;
     struct copier_stall stall;
     struct instant subscribed_at;   // INSTANT_NEVER: there is no subscription
@@ -191,8 +178,8 @@ void copier_deinit(struct copier *copier);
 // The step has failed. A link tries again, and a reset stops with this exit status.
 void copier_fail(struct copier *copier, int status, const char *text, struct instant now);
 
-void copier_on_connected(struct copier *copier, const struct copier_cluster *source,
-                         const struct copier_cluster *target, struct instant now);
+void copier_on_connected(struct copier *copier, const struct link_cluster *source,
+                         const struct link_cluster *target, struct instant now);
 
 // `newest` is the newest event of the position's namespace, or NULL. It must be read after
 // `version`.

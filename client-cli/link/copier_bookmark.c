@@ -76,9 +76,9 @@ void copier_bookmark_key(const struct copier *copier, char out[COPIER_OWNER_SIZE
         snprintf(out, COPIER_OWNER_SIZE, KEY_HALTED);
         return;
     }
-    const struct copier_cluster *target = &copier->target;
+    const struct link_cluster *target = &copier->target;
     size_t restores = copier->config.is_target_remote ? target->former_count : 0;
-    restores = restores < COPIER_FORMER_MAX / 2 ? restores : COPIER_FORMER_MAX / 2;
+    restores = restores < LINK_FORMER_MAX / 2 ? restores : LINK_FORMER_MAX / 2;
     snprintf(out, COPIER_OWNER_SIZE, KEY_PREFIX "%s%s",
              restores > 0 ? target->former[restores - 1] : target->id,
              copier->stored.is_catching_up ? KEY_OLDER : "");

@@ -30,7 +30,7 @@ enum { OWN_ROUTES = 16 };
 
 // Whether the backup of a restored target had reached the original. If the target lacks that event,
 // it has removed it. The new cluster may use an actor again that the backup did not know.
-static bool was_in_backup(const struct copier_cluster *target, const struct link_origin *origin)
+static bool was_in_backup(const struct link_cluster *target, const struct link_origin *origin)
 {
     if (!target->held || strncmp(origin->cluster, target->former[0], LINK_CLUSTER_DIGITS) != 0) {
         return false;

@@ -15,8 +15,8 @@ enum { STANDBY_MS = 30000, STANDBY_READS = 3, RESET_CONFLICTS_MAX = 10 };
 #define ADVICE_FROM                                                                                \
     "run `weir link reset' with the options of this direction, and with --from or --since"
 
-void copier_on_connected(struct copier *copier, const struct copier_cluster *source,
-                         const struct copier_cluster *target, struct instant now)
+void copier_on_connected(struct copier *copier, const struct link_cluster *source,
+                         const struct link_cluster *target, struct instant now)
 {
     assert(copier->step == COPIER_CONNECT);
     if (strcmp(source->id, target->id) == 0) {

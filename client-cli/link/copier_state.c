@@ -19,7 +19,7 @@ int copier_set_text(char **text, const char *value)
     return 0;
 }
 
-bool copier_cluster_is_or_was(const struct copier_cluster *cluster, const char *id)
+bool copier_cluster_is_or_was(const struct link_cluster *cluster, const char *id)
 {
     for (size_t i = 0; i < cluster->former_count; i++) {
         if (strcmp(cluster->former[i], id) == 0) {

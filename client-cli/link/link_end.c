@@ -108,13 +108,13 @@ static int take_cluster(struct link_end *end)
     if (strspn(connection->cluster, "0-") == strlen(connection->cluster)) {
         return link_end_fail(end, ERR_BUSY, "the node has not founded or joined a cluster yet");
     }
-    struct copier_cluster *cluster = &end->cluster;
-    *cluster = (struct copier_cluster){.may_lack_former = connection->may_lack_former,
-                                       .may_lack_seals = connection->may_lack_seals,
-                                       .restore_counter = connection->restore_counter,
-                                       .held = &end->held};
+    struct link_cluster *cluster = &end->cluster;
+    *cluster = (struct link_cluster){.may_lack_former = connection->may_lack_former,
+                                     .may_lack_seals = connection->may_lack_seals,
+                                     .restore_counter = connection->restore_counter,
+                                     .held = &end->held};
     snprintf(cluster->id, sizeof cluster->id, "%s", connection->cluster);
-    for (size_t i = 0; i < connection->former_clusters_count && i < COPIER_FORMER_MAX; i++) {
+    for (size_t i = 0; i < connection->former_clusters_count && i < LINK_FORMER_MAX; i++) {
         snprintf(cluster->former[cluster->former_count++], WEIR_UUID_TEXT_SIZE, "%s",
                  connection->former_clusters[i]);
         if (connection->former_seals) {
@@ -198,7 +198,7 @@ bool link_end_is_lost(struct link_end *end)
 
 void link_end_close(struct link_end *end)
 {
-    for (size_t i = 0; i < COPIER_FORMER_MAX; i++) {
+    for (size_t i = 0; i < LINK_FORMER_MAX; i++) {
         free(end->seals[i]);
         end->cluster.seals[i] = end->seals[i] = NULL;
     }

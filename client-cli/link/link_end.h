@@ -3,8 +3,10 @@
 #pragma once
 
 #include "client-cli/common/connection_options.h"
+#include "client-cli/common/position_check.h"
 #include "client-cli/link/copier.h"
-#include "proto/model/version_vector.h"
+#include "client-cli/link/link_cluster.h"
+#include "proto/base/instant.h"
 
 struct link_end {
     const struct connection_options *options;
@@ -16,10 +18,10 @@ struct link_end {
     struct weir *weir;     // NULL: closed
     uint64_t subscription; // 0: it has none
     bool has_safe_points;  // the subscription gets WEIR_MARK_SAFE
-    struct copier_cluster cluster;
-    char *seals[COPIER_FORMER_MAX]; // owns those of `cluster`
-    struct version_vector held;     // by the node, at the last link_end_read_newest
-    char failure[LINK_STUCK_SIZE];  // why the last call has failed
+    struct link_cluster cluster;
+    char *seals[LINK_FORMER_MAX];  // owns those of `cluster`
+    struct version_vector held;    // by the node, at the last link_end_read_newest
+    char failure[LINK_STUCK_SIZE]; // why the last call has failed
 };
 
 // All functions that return int return 0, WEIR_WOKEN, or a negative error with `failure` set.

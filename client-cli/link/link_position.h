@@ -2,12 +2,13 @@
 // event in /.links/NAME, in the same transaction as the copies.
 #pragma once
 
+#include "client-cli/link/link_cluster.h"
 #include "client-cli/link/link_coverage.h"
 #include "proto/base/bytes.h"
 #include "proto/base/limits.h"
 #include "proto/text/json_writer.h"
 
-enum { LINK_RUN_SIZE = 17, LINK_STUCK_SIZE = 480 };
+enum { LINK_RUN_SIZE = 17 };
 
 // The first copy that got another number than its original has.
 struct link_renumbering {

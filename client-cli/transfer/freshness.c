@@ -8,8 +8,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "client-cli/admin/cluster_print.h"
 #include "client-cli/common/administrator.h"
+#include "client-cli/common/cluster_table.h"
 #include "client-cli/common/status_text.h"
 #include "proto/base/limits.h"
 #include "proto/base/message.h"

@@ -9,7 +9,7 @@
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/views.h"
-#include "client-cli/transfer/archive_export.h"
+#include "proto/base/bookmark_name.h"
 #include "proto/base/utf8.h"
 #include "proto/model/glob.h"
 #include "proto/model/resume_cursor.h"

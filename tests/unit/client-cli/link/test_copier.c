@@ -216,8 +216,8 @@ static int do_step(struct world *world, struct process *process)
     switch (copier->step) {
     case COPIER_CONNECT:
         if (is_due) {
-            copier_on_connected(copier, &(struct copier_cluster){.id = "site"},
-                                &(struct copier_cluster){.id = "hub"}, world->now);
+            copier_on_connected(copier, &(struct link_cluster){.id = "site"},
+                                &(struct link_cluster){.id = "hub"}, world->now);
         }
         return 0;
     case COPIER_READ_POSITION:
@@ -579,7 +579,7 @@ END_TEST
 enum fate { LEFT_OUT, COPIED, WAITS };
 
 // What a link with both directions and --on-lost return does with a copy at its source.
-static enum fate fate_of(const char *via, const char *from, const struct copier_cluster *target,
+static enum fate fate_of(const char *via, const char *from, const struct link_cluster *target,
                          const struct weir_event *original)
 {
     struct world world = {0};
@@ -589,7 +589,7 @@ static enum fate fate_of(const char *via, const char *from, const struct copier_
     copier->config.rules.has_both_directions = true;
     copier->config.on_lost = COPIER_LOST_RETURN;
     copier->config.skips_misfits = false;
-    copier_on_connected(copier, &(struct copier_cluster){.id = "site"}, target, world.now);
+    copier_on_connected(copier, &(struct link_cluster){.id = "site"}, target, world.now);
     run_until_send(&world);
     store_transaction(&world);
     ck_assert_int_eq(move_bookmark(&world, copier), 0);
@@ -612,11 +612,11 @@ START_TEST(an_original_that_the_backup_had_reached_is_not_lost)
 {
     struct version_vector held = {0};
     ck_assert_int_eq(version_vector_parse(bytes_of_text("@7.1,900.2"), &held, NULL), 0);
-    const struct copier_cluster restored = {.id = "bbbbbbbb",
-                                            .former = {"aaaaaaaa"},
-                                            .former_count = 1,
-                                            .restore_counter = 900,
-                                            .held = &held};
+    const struct link_cluster restored = {.id = "bbbbbbbb",
+                                          .former = {"aaaaaaaa"},
+                                          .former_count = 1,
+                                          .restore_counter = 900,
+                                          .held = &held};
     ck_assert_int_eq(fate_of("test", "aaaaaaaa:7.1:1000", &restored, NULL), LEFT_OUT);
     ck_assert_int_eq(fate_of("test", "aaaaaaaa:8.1:1000", &restored, NULL), COPIED);
     ck_assert_int_eq(fate_of("test", "aaaaaaaa:7.2:1000", &restored, NULL), COPIED); // actor reused
@@ -627,10 +627,10 @@ END_TEST
 
 START_TEST(a_copy_goes_back_only_if_the_target_lacks_its_original)
 {
-    const struct copier_cluster same = {.id = "aaaaaaaa"};
-    const struct copier_cluster wiped = {.id = "bbbbbbbb"};
-    const struct copier_cluster restored = {.id = "bbbbbbbb", .former_count = 1};
-    const struct copier_cluster behind = {.id = "bbbbbbbb", .may_lack_former = true};
+    const struct link_cluster same = {.id = "aaaaaaaa"};
+    const struct link_cluster wiped = {.id = "bbbbbbbb"};
+    const struct link_cluster restored = {.id = "bbbbbbbb", .former_count = 1};
+    const struct link_cluster behind = {.id = "bbbbbbbb", .may_lack_former = true};
     const struct weir_event original = {.timestamp_ms = 1000};
     const struct weir_event with_same_id = {.timestamp_ms = 2000};
     const char *from = "aaaaaaaa:7.1:1000";
