@@ -5,10 +5,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "client-cli/bench/parse_address.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/common/parse_address.h"
 #include "client-cli/common/print_event.h"
 #include "proto/base/limits.h"
 

@@ -4,7 +4,7 @@
 
 #include "client-cli/common/command.h"
 #include "client-cli/common/progress.h"
-#include "client-cli/consume/read_options.h"
+#include "client-cli/common/read_options.h"
 #include "proto/text/blob_part.h"
 
 // Functions that return int return 0, or print an error and return the exit status.

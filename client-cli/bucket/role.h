@@ -2,7 +2,7 @@
 #pragma once
 
 #include "client-cli/bucket/credentials.h"
-#include "client-cli/bucket/http.h"
+#include "client-cli/common/http.h"
 
 // The texts of the environment that describe a role. NULL: unset.
 struct role_settings {

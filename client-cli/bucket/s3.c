@@ -13,7 +13,7 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/environment.h"
 #include "client-cli/common/option_values.h"
-#include "client-cli/common/reporter.h"
+#include "client-cli/follow/reporter.h"
 
 // Never deleted: that would need another permission, and would mislead a rival's probe.
 #define PROBE_KEY ".weir-probe"

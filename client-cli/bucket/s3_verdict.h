@@ -1,9 +1,9 @@
 // Decides what the result of a request to S3 means, and puts a failure into words.
 #pragma once
 
-#include "client-cli/bucket/http.h"
 #include "client-cli/bucket/s3_answer.h"
 #include "client-cli/bucket/s3_request.h"
+#include "client-cli/common/http.h"
 
 // Positive outcomes besides those of bucket.h.
 enum { S3_NO_CONDITIONS = 16, S3_KEYS_REFUSED, S3_OVERWRITE_REFUSED };

@@ -26,7 +26,7 @@
 #endif
 
 #include "client-cli/common/clock.h"
-#include "client-cli/connect/library.h"
+#include "client-cli/common/library.h"
 #include "client-cli/connect/sink.h"
 #include "client-cli/connect/url.h"
 #include "proto/base/hash.h"

@@ -3,7 +3,7 @@
 
 #include <librdkafka/rdkafka.h>
 
-#include "client-cli/connect/library.h"
+#include "client-cli/common/library.h"
 #include "client-cli/connect/run.h"
 
 #define KAFKA_FUNCTIONS(X)                                                                         \

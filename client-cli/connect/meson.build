@@ -2,7 +2,6 @@ connect_sources = files(
   'arguments.c',
   'commands.c',
   'inbound.c',
-  'library.c',
   'loss_marker.c',
   'missing.c',
   'outage_report.c',
@@ -20,7 +19,7 @@ connect_sources = files(
   'webhook_message.c',
 )
 
-# An adapter is built if its library's headers exist. library.c loads the library on first use.
+# An adapter is built if its library's headers exist. The library is loaded on first use.
 adapters = {
   'SQLITE': {
     'library': ['sqlite3', '>=3.35'],

@@ -19,7 +19,7 @@
 #include "client-cli/common/views.h"
 #include "client-cli/connect/outbound_batch.h"
 #include "client-cli/connect/sink.h"
-#include "client-cli/link/link_scan.h"
+#include "client-cli/follow/link_scan.h"
 #include "proto/base/hash.h"
 
 enum {

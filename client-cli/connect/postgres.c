@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-#include "client-cli/connect/library.h"
+#include "client-cli/common/library.h"
 #include "client-cli/connect/postgres_error.h"
 #include "proto/base/hash.h"
 

@@ -13,8 +13,9 @@
 #include <unistd.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/link_name.h"
 #include "client-cli/common/progress.h"
-#include "client-cli/common/reporter.h"
+#include "client-cli/follow/reporter.h"
 #include "proto/base/bookmark_name.h"
 #include "proto/base/hash.h"
 #include "proto/base/message.h"

@@ -6,8 +6,8 @@
 
 #include "client-cli/common/command.h"
 #include "client-cli/connect/options.h"
-#include "client-cli/link/first_end.h"
-#include "client-cli/link/link_end.h"
+#include "client-cli/follow/first_end.h"
+#include "client-cli/follow/link_end.h"
 
 enum {
     RUN_BATCH_EVENTS_MAX = 16000,

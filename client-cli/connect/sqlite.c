@@ -6,8 +6,8 @@
 #include <sqlite3.h>
 #include <stdlib.h>
 
+#include "client-cli/common/library.h"
 #include "client-cli/connect/database.h"
-#include "client-cli/connect/library.h"
 #include "proto/base/hash.h"
 #include "proto/text/json_writer.h"
 

@@ -13,9 +13,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client-cli/bucket/http.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/gone_notices.h"
+#include "client-cli/common/http.h"
 #include "client-cli/common/progress.h"
 #include "client-cli/common/unit_status.h"
 #include "client-cli/connect/loss_marker.h"

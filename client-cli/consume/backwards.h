@@ -1,7 +1,7 @@
 // Prints the numbered events of a namespace, highest number first: `weir consume --backwards`.
 #pragma once
 
-#include "client-cli/consume/read_options.h"
+#include "client-cli/common/read_options.h"
 
 struct backwards_options {
     const char *name;

@@ -3,7 +3,7 @@
 
 #include "client-cli/common/command.h"
 #include "client-cli/common/print_event.h"
-#include "client-cli/consume/read_options.h"
+#include "client-cli/common/read_options.h"
 
 struct consumer_options {
     struct weir_subscribe_options subscribe; // but for its size

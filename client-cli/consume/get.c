@@ -3,7 +3,7 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/print_event.h"
-#include "client-cli/consume/read_options.h"
+#include "client-cli/common/read_options.h"
 
 struct options {
     enum format format;

@@ -3,8 +3,8 @@
 #include "client-cli/common/ambiguous_id.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/common/read_options.h"
 #include "client-cli/consume/consumer.h"
-#include "client-cli/consume/read_options.h"
 #include "proto/base/limits.h"
 #include "proto/text/parse.h"
 

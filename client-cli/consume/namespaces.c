@@ -6,9 +6,9 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/print_event.h"
+#include "client-cli/common/read_options.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
-#include "client-cli/consume/read_options.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json.h"
 

@@ -7,9 +7,9 @@
 
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
+#include "client-cli/common/read_options.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
-#include "client-cli/consume/read_options.h"
 #include "proto/text/calendar.h"
 
 enum { TRACE_EVENTS_MAX = 100000, PREVIEW_BYTES = 60, INDENT_LEVELS_MAX = 32 };

@@ -1,7 +1,7 @@
 // Reports the state of one direction of a link to its source and to systemd.
 #pragma once
 
-#include "client-cli/common/reporter.h"
+#include "client-cli/follow/reporter.h"
 #include "client-cli/link/direction.h"
 
 struct direction_report {

@@ -11,8 +11,8 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/unit_status.h"
+#include "client-cli/follow/link_end.h"
 #include "client-cli/link/direction.h"
-#include "client-cli/link/link_end.h"
 #include "client-cli/link/link_list.h"
 #include "proto/model/glob.h"
 

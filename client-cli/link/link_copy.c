@@ -9,9 +9,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "client-cli/common/event_identity.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/views.h"
-#include "client-cli/produce/event_identity.h"
 #include "proto/base/hash.h"
 #include "proto/base/message.h"
 #include "proto/model/ttl.h"

@@ -1,7 +1,7 @@
 // The copy that a link makes of an event: its namespace, its attributes and its time to live.
 #pragma once
 
-#include "client-cli/produce/event_identity.h"
+#include "client-cli/common/event_identity.h"
 #include "client/weir.h"
 #include "proto/base/err.h"
 #include "proto/base/limits.h"

@@ -2,7 +2,7 @@
 // event in /.links/NAME, in the same transaction as the copies.
 #pragma once
 
-#include "client-cli/link/link_cluster.h"
+#include "client-cli/follow/link_cluster.h"
 #include "client-cli/link/link_coverage.h"
 #include "proto/base/bytes.h"
 #include "proto/base/limits.h"

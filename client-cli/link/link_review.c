@@ -7,8 +7,8 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
+#include "client-cli/follow/link_scan.h"
 #include "client-cli/link/copier_state.h"
-#include "client-cli/link/link_scan.h"
 #include "client-cli/link/link_twin.h"
 #include "proto/base/message.h"
 

@@ -1,7 +1,8 @@
 // Gathers the facts for COPIER_REVIEW: what a new start or new patterns would skip or double.
 #pragma once
 
-#include "client-cli/link/link_end.h"
+#include "client-cli/follow/link_end.h"
+#include "client-cli/link/copier.h"
 
 // `start` has the order, and the start that the user has chosen. Ends with copier_on_reviewed,
 // unless the copier leaves the step before. The outcomes are those of an end; after an error,

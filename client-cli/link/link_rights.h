@@ -1,7 +1,8 @@
 // Tells a right that is missing for some namespaces from a right that is missing for a pattern.
 #pragma once
 
-#include "client-cli/link/link_end.h"
+#include "client-cli/follow/link_end.h"
+#include "client-cli/link/copier.h"
 
 // Zero-initialise all but the first three members.
 struct link_rights {

@@ -7,9 +7,9 @@
 
 #include <stdlib.h>
 
+#include "client-cli/common/event_identity.h"
 #include "client-cli/common/views.h"
-#include "client-cli/link/link_scan.h"
-#include "client-cli/produce/event_identity.h"
+#include "client-cli/follow/link_scan.h"
 #include "proto/base/hash.h"
 #include "proto/base/message.h"
 #include "proto/text/calendar.h"

@@ -2,7 +2,8 @@
 // twins prove that other links connect the two clusters, so this link would store events twice.
 #pragma once
 
-#include "client-cli/link/link_end.h"
+#include "client-cli/follow/link_end.h"
+#include "client-cli/link/copier.h"
 
 // How far the clocks of two clusters may be apart. A search reads one namespace from that long
 // before the original on, so a running link allows less than a review.

@@ -2,7 +2,7 @@
 // file in $TMPDIR or /var/tmp, which takes up to 130 bytes per event while the table grows.
 #pragma once
 
-#include "client-cli/produce/event_identity.h"
+#include "client-cli/common/event_identity.h"
 #include "proto/base/err.h"
 
 struct identity_entry {

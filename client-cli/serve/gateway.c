@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "client-cli/common/clock.h"
-#include "client-cli/connect/library.h"
+#include "client-cli/common/library.h"
 #include "client-cli/serve/listener.h"
 #include "client-cli/serve/relay.h"
 

@@ -1,7 +1,7 @@
 // The listening socket of `weir serve`.
 #pragma once
 
-#include "client-cli/bench/parse_address.h"
+#include "client-cli/common/parse_address.h"
 #include "proto/base/err.h"
 
 // Listens on the first usable address of the host, and raises the limit of open files so that

@@ -4,6 +4,6 @@ microhttpd = dependency('libmicrohttpd', version: '>=0.9.71', include_type: 'sys
 serve_library = static_library(
   'weir-serve',
   files('gateway.c', 'listener.c', 'relay.c', 'request_head.c', 'response.c', 'serve.c'),
-  link_with: [connect_library, cli_library],
+  link_with: cli_library,
   dependencies: [microhttpd.partial_dependency(compile_args: true, includes: true), libweir_static, text],
 )

@@ -1,7 +1,7 @@
 // The options of `weir serve`.
 #pragma once
 
-#include "client-cli/bench/parse_address.h"
+#include "client-cli/common/parse_address.h"
 #include "proto/base/limits.h"
 #include "proto/text/replies.h"
 

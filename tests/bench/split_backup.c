@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-#include "client-cli/transfer/backup_objects.h"
+#include "client-cli/backup/backup_objects.h"
 
 enum { EVERY_MS = 10000 };
 

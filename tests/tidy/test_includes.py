@@ -14,6 +14,7 @@ OS = ["proto/os/"]
 PROGRAM = BASE + TEXT + ["client/weir.h", "client/weir_json.h"]  # as any user of libweir
 COMMAND = PROGRAM + OS + ["client-cli/common/"]
 COPYING_COMMAND = COMMAND + ["proto/model/ttl.h"]  # a copy gets the time to live that is left
+FOLLOWER = COMMAND + ["client-cli/follow/"]
 PART_OF_LOG = MODEL + [
     "storage/change_copies.h",
     "storage/disk/disk.h",
@@ -133,24 +134,31 @@ TABLE = {
     "client-cli/common": PROGRAM
     + ["proto/model/number_range.h"]  # notices name numbers
     + ["proto/model/gone_doubt.h", "proto/model/gone_notice.h"]  # and causes, as a node does
+    + ["proto/model/numbered.h"]  # the cursor of a barrier
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # positions are checked
-    "client-cli/archive": COMMAND
+    "client-cli/follow": COMMAND
+    + ["proto/model/token.h"]  # a token file is checked before the first attempt
+    + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # bookmarks are cursors
+    "client-cli/archive": FOLLOWER
     + ["client-cli/bucket/bucket.h"]
     + ["proto/model/accounted.h"]  # whether a reader knows of earlier removals
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # files end at cursors
+    "client-cli/backup": FOLLOWER
+    + ["client-cli/bucket/bucket.h"]
+    + ["proto/model/chunk.h", "proto/model/version_vector.h"]  # what backups are made of
+    + ["proto/model/thin_chunk.h"],  # a backup may end inside an empty range
     "client-cli/bench": COMMAND,
-    "client-cli/blobs": COMMAND + ["client-cli/consume/read_options.h"],
-    "client-cli/bucket": COMMAND,
-    "client-cli/connect": COMMAND
-    + ["client-cli/link/first_end.h", "client-cli/link/link_end.h", "client-cli/link/link_scan.h"]
+    "client-cli/blobs": COMMAND,
+    "client-cli/bucket": COMMAND + ["client-cli/follow/reporter.h"],  # an outage is reported
+    "client-cli/connect": FOLLOWER
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"]  # positions are cursors
     + ["proto/model/namespace.h"]  # whether data is UTF-8
     + ["proto/model/attribute_match.h"]  # the longest name of an attribute
     + ["proto/model/parked_event.h", "proto/model/retry_backoff.h"]  # webhooks
-    + ["client-cli/subscriptions/", "client-cli/bucket/http.h"],  # webhooks
+    + ["client-cli/subscriptions/"],  # webhooks
     "client-cli/link": COPYING_COMMAND
-    + ["client-cli/produce/event_identity.h"]  # the attributes of a copy
-    + ["proto/model/glob.h", "proto/model/token.h"]  # mistakes in its options
+    + ["client-cli/follow/"]
+    + ["proto/model/glob.h"]  # mistakes in its options
     + ["proto/model/follower.h"]  # when a link counts as failing
     + ["proto/model/version_vector.h"]  # how far the backup of a restored target reached
     + ["proto/model/resume_cursor.h"],  # a transaction may end inside a batch
@@ -163,26 +171,24 @@ TABLE = {
     + ["proto/model/tuning_text.h"]  # a surplus consumer stands by
     + ["proto/model/attribute_match.h", "proto/model/namespace.h"]  # a consumer checks its events
     + ["proto/model/glob.h"],  # exec must not receive its own replies
-    "client-cli/serve": COMMAND
-    + ["client-cli/bench/parse_address.h", "client-cli/connect/library.h", "proto/model/ttl.h"],
+    "client-cli/serve": COMMAND + ["proto/model/ttl.h"],
     "client-cli/run": COMMAND
     + ["client-cli/subscriptions/"]
     + ["proto/model/glob.h"],  # a program must not read its own output
     "client-cli/consume": COMMAND
     + ["client-cli/subscriptions/", "client-cli/bucket/bucket.h"]
     + ["proto/model/glob.h"]  # numbers need a pattern that is one name
+    + ["client-cli/follow/freshness.h"]  # an export must be current
     + ["proto/model/number_page.h"]  # --backwards pages as the node's front ends do
     + ["proto/model/event_id.h"]  # --until stops before the next id
     + ["client-cli/archive/", "proto/model/attribute_match.h", "proto/model/ttl.h"]  # replay
     + ["proto/model/resume_cursor.h"]  # a cursor file keeps its two parts apart
     + ["proto/model/numbered.h", "proto/model/version_vector.h"],  # the cursor of a barrier
-    "client-cli/transfer": COPYING_COMMAND
-    + ["client-cli/produce/", "client-cli/consume/", "client-cli/admin/cluster_print.h"]
-    + ["client-cli/bucket/bucket.h"]
-    + ["proto/model/chunk.h", "proto/model/version_vector.h"]  # what backups are made of
-    + ["client-cli/archive/", "proto/model/resume_cursor.h"]  # a file may end before an event
+    "client-cli/import": COPYING_COMMAND
+    + ["client-cli/produce/", "client-cli/archive/archive.h"]
+    + ["client-cli/backup/backup_writer.h", "client-cli/backup/restore.h"]  # --data-dir
+    + ["proto/model/chunk.h", "proto/model/version_vector.h", "proto/model/resume_cursor.h"]
     + ["proto/model/import_record.h"]
-    + ["proto/model/thin_chunk.h"]  # a backup may end inside an empty range
     + ["proto/model/glob.h"],  # an import checks that its token may read what it stores
     "examples": [],  # they use the library as it is installed: <weir.h>
     "tests": [""],
@@ -222,7 +228,7 @@ LIBRARIES = {
         8,
     ),
     "microhttpd.h": (("client-cli/serve/gateway.c",), 1),
-    "curl/": (("client-cli/bucket/http.c",), 1),
+    "curl/": (("client-cli/common/http.c",), 1),
     "systemd/": (("server/",), 2),
     "jansson.h": (
         (

@@ -668,12 +668,14 @@ unit_tests += {
     'names': [
       'abbreviations',
       'admin/cluster_print',
+      'backup/backup',
+      'backup/backup_chain',
       'bench/histogram',
-      'bench/parse_address',
       'bucket/s3',
       'common/connection_options',
       'common/export_marks',
       'common/line_source',
+      'common/parse_address',
       'common/position_check',
       'common/print_event',
       'common/text_decoder',
@@ -684,11 +686,9 @@ unit_tests += {
       'subscriptions/command_environment',
       'subscriptions/definition_options',
       'subscriptions/job',
-      'transfer/backup',
-      'transfer/backup_chain',
     ],
   },
-  'client-cli/transfer': {
+  'client-cli/backup': {
     'dependencies': [
       cli,
       model,

@@ -1,0 +1,29 @@
+// A library is never unloaded, because it may have threads and handlers for exit.
+
+#include "client-cli/common/library.h"
+
+#include <assert.h>
+#include <dlfcn.h>
+#include <string.h>
+
+int library_load(const char *file, const char *package, const struct library_symbol *symbols,
+                 struct reason *reason)
+{
+    assert(file && package && symbols);
+    void *library = dlopen(file, RTLD_NOW | RTLD_LOCAL);
+    if (!library) {
+        return reason_set(reason, ERR_UNSUPPORTED,
+                          "cannot load %s: install it (on Debian: apt install %s); %s", file,
+                          package, dlerror());
+    }
+    for (const struct library_symbol *symbol = symbols; symbol->name; symbol++) {
+        void *address = dlsym(library, symbol->name);
+        if (!address) {
+            return reason_set(reason, ERR_UNSUPPORTED,
+                              "%s lacks %s: install a newer version (on Debian: apt install %s)",
+                              file, symbol->name, package);
+        }
+        memcpy(symbol->pointer, &address, sizeof address);
+    }
+    return 0;
+}

@@ -1,0 +1,474 @@
+// `weir consume --output json', into a file that says itself how far it goes: what was interrupted,
+// or has new events since, goes on behind the last cursor in it. What stands behind that one is
+// dropped, and comes again.
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client-cli/archive/archive.h"
+#include "client-cli/archive/archive_export.h"
+#include "client-cli/common/command.h"
+#include "client-cli/common/export_marks.h"
+#include "client-cli/common/gone_notices.h"
+#include "client-cli/common/link_name.h"
+#include "client-cli/common/option_values.h"
+#include "client-cli/common/position_check.h"
+#include "client-cli/common/whole_file.h"
+#include "client-cli/consume/consumer.h"
+#include "client-cli/follow/freshness.h"
+#include "proto/os/file_owner.h"
+
+enum { EVERY_MS_DEFAULT = 60000, EVERY_MS_MIN = 10 };
+
+struct options {
+    const char *location;
+    struct patterns patterns;
+    struct archive_export_options archive;
+};
+
+// What is there of the file, and where it goes on.
+struct place {
+    char cluster[EXPORT_CLUSTER_SIZE];        // "": it is empty
+    char *cursor;                             // NULL: from the beginning
+    char former_cluster[WEIR_UUID_TEXT_SIZE]; // that a mark has yet to name; or empty
+    struct buffer patterns;                   // the marks of those that choose its namespaces
+    struct buffer reads;        // the marks of the token's rights; empty: not known yet
+    bool has_other_rights;      // the export was refused for that
+    size_t kept;                // bytes of the file that earlier runs have written
+    struct freshness freshness; // of the node that is read
+};
+
+static const struct option_group archive_group = {"Archives"};
+static const struct option_group recovery_group = {"After a restore"};
+
+static void check_archive(void *input, struct option_parser *parser)
+{
+    const struct options *options = input;
+    const struct archive_export_options *archive = &options->archive;
+    const char *used = archive->follows                      ? "--follow"
+                       : archive->every_ms > 0               ? "--every"
+                       : archive->bookmark                   ? "--bookmark"
+                       : archive->resets                     ? "--reset"
+                       : archive->takes_over                 ? "--take-over"
+                       : archive->bucket.is_only_writer      ? "--only-writer"
+                       : archive->bucket.credentials_command ? "--credentials-command"
+                                                             : NULL;
+    if (used && !archive_is_location(options->location)) {
+        option_refuse(parser,
+                      "%s needs an archive: s3://BUCKET/PREFIX, or a directory with a slash at "
+                      "its end",
+                      used);
+    }
+    if (archive->resets && archive->follows) {
+        option_refuse(parser, "--reset is for a single run: leave out --follow");
+    }
+    if (archive->takes_over && (archive->follows || archive->resets)) {
+        option_refuse(parser, "--take-over is a step of its own: leave out --follow and --reset");
+    }
+    if (archive->allows_duplicates && !archive->takes_over) {
+        option_refuse(parser, "--allow-duplicates needs --take-over");
+    }
+    if (archive->bookmark && options->patterns.count == 0) {
+        option_refuse(parser,
+                      "--bookmark needs -n: give the pattern of the policy, or '**' for all");
+    }
+}
+
+// The prefix selects the alert, and keeps a slip from resetting the subscription of a consumer.
+static void check_bookmark(void *input, const char *name, struct option_parser *parser)
+{
+    size_t length = strlen(ARCHIVE_BOOKMARK_PREFIX);
+    if (strncmp(name, ARCHIVE_BOOKMARK_PREFIX, length) != 0 || !link_name_is_valid(name + length)) {
+        option_refuse(parser,
+                      "--bookmark: '%s' is not " ARCHIVE_BOOKMARK_PREFIX
+                      "NAME; for NAME " LINK_NAME_RULE,
+                      name);
+    }
+}
+
+static void set_location(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->location =
+        option_destination(text,
+                           "use `weir export FILE' to write, `weir consume --archive LOCATION' to "
+                           "read an archive, or `weir followers' to list archives",
+                           parser);
+}
+
+static const struct option_row rows[] = {
+    {"namespace", 'n', "PATTERN", NULL, "Only events whose namespace matches; repeatable",
+     AS_PATTERNS(struct options, patterns), .is_usual = true},
+    {"follow", 0, NULL, &archive_group,
+     "Keep adding new events to the archive; it continues through outages of nodes and of the "
+     "store",
+     AS_FLAG(struct options, archive.follows), .is_usual = true},
+    {"every", 0, "DURATION", &archive_group,
+     "Add a file to the archive this often. That happens only while there are new events, and also "
+     "after each 64 MiB of lines (default: 1m)",
+     AS_DURATION(struct options, archive.every_ms, EVERY_MS_MIN, INT32_MAX), .is_usual = true},
+    {"bookmark", 0, "NAME", &archive_group,
+     "Move this durable subscription to the end of the archive, for `weir retention set --done-by' "
+     "and for alerts. NAME begins with '" ARCHIVE_BOOKMARK_PREFIX "'. Needs -n",
+     AS_TEXT(struct options, archive.bookmark), .set = check_bookmark},
+    {"reset", 0, NULL, &recovery_group,
+     "Continue an archive that was stopped because it was ahead of a clone of this cluster",
+     AS_FLAG(struct options, archive.resets)},
+    {"take-over", 0, NULL, &recovery_group,
+     "Stop the old cluster's exports to the archive, and continue it after a mark",
+     AS_FLAG(struct options, archive.takes_over)},
+    {"allow-duplicates", 0, NULL, &recovery_group,
+     "With --take-over: accept that the archive has events which the restore has lost, and gets "
+     "them twice if they are stored again",
+     AS_FLAG(struct options, archive.allows_duplicates)},
+    {"yes", 'y', NULL, &recovery_group,
+     "With --reset or --take-over: do not ask; needed without a terminal",
+     AS_FLAG(struct options, archive.is_sure)},
+    {0},
+};
+
+static const struct syntax export_syntax = {
+    .options = {rows, check_archive},
+    .uses = {{&gone_option_set},
+             {&bucket_writer_option_set, offsetof(struct options, archive.bucket)}},
+    .operand = set_location,
+    .missing = "file: FILE, or - for standard output",
+    .surplus = "; to choose namespaces use -n",
+    .complete = COMPLETE_FILE,
+    .usage = "FILE|-|DIRECTORY/|s3://BUCKET/PREFIX",
+    .description = "Copy the events of a cluster to a file or an archive.",
+    .notes =
+        "Each event is a line of JSON with its id, time, parent and attributes. If FILE exists, "
+        "the export continues where the last one ended or was interrupted, with the same -n. "
+        "Without -n, it has what the token may read, and continues only with the same rights. The "
+        "positions of links in " LINK_FOLDER
+        " are left out, unless a pattern begins with that folder. Exit status 9: the events of the "
+        "node are exported, but another member cannot be reached or is ahead, so newer events may "
+        "be missing.\n\n"
+        "A bucket, or a directory with a slash at its end, gets an archive: compressed exports in "
+        "a folder for each day, for `weir import', `weir consume --archive' and SQL engines. It "
+        "has each event once, also if several exports write to it at the same time.",
+    .examples = {"weir export events.json", "weir export orders.json -n '/orders/**'",
+                 "weir export - | zstd > events.json.zst",
+                 "weir export s3://acme/clicks --follow -n '/clicks/**' --bookmark export.clicks"},
+};
+
+static int say_errno(const char *what, const char *path)
+{
+    cli_say("cannot %s %s: %s", what, path, strerror(errno));
+    return STATUS_FAILURE;
+}
+
+// Reads what is there, and drops what the next run brings again.
+static int find_place(const char *path, struct bytes text, struct place *place)
+{
+    struct bytes value;
+    const uint8_t *end = memchr(text.data, '\n', text.length);
+    size_t length = end ? (size_t)(end - text.data) : 0;
+    if (export_mark_read(bytes_of(text.data, length), &value) != EXPORT_MARK_BEGIN ||
+        value.length >= sizeof place->cluster) {
+        cli_say("%s is there already, and is not an export; choose another name", path);
+        return STATUS_FAILURE;
+    }
+    memcpy(place->cluster, value.data, value.length);
+    struct bytes rest = bytes_of(text.data + length + 1, text.length - length - 1);
+    struct bytes patterns = bytes_of(rest.data, export_marks_patterns(rest));
+    if (!bytes_equal(patterns, buffer_bytes(&place->patterns))) {
+        cli_say("%s has other namespaces: repeat the -n options that began it, or choose another "
+                "name",
+                path);
+        return STATUS_FAILURE;
+    }
+    size_t kept = export_mark_last(text, &value);
+    if (kept > 0) {
+        place->cursor = strndup((const char *)value.data, value.length);
+        struct bytes reads = bytes_of(rest.data, export_marks_reads(rest));
+        if (!place->cursor || buffer_append(&place->reads, reads) != 0) {
+            cli_say("%s", err_text(ERR_MEMORY));
+            return STATUS_FAILURE;
+        }
+    }
+    kept = kept > 0 ? kept : length + 1 + patterns.length;
+    place->kept = kept;
+    return ftruncate(STDOUT_FILENO, (off_t)kept) == 0 ? 0 : say_errno("write", path);
+}
+
+// Makes the file standard output, where events go.
+static int open_file(const char *path, struct place *place)
+{
+    struct stat file;
+    WRITE_AS(file_owner_of_file(path));
+    int fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0666);
+    if (fd < 0 && errno == EISDIR) {
+        cli_say("cannot write %s: %s; name a file, or add a slash for an archive", path,
+                strerror(errno));
+        return STATUS_FAILURE;
+    }
+    if (fd < 0 || dup2(fd, STDOUT_FILENO) < 0 || fstat(fd, &file) < 0) {
+        return say_errno("write", path);
+    }
+    close(fd);
+    output_name = path;
+    if (!S_ISREG(file.st_mode)) {
+        cli_say("%s is not a file: for pipes and devices, write to standard output (weir export -)",
+                path);
+        return STATUS_FAILURE;
+    }
+    if (flock(STDOUT_FILENO, LOCK_EX | LOCK_NB) < 0) {
+        if (errno != EWOULDBLOCK) {
+            cli_say("cannot lock %s: %s; choose a file system with locks, or write to standard "
+                    "output (weir export -)",
+                    path, strerror(errno));
+            return STATUS_FAILURE;
+        }
+        cli_say("another export writes %s", path);
+        return STATUS_FAILURE;
+    }
+    if (file.st_size == 0) {
+        return sync_parent(path) ? 0 : say_errno("create", path);
+    }
+    if (!sync_if_supported(STDOUT_FILENO)) {
+        cli_say("an earlier export did not reach the disk: %s: %s; export to a new file", path,
+                strerror(errno));
+        return STATUS_FAILURE;
+    }
+    size_t length = (size_t)file.st_size;
+    void *text = mmap(NULL, length, PROT_READ, MAP_PRIVATE, STDOUT_FILENO, 0);
+    if (text == MAP_FAILED) {
+        return say_errno("read", path);
+    }
+    int status = find_place(path, bytes_of(text, length), place);
+    munmap(text, length);
+    return status;
+}
+
+// After a failed sync the page cache has lines that the disk lacks: the next run must not continue
+// after them.
+static int sync_file(const char *path, const struct place *place)
+{
+    if (sync_if_supported(STDOUT_FILENO)) {
+        return 0;
+    }
+    int status = say_errno("write", path);
+    if (ftruncate(STDOUT_FILENO, (off_t)place->kept) < 0) {
+        cli_say("%s may be damaged: do not continue it, export to a new file", path);
+    }
+    return status;
+}
+
+// At a node that only lags, the export goes on, and the comparison of the members reports the lag.
+static int check_position(const struct cli *cli, struct weir *weir, const char *cursor)
+{
+    struct position_finding finding;
+    struct reason reason = {0};
+    int outcome = position_check(weir, cursor, &finding, &reason);
+    if (outcome == WEIR_WOKEN) {
+        return cli_status_of_signal(cli);
+    }
+    if (outcome != 0) {
+        cli_say("%s", reason.text);
+        return cli_status(outcome);
+    }
+    if (finding.verdict == POSITION_AHEAD) {
+        cli_say("the file is ahead of this cluster, so it would skip new events: %s. It comes from "
+                "a clone of this cluster, or the node was reverted: export to a new file",
+                finding.cause.text);
+        return STATUS_FAILURE;
+    }
+    return 0;
+}
+
+// A new export begins with the cluster that its ids belong to.
+static int begin_export(const struct cli *cli, struct place *place, uint64_t *events_out)
+{
+    struct weir *weir;
+    struct output output;
+    uint64_t ticket = 0;
+    const struct weir_result *result;
+    struct weir_options options = {.reconnect = WEIR_RECONNECT_NEVER,
+                                   .cluster = place->cluster[0] ? place->cluster : NULL};
+    struct cli_peer peer = {0};
+    int status = cli_open_peer(cli, &options, -1, &weir, &peer);
+    if (status != 0) {
+        if (status == STATUS_FAILURE && place->cluster[0]) {
+            cli_say("the file is an export of cluster %s; choose another name for other clusters",
+                    place->cluster);
+        }
+        return status;
+    }
+    if (!place->cursor) {
+        memcpy(place->former_cluster, peer.former_cluster, sizeof place->former_cluster);
+    }
+    status = freshness_check(&place->freshness, cli, false, &weir);
+    if (status == 0 && place->cursor) {
+        status = check_position(cli, weir, place->cursor);
+    }
+    if (status != 0) {
+        weir_free(weir);
+        return status;
+    }
+    int err = weir_status(weir, NULL, &ticket);
+    status = cli_result(cli, weir, err, ticket, &result);
+    if (status == 0 && !place->cluster[0]) {
+        snprintf(place->cluster, sizeof place->cluster, "%s", result->status->cluster);
+        output_init(&output, cli->signal);
+        err = export_mark_append(&output.buffer, EXPORT_MARK_BEGIN, place->cluster);
+        err = err != 0 ? err : buffer_append(&output.buffer, buffer_bytes(&place->patterns));
+        status = output_end_strictly(&output, err);
+        output_deinit(&output);
+    }
+    *events_out = status == 0 ? result->status->events : 0;
+    weir_free(weir);
+    return status;
+}
+
+// A cursor also passes the events that the token may not read. With more rights, the export would
+// lack the older events of the new namespaces; with fewer, the newer events of the others.
+static int check_reads(struct place *place, const char *reads, struct buffer *output)
+{
+    struct buffer marks = {0};
+    bool is_first = place->reads.length == 0;
+    if (export_marks_append_reads(&marks, reads) != 0 ||
+        (is_first && buffer_append(&place->reads, buffer_bytes(&marks)) != 0) ||
+        (is_first && !place->cursor && buffer_append(output, buffer_bytes(&marks)) != 0)) {
+        buffer_deinit(&marks);
+        cli_say("%s", err_text(ERR_MEMORY));
+        return STATUS_FAILURE;
+    }
+    place->has_other_rights =
+        !export_marks_equal(buffer_bytes(&marks), buffer_bytes(&place->reads));
+    buffer_deinit(&marks);
+    if (place->has_other_rights) {
+        cli_say("the export was begun with other rights to read, so continuing it would leave out "
+                "events: use a token with the rights that its first lines name, or export to a "
+                "new file");
+        return STATUS_FAILURE;
+    }
+    return 0;
+}
+
+// The mark of a restore comes last, because older programs expect the others right after line 1.
+static int begin_events(void *context, const char *reads, struct buffer *output)
+{
+    struct place *place = context;
+    int status = place->patterns.length == 0 ? check_reads(place, reads, output) : 0;
+    if (status != 0 || !place->former_cluster[0]) {
+        return status;
+    }
+    if (export_mark_append(output, EXPORT_MARK_RESTORED, place->former_cluster) != 0) {
+        cli_say("%s", err_text(ERR_MEMORY));
+        return STATUS_FAILURE;
+    }
+    place->former_cluster[0] = '\0';
+    return 0;
+}
+
+static int check_complete(const struct freshness *freshness)
+{
+    int status = freshness_status(freshness, "export");
+    if (!freshness->report.hides_events) {
+        return status;
+    }
+    cli_say("the export lacks events of a retired member that this node has not stored again yet: "
+            "run the same command again when the alarm hidden_events has ended");
+    return STATUS_NOT_CURRENT;
+}
+
+// Positions mean nothing in another cluster, and `import` refuses their trimmed namespaces.
+static bool names_link_folder(const struct patterns *patterns)
+{
+    for (size_t i = 0; i < patterns->count; i++) {
+        if (link_folder_has(patterns->texts[i], strlen(patterns->texts[i]))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int export_events(const struct cli *cli, const struct options *options, struct place *place)
+{
+    uint64_t events = 0;
+    uint64_t printed = 0;
+    bool is_file = strcmp(options->location, "-") != 0;
+    for (size_t i = 0; i < options->patterns.count; i++) {
+        if (export_mark_append(&place->patterns, EXPORT_MARK_PATTERN, options->patterns.texts[i])) {
+            cli_say("%s", err_text(ERR_MEMORY));
+            return STATUS_FAILURE;
+        }
+    }
+    int status = is_file ? open_file(options->location, place) : 0;
+    status = status != 0 ? status : begin_export(cli, place, &events);
+    if (status != 0) {
+        return status;
+    }
+    const struct consumer_options consume = {
+        .subscribe =
+            {
+                .patterns = options->patterns.texts,
+                .patterns_count = options->patterns.count,
+                .start = place->cursor ? WEIR_START_CURSOR : WEIR_START_BEGINNING,
+                .start_cursor = place->cursor,
+                .stop = WEIR_STOP_NOW,
+            },
+        .format = FORMAT_JSON,
+        .reconnects = true,
+        .cluster = place->cluster,
+        .expected = options->patterns.count == 0 && !place->cursor ? events : 0,
+        .is_export = true,
+        .skips_links = !names_link_folder(&options->patterns),
+        .printed_out = &printed,
+        .check_reads = begin_events,
+        .context = place,
+    };
+    status = consumer_run(&place->freshness.cli, &consume);
+    if (is_file && sync_file(options->location, place) != 0) {
+        status = STATUS_FAILURE;
+    }
+    if (status == 0) {
+        cli_remark(cli, "%" PRIu64 "%s event%s exported", printed, place->cursor ? " new" : "",
+                   printed == 1 ? "" : "s");
+        status = check_complete(&place->freshness);
+    } else if (is_file && !place->has_other_rights) {
+        cli_remark(cli, "the export is not complete: the same command continues it");
+    }
+    return status;
+}
+
+static int export_to_archive(const struct cli *cli, struct options *options, struct place *place)
+{
+    struct archive_export_options *archive = &options->archive;
+    archive->location = options->location;
+    archive->patterns = &options->patterns;
+    archive->skips_links = !names_link_folder(&options->patterns);
+    archive->every_ms = archive->every_ms > 0 ? archive->every_ms : EVERY_MS_DEFAULT;
+    int status = archive_export_run(cli, archive, &place->freshness);
+    return status != 0 ? status : check_complete(&place->freshness);
+}
+
+static int run(struct cli *cli, int argc, char **argv)
+{
+    struct options options = {0};
+    struct place place = {0};
+    command_parse(&command_export, cli, argc, argv, &options);
+    int status = archive_is_location(options.location) ? export_to_archive(cli, &options, &place)
+                                                       : export_events(cli, &options, &place);
+    free(place.cursor);
+    buffer_deinit(&place.patterns);
+    buffer_deinit(&place.reads);
+    return status;
+}
+
+const struct command command_export = {
+    .name = "export",
+    .summary = "copy events to a file, or to an archive in a bucket",
+    .task = TASK_COPY,
+    .syntax = &export_syntax,
+    .run = run,
+};

@@ -1,0 +1,316 @@
+// The comparison is that of `weir cluster verify`, which also reaches members without a link in a
+// large cluster. A busy cluster is never equal, so a member that is ahead is not a problem yet: the
+// node only has to reach the counters that were announced at the time of the comparison.
+
+#include "client-cli/follow/freshness.h"
+
+#include <assert.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "client-cli/common/administrator.h"
+#include "client-cli/common/cluster_table.h"
+#include "client-cli/common/status_text.h"
+#include "proto/base/limits.h"
+#include "proto/base/message.h"
+#include "proto/model/version_vector.h"
+
+enum { CATCH_UP_MS = 5000, PROBLEMS_NAMED_MAX = 8, PROBLEM_TEXT_SIZE = 120 };
+
+static PRINTF_LIKE(2, 3) void add_problem(struct freshness_report *report, const char *format, ...)
+{
+    char problem[PROBLEM_TEXT_SIZE];
+    va_list arguments;
+    if (++report->problems > PROBLEMS_NAMED_MAX) {
+        return;
+    }
+    va_start(arguments, format);
+    message_format_list(problem, sizeof problem, format, arguments);
+    va_end(arguments);
+    size_t length = strlen(report->text);
+    snprintf(report->text + length, sizeof report->text - length, "%s%s", length ? "; " : "",
+             problem);
+}
+
+static void add_member(struct freshness_report *report, const struct weir_member *member,
+                       const char *problem)
+{
+    struct buffer address = {0};
+    bool has_address = status_append_plain(&address, member->address) == 0 && address.length > 0;
+    if (has_address) {
+        add_problem(report, "actor %u (%.*s) %s", member->actor, (int)address.length,
+                    (const char *)address.data, problem);
+    } else {
+        add_problem(report, "actor %u %s", member->actor, problem);
+    }
+    buffer_deinit(&address);
+}
+
+// The announced counters that the node has not reached. ERR_MEMORY.
+static int find_announced(const struct cluster_table *table, struct version_vector *announced)
+{
+    for (size_t i = 0; i < table->members_count; i++) {
+        const struct weir_member *member = &table->members[i];
+        bool is_sealed = member->state == WEIR_MEMBER_RETIRED && member->seal < member->claimed;
+        uint64_t last = is_sealed ? member->seal : member->claimed;
+        if (last > member->held && version_vector_set(announced, member->actor, last) != 0) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+// The node may hold some of its events back until their causes arrive. ERR_MEMORY.
+static int add_held(const struct cluster_table *table, struct version_vector *awaited)
+{
+    for (size_t i = 0; table->members_count > 1 && i < table->members_count; i++) {
+        if (version_vector_raise(awaited, table->members[i].actor, table->members[i].held)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+static void judge_members(const struct cluster_table *table, bool is_fetching,
+                          struct freshness_report *report)
+{
+    bool is_member = false;
+    for (size_t i = 0; i < table->members_count; i++) {
+        const struct weir_member *member = &table->members[i];
+        is_member |= member->is_self;
+        if (member->is_self || member->state == WEIR_MEMBER_RETIRED) {
+            continue;
+        }
+        if (member->verdict == WEIR_VERDICT_UNKNOWN) {
+            add_member(report, member, "cannot be reached");
+        } else if (member->verdict == WEIR_VERDICT_DIVERGED) {
+            add_member(report, member, "has diverged from this node");
+        } else if (member->verdict == WEIR_VERDICT_AHEAD && member->is_connected && !is_fetching) {
+            add_member(report, member, "has events that this node does not fetch");
+        }
+    }
+    if (!is_member) {
+        add_problem(report, "this node is not a member of a cluster yet");
+    }
+}
+
+static bool hides_events(const struct cluster_table *table)
+{
+    for (size_t i = 0; i < table->alarms_count; i++) {
+        const struct weir_bytes code = table->alarms[i].code;
+        if (bytes_equal(bytes_of(code.data, code.length), bytes_of_text("hidden_events"))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Like cli_result, but the caller handles a refusal. NULL: no answer came, see *status_out.
+static const struct weir_result *wait_for_answer(const struct cli *cli, struct weir *weir, int err,
+                                                 uint64_t ticket, int *status_out)
+{
+    const struct weir_result *result = NULL;
+    int outcome = err != 0 ? err : weir_wait_result(weir, ticket, -1, &result);
+    if (outcome == 0) {
+        *status_out = 0;
+        return result;
+    }
+    *status_out = outcome == WEIR_WOKEN ? cli_status_of_signal(cli) : cli_failed(weir, outcome);
+    return NULL;
+}
+
+static int say_error(int err)
+{
+    cli_say("%s", err_text(err));
+    return STATUS_FAILURE;
+}
+
+static int compare_members(const struct cli *cli, struct weir *weir,
+                           struct freshness_report *report, struct version_vector *announced)
+{
+    const struct weir_cluster_action action = {.size = sizeof action, .kind = WEIR_CLUSTER_VERIFY};
+    struct cluster_table table;
+    uint64_t ticket = 0;
+    int err = weir_cluster(weir, &action, NULL, &ticket);
+    int status;
+    const struct weir_result *result = wait_for_answer(cli, weir, err, ticket, &status);
+    if (!result) {
+        return status;
+    }
+    report->is_denied = result->err == WEIR_ERR_DENIED;
+    if (report->is_denied || result->err == WEIR_ERR_UNSUPPORTED) { // --read-only has no members
+        return 0;
+    }
+    if (result->err != 0) {
+        add_problem(report, "this node cannot compare itself with the others: %s", result->text);
+        return 0;
+    }
+    if (result->cluster->actor != 0) {
+        snprintf(report->cluster, sizeof report->cluster, "%s", result->cluster->cluster);
+    }
+    err = cluster_table_read(&table, result);
+    if (err == 0) {
+        err = find_announced(&table, announced);
+        judge_members(&table, announced->count > 0, report);
+        report->hides_events = hides_events(&table);
+    }
+    if (err == 0) {
+        err = add_held(&table, announced);
+    }
+    cluster_table_deinit(&table);
+    return err != 0 ? say_error(err) : 0;
+}
+
+static int name_missing(const struct cli *cli, struct weir *weir,
+                        const struct version_vector *announced, struct freshness_report *report)
+{
+    const struct weir_cluster_action action = {.size = sizeof action, .kind = WEIR_CLUSTER_STATUS};
+    const struct weir_result *result;
+    const struct weir_member *member;
+    uint64_t ticket = 0;
+    int err = weir_cluster(weir, &action, NULL, &ticket);
+    int status = cli_result(cli, weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
+    }
+    while ((err = weir_result_member(result, &member)) == 0) {
+        if (member->held < version_vector_get(announced, member->actor)) {
+            add_member(report, member, "has events that have not reached this node");
+        }
+    }
+    return err < 0 ? say_error(err) : 0;
+}
+
+static int await_announced(const struct cli *cli, struct weir *weir,
+                           const struct version_vector *announced, struct freshness_report *report)
+{
+    struct buffer cursor = {0};
+    uint64_t ticket = 0;
+    if (version_vector_format(announced, &cursor) != 0 ||
+        buffer_append(&cursor, bytes_of("", 1)) != 0) {
+        buffer_deinit(&cursor);
+        return say_error(ERR_MEMORY);
+    }
+    const struct weir_request_options options = {.size = sizeof options,
+                                                 .after = (const char *)cursor.data,
+                                                 .after_timeout_ms = CATCH_UP_MS};
+    const struct weir_id unlikely = {.counter = 1, .actor = ACTORS_MAX}; // only the wait matters
+    int err = weir_get(weir, unlikely, &options, &ticket);
+    int status;
+    const struct weir_result *result = wait_for_answer(cli, weir, err, ticket, &status);
+    buffer_deinit(&cursor);
+    if (!result || result->err == 0 || result->err == WEIR_ERR_NOT_FOUND) {
+        return status;
+    }
+    bool is_late = result->err == WEIR_ERR_TIMEOUT;
+    status = name_missing(cli, weir, announced, report);
+    if (is_late && report->text[0] == '\0') {
+        add_problem(report, "this node holds events back until their causes have arrived");
+    }
+    return status;
+}
+
+static int examine_node(const struct cli *cli, struct weir *weir, struct freshness_report *report)
+{
+    struct version_vector announced = {0};
+    *report = (struct freshness_report){0};
+    int status = compare_members(cli, weir, report, &announced);
+    if (status == 0 && announced.count > 0) {
+        status = await_announced(cli, weir, &announced, report);
+    }
+    version_vector_deinit(&announced);
+    return status;
+}
+
+// --- Choosing a node ---------------------------------------------------------------------------
+
+// Makes freshness->cli name `count` addresses, from the one at `first` on and then around.
+static void use_addresses(struct freshness *freshness, size_t first, size_t count)
+{
+    const struct connection_addresses *addresses = &freshness->addresses;
+    struct connection_options *connection = &freshness->cli.connection;
+    for (size_t i = 0; i < count; i++) {
+        connection->hosts[i] = addresses->list[(first + i) % addresses->count];
+    }
+    connection->hosts_count = connection->addresses_count = count;
+}
+
+// The index of the address that answered; 0 if the client went on to the node's Unix socket.
+static size_t index_of(const struct connection_addresses *addresses, struct weir *weir)
+{
+    for (size_t i = 0; i < addresses->count; i++) {
+        if (strcmp(addresses->list[i], weir_address(weir)) == 0) {
+            return i;
+        }
+    }
+    return 0;
+}
+
+// A node that has founded a cluster of its own has no problems, but not the events either.
+static bool is_better(const struct freshness_report *other, const struct freshness_report *best)
+{
+    bool is_same_cluster = !best->cluster[0] || strcmp(other->cluster, best->cluster) == 0;
+    return other->cluster[0] && is_same_cluster && other->problems < best->problems;
+}
+
+// Whether the node at that address is better; then it replaces *weir.
+static bool try_address(struct freshness *freshness, size_t index, bool as_administrator,
+                        struct weir **weir)
+{
+    const struct cli *cli = &freshness->cli;
+    struct freshness_report report;
+    struct weir *other;
+    const char *access;
+    use_addresses(freshness, index, 1);
+    int status = as_administrator ? administrator_open(cli, true, &access, &other)
+                                  : cli_open(cli, WEIR_RECONNECT_NEVER, 0, &other);
+    if (status != 0) {
+        return false;
+    }
+    if (examine_node(cli, other, &report) != 0 || !is_better(&report, &freshness->report)) {
+        weir_free(other);
+        return false;
+    }
+    cli_say_verbose(cli, "using %s: %s", freshness->addresses.list[index], freshness->report.text);
+    weir_free(*weir);
+    *weir = other;
+    freshness->report = report;
+    return true;
+}
+
+int freshness_check(struct freshness *freshness, const struct cli *cli, bool as_administrator,
+                    struct weir **weir)
+{
+    assert(*weir);
+    freshness->cli = *cli;
+    connection_options_addresses(&cli->connection, &freshness->addresses);
+    size_t count = freshness->addresses.count;
+    int status = examine_node(cli, *weir, &freshness->report);
+    if (status != 0 || count == 1) {
+        return status;
+    }
+    size_t chosen = index_of(&freshness->addresses, *weir);
+    for (size_t i = chosen + 1; i < count && freshness->report.problems > 0 && !*cli->signal; i++) {
+        chosen = try_address(freshness, i, as_administrator, weir) ? i : chosen;
+    }
+    use_addresses(freshness, chosen, count);
+    return *cli->signal ? cli_status_of_signal(cli) : 0;
+}
+
+int freshness_status(const struct freshness *freshness, const char *what)
+{
+    const struct freshness_report *report = &freshness->report;
+    if (report->is_denied) {
+        cli_remark(&freshness->cli,
+                   "the %s has the events of this node; only with the token of an administrator "
+                   "can weir check that no other member has newer ones",
+                   what);
+    }
+    if (report->problems == 0) {
+        return STATUS_OK;
+    }
+    cli_say("the %s has the events of this node, but newer ones may be missing: %s%s. See `weir "
+            "cluster status', and run the same command again when that is solved",
+            what, report->text, report->problems > PROBLEMS_NAMED_MAX ? "; and more" : "");
+    return STATUS_NOT_CURRENT;
+}
