@@ -12,6 +12,7 @@ PROTO = MODEL + ["proto/wire/"]
 TEXT = ["proto/text/"]
 OS = ["proto/os/"]
 PROGRAM = BASE + TEXT + ["client/weir.h", "client/weir_json.h"]  # as any user of libweir
+# Code that two commands need goes to common/ or follow/, unless one is built on the other.
 COMMAND = PROGRAM + OS + ["client-cli/common/"]
 COPYING_COMMAND = COMMAND + ["proto/model/ttl.h"]  # a copy gets the time to live that is left
 FOLLOWER = COMMAND + ["client-cli/follow/"]
@@ -325,6 +326,17 @@ def cycles(graph):
     return found
 
 
+def command_folders(graph: dict[str, list[str]]) -> dict[str, list[str]]:
+    """The includes between the folders of the command line, which must form no cycle either."""
+    folders: dict[str, list[str]] = {}
+    for path, targets in graph.items():
+        own = folder_of(path)
+        if own.startswith("client-cli/"):
+            others = {folder_of(target) for target in targets} - {own, None}
+            folders[own] = sorted(others.union(folders.get(own, ())))
+    return folders
+
+
 def check(root):
     found, users, graph = [], {}, {}
     known = set(tidy.files(root, ".c", ".h"))
@@ -341,7 +353,7 @@ def check(root):
                 found.append(f'{path}:{line}: "{target}" is not written from the root')
             elif not allowed(path, target):
                 found.append(f'{path}:{line}: {folder_of(path)} may not include "{target}"')
-    return found + cycles(graph)
+    return found + cycles(graph) + cycles(command_folders(graph))
 
 
 STORE = {"storage/store.h": "#pragma once\n"}
@@ -360,6 +372,10 @@ BAD = [
             "storage/a.h": '#include "storage/b.h"\n',
             "storage/b.h": '#include "storage/a.h"\n',
         },
+    ),
+    (
+        "a command borrowing from another",
+        {"client-cli/link/a.h": "\n", "client-cli/connect/a.c": '#include "client-cli/link/a.h"\n'},
     ),
     ("a folder nobody knows", {"extra/a.c": "\n"}),
     (
