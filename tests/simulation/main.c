@@ -9,10 +9,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "tests/simulation/large.h"
-#include "tests/simulation/narration.h"
-#include "tests/simulation/plants.h"
-#include "tests/simulation/run.h"
+#include "tests/simulation/faults/large.h"
+#include "tests/simulation/harness/narration.h"
+#include "tests/simulation/harness/plants.h"
+#include "tests/simulation/harness/run.h"
 
 enum { LARGE_NODES = 16, REDUCED = 5 };
 

@@ -1,0 +1,145 @@
+// Few patterns, many of them: clients with the same names and different conditions meet at a node.
+#include "tests/simulation/checks/wanted.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "proto/model/event.h"
+#include "proto/model/glob.h"
+#include "proto/model/ttl.h"
+#include "tests/simulation/harness/memory.h"
+
+static const char *const PATTERNS[] = {"/orders/**", "/orders/eu/*", "/users/?", "/metrics/*",
+                                       "plain-name", "/a/**",        "/log",     "/users/[12]"};
+enum { PATTERNS_COUNT = sizeof PATTERNS / sizeof PATTERNS[0] };
+
+static void add_pattern(struct wanted *wanted, const char *text)
+{
+    struct glob *glob = NULL;
+    struct reason reason;
+    wanted->entries[wanted->entries_count++].text = bytes_of_text(text);
+    memory_must(glob_compile(bytes_of_text(text), &glob, &reason));
+    for (unsigned name = 0; name < NAMES_COUNT; name++) {
+        wanted->has_name[name] |= glob_matches(glob, bytes_of_text(HISTORY_NAMES[name]));
+    }
+    glob_free(glob);
+}
+
+static void add_name(struct wanted *wanted, unsigned name)
+{
+    wanted->entries[wanted->entries_count++] =
+        (struct filter_entry){.text = bytes_of_text(HISTORY_NAMES[name]), .is_exact = true};
+    wanted->has_name[name] = true;
+}
+
+static void choose_conditions(struct wanted *wanted, struct random *random, uint64_t now_ms)
+{
+    static const char VALUES[] = "abcde";
+    uint64_t kind = random_below(random, 4);
+    if (kind < 2) {
+        const char *value = &VALUES[random_below(random, ATTRIBUTE_VALUES)];
+        wanted->attribute_value = *value;
+        wanted->attribute = (struct attribute_match){
+            .name = bytes_of_text(EVENT_ATTRIBUTE),
+            .value = bytes_of(value, 1),
+        };
+    }
+    if (kind > 0) {
+        wanted->timestamp_min_ms = now_ms - random_below(random, 8000) + 2000;
+    }
+}
+
+void wanted_choose(struct wanted *wanted, struct random *random, bool may_have_conditions,
+                   uint64_t now_ms)
+{
+    uint64_t count = random_below(random, WANTED_ENTRIES_MAX);
+    *wanted = (struct wanted){0};
+    for (uint64_t i = 0; i < count; i++) {
+        if (random_below(random, 3) == 0) {
+            add_name(wanted, (unsigned)random_below(random, NAMES_PLAIN));
+        } else {
+            add_pattern(wanted, PATTERNS[random_below(random, PATTERNS_COUNT)]);
+        }
+    }
+    for (unsigned name = 0; name < NAMES_COUNT && count == 0; name++) {
+        wanted->has_name[name] = true;
+    }
+    if (may_have_conditions && random_below(random, 2) == 0) {
+        choose_conditions(wanted, random, now_ms);
+    }
+}
+
+void wanted_fill(const struct wanted *wanted, struct request_subscribe *subscribe)
+{
+    memcpy(subscribe->entries, wanted->entries, sizeof wanted->entries);
+    subscribe->entries_count = wanted->entries_count;
+    subscribe->attributes[0] = wanted->attribute;
+    subscribe->attributes_count = wanted->attribute_value != '\0';
+    subscribe->timestamp_min_ms = wanted->timestamp_min_ms;
+}
+
+void wanted_describe(const struct wanted *wanted, char *text, size_t length)
+{
+    size_t at = (size_t)snprintf(text, length, "%s", wanted->entries_count == 0 ? "all names" : "");
+    for (uint32_t i = 0; i < wanted->entries_count && at < length; i++) {
+        struct bytes entry = wanted->entries[i].text;
+        at += (size_t)snprintf(text + at, length - at, "%s%.*s", i > 0 ? " or " : "",
+                               (int)entry.length, (const char *)entry.data);
+    }
+    if (wanted->attribute_value != '\0' && at < length) {
+        at += (size_t)snprintf(text + at, length - at, ", with " EVENT_ATTRIBUTE "=%c",
+                               wanted->attribute_value);
+    }
+    if (wanted->timestamp_min_ms > 0 && at < length) {
+        snprintf(text + at, length - at, ", from time %" PRIu64 " on", wanted->timestamp_min_ms);
+    }
+}
+
+void event_append_attribute(uint32_t produce, uint32_t place, uint64_t ttl_ms, struct buffer *out)
+{
+    char value = event_attribute(produce, place);
+    const struct attribute attribute = {
+        .key = bytes_of_text(EVENT_ATTRIBUTE),
+        .value = bytes_of(&value, 1),
+        .value_is_text = true,
+    };
+    if (value != '\0' || ttl_ms > 0) {
+        memory_must(
+            attributes_append_ttl(out, &attribute, value != '\0', (struct event_id){0}, ttl_ms));
+    }
+}
+
+// The node's own attributes begin with a dollar sign.
+static bool has_attribute(const struct event *event, char value)
+{
+    struct bytes rest = event->attributes;
+    size_t left = 0;
+    unsigned count = 0;
+    memory_must(rest.length > 0 ? attributes_begin(&rest, &left) : 0);
+    for (; left > 0; left--) {
+        struct attribute attribute;
+        memory_must(attributes_next(&rest, &attribute));
+        if (attribute.key.data[0] == '$') {
+            continue;
+        }
+        if (!bytes_equal(attribute.value, bytes_of(&value, 1))) {
+            return false;
+        }
+        count++;
+    }
+    return count == (value != '\0');
+}
+
+bool event_is_known(const struct history_event *known, uint64_t timestamp_ms,
+                    const struct event *event)
+{
+    if (known->produce == UINT32_MAX) {
+        return true;
+    }
+    return event->data.length >= EVENT_MARK_LENGTH && timestamp_ms == known->timestamp_ms &&
+           load_be64(event->data.data) == known->produce &&
+           load_be32((const uint8_t *)event->data.data + 8) == known->place &&
+           bytes_equal(event->name, bytes_of_text(HISTORY_NAMES[known->name])) &&
+           (known->was.actor != 0 ||
+            has_attribute(event, event_attribute(known->produce, known->place)));
+}

@@ -1,0 +1,15 @@
+// A worker that takes events of a durable subscription with TAKE and settles their leases. Each
+// request goes to another node. It loses answers, repeats requests, dies, and answers too late.
+#pragma once
+
+#include "tests/simulation/checks/ledger.h"
+
+struct lease_worker *lease_worker_new(struct ledger *ledger, unsigned index);
+void lease_worker_free(struct lease_worker *worker);
+void lease_worker_start(struct lease_worker *worker);
+
+// Closes its connection, if that is to this machine.
+void lease_worker_leave(struct lease_worker *worker, unsigned machine);
+
+// It dies for good. The attached consumers must get its events.
+void lease_worker_stop(struct lease_worker *worker);
