@@ -93,7 +93,7 @@ def fetch(reader: Reader, offset: int, wait_ms: int) -> tuple[int, bytes]:
 class Kafka(System):
     def __init__(self, folder: str, flushes: bool) -> None:
         sys.path.append(str(HERE.parent / "integration"))
-        import kafka_server  # needs the build that compare has chosen
+        from harness import kafka_server  # needs the build that compare has chosen
 
         self.name = "Kafka flush" if flushes else "Kafka default"
         self.syncs = "yes" if flushes else "no, left to the kernel"

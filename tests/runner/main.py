@@ -91,10 +91,11 @@ def compile_for(jobs: list[Job]) -> None:
             build.compile(sorted(targets))
     if any(job.part in ROTATING and job.test.startswith("integration-") for job in jobs):
         print("== build the released versions")
-        subprocess.run([sys.executable, "tests/integration/released.py"], check=True)
+        subprocess.run([sys.executable, "tests/integration/harness/released.py"], check=True)
     if languages := sorted({job.language for job in jobs if job.language}):
         print(f"== prepare {', '.join(languages)}")
-        subprocess.run([sys.executable, "tests/integration/toolchains.py", *languages], check=True)
+        command = [sys.executable, "-m", "harness.toolchains", *languages]
+        subprocess.run(command, cwd=ROOT / "tests/integration", check=True)
     subprocess.run(["sync", "-f", ROOT])  # or the nodes' first syncs wait for the new files
 
 

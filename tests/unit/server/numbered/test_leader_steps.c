@@ -1,5 +1,5 @@
 // Trims at a leader with scripted rounds: the cases that depend on timing or on failures.
-// tests/integration/test_trimming.py checks the results of steps.
+// tests/integration/numbered/test_trimming.py checks the results of steps.
 
 #include <stdio.h>
 

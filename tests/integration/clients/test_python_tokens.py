@@ -1,0 +1,136 @@
+#!/usr/bin/env python3
+"""The Python package asks its token function for a new token when a node refuses the old one."""
+
+import asyncio
+import os
+import sys
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+from harness.weir_test import ROOT, Failure, Server, expect, expect_equal, main, test, wait_until
+
+sys.path.insert(0, os.path.join(ROOT, "clients", "python"))
+
+import weir
+
+
+class Issuer:
+    """A node, and a token function for it."""
+
+    def __init__(self, folder: str) -> None:
+        server = Server(folder)
+        self.url = f"http://127.0.0.1:{server.port}"
+        token = server.weir("access", "add", "admin", "--admin").lines[0]
+        self.admin = weir.Weir(self.url, token=token)
+        self.count = 0
+
+    def __call__(self) -> str:
+        rights = {"produce": "/**", "consume": "/**", "trim": "/**", "delegate": True}
+        token = self.admin.add_token(f"t{self.count + 1}", **rights)["token"]
+        self.count += 1
+        return token + "\n"
+
+    def revoke(self) -> None:
+        """A node treats a removed token like an expired one."""
+        self.admin.remove_token(f"t{self.count}")
+
+
+def error_of(call: Callable[[], object]) -> weir.WeirError:
+    try:
+        call()
+    except weir.WeirError as error:
+        return error
+    raise Failure("the call has succeeded")
+
+
+@test
+def threads_share_one_new_token_and_store_once(folder: str) -> None:
+    issuer = Issuer(folder)
+    client = weir.Weir(issuer.url, token=issuer)
+    for count in (1, 2):
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(client.produce, ["/a"] * 8))
+        expect_equal(issuer.count, count, "tokens")
+        issuer.revoke()
+    expect_equal(len(list(client.consume("/a"))), 16, "events")
+
+
+@test
+def tasks_share_one_call_of_an_async_function(folder: str) -> None:
+    issuer = Issuer(folder)
+
+    async def run() -> None:
+        async with weir.AsyncWeir(issuer.url, token=lambda: asyncio.to_thread(issuer)) as client:
+            for count in (1, 2):
+                await asyncio.gather(*(client.produce("/a") for _ in range(8)))
+                expect_equal(issuer.count, count, "tokens")
+                issuer.revoke()
+
+    asyncio.run(run())
+
+
+@test
+def tails_blobs_and_processors_outlast_derived_tokens(folder: str) -> None:
+    issuer = Issuer(folder)
+    rights = {"produce": "/**", "read": "/**", "trim": "/**"}
+    client = weir.Weir(issuer.url, token=lambda: weir.derive_token(issuer(), **rights))
+    with client.consume("/a", follow=True) as tail:
+        for text in "123":
+            issuer.admin.produce("/a", text)
+            expect_equal(next(tail).text, text)
+            issuer.revoke()
+    content = os.urandom(3_000_000)
+    name = client.put_blob(content)
+    issuer.revoke()
+    expect(b"".join(client.get_blob(name)) == content, "the blob differs")
+    issuer.revoke()
+    client.produce("/large", content[:1_000_000])
+
+    def handle(event: weir.Event) -> list[weir.Part]:
+        if event.text == "2":
+            issuer.revoke()
+        return [weir.Append("/b", [event.text], expect="any")]
+
+    client.process("/position", "/a", handle, idle=0.2)
+    expect_equal([event.text for event in client.consume("/b")], list("123"))
+
+
+@test
+def a_waiting_worker_outlasts_several_tokens(folder: str) -> None:
+    issuer = Issuer(folder)
+    issuer.admin.subscribe("mail", "/mail")
+    jobs = weir.Weir(issuer.url, token=issuer).work("mail", idle=60)
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(next, jobs)
+        for count in (1, 2):
+            wait_until(lambda: issuer.count == count, "a new token")
+            wait_until(lambda: issuer.admin.subscription("mail")["consumers"], "the worker")
+            issuer.revoke()
+        issuer.admin.produce("/mail", "x")
+        job = waiting.result()
+    issuer.revoke()
+    job.ack()
+    expect_equal((job.text, job.attempt, issuer.count), ("x", 1, 4))
+
+
+@test
+def a_bad_token_or_function_fails_only_the_current_call(folder: str) -> None:
+    issuer = Issuer(folder)
+    revoked = issuer()
+    issuer.revoke()
+    results = [revoked, revoked, OSError("secret"), None, "a\nsecret", issuer()]
+    client = weir.Weir(issuer.url, token=mock.Mock(side_effect=results))
+    expect_equal(error_of(lambda: client.produce("/a")).status, 401)
+    for cause in (OSError, TypeError, ValueError):
+        error = error_of(lambda: client.produce("/a"))
+        expect_equal((type(error), type(error.__cause__)), (weir.WeirError, cause))
+        expect("secret" not in str(error), "the message quotes the function", error)
+    expect_equal(error_of(lambda: list(client.tokens())).status, 403, "a missing right")
+    expect_equal(list(client.consume("/a")), [])
+    stuck = weir.AsyncWeir(issuer.url, token=asyncio.Future, timeout=0.05)
+    expect_equal(type(error_of(lambda: asyncio.run(stuck.produce("/a"))).__cause__), TimeoutError)
+
+
+if __name__ == "__main__":
+    main()

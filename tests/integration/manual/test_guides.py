@@ -1,0 +1,64 @@
+#!/usr/bin/env python3
+"""Runs the examples of the guides that need only one node, in the order of each page."""
+
+import os
+import re
+
+from harness.pages import Section, examples, expect_printed, read_page
+from harness.weir_test import ROOT, Server, expect, main, test
+
+
+def run_page(folder: str, page: str) -> None:
+    ports = {3000: Server(folder).port}
+    env = {
+        "PYTHONPATH": os.path.join(ROOT, "clients", "python"),
+        "PYTHONDONTWRITEBYTECODE": "1",
+        "XDG_STATE_HOME": folder,
+    }
+    count = 0
+    for heading in re.findall(r"^## (.*)", read_page(page), re.M):
+        with Section(page, heading, folder, ports, env) as section:
+            for shown, expected in section.examples:
+                command = shown.replace("run serve", "run serve --as-root")  # tests may be root
+                expect_printed(command, section.run(command), expected)
+                count += 1
+    expect(0 < count == len(examples(page)), f"only {count} examples have run")
+
+
+@test
+def the_examples_of_subscriptions_print_what_the_page_shows(folder: str) -> None:
+    run_page(folder, "subscriptions.md")
+
+
+@test
+def the_examples_of_programs_print_what_the_page_shows(folder: str) -> None:
+    run_page(folder, "programs.md")
+
+
+@test
+def the_examples_of_signed_programs_print_what_the_page_shows(folder: str) -> None:
+    run_page(folder, "signed-programs.md")
+
+
+@test
+def the_examples_of_redis_print_what_the_page_shows(folder: str) -> None:
+    run_page(folder, "redis.md")
+
+
+@test
+def the_examples_of_packages_print_what_the_page_shows(folder: str) -> None:
+    run_page(folder, "packages.md")
+
+
+@test
+def the_examples_of_meilies_print_what_the_page_shows(folder: str) -> None:
+    run_page(folder, "meilies.md")
+
+
+@test
+def the_examples_of_eventflowdb_print_what_the_page_shows(folder: str) -> None:
+    run_page(folder, "eventflowdb.md")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,180 @@
+#!/usr/bin/env python3
+"""Runs each recipe of docs/recipes.md from the page, and then the failures that it must survive.
+
+systemd does not run: the tests run the commands of its units.
+"""
+
+import json
+import os
+import re
+import shlex
+import shutil
+from pathlib import Path
+
+from harness.pages import Section, read_page
+from harness.weir_test import CLI, READY, ROOT, SERVER, Process, Server
+from harness.weir_test import expect, expect_equal, free_port, main, run_weir, slow_test, test
+from harness.weir_test import wait_until
+
+PAGE = "recipes.md"
+CLIENTS = os.path.join(ROOT, "clients")
+
+
+def recipe(heading, folder, server, env=None, other_ports=None):
+    """The section, with a shell that has the scripts, which can import both packages."""
+    for script in Path(ROOT, "examples", "recipes").iterdir():
+        text = script.read_text("utf-8").replace(":3000", f":{server.port}")
+        Path(shutil.copy(script, folder)).write_text(text, "utf-8")
+    os.mkdir(os.path.join(folder, "node_modules"))
+    os.symlink(os.path.join(CLIENTS, "js"), os.path.join(folder, "node_modules", "weir-client"))
+    python = {"PYTHONPATH": os.path.join(CLIENTS, "python"), "PYTHONDONTWRITEBYTECODE": "1"}
+    ports = {3000: server.port, **(other_ports or {})}
+    return Section(PAGE, heading, folder, ports, {**python, **(env or {})})
+
+
+def data_of(server, namespace):
+    return [event["data"] for event in server.events("-n", namespace)]
+
+
+def unit_text(name):
+    with open(os.path.join(ROOT, "deploy", "systemd", name), encoding="utf-8") as file:
+        text = re.sub(r"(?m)^Requires=weir-.*\n", "", file.read())  # that unit is not installed
+    scripts = os.path.join(ROOT, "deploy", "systemd")
+    return text.replace("/usr/bin/weir-server", SERVER).replace("/usr/share/weir", scripts)
+
+
+@test
+def every_recipe_has_a_test(_):
+    with open(__file__, encoding="utf-8") as file:
+        tested = re.findall(r'with recipe\("(.*?)"', file.read())
+    expect_equal(set(re.findall(r"^## (.*)", read_page(PAGE), re.M)), set(tested), "recipes")
+
+
+@test
+def the_aggregate_sells_each_item_once_while_copies_and_the_node_are_killed(folder):
+    server = Server(folder)
+    with recipe("An aggregate", folder, server) as section:
+        section.run_examples()
+        section.run("{ echo delivery 100; seq -f 'order-%g -1' 120; } > changes")
+        start = "./stock milk < changes > /dev/null &"
+        section.run(f"{start} first=$!")
+        for sold in (10, 40, 70):
+            section.run(start)
+            wait_until(lambda: len(data_of(server, "/stock/milk")) > sold, f"{sold} sales", 30)
+            section.run("kill -9 $! || true")
+            server.kill()
+            server.start()
+        said = section.run("./stock milk < changes && wait $first").splitlines()
+    orders = [f"order-{n} {'done' if n <= 100 else 'sold out'}" for n in range(1, 121)]
+    expect_equal(said, ["delivery done", *orders, "0 left"], "the output")
+    expect_equal(data_of(server, "/stock/milk"), ["100"] + ["1"] * 100, "the events")
+    expect(data_of(server, "/snapshots/stock/milk"), "there is no snapshot")
+
+
+@test
+def the_processor_invoices_each_order_once_while_copies_and_the_node_are_killed(folder):
+    server = Server(folder)
+    with recipe("A processor", folder, server) as section:
+        section.run_examples()
+        section.run("sed 's/, { idle: 1000 }//' invoices.mjs > service.mjs")
+        section.run("node service.mjs &")
+        for first in (1, 3001, 6001):
+            section.run("older=$!; node service.mjs &")
+            paid = "weir produce -n /orders/9 --attr type=paid --lines - --quiet"
+            section.run(f"seq {first} {first + 2999} | {paid}")
+            wait_until(lambda: len(data_of(server, "/invoices")) > first + 1, "an invoice", 30)
+            section.run("kill -9 $older")
+            server.kill()
+            server.start()
+        section.run("node invoices.mjs")
+    amounts = [json.loads(data)["amount"] for data in data_of(server, "/invoices")]
+    expect(amounts == [30, 12, *range(1, 9001)], "the invoices differ", len(amounts))
+    expect_equal(len(data_of(server, "/letters")), len(amounts), "the number of letters")
+
+
+@test
+def lines_flow_through_a_program(folder):
+    with recipe("A program's lines, both ways", folder, Server(folder)) as section:
+        section.run_examples()
+
+
+@test
+def a_script_gets_one_event(folder):
+    with recipe("A script on one event", folder, Server(folder)) as section:
+        section.run_examples()
+
+
+@slow_test
+def the_handler_counts_repeated_payments_once_and_takes_no_account_for_a_pattern(folder):
+    server = Server(folder)
+    with recipe("A handler with state", folder, server) as section:
+        section.run_examples()
+        server.produce("/payments/7", "1")
+        server.produce("/payments/[9]", "1", "2")
+        server.weir("subscriptions", "reset", "totals", "--from", "beginning")
+        section.run(section.command("node"))
+    expect_equal(data_of(server, "/totals/8"), ["5"], "totals of account 8")
+    expect_equal(data_of(server, "/totals/7"), ["100", "70", "71"], "totals of account 7")
+    expect_equal(data_of(server, r"/totals/\[9]"), ["1", "3"], "totals of account [9]")
+
+
+@test
+def the_projection_commits_rows_and_cursor_together(folder):
+    server = Server(folder)
+    with recipe("A projection in code", folder, server) as section:
+        section.run_examples()
+        before = section.run("sqlite3 balances.db .dump")
+        server.produce("/payments/7", "1", "not a number")
+        expect("ValueError" in section.run("! ./project 2>&1"), "the script does not fail")
+        expect_equal(section.run("sqlite3 balances.db .dump"), before, "the database")
+        server.weir("rm", "--namespace", "/payments/7", "--yes")
+        server.produce("/payments/8", "5")
+        expect("Gone" in section.run("! ./project 2>&1"), "the removal is not noticed")
+        section.run("rm balances.db && ./project")
+        expect_equal(section.run(section.command("sqlite3")), "/payments/8|5", "the new table")
+
+
+@test
+def a_snapshot_replaces_the_events_before_it(folder):
+    with recipe("Snapshots", folder, Server(folder)) as section:
+        section.run_examples()
+
+
+@test
+def a_reference_leads_to_its_event(folder):
+    with recipe("References to events", folder, Server(folder)) as section:
+        section.run_examples()
+
+
+@test
+def the_drop_in_records_starts_and_stops(folder):
+    server = Server(folder)
+    with recipe("Start and stop events", folder, server) as section:
+        drop_in = section.block("ini").replace("/usr/bin/weir", CLI)
+        with open(os.path.join(folder, "node.service"), "w", encoding="utf-8") as unit:
+            unit.write(unit_text("weir-server.service") + drop_in)
+        said = section.run("systemd-analyze verify --man=no ./node.service 2>&1")
+        expect("node.service" not in said, "systemd complains about the unit", said)
+        commands = dict(re.findall(r"^(\w+)=-(.*)$", drop_in.replace("%H", "db1"), re.M))
+        section.run(commands["ExecStartPost"])
+        server.kill()
+        section.run(f"! {commands['ExecStop']}")
+        server.start()
+        section.run(commands["ExecStartPost"])
+        section.run(commands["ExecStop"])
+    expect_equal(data_of(server.restart(), "/nodes/db1"), ["started", "started", "stopping"])
+
+
+@test
+def tokens_and_instances_keep_stores_apart(folder):
+    port = free_port()
+    with recipe("Several stores", folder, Server(folder), other_ports={3001: port}) as section:
+        section.run_examples()
+    command = re.search(r"^ExecStart=(.*)$", unit_text("weir-server@.service"), re.M)[1]
+    instance = Process(shlex.split(command.replace("/etc/weir/%i", "blog")), cwd=folder)
+    expect_equal(int(instance.stderr.wait_line(READY, 20)[1]), port, "the port of the instance")
+    expect_equal(run_weir("-p", str(port), "consume").stdout, "", "the events of the instance")
+
+
+if __name__ == "__main__":
+    main()

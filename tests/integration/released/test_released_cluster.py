@@ -1,0 +1,468 @@
+#!/usr/bin/env python3
+"""Nodes of a released version and new ones in one cluster, while it is upgraded node by node."""
+
+import contextlib
+import json
+import os
+import random
+import re
+import subprocess
+import threading
+
+from harness.cluster import Cluster, damage_tables, reads_all, secret_env
+from harness.released import FORMAT_1_VERSIONS, FORMAT_2_VERSIONS, Programs, each_version
+from harness.released import each_version_since_format_2, extract, produce_of_everything
+from harness.weir_test import CLI, SERVER, Failure, Process
+from harness.weir_test import expect, expect_equal, main, slow_test, wait_until
+
+SUBSCRIPTION = "jobs"
+
+
+@contextlib.contextmanager
+def cluster_of(folder, *programs):
+    """Nodes 1, 2, ... that run these servers."""
+    with Cluster(folder, len(programs), start=False) as cluster:
+        for number, program in enumerate(programs, 1):
+            set_up(cluster[number], program)
+        cluster.start()
+        yield cluster
+
+
+def set_up(node, program):
+    """It runs this server, and has the cluster's secret."""
+    node.program = program
+    node.env = {**secret_env(node.cluster.folder), "WEIR_COMPRESSION": "none"}
+
+
+def hosts(cluster, first):
+    """All nodes, to be tried in this order."""
+    numbers = sorted(cluster.nodes, key=lambda number: (number < first, number))
+    return ",".join(f"127.0.0.1:{cluster[number].port}" for number in numbers)
+
+
+def ids_of(lines):
+    return [json.loads(line)["id"] for line in lines]
+
+
+class Producer:
+    """Sends one line after the other, each when the one before is acknowledged, until `end`."""
+
+    def __init__(self, cluster, number):
+        self.number, self.sent, self.is_wanted = number, 0, True
+        command = (CLI, "-H", hosts(cluster, number), "produce", "-n", "/in/all", "--lines", "-")
+        self.process = Process(command, stdin=subprocess.PIPE)
+        self.thread = threading.Thread(target=self._send, daemon=True)
+        self.thread.start()
+
+    def _send(self):
+        with contextlib.suppress(BrokenPipeError, Failure):  # `end` sees it
+            while self.is_wanted:
+                self.process.popen.stdin.write(f"{self.number} {self.sent}\n".encode())
+                self.sent += 1
+                self.process.stdout.wait_count(self.sent, 60)
+
+    def end(self):
+        """The ids of its events, and how many it says may be there twice."""
+        self.is_wanted = False
+        self.thread.join()
+        self.process.popen.stdin.close()
+        said = self.process.stderr
+        expect_equal(self.process.wait(30), 0, f"exit of a producer that said {said.text()}")
+        ids = self.process.stdout.lines()
+        expect_equal(len(ids), self.sent, "lines that were acknowledged")
+        return ids, sum(map(int, re.findall(r"(\d+) events? (?:was|were) sent again", said.text())))
+
+
+class Load:
+    """Consumers of both versions at each node, which go on all the time, and what they must get."""
+
+    def __init__(self, cluster, programs):
+        self.cluster, self.programs = cluster, programs
+        self.wanted = []
+        self.tails, self.workers = [], []
+        for number in cluster.nodes:
+            for weir in (programs.weir, CLI):
+                where = (weir, "-H", hosts(cluster, number), "consume", "--output", "json")
+                self.tails.append(Process([*where, "--tail", "-n", "/in/*"]))
+                work = ("--subscription", SUBSCRIPTION, "-n", "/in/*")
+                self.workers.append(Process([*where, *work]))
+
+    def produce(self, count=40):
+        """By both commands, at each node that runs."""
+        for node in self.cluster.running():
+            wait_until(node.may_produce, f"node {node.number} may produce", 30)
+            for program in (self.programs.weir, CLI):
+                text = "".join(f"{len(self.wanted) + i}\n" for i in range(count))
+                arguments = ("produce", "-n", f"/in/{node.number}", "--lines", "-")
+                self.wanted += node.weir(*arguments, stdin=text, program=program).lines
+
+    def wait(self):
+        """All have got everything: tails each event once, the workers together, none missing."""
+        for tail in self.tails:
+            tail.stdout.wait_count(len(self.wanted), 60)
+            expect_equal(sorted(ids_of(tail.stdout.lines())), sorted(self.wanted), "what came")
+
+        def is_done():
+            done = [id for worker in self.workers for id in ids_of(worker.stdout.lines())]
+            return set(done) >= set(self.wanted)
+
+        wait_until(is_done, "all work done", 60)
+
+
+@each_version
+def a_cluster_is_upgraded_node_by_node(folder, version):
+    programs = Programs(version)
+    with cluster_of(folder, *[programs.server] * 3) as cluster:
+        load = Load(cluster, programs)
+        load.produce()
+        producers = [Producer(cluster, number) for number in cluster.nodes]
+        for node in list(cluster.nodes.values()):
+            node.stop()
+            load.produce()
+            node.program = SERVER
+            node.start()
+            load.produce()
+        ended = [producer.end() for producer in producers]
+        cluster.wait_equal()
+        events = [e for e in cluster.check_same_events() if e["namespace"].startswith("/in/")]
+        stored = [event["id"] for event in events]
+        acknowledged = set(load.wanted).union(*(ids for ids, _ in ended))
+        expect(acknowledged <= set(stored), "lost", acknowledged - set(stored))
+        lines = [event["data"] for event in events if event["namespace"] == "/in/all"]
+        twice, said = len(lines) - len(set(lines)), sum(repeated for _, repeated in ended)
+        expect(twice <= said, f"{twice} lines are there twice, but producers said {said}")
+        load.wanted = stored
+        load.wait()
+
+
+def run_as(node, program):
+    node.stop()
+    node.program = program
+    node.start()
+
+
+def use_format_of(version, cluster):
+    """Restarts the cluster with the newest format that the version can read."""
+    if version in FORMAT_1_VERSIONS:
+        cluster.restart_with_first_format()
+    elif version in FORMAT_2_VERSIONS:
+        cluster.restart_with_second_format()
+    else:
+        for node in cluster.nodes.values():
+            node.stop()
+        cluster.start()
+
+
+def check_names(cluster):
+    """All nodes find the same events by their indexes."""
+    for name in ("/food/**", "/lines", "/numbers", "/parent"):
+        first, *others = [node.events("-n", name) for node in cluster.nodes.values()]
+        expect(first and all(other == first for other in others), f"{name} differs")
+
+
+@each_version
+def a_node_goes_back_to_the_old_version_and_forward_again(folder, version):
+    programs = Programs(version)
+    with cluster_of(folder, *[SERVER] * 3) as cluster:
+        use_format_of(version, cluster)
+        work = ("consume", "--subscription", SUBSCRIPTION, "-n", "/numbers", "--output", "json")
+        produce_of_everything(cluster[1], 200)
+        done = ids_of(cluster[1].weir(*work, "-l", "150").lines)
+        for program in (programs.server, SERVER):
+            run_as(cluster[1], program)
+            cluster.wait_ready()
+            for node in cluster.nodes.values():
+                produce_of_everything(node, 200)
+            cluster.wait_equal()
+            cluster.check_same_events()
+            check_names(cluster)
+        numbers = [event["id"] for event in cluster[1].events("-n", "/numbers")]
+        done += ids_of(cluster[1].weir(*work, "-l", str(len(numbers) - len(done))).lines)
+        expect_equal(sorted(done), sorted(numbers), "work done")
+
+
+@slow_test
+def nodes_that_need_tokens_refuse_one_that_goes_back_to_a_version_without_them(folder):
+    with cluster_of(folder, *[SERVER] * 3) as cluster:
+        cluster.restart_with_first_format()
+        cluster[2].weir("access", "on")
+        run_as(cluster[1], Programs("6bf7308").server)
+        wait_until(lambda: cluster[2].has_alarm("version"), "node 1 is refused", 30)
+        cluster[2].weir("access", "off")
+        cluster[2].produce("/a", "x")
+        wait_until(lambda: len(cluster[1].events()) == 1, "node 1 is linked again", 30)
+        cluster.wait_ready()
+        cluster.wait_equal()
+
+
+@each_version
+def old_nodes_join_new_ones_of_their_format_and_the_other_way_round(folder, version):
+    programs = Programs(version)
+    for name, first, second in (
+        ("new", SERVER, programs.server),
+        ("old", programs.server, SERVER),
+    ):
+        place = os.path.join(folder, name)
+        os.mkdir(place)
+        with cluster_of(place, first) as cluster:
+            produce_of_everything(cluster[1], 200)
+            use_format_of(version, cluster)
+            cluster[1].produce("/a", "after a restart")
+            for number, program in ((2, second), (3, first)):
+                set_up(cluster.add(number), program)
+                cluster[number].start()
+                cluster.wait_ready()
+                produce_of_everything(cluster[number], 200)
+            cluster.wait_equal()
+            cluster[2].kill()
+            cluster[1].produce("/a", "without 2")
+            cluster[2].start()
+            cluster[1].restart()
+            cluster.wait_ready()
+            for node in cluster.running():
+                node.produce("/a", f"again from {node.number}")
+            cluster.wait_equal()
+            expect_equal(len(cluster.check_same_events()), 3 * 210 + 5, f"events, {name} first")
+
+
+@each_version
+def an_old_node_joins_data_that_is_as_old(folder, version):
+    """The first node has become new meanwhile."""
+    programs = Programs(version)
+    extract(version, folder)
+    with Cluster(folder, 1, start=False) as cluster:
+        os.rename(os.path.join(folder, "killed"), cluster[1].data)
+        cluster.start()
+        cluster[1].produce("/new", "x")
+        node = cluster.add(2)
+        node.program = programs.server
+        node.start()
+        cluster.wait_ready()
+        node.produce("/new", "y")
+        cluster.wait_equal()
+        cluster.check_same_events()
+
+
+@each_version
+def old_and_new_nodes_mend_each_other(folder, version):
+    letters = random.Random(1)  # they must not compress: a small table holds no data to damage
+    with cluster_of(folder, Programs(version).server, SERVER) as cluster:
+        cluster[1].produce_lines("/a", (letters.randbytes(500).hex() for _ in range(5000)))
+        cluster.wait_equal()
+        for node in cluster.nodes.values():
+            node.stop()
+            damage_tables(os.path.join(node.data, "log"))
+            node.start()
+            cluster.wait_ready()
+            wait_until(lambda n=node: reads_all(n), "everything can be read again", 30)
+            repaired = node.cluster_status()["repaired_chunks"]
+            expect(repaired > 0, f"nothing was repaired at node {node.number}")
+        cluster.check_same_events()
+
+
+@each_version
+def members_leave_and_are_retired(folder, version):
+    """By the old command, whichever version a node is of."""
+    programs = Programs(version)
+    with cluster_of(folder, programs.server, SERVER, programs.server, SERVER) as cluster:
+        for node in cluster.nodes.values():
+            node.produce("/a", f"from {node.number}")
+        cluster.wait_equal()
+        for leaves, is_dead, gone in ((2, 3, {2, 3}), (None, 4, {2, 3, 4})):
+            if leaves:
+                cluster[leaves].weir("cluster", "leave", "--yes", program=programs.weir)
+            cluster[is_dead].kill()
+            cluster[1].weir("cluster", "retire", str(is_dead), "--yes", program=programs.weir)
+            members = cluster[1].cluster_status()["members"]
+            active = {member["actor"] for member in members if member["state"] == "active"}
+            expect_equal(active, {1, 2, 3, 4} - gone, "active members")
+        expect_equal(len(cluster[1].events()), 4, "events")
+
+
+def coordinator(node, name):
+    row = node.weir("subscriptions", "show", name, "--output", "json").json_lines()[0]
+    return row["coordinator"]
+
+
+def find_coordinated(cluster):
+    """For each node, a subscription that it coordinates."""
+    found = {}
+    for number in range(60):
+        name = f"work{number}"
+        cluster[1].weir("subscriptions", "create", name, "-n", "/in/*", "--ack-wait", "2s")
+        consumer = cluster[1].weir_start("consume", "--subscription", name)
+        wait_until(lambda: coordinator(cluster[1], name), f"somebody coordinates {name}")
+        found.setdefault(coordinator(cluster[1], name), name)
+        consumer.kill()
+        if len(found) == len(cluster.nodes):
+            return found
+    return expect(False, "one node coordinates everything", found)
+
+
+@each_version
+def old_and_new_nodes_coordinate_for_each_other(folder, version):
+    programs = Programs(version)
+    with cluster_of(folder, programs.server, SERVER) as cluster:
+        names = find_coordinated(cluster)
+        wanted = cluster[1].produce_lines("/in/1", map(str, range(100)))
+        cluster.wait_equal()
+        for actor, name in names.items():
+            done = []
+            for node in cluster.nodes.values():
+                for weir in (programs.weir, CLI):
+                    options = ("--subscription", name, "-l", "25", "--output", "json")
+                    lines = node.weir("consume", *options, program=weir).lines
+                    done += ids_of(lines)
+            expect_equal(sorted(done), wanted, f"work done, coordinated by node {actor}")
+        for actor, name in names.items():
+            other = cluster[3 - actor]
+            consumer = other.weir_start("consume", "--subscription", name, "--output", "json")
+            wait_until(lambda: coordinator(other, name) == actor, f"{actor} coordinates {name}")
+            cluster[actor].kill()
+            more = other.produce_lines("/in/2", map(str, range(20)))
+            got = lambda: set(more) <= set(ids_of(consumer.stdout.lines()))
+            consumer.stdout.wait(got, f"work of {name} without node {actor}", 30)
+            consumer.kill()
+            cluster[actor].start()
+            cluster.wait_ready()
+            cluster.wait_equal()
+
+
+class Workers:
+    """Consumers of one subscription that can each use only one node, which must forward them."""
+
+    def __init__(self, nodes, name):
+        self.nodes, self.name = nodes, name
+        options = ("--subscription", name, "--output", "json")
+        self.processes = [node.weir_start("consume", *options) for node in nodes]
+        self.wanted = set()
+
+    def agreed_coordinator(self):
+        """The actor at which every node sees all of these consumers, or None."""
+        show = ("subscriptions", "show", self.name, "--output", "json")
+        rows = [node.weir(*show).json_lines()[0] for node in self.nodes]
+        actors = {row["coordinator"] for row in rows}
+        are_all_there = all(row["consumers"] == len(self.nodes) for row in rows)
+        return actors.pop() if are_all_there and len(actors) == 1 else None
+
+    def produce(self):
+        self.wanted.update(self.nodes[0].produce_lines("/in/1", map(str, range(200))))
+
+    def are_done(self):
+        done = {id for process in self.processes for id in ids_of(process.stdout.lines())}
+        return done >= self.wanted
+
+    def work_at(self, actors):
+        """Events are on their way while the consumers move to one of these nodes, and after it."""
+        self.produce()
+        wait_until(lambda: self.agreed_coordinator() in actors, f"a move to one of {actors}", 30)
+        self.produce()
+        wait_until(self.are_done, f"all work of {self.name} done", 30)
+
+    def end(self):
+        for process in self.processes:
+            expect(process.is_running(), "a consumer has ended", process.stderr.text())
+            process.kill()
+
+
+@each_version
+def consumers_follow_a_coordinator_that_goes_and_returns(folder, version):
+    """On the way back they leave a node that still runs, so channels end over live links."""
+    old = Programs(version).server
+    with cluster_of(folder, old, SERVER, old, SERVER) as cluster:
+        for actor, name in find_coordinated(cluster).items():
+            cluster.wait_equal()
+            others = set(cluster.nodes) - {actor}
+            workers = Workers([cluster[number] for number in others], name)
+            workers.work_at({actor})
+            workers.produce()
+            if actor <= 2:
+                cluster[actor].stop()
+            else:
+                cluster[actor].kill()
+            workers.work_at(others)
+            cluster[actor].start()
+            workers.work_at({actor})
+            workers.end()
+            cluster.wait_ready()
+
+
+def texts(node, *options):
+    return [event["data"] for event in node.events(*options)]
+
+
+def remove_in_every_way(node, weir, top):
+    """Leaves one event, "kept", in each of four namespaces under `top`."""
+
+    def run(*arguments):
+        return node.weir(*arguments, program=weir).lines
+
+    run("retention", "set", f"{top}/policy", "--last", "1", "--yes")
+    run("produce", "-n", f"{top}/policy", "-d", "old", "-d", "kept")
+    run("produce", "-n", f"{top}/ttl", "-d", "expires", "--ttl", "100ms")
+    run("produce", "-n", f"{top}/ttl", "-d", "kept")
+    ids = run("produce", "-n", f"{top}/id", "-d", "wrong", "-d", "kept")
+    run("rm", ids[0], "--yes")
+    run("produce", "-n", f"{top}/numbered", "-d", "old", "--expect", "none")
+    run("rm", "--namespace", f"{top}/numbered", "--now", "--yes")
+    run("produce", "-n", f"{top}/numbered", "-d", "kept", "--expect", "1")
+
+
+def check_loss_is_told(node, weir, name, cursor):
+    read = ("consume", "-n", name, "--from", cursor, "--output", "raw")
+    node.weir(*read, "--on-gone", "fail", program=weir, status=12)
+    expect_equal(node.weir(*read, program=weir).lines, ["kept"], f"events of {name}")
+
+
+@each_version_since_format_2
+def old_and_new_nodes_obey_and_report_each_others_removals(folder, version):
+    """Each command removes events at each node, and reads at each node."""
+    programs = Programs(version)
+    with cluster_of(folder, programs.server, SERVER) as cluster:
+        cluster.wait_equal()
+        cursor = cluster[1].cursor()
+        pairs = [(node, weir) for node in cluster.nodes.values() for weir in (programs.weir, CLI)]
+        tops = [f"/top{number}" for number in range(len(pairs))]
+        for top, (node, weir) in zip(tops, pairs):
+            remove_in_every_way(node, weir, top)
+        for node in cluster.nodes.values():
+            kept = ["kept"] * 4 * len(tops)
+            wait_until(lambda: texts(node) == kept, f"the removals at node {node.number}", 30)
+        cluster.wait_equal()
+        for node, weir in pairs:
+            for top in tops:
+                for name in ("policy", "ttl", "id", "numbered"):
+                    check_loss_is_told(node, weir, f"{top}/{name}", cursor)
+        for node, program in ((cluster[1], SERVER), (cluster[2], programs.server)):
+            run_as(node, program)
+            cluster.wait_ready()
+        cluster.wait_equal()
+        expect_equal(len(cluster.check_same_events()), 4 * len(tops), "events after the swap")
+
+
+@each_version_since_format_2
+def numbers_and_keys_survive_an_upgrade_node_by_node(folder, version):
+    """The leader is an old node at first and a new one in the end."""
+    programs = Programs(version)
+    with cluster_of(folder, *[programs.server] * 3) as cluster:
+        count = 0
+        for upgraded in cluster.nodes.values():
+            run_as(upgraded, SERVER)
+            cluster.wait_ready()
+            for node in cluster.nodes.values():
+                for weir in (programs.weir, CLI):
+                    produce = ("produce", "-n", "/account", "-d", str(count + 1))
+                    node.weir(*produce, f"--expect={count}", f"--key=k{count}", program=weir)
+                    node.weir(*produce, f"--expect={count}", program=weir, status=10)
+                    node.weir(*produce, "--key=k0", program=weir)
+                    count += 1
+                    read = ("consume", "-n", "/account", "--linearizable", "--output", "raw")
+                    wanted = [str(number) for number in range(1, count + 1)]
+                    forward = node.weir(*read, "--from-number", "1", program=weir).lines
+                    backward = node.weir(*read, "--backwards", program=weir).lines
+                    expect_equal((forward, backward), (wanted, wanted[::-1]), "events by number")
+        cluster.wait_equal()
+
+
+if __name__ == "__main__":
+    main()
