@@ -19,9 +19,20 @@ from harness.cluster import Cluster, Member, Node
 from harness.http_requests import LINES, ask
 from harness.nginx import start_nginx
 from harness.released import Programs
+from harness.weir_test import (
+    SERVER,
+    Process,
+    Server,
+    event_key,
+    expect,
+    expect_equal,
+    free_port,
+    main,
+    slow_test,
+    test,
+    wait_until,
+)
 from steady_clients import place_subscription
-from harness.weir_test import SERVER, Process, Server, event_key, expect, expect_equal, free_port
-from harness.weir_test import main, slow_test, test, wait_until
 
 PATIENCE = 60
 LONG_TIMEOUT = "20s"  # so that a busy machine gives no cause up

@@ -6,8 +6,18 @@ import os
 import shutil
 
 from harness.cluster import Member, produce_is_refused, wait_for_one_cluster
-from harness.weir_test import SERVER, Process, Skip, expect, expect_equal, free_port, main, run_weir
-from harness.weir_test import test, wait_until
+from harness.weir_test import (
+    SERVER,
+    Process,
+    Skip,
+    expect,
+    expect_equal,
+    free_port,
+    main,
+    run_weir,
+    test,
+    wait_until,
+)
 
 NOT_EQUAL = 6
 PATIENCE = 30

@@ -259,7 +259,7 @@ def check_alerts(folder, metrics, rows):
     rules = f"{ROOT}/deploy/monitoring/alerts.yml"
     path.write_text(json.dumps({"rule_files": [rules], "tests": [case]}))
     command = ["promtool", "test", "rules", str(path)]
-    result = subprocess.run(command, text=True, capture_output=True, timeout=120)
+    result = subprocess.run(command, text=True, capture_output=True, timeout=120, check=False)
     expect(result.returncode == 0, "other alerts fire", result.stdout, result.stderr)
 
 
