@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The tests of a released version that say what clients see, run against today's programs."""
 
+import glob
 import os
 import re
 import shutil
@@ -77,8 +78,14 @@ def answer_status_before_retire(text):
     return text.replace("is_forced, *_ = node.taken[0]", "is_forced, *_ = node.taken[1]")
 
 
+def find_test(tests, name):
+    """Versions up to 1.1.0 have all files in one folder, and later versions in subfolders."""
+    [path] = glob.glob(f"{glob.escape(tests)}/**/test_{name}.py", recursive=True)
+    return path
+
+
 def adapt_scripted_node(version, tests):
-    path = os.path.join(tests, "test_cluster_cli.py")
+    path = find_test(tests, "cluster_cli")
     with open(path, encoding="utf-8") as file:
         text = answer_status_before_retire(file.read())
     if version in FORMAT_1_VERSIONS + FORMAT_2_VERSIONS:
@@ -91,7 +98,7 @@ def adapt_scripted_node(version, tests):
 def failures(version, tests, name, build=BUILD):
     """What fails in one file of tests."""
     ended = subprocess.run(
-        [sys.executable, os.path.join(tests, f"test_{name}.py")],
+        [sys.executable, find_test(tests, name)],
         env={**os.environ, "WEIR_BUILD": build, "WEIR_TESTS": "quick"}, stdin=subprocess.DEVNULL,
         capture_output=True, text=True, errors="replace", timeout=500, check=False,
     )  # fmt: skip
@@ -119,7 +126,7 @@ def old_packages_work_with_new_nodes_and_the_other_way_round(folder, version):
     """The version's scenarios use the packages in the folder clients/ of their own tree."""
     programs = Programs(version)
     old_tests = os.path.join(programs.source, "tests", "integration")
-    copied_tests = shutil.copytree(old_tests, os.path.join(folder, "tests", "integration"))
+    copied_tests = shutil.copytree(old_tests, f"{folder}/tests/integration", symlinks=True)
     os.symlink(os.path.join(ROOT, "clients"), os.path.join(folder, "clients"))
 
     def run(title, tests, build):
