@@ -15,6 +15,7 @@ tidy_tests = [
   'man',
   'names',
   'python',
+  'ruff',
   'runner',
   'shell',
 ]
@@ -25,7 +26,7 @@ foreach name : tidy_tests
     python,
     args: files('test_' + name + '.py'),
     protocol: 'tap',
-    suite: name in ['javascript', 'python'] ? 'lint' : 'tidy',
+    suite: name in ['javascript', 'python', 'ruff'] ? 'lint' : 'tidy',
     timeout: 300,
   )
 endforeach

@@ -24,8 +24,7 @@ def run_tool(root, *command):
 
 
 def check(root):
-    paths = [path for path, first_line in tidy.scripts(root) if "python" in first_line]
-    paths = sorted({*paths, *tidy.files(root, ".py")})
+    paths = tidy.python_files(root)
     typed = [path for path in paths if not path.startswith("tests/")]
     found = run_tool(root, "pyflakes3", *paths) if paths else []
     if typed:

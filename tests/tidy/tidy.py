@@ -51,6 +51,12 @@ def scripts(root):
                 yield path, file.readline().decode("utf-8", "replace").strip()
 
 
+def python_files(root):
+    """Paths of the Python modules and scripts, with or without a suffix."""
+    paths = [path for path, first_line in scripts(root) if "python" in first_line]
+    return sorted({*paths, *files(root, ".py")})
+
+
 def c_without_comments(text, keep_strings=False):
     """The C text with comments, and unless asked the insides of literals, as blanks; lines stay."""
 
