@@ -42,6 +42,18 @@ test(
   timeout: 120,
 )
 
+# Of the jobs of this build. Without libweir-json, a build rightly leaves out that library's tests.
+if json_dependency.found()
+  test(
+    'tidy-jobs',
+    python,
+    args: [files('test_jobs.py'), meson.project_build_root()],
+    protocol: 'tap',
+    suite: 'tidy',
+    timeout: 120,
+  )
+endif
+
 # tidy-format looks only at changed files.
 test(
   'tidy-format-all',
