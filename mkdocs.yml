@@ -53,7 +53,8 @@ nav:
       - Programs: programs.md
       - Serving HTTP: serving.md
       - Signed programs: signed-programs.md
-      - Projections and connectors: connectors.md
+      - Projections: projections.md
+      - Connectors: connectors.md
       - Recipes: recipes.md
       - Integrations: integrations.md
       - Redis clients: redis.md

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the examples of docs/connectors.md. Those for Kafka are with Kafka's tests."""
+"""Runs the examples of connectors.md and projections.md. Kafka's tests have those for Kafka."""
 
 import base64
 import hmac
@@ -17,17 +17,18 @@ from harness.weir_test import Server, expect_equal, main, slow_test, test
 @test
 def every_example_has_a_test(_: str) -> None:
     tests = "".join(path.read_text("utf-8") for path in Path(__file__).parent.glob("test_*.py"))
-    sections = read_page("connectors.md").split("\n## ")
+    sections = (read_page("connectors.md") + read_page("projections.md")).split("\n## ")
     headings = {text.partition("\n")[0] for text in sections if examples_in(text)}
     expect_equal(headings, set(re.findall(r'manual_section\("(.*?)"', tests)), "the sections")
 
 
 def try_projection(folder: str, client: str, places: dict[str, str]) -> None:
     node = Server(folder)
-    with manual_section("A projection", node, places) as section:
+    with manual_section("A projection", node, places, "projections.md") as section:
         section.run_examples(end=3 if places else None)  # the later query is for SQLite
         (closed,) = node.produce("/accounts/7", "{}", options=("--attr", "type=Closed"))
-        query = section.block("sql").replace("$1", "'balances'").replace("$2", f"'{closed}'")
+        query = re.findall(r"```sql\n(.*?)```", read_page("projections.md"), re.DOTALL)[0]
+        query = query.replace("$1", "'balances'").replace("$2", f"'{closed}'")
         expect_equal(section.run(f'{client} "{query}"'), "", "the progress before the run")
         for option in ("", "--rebuild"):
             section.run(f"{section.command('balances.yaml')} {option}")

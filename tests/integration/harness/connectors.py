@@ -67,9 +67,11 @@ def sqlite_rows(path: str | os.PathLike[str], sql: str) -> list[tuple[Any, ...]]
             return []
 
 
-def manual_section(heading: str, node: Server, places: dict[str, str]) -> Section:
-    """A section of docs/connectors.md, in whose commands the keys of `places` are replaced."""
-    section = Section("connectors.md", heading, node.folder, {3000: node.port})
+def manual_section(
+    heading: str, node: Server, places: dict[str, str], page: str = "connectors.md"
+) -> Section:
+    """A section of the manual, in whose commands the keys of `places` are replaced."""
+    section = Section(page, heading, node.folder, {3000: node.port})
     for shown, actual in places.items():
         section.examples = [(line.replace(shown, actual), out) for line, out in section.examples]
     for line, _ in section.examples:
