@@ -62,15 +62,16 @@ int exporter_begin_file(struct exporter *exporter, struct archive_name name, str
 static int compress_head(struct exporter *exporter)
 {
     struct buffer head = {0};
-    bool is_done = export_mark_append(&head, EXPORT_MARK_BEGIN, exporter->cluster) == 0 &&
-                   buffer_append(&head, buffer_bytes(&exporter->patterns)) == 0 &&
-                   buffer_append(&head, buffer_bytes(&exporter->reads)) == 0 &&
-                   export_mark_append(&head, EXPORT_MARK_ARCHIVE, exporter->id) == 0 &&
-                   export_mark_append(&head, EXPORT_MARK_CURSOR, exporter->cursor) == 0 &&
-                   buffer_append(&head, buffer_bytes(&exporter->takeovers)) == 0 &&
-                   buffer_append(&head, bytes_of(exporter->marks.data, exporter->repeated)) == 0 &&
-                   gzip_writer_begin(&exporter->gzip) == 0 &&
-                   gzip_writer_append(&exporter->gzip, buffer_bytes(&head)) == 0;
+    bool is_done =
+        export_mark_append(&head, EXPORT_MARK_BEGIN, exporter->cluster) == 0 &&
+        buffer_append(&head, buffer_bytes(&exporter->patterns)) == 0 &&
+        buffer_append(&head, buffer_bytes(&exporter->reads)) == 0 &&
+        export_mark_append(&head, EXPORT_MARK_ARCHIVE, exporter->bookmark.owner.id) == 0 &&
+        export_mark_append(&head, EXPORT_MARK_CURSOR, exporter->cursor) == 0 &&
+        buffer_append(&head, buffer_bytes(&exporter->takeovers)) == 0 &&
+        buffer_append(&head, bytes_of(exporter->marks.data, exporter->repeated)) == 0 &&
+        gzip_writer_begin(&exporter->gzip) == 0 &&
+        gzip_writer_append(&exporter->gzip, buffer_bytes(&head)) == 0;
     exporter->compressed = head.length;
     buffer_deinit(&head);
     return is_done ? 0 : ERR_MEMORY;
@@ -125,8 +126,9 @@ void exporter_note_bookmark(struct exporter *exporter, int err)
 int exporter_move_bookmark(struct exporter *exporter)
 {
     struct reason reason = {0};
-    bool has_failed = exporter->bookmark.has_failed;
+    bool has_failed = exporter->has_move_failed;
     int err = bookmark_move(&exporter->bookmark, exporter->weir, exporter->cursor, &reason);
+    exporter->has_move_failed = err != 0;
     exporter_note_bookmark(exporter, err);
     reporter_report_now(exporter->reporter);
     if (err == 0 || *exporter->cli->signal) {
@@ -277,7 +279,7 @@ static int commit_if_needed(struct exporter *exporter)
     if (exporter->is_lost && exporter->options->follows) {
         return exporter_check_overtaken(exporter); // no put would tell us of a takeover
     }
-    return exporter->bookmark.has_failed ? exporter_move_bookmark(exporter) : 0;
+    return exporter->has_move_failed ? exporter_move_bookmark(exporter) : 0;
 }
 
 // --- Notices -----------------------------------------------------------------------------------

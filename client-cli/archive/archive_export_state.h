@@ -22,14 +22,14 @@ struct exporter {
     const struct cli *cli;
     const struct archive_export_options *options;
     struct archive archive;
-    struct bookmark bookmark;
+    struct bookmark bookmark;          // its owner has the id of the archive
+    bool has_move_failed;              // the last one of the bookmark
     struct reporter *reporter;         // NULL: a single run without a bookmark
     char cluster[EXPORT_CLUSTER_SIZE]; // "": not known yet
-    char id[ARCHIVE_ID_SIZE];
-    struct buffer patterns;  // the marks of the patterns
-    struct buffer reads;     // the marks of the token's rights; empty: not known yet
-    struct buffer takeovers; // their marks, which every file repeats
-    uint64_t exported;       // events in the files that we have put
+    struct buffer patterns;            // the marks of the patterns
+    struct buffer reads;               // the marks of the token's rights; empty: not known yet
+    struct buffer takeovers;           // their marks, which every file repeats
+    uint64_t exported;                 // events in the files that we have put
 
     struct weir *weir;
     uint64_t subscription;

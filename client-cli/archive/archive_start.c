@@ -12,6 +12,7 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/position_check.h"
+#include "client-cli/follow/attempts.h"
 
 enum { LAG_PAUSE_MS = 1000 };
 
@@ -48,7 +49,7 @@ static int begin_archive(struct exporter *exporter)
     if (getrandom(&id, sizeof id, 0) != sizeof id) {
         return archive_fail(&exporter->archive, ERR_IO, "the system has no random numbers");
     }
-    snprintf(exporter->id, sizeof exporter->id, "%016" PRIx64, id);
+    snprintf(exporter->bookmark.owner.id, ARCHIVE_ID_SIZE, "%016" PRIx64, id);
     return exporter_begin_file(exporter, (struct archive_name){0}, bytes_of_text("@"),
                                (struct bytes){0});
 }
@@ -64,7 +65,7 @@ static int continue_last(struct exporter *exporter)
                             file->cluster);
     }
     memcpy(exporter->cluster, file->cluster, sizeof exporter->cluster);
-    memcpy(exporter->id, file->id, sizeof exporter->id);
+    memcpy(exporter->bookmark.owner.id, file->id, sizeof file->id);
     if (!export_marks_equal(file->patterns, buffer_bytes(&exporter->patterns))) {
         return archive_fail(
             archive, ERR_INVALID,
@@ -147,23 +148,12 @@ static int ask_for_cluster(struct exporter *exporter)
 }
 
 // Only an actor's own node can tell whether the archive is ahead of it. Failing keeps the client.
-static void change_node(struct exporter *exporter)
+static void change_node(struct exporter *exporter, const struct connection_addresses *addresses,
+                        size_t first)
 {
-    struct connection_addresses addresses;
     struct cli cli = *exporter->cli;
-    connection_options_addresses(&cli.connection, &addresses);
-    size_t count = addresses.count;
-    size_t own = 0;
-    while (own < count && strcmp(addresses.list[own], weir_address(exporter->weir)) != 0) {
-        own++;
-    }
-    if (count == 1) {
-        return;
-    }
-    for (size_t i = 0; i < count; i++) {
-        cli.connection.hosts[i] = addresses.list[(own + 1 + i) % count];
-    }
-    cli.connection.hosts_count = cli.connection.addresses_count = count;
+    connection_addresses_rotate(addresses, first, cli.connection.hosts);
+    cli.connection.hosts_count = cli.connection.addresses_count = addresses->count;
     struct weir_options options = {.reconnect = WEIR_RECONNECT_LATER, .cluster = exporter->cluster};
     struct weir *weir = NULL;
     if (cli_open_with(&cli, &options, &weir) == 0) {
@@ -173,9 +163,8 @@ static void change_node(struct exporter *exporter)
 }
 
 // Also takes the results of requests that were given up, and the rest of an old subscription.
-static int pause_at_node(struct exporter *exporter)
+static int pause_at_node(struct exporter *exporter, struct instant until)
 {
-    struct instant until = instant_add(clock_now(), duration_ms(LAG_PAUSE_MS));
     const struct weir_notice *notice;
     int outcome;
     while ((outcome = weir_wait_next(exporter->weir, clock_timeout_ms(until), &notice)) == 0) {
@@ -220,8 +209,17 @@ static int pass_new_files(struct exporter *exporter)
 // Returns when the node has reached the archive's cursor. A single run does not wait: NODE_LAGS.
 static int await_position(struct exporter *exporter)
 {
+    struct connection_addresses addresses;
+    connection_options_addresses(&exporter->cli->connection, &addresses);
+    size_t node = 0;
+    struct attempts attempts = {
+        .wake_fd = exporter->cli->wake_fd, .reporter = exporter->reporter, .node = &node};
     bool has_reported = false;
-    for (;;) {
+    bool lags = false; // after other failures, libweir chooses the node
+    while (attempts_next(&attempts)) {
+        if (lags && addresses.count > 1) {
+            change_node(exporter, &addresses, node);
+        }
         struct position_finding finding;
         struct reason reason = {0};
         int outcome = position_check(exporter->weir, exporter->cursor, &finding, &reason);
@@ -237,26 +235,23 @@ static int await_position(struct exporter *exporter)
             }
             return 0;
         }
-        if (outcome == 0 && !has_reported) {
+        lags = outcome == 0;
+        if (lags && !has_reported) {
             report_lag(exporter, &finding);
             has_reported = true;
         }
-        reporter_set_failure(exporter->reporter, outcome == 0 ? finding.cause.text : reason.text);
+        attempts_fail(&attempts, lags ? finding.cause.text : reason.text);
         if (!exporter->options->follows) {
-            return outcome == 0 ? NODE_LAGS
-                                : archive_fail_with(&exporter->archive, outcome, &reason);
+            return lags ? NODE_LAGS : archive_fail_with(&exporter->archive, outcome, &reason);
         }
-        int err = pause_at_node(exporter);
-        if (err == 0 && outcome != 0) {
-            err = pass_new_files(exporter);
-        }
-        if (err != 0) {
+        attempts.next_at = clock_after_ms(LAG_PAUSE_MS);
+        int err = pause_at_node(exporter, attempts.next_at);
+        if (err != 0 || (!lags && (err = pass_new_files(exporter)) != 0)) {
             return err;
         }
-        if (outcome == 0) {
-            change_node(exporter);
-        }
+        node = connection_addresses_find(&addresses, exporter->weir);
     }
+    return ERR_CLOSED;
 }
 
 // --- Starting ----------------------------------------------------------------------------------
@@ -372,7 +367,7 @@ static int export_events(struct exporter *exporter)
         const struct patterns *patterns = exporter->options->patterns;
         pattern_hint(exporter->cli, patterns->texts, patterns->count);
     }
-    if (outcome == FINISHED && exporter->bookmark.has_failed) {
+    if (outcome == FINISHED && exporter->has_move_failed) {
         cli_say(
             "the archive is complete, but its bookmark has not moved: run the same command again");
         return STATUS_FAILURE;
@@ -477,9 +472,11 @@ int archive_export_run(const struct cli *cli, const struct archive_export_option
     struct exporter exporter = {
         .cli = cli,
         .options = options,
-        .bookmark = {.name = options->bookmark, .patterns = options->patterns},
+        .bookmark = {.name = options->bookmark,
+                     .owner.kind = BOOKMARK_ARCHIVE,
+                     .patterns = options->patterns->texts,
+                     .patterns_count = options->patterns->count},
     };
-    exporter.bookmark.archive_id = exporter.id;
     struct unit_status unit = UNIT_STATUS_INIT;
     bucket.reporter = exporter.reporter = open_reporter(&exporter, &unit);
     int err = open_archive(&exporter, &bucket);

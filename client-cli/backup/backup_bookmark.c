@@ -21,7 +21,6 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/follow/bookmark.h"
 #include "client-cli/follow/reporter.h"
-#include "proto/base/bookmark_name.h"
 
 #define ID_KEY BACKUP_KEEP_FOLDER "id" // version 1.0.0 ignores this folder
 
@@ -40,7 +39,7 @@ struct backup_bookmark {
     char id[ID_SIZE]; // of a directory
     // Empty until the id is known. The reporter is not attached before that.
     char name[sizeof BACKUP_BOOKMARK_PREFIX "." + LABEL_LENGTH_MAX + HASH_DIGITS];
-    char key[sizeof BACKUP_OWNER_PREFIX + HASH_DIGITS];
+    uint32_t hash;         // ends the name, and is the owner
     struct duration pause; // between moves
     struct unit_status unit;
     struct reporter *reporter;
@@ -102,10 +101,9 @@ static void choose_name(struct backup_bookmark *bookmark)
 {
     char text[LOCATION_SIZE];
     make_absolute(bookmark->location, text);
-    uint32_t hash = hash_text(text) ^ hash_text(bookmark->id);
+    bookmark->hash = hash_text(text) ^ hash_text(bookmark->id);
     snprintf(bookmark->name, sizeof bookmark->name, BACKUP_BOOKMARK_PREFIX "%.*s.%08" PRIx32,
-             LABEL_LENGTH_MAX, make_label(text), hash);
-    snprintf(bookmark->key, sizeof bookmark->key, BACKUP_OWNER_PREFIX "%08" PRIx32, hash);
+             LABEL_LENGTH_MAX, make_label(text), bookmark->hash);
 }
 
 // Any content will do. It needs no bucket, which a failing backup may be unable to open.
@@ -174,13 +172,16 @@ static bool is_move_due(const struct backup_bookmark *bookmark, struct weir *wei
 
 static bool update_bookmark(void *context, struct weir *weir, bool is_missing)
 {
-    static const struct patterns EVERYTHING = {.texts = {"/**/*"}, .count = 1};
+    static const char *const EVERYTHING = "/**/*";
     struct backup_bookmark *bookmark = context;
     pthread_mutex_lock(&bookmark->mutex);
     char *cursor = bookmark->cursor ? strdup(bookmark->cursor) : NULL;
     pthread_mutex_unlock(&bookmark->mutex);
 
-    struct bookmark own = {.name = bookmark->name, .patterns = &EVERYTHING, .key = bookmark->key};
+    const struct bookmark own = {.name = bookmark->name,
+                                 .owner = {.kind = BOOKMARK_BACKUP, .number = bookmark->hash},
+                                 .patterns = &EVERYTHING,
+                                 .patterns_count = 1};
     struct reason ignored;
     if (!cursor || (!is_missing && !is_move_due(bookmark, weir, cursor)) ||
         bookmark_move(&own, weir, cursor, &ignored) != 0) {
@@ -229,9 +230,9 @@ struct backup_bookmark *backup_bookmark_open(const struct cli *cli, const struct
 }
 
 // A backup that fails before it has accepted a node tells any cluster that has its bookmark.
-static void attach_for_failure(struct backup_bookmark *bookmark)
+void backup_bookmark_note_failure(struct backup_bookmark *bookmark)
 {
-    if (!bookmark->cursor && find_name(bookmark)) {
+    if (bookmark && !bookmark->cursor && find_name(bookmark)) {
         reporter_attach(bookmark->reporter, "", "");
     }
 }
@@ -241,7 +242,7 @@ void backup_bookmark_close(struct backup_bookmark *bookmark)
     if (!bookmark) {
         return;
     }
-    attach_for_failure(bookmark);
+    backup_bookmark_note_failure(bookmark);
     reporter_close(bookmark->reporter, *bookmark->cli->signal ? REPORTER_STOPPED : REPORTER_FAILED);
     pthread_mutex_destroy(&bookmark->mutex);
     free(bookmark->cursor);
@@ -303,15 +304,5 @@ void backup_bookmark_note_point(struct backup_bookmark *bookmark, const struct b
     buffer_deinit(&cursor);
     if (is_first) {
         reporter_report_now(bookmark->reporter);
-    }
-}
-
-void backup_bookmark_note_failure(struct backup_bookmark *bookmark)
-{
-    const struct last_error error = last_error_take();
-    if (bookmark) {
-        attach_for_failure(bookmark);
-        reporter_set_failure(bookmark->reporter,
-                             error.text[0] ? error.text : "it cannot add a point; see its log");
     }
 }

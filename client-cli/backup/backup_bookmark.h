@@ -24,5 +24,5 @@ void backup_bookmark_note_node(struct backup_bookmark *bookmark, const struct we
 // A run has succeeded, or a rival has added its point.
 void backup_bookmark_note_point(struct backup_bookmark *bookmark, const struct backup_chain *chain);
 
-// A run has failed with the last error of this thread.
+// Call it before a failure is reported.
 void backup_bookmark_note_failure(struct backup_bookmark *bookmark);

@@ -1,33 +1,33 @@
 // Repeats the runs of a follower: until one has added a point, or without end.
 
 #include <inttypes.h>
-#include <poll.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
 #include "client-cli/backup/backup_follower_state.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/last_error.h"
+#include "client-cli/follow/attempts.h"
 
 enum {
     LAST_POINT_SECONDS = 10, // after a signal; the systemd unit waits for 15
     LAST_RUNS_MAX = 10,
-    RETRY_MS_MIN = 100,
-    RETRY_MS_MAX = 10 * 1000,
 };
 
-static int add_once(struct follower *follower)
+// A single run tries each node once, without pauses.
+static int add_once(struct follower *follower, struct attempts *attempts)
 {
-    size_t others = follower->node.addresses.count - 1;
-    int status = follower_run(follower);
-    while (!*follower->cli->signal &&
-           (follower->ending == ENDING_AGAIN || (follower->ending == ENDING_LOST && others > 0))) {
-        if (follower->ending == ENDING_LOST) {
-            cli_say("connecting again");
-            follower->node.first_address++;
-            others--;
-        }
+    int status = STATUS_FAILURE;
+    while (attempts_next(attempts)) {
         status = follower_run(follower);
+        bool has_other_node = attempts->failures + 1 < follower->node.addresses.count;
+        if (follower->ending == ENDING_LOST && has_other_node && !*follower->cli->signal) {
+            cli_say("connecting again");
+            attempts_fail(attempts, NULL);
+            attempts->next_at = clock_now();
+        } else if (follower->ending != ENDING_AGAIN) {
+            break;
+        }
     }
     if (follower->ending == ENDING_LOST) {
         cli_say("run the same command again, perhaps with another node: it continues from here");
@@ -46,14 +46,6 @@ static int add_once(struct follower *follower)
     }
     status = backup_position_status(&follower->position);
     return freshness_status(&follower->node.freshness, "backup") != 0 ? STATUS_NOT_CURRENT : status;
-}
-
-static void wait_until(const struct cli *cli, struct instant until)
-{
-    struct pollfd wake = {.fd = cli->wake_fd, .events = POLLIN};
-    while (!*cli->signal && !instant_reached(until, clock_now())) {
-        (void)poll(&wake, 1, (int)clock_timeout_ms(until));
-    }
 }
 
 static void note_success(struct follower *follower, bool had_failed)
@@ -77,36 +69,29 @@ static void note_success(struct follower *follower, bool had_failed)
 }
 
 // A refusal at the start is a mistake in the setup. Later it may pass, so the follower waits.
-static int add_without_end(struct follower *follower)
+static int add_without_end(struct follower *follower, struct attempts *attempts)
 {
     const struct cli *cli = follower->cli;
-    int64_t retry_ms = 0;
-    while (!*cli->signal) {
-        follower->next_run =
-            instant_add(clock_now(), duration_ms((int64_t)follower->plan->every_ms));
+    while (attempts_next(attempts)) {
+        follower->next_run = clock_after_ms((int64_t)follower->plan->every_ms);
         (void)last_error_take(); // of an earlier run
         int status = follower_run(follower);
         if (*cli->signal || follower->ending == ENDING_AGAIN) {
             continue;
         }
         if (status == 0 || follower->ending == ENDING_RIVAL) {
-            note_success(follower, retry_ms > 0);
-            retry_ms = 0;
-            wait_until(cli, follower->next_run);
+            note_success(follower, attempts_recover(attempts));
+            attempts->next_at = follower->next_run;
             continue;
         }
         bool is_start = !follower->has_begun && !follower->has_met_rival;
         if (follower->ending == ENDING_TAKEN || (follower->ending == ENDING_REFUSED && is_start)) {
             return status;
         }
+        const struct last_error error = last_error_take();
         backup_bookmark_note_failure(follower->bookmark);
-        if (retry_ms == 0) {
-            cli_say("the backup has stopped following; trying again until it works");
-        }
-        retry_ms = retry_ms == 0 ? RETRY_MS_MIN : retry_ms * 2;
-        retry_ms = retry_ms < RETRY_MS_MAX ? retry_ms : RETRY_MS_MAX;
-        follower->node.first_address++;
-        wait_until(cli, instant_add(clock_now(), duration_ms(retry_ms)));
+        attempts_fail(attempts, error.text[0] ? error.text : "it cannot add a point; see its log");
+        attempts_say(attempts, "the backup has stopped following; trying again until it works");
     }
     return cli_status_of_signal(cli);
 }
@@ -151,7 +136,11 @@ int backup_follow(const struct cli *cli, const struct backup_plan *plan)
         .cli = &own, .plan = plan, .pruner.keep = plan->keep, .next_run = INSTANT_NEVER};
     backup_node_init(&follower.node, &own, plan->follows);
     follower.bookmark = backup_bookmark_open(cli, plan);
-    int status = plan->follows ? add_without_end(&follower) : add_once(&follower);
+    struct attempts attempts = {.wake_fd = cli->wake_fd,
+                                .reporter = backup_bookmark_reporter(follower.bookmark),
+                                .node = &follower.node.first_address};
+    int status =
+        plan->follows ? add_without_end(&follower, &attempts) : add_once(&follower, &attempts);
     bucket_forget_reporter(follower.bucket);
     backup_bookmark_close(follower.bookmark); // so that no move follows the last point
     follower.bookmark = NULL;

@@ -74,9 +74,9 @@ int backup_node_connect(struct backup_node *node, bool checks_rights, struct wei
     const struct connection_addresses *addresses = &node->addresses;
     struct cli cli = *node->cli;
     const char *access;
-    for (size_t i = 0; addresses->count > 1 && i < addresses->count; i++) {
-        cli.connection.hosts[i] = addresses->list[(node->first_address + i) % addresses->count];
-        cli.connection.hosts_count = cli.connection.addresses_count = i + 1;
+    if (addresses->count > 1) {
+        connection_addresses_rotate(addresses, node->first_address, cli.connection.hosts);
+        cli.connection.hosts_count = cli.connection.addresses_count = addresses->count;
     }
     *weir_out = NULL;
     node->failure = BACKUP_NODE_UNAVAILABLE;

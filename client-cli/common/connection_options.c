@@ -293,3 +293,21 @@ void connection_options_addresses(const struct connection_options *connection,
         add_addresses(addresses, connection->hosts[i], port);
     }
 }
+
+void connection_addresses_rotate(const struct connection_addresses *addresses, size_t first,
+                                 const char **out)
+{
+    for (size_t i = 0; i < addresses->count; i++) {
+        out[i] = addresses->list[(first + i) % addresses->count];
+    }
+}
+
+size_t connection_addresses_find(const struct connection_addresses *addresses, struct weir *weir)
+{
+    for (size_t i = 0; i < addresses->count; i++) {
+        if (strcmp(addresses->list[i], weir_address(weir)) == 0) {
+            return i;
+        }
+    }
+    return 0;
+}

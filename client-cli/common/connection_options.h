@@ -52,6 +52,13 @@ struct connection_addresses {
 void connection_options_addresses(const struct connection_options *options,
                                   struct connection_addresses *out);
 
+// Writes all addresses to `out`, beginning at `first` modulo their number.
+void connection_addresses_rotate(const struct connection_addresses *addresses, size_t first,
+                                 const char **out);
+
+// The index of the client's address; 0 if the client went on to the node's Unix socket.
+size_t connection_addresses_find(const struct connection_addresses *addresses, struct weir *weir);
+
 // What a connection is made with besides: TLS, as given, else as WEIR_TLS and WEIR_CA say; and the
 // token, from its file, else WEIR_TOKEN. `token` must last until the client is made. ERR_IO and
 // ERR_INVALID with a reason.

@@ -8,6 +8,7 @@
 
 #include <inttypes.h>
 
+#include "client-cli/common/answer.h"
 #include "client-cli/common/clock.h"
 #include "proto/base/limits.h"
 #include "proto/model/resume_cursor.h"
@@ -108,18 +109,6 @@ struct position_finding position_judge(const struct version_vector *position,
 
 // --- Asking ------------------------------------------------------------------------------------
 
-// The result may be a refusal.
-static int await_result(struct weir *weir, int err, uint64_t ticket,
-                        const struct weir_result **result_out, struct reason *reason)
-{
-    int outcome = err != 0 ? err : weir_wait_result(weir, ticket, REQUEST_TIMEOUT_MS, result_out);
-    if (outcome == 0 || outcome == WEIR_WOKEN) {
-        return outcome;
-    }
-    return outcome > 0 ? reason_set(reason, ERR_TIMEOUT, "the node has not answered in time")
-                       : reason_set(reason, outcome, "%s", weir_reason_text(weir));
-}
-
 static int read_answer(const struct weir_result *result, struct version_vector *held,
                        struct buffer *members)
 {
@@ -145,7 +134,7 @@ static int ask_node(struct weir *weir, const struct version_vector *position,
     const struct weir_result *result = NULL;
     uint64_t ticket = 0;
     int err = weir_cluster(weir, &action, NULL, &ticket);
-    int outcome = await_result(weir, err, ticket, &result, reason);
+    int outcome = answer_await(weir, err, ticket, REQUEST_TIMEOUT_MS, &result, reason);
     if (outcome != 0) {
         return outcome;
     }
@@ -193,7 +182,7 @@ static int await_position(struct weir *weir, const struct version_vector *positi
     uint64_t ticket = 0;
     int err = weir_get(weir, unlikely, &options, &ticket);
     buffer_deinit(&cursor);
-    return await_result(weir, err, ticket, &result, reason);
+    return answer_await(weir, err, ticket, REQUEST_TIMEOUT_MS, &result, reason);
 }
 
 static int check_vector(struct weir *weir, const struct version_vector *position,

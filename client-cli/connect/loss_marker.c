@@ -5,7 +5,9 @@
 
 #include <stdio.h>
 
-#include "client-cli/connect/outage_report.h"
+#include "client-cli/common/answer.h"
+#include "client-cli/common/link_name.h"
+#include "client-cli/follow/bookmark.h"
 #include "client-cli/subscriptions/definition_found.h"
 
 #define MARKER_FORMAT PROCESSOR_BOOKMARK_PREFIX "%s.gone"
@@ -16,14 +18,8 @@ enum { MARKER_SIZE = sizeof MARKER_FORMAT + LINK_NAME_BYTES_MAX, TIMEOUT_MS = 10
 static int await_answer(struct weir *weir, int err, uint64_t ticket)
 {
     const struct weir_result *result;
-    if (err != 0) {
-        return err;
-    }
-    int outcome = weir_wait_result(weir, ticket, TIMEOUT_MS, &result);
-    if (outcome != 0) {
-        return outcome < 0 ? outcome : WEIR_ERR_TIMEOUT;
-    }
-    return result->err;
+    int outcome = answer_await_success(weir, err, ticket, TIMEOUT_MS, &result, NULL);
+    return outcome == WEIR_WOKEN ? WEIR_ERR_TIMEOUT : outcome;
 }
 
 void loss_marker_set(struct weir *weir, const struct connect_options *options)
@@ -31,7 +27,7 @@ void loss_marker_set(struct weir *weir, const struct connect_options *options)
     char name[MARKER_SIZE];
     snprintf(name, sizeof name, MARKER_FORMAT, options->name);
     uint64_t ticket = 0;
-    int err = outage_report_create_row(weir, name, &options->patterns, &ticket);
+    int err = bookmark_send_marker(name, weir, &options->patterns, &ticket);
     int create_err = await_answer(weir, err, ticket);
 
     // The report also succeeds if another process has created the marker.
@@ -59,7 +55,7 @@ int loss_marker_check(const struct cli *cli, struct weir *weir,
         return STATUS_GONE;
     }
     uint64_t ticket = 0;
-    int err = weir_subscriptions_delete(weir, name, NULL, &ticket);
+    int err = bookmark_send_delete(name, weir, &ticket);
     err = await_answer(weir, err, ticket);
     if (err != 0 && err != WEIR_ERR_NOT_FOUND) {
         cli_say("cannot delete %s, so the next run needs --on-gone continue: %s", name,

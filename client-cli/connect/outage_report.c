@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/follow/bookmark.h"
 
 enum { INTERVAL_MS = 2000, CLOSE_TIMEOUT_MS = 2000 };
 
@@ -19,25 +20,11 @@ void outage_report_init(struct outage_report *report, struct weir *weir,
              PROCESSOR_BOOKMARK_PREFIX "%s" OUTAGE_SUFFIX, options->name);
 }
 
-int outage_report_create_row(struct weir *weir, const char *bookmark,
-                             const struct patterns *patterns, uint64_t *ticket_out)
-{
-    const struct weir_definition definition = {
-        .size = sizeof definition,
-        .patterns = patterns->texts, // which the worker's token may consume
-        .patterns_count = patterns->count,
-        .key = WEIR_KEY_ATTRIBUTE,
-        .key_attribute = PROCESSOR_OWNER_PREFIX "00000000",
-        .start = WEIR_START_END,
-    };
-    return weir_subscriptions_create(weir, bookmark, &definition, NULL, ticket_out);
-}
-
 static int send_request(struct outage_report *report, const char *reason)
 {
     if (!reason) {
         report->request = OUTAGE_DELETE;
-        return weir_subscriptions_delete(report->weir, report->bookmark, NULL, &report->ticket);
+        return bookmark_send_delete(report->bookmark, report->weir, &report->ticket);
     }
     if (report->row == OUTAGE_ROW_POSSIBLE) {
         report->request = OUTAGE_REPORT;
@@ -46,8 +33,7 @@ static int send_request(struct outage_report *report, const char *reason)
     }
     report->request = OUTAGE_CREATE;
     report->row = OUTAGE_ROW_POSSIBLE;
-    return outage_report_create_row(report->weir, report->bookmark, report->patterns,
-                                    &report->ticket);
+    return bookmark_send_marker(report->bookmark, report->weir, report->patterns, &report->ticket);
 }
 
 void outage_report_update(struct outage_report *report, const char *reason)

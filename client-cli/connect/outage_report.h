@@ -32,7 +32,3 @@ void outage_report_notice(struct outage_report *report, const struct weir_notice
 
 // Deletes the row, and waits at most 2 s for that.
 void outage_report_close(struct outage_report *report);
-
-// Asks for a bookmark that only carries reports. Has the results of weir_subscriptions_create.
-int outage_report_create_row(struct weir *weir, const char *bookmark,
-                             const struct patterns *patterns, uint64_t *ticket_out) MUST_CHECK;

@@ -6,7 +6,6 @@
 
 #include <assert.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/timerfd.h>
@@ -15,25 +14,19 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/progress.h"
-#include "client-cli/follow/reporter.h"
-#include "proto/base/bookmark_name.h"
-#include "proto/base/hash.h"
+#include "client-cli/follow/attempts.h"
+#include "client-cli/follow/bookmark.h"
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
 #include "proto/model/resume_cursor.h"
 
 enum {
-    BACKOFF_MIN_MS = 100,
-    BACKOFF_MAX_MS = 10000,
     ONCE_OUTAGES_MAX = 5,
-    PRINTED_MAX = 8,
     MOVE_INTERVAL_MS = RUN_RECHECK_MS - 1000, // an idle wait may add a second
     LAST_MOVE_SECONDS = 2,
 };
 
 struct run_bookmark {
-    char name[sizeof PROCESSOR_BOOKMARK_PREFIX + LINK_NAME_BYTES_MAX];
-    char key[sizeof PROCESSOR_OWNER_PREFIX + 8];
     char *patterns[PATTERNS_MAX];
     size_t patterns_count;
     char *cursor;     // without accounted removals
@@ -42,21 +35,15 @@ struct run_bookmark {
     struct instant due;
 };
 
-// The failures since the connector last worked.
-struct run_trouble {
-    uint32_t outages;
-    uint32_t backoff_ms;
-    uint64_t printed[PRINTED_MAX]; // a ring of the texts' hashes
-    size_t printed_count;
-};
-
 struct run_state {
-    char cluster[WEIR_UUID_TEXT_SIZE]; // of the first connection
+    char cluster[WEIR_UUID_TEXT_SIZE];                                 // of the first connection
+    char name[sizeof PROCESSOR_BOOKMARK_PREFIX + LINK_NAME_BYTES_MAX]; // of the bookmark
+    struct bookmark_owner owner; // BOOKMARK_UNOWNED until the first claim
     struct run_bookmark bookmark;
     struct run_bookmark saved; // has no cursor if there was no bookmark
-    struct run_trouble trouble;
+    struct attempts attempts;
+    uint32_t outages; // since the connector last worked
     struct unit_status unit;
-    struct reporter *reporter;
     struct run_counts counts;
     struct skip_series skipping;
     struct progress progress;
@@ -96,14 +83,8 @@ void run_say(struct connect_run *run, const char *format, ...)
 
 enum run_outcome run_pause(struct connect_run *run, uint32_t ms)
 {
-    struct instant until = instant_add(clock_now(), duration_ms(ms));
-    struct pollfd wake = {.fd = run->cli->wake_fd, .events = POLLIN};
-    do {
-        if (poll(&wake, 1, (int)clock_timeout_ms(until)) > 0) {
-            return run_check_node(run, WEIR_WOKEN);
-        }
-    } while (!instant_reached(until, clock_now()));
-    return RUN_OK;
+    bool is_over = clock_sleep_until(clock_after_ms(ms), run->cli->wake_fd);
+    return run_check_node(run, is_over ? 0 : WEIR_WOKEN);
 }
 
 enum run_outcome run_check_node(struct connect_run *run, int result)
@@ -155,29 +136,14 @@ enum run_outcome run_check_barrier(struct connect_run *run)
                     run->node.failure);
 }
 
-static void report_failure(struct connect_run *run)
-{
-    struct run_trouble *trouble = &run->state->trouble;
-    reporter_set_failure(run->state->reporter, run->failure);
-    uint64_t hash = hash64(bytes_of_text(run->failure));
-    for (size_t i = 0; i < PRINTED_MAX; i++) {
-        if (trouble->printed[i] == hash) {
-            return;
-        }
-    }
-    trouble->printed[trouble->printed_count++ % PRINTED_MAX] = hash;
-    run_say(run, "%s; trying again", run->failure);
-}
-
 static void end_trouble(struct connect_run *run)
 {
     struct run_state *state = run->state;
-    if (state->trouble.printed_count > 0) {
-        reporter_set_failure(state->reporter, "");
+    if (attempts_recover(&state->attempts)) {
         progress_clear(&state->progress);
         cli_remark(run->cli, "%s: working again", run->options->name);
     }
-    state->trouble = (struct run_trouble){0};
+    state->outages = 0;
 }
 
 // --- The bookmark ------------------------------------------------------------------------------
@@ -220,57 +186,42 @@ static int define_bookmark(struct run_bookmark *bookmark, const char *const *pat
 }
 
 // Has the results of link_end. ERR_LOCKED: the subscription has another owner.
-static int write_bookmark(const struct run_bookmark *bookmark, struct link_end *node)
+static int write_bookmark(const struct run_state *state, const struct run_bookmark *wanted,
+                          struct link_end *node)
 {
-    const struct weir_subscription_row *row;
-    int result = link_end_show(node, bookmark->name, &row);
-    if (result != 0) {
-        return result;
-    }
-    const char *key = row ? row->definition->key_attribute : bookmark->key;
-    if (!key || strcmp(key, bookmark->key) != 0) {
-        return ERR_LOCKED;
-    }
-    if (row && bookmark->was_written && strcmp(row->cursor, bookmark->cursor) == 0) {
-        return 0;
-    }
-    const struct weir_definition definition = {
-        .size = sizeof definition,
-        .patterns = (const char *const *)bookmark->patterns,
-        .patterns_count = bookmark->patterns_count,
-        .key = WEIR_KEY_ATTRIBUTE,
-        .key_attribute = bookmark->key,
-        .start = WEIR_START_CURSOR,
-        .start_cursor = bookmark->cursor,
+    const struct bookmark bookmark = {
+        .name = state->name,
+        .owner = state->owner,
+        .patterns = (const char *const *)wanted->patterns,
+        .patterns_count = wanted->patterns_count,
+        .skips_same_cursor = wanted->was_written,
     };
-    return link_end_move_bookmark(node, bookmark->name, row, &definition);
+    struct reason reason = {0};
+    return link_end_take(node, bookmark_write(&bookmark, node->weir, wanted->cursor, &reason),
+                         &reason);
 }
 
 static enum run_outcome move_bookmark(struct connect_run *run)
 {
     struct run_state *state = run->state;
     struct run_bookmark *bookmark = &state->bookmark;
-    int result = write_bookmark(bookmark, &run->node);
-    if (result == ERR_DENIED) { // a rival may have created it between the two requests
-        result = write_bookmark(bookmark, &run->node);
-    }
+    int result = write_bookmark(state, bookmark, &run->node);
     if (result == ERR_LOCKED) {
-        reporter_detach(state->reporter);
+        reporter_detach(state->attempts.reporter);
         return run_fail(run, RUN_STOP,
                         "the bookmark %s belongs to another database, connector or processor. "
                         "Choose another name (--name for a projection), or if it is no longer "
                         "needed, run `weir subscriptions delete %s'",
-                        bookmark->name, bookmark->name);
+                        state->name, state->name);
     }
     if (result != 0) {
         enum run_outcome outcome = run_check_node(run, result);
-        return run_fail(run, outcome, "cannot move the bookmark %s: %s", bookmark->name,
-                        run->failure);
+        return run_fail(run, outcome, "cannot move the bookmark %s: %s", state->name, run->failure);
     }
     bookmark->is_behind = false;
     bookmark->was_written = true;
-    reporter_attach(state->reporter, state->cluster, "");
-    reporter_report_now(state->reporter);
+    reporter_attach(state->attempts.reporter, state->cluster, "");
+    reporter_report_now(state->attempts.reporter);
     return RUN_OK;
 }
 
@@ -284,10 +235,10 @@ static void move_bookmark_at_exit(const struct connect_run *run)
     }
     const struct itimerspec limit = {.it_value.tv_sec = LAST_MOVE_SECONDS};
     struct link_end node = {
-        .options = run->node.options, .wake_fd = timer_fd, .first = run->node.first - 1};
+        .options = run->node.options, .wake_fd = timer_fd, .first = run->node.first};
     if (timerfd_settime(timer_fd, 0, &limit, NULL) == 0 && link_end_open(&node) == 0 &&
         strcmp(node.cluster.id, run->state->cluster) == 0) {
-        (void)write_bookmark(&run->state->bookmark, &node);
+        (void)write_bookmark(run->state, &run->state->bookmark, &node);
     }
     link_end_close(&node);
     close(timer_fd);
@@ -298,7 +249,7 @@ enum run_outcome run_claim_bookmark(struct connect_run *run, uint32_t owner,
 {
     assert(run->node.weir && patterns->count > 0 && cursor);
     struct run_bookmark *bookmark = &run->state->bookmark;
-    snprintf(bookmark->key, sizeof bookmark->key, PROCESSOR_OWNER_PREFIX "%08" PRIx32, owner);
+    run->state->owner = (struct bookmark_owner){.kind = BOOKMARK_PROCESSOR, .number = owner};
     if (define_bookmark(bookmark, patterns->texts, patterns->count, cursor) != 0) {
         return run_check_node(run, ERR_MEMORY);
     }
@@ -311,7 +262,9 @@ enum run_outcome run_save_bookmark(struct connect_run *run)
     struct run_state *state = run->state;
     const struct weir_subscription_row *row;
     clear_bookmark(&state->saved);
-    int result = link_end_show(&run->node, state->bookmark.name, &row);
+    struct reason reason = {0};
+    int result = bookmark_read(state->name, run->node.weir, &row, &reason);
+    result = link_end_take(&run->node, result, &reason);
     // A subscription with more patterns has another owner, so the claim will fail.
     if (result == 0 && row && row->definition->patterns_count <= PATTERNS_MAX) {
         result = define_bookmark(&state->saved, row->definition->patterns,
@@ -322,22 +275,19 @@ enum run_outcome run_save_bookmark(struct connect_run *run)
 
 void run_restore_bookmark(struct connect_run *run)
 {
-    const struct run_bookmark *claimed = &run->state->bookmark;
-    struct run_bookmark *saved = &run->state->saved;
-    assert(claimed->was_written && !claimed->is_behind);
+    const struct run_state *state = run->state;
+    assert(state->bookmark.was_written && !state->bookmark.is_behind);
     int result;
-    if (saved->cursor) {
-        memcpy(saved->name, claimed->name, sizeof saved->name);
-        memcpy(saved->key, claimed->key, sizeof saved->key);
-        result = write_bookmark(saved, &run->node);
+    if (state->saved.cursor) {
+        result = write_bookmark(state, &state->saved, &run->node);
     } else {
         const struct weir_result *answer;
         uint64_t ticket = 0;
-        int err = weir_subscriptions_delete(run->node.weir, claimed->name, NULL, &ticket);
+        int err = bookmark_send_delete(state->name, run->node.weir, &ticket);
         result = link_end_result(&run->node, err, ticket, &answer);
     }
     if (result < 0) {
-        run_say(run, "cannot put the bookmark %s back: %s", claimed->name, run->node.failure);
+        run_say(run, "cannot put the bookmark %s back: %s", state->name, run->node.failure);
     }
 }
 
@@ -356,7 +306,7 @@ static void note_skips(struct connect_run *run, struct run_counts counts)
     }
     // A new start also clears the count.
     if (state->counts.misfits > 0 || run->options->starts_over) {
-        reporter_set_skips(state->reporter, state->counts.misfits, &state->skipping);
+        reporter_set_skips(state->attempts.reporter, state->counts.misfits, &state->skipping);
     }
 }
 
@@ -431,9 +381,9 @@ static enum run_outcome close_node(struct connect_run *run, enum run_outcome out
     if (outcome == RUN_OK && state->bookmark.is_behind) {
         outcome = move_bookmark(run);
     }
-    if (outcome != RUN_OK && state->cluster[0] && !state->bookmark.key[0]) {
+    if (outcome != RUN_OK && state->cluster[0] && state->owner.kind == BOOKMARK_UNOWNED) {
         // The owner is unknown while the other side is down, so the name must suffice.
-        reporter_attach(state->reporter, state->cluster, "");
+        reporter_attach(state->attempts.reporter, state->cluster, "");
     }
     link_end_close(&run->node);
     progress_clear(&state->progress);
@@ -444,8 +394,9 @@ static enum run_outcome close_node(struct connect_run *run, enum run_outcome out
 static void stand_by(struct connect_run *run)
 {
     clear_bookmark(&run->state->bookmark);
-    reporter_detach(run->state->reporter);
+    reporter_detach(run->state->attempts.reporter);
     end_trouble(run);
+    attempts_fail(&run->state->attempts, NULL);
     if (!run->has_rival) {
         run->has_rival = true;
         cli_remark(run->cli, "%s: another process has moved the position; standing by",
@@ -462,8 +413,7 @@ static int judge_failure(const struct connect_run *run, enum run_outcome outcome
     case RUN_CONFLICT:
         break;
     case RUN_OUTAGE:
-        return is_once && run->state->trouble.outages >= ONCE_OUTAGES_MAX ? STATUS_CANNOT_CONNECT
-                                                                          : 0;
+        return is_once && run->state->outages >= ONCE_OUTAGES_MAX ? STATUS_CANNOT_CONNECT : 0;
     case RUN_MISFIT:
         return is_once ? STATUS_FAILURE : 0;
     case RUN_STOP:
@@ -476,13 +426,6 @@ static int judge_failure(const struct connect_run *run, enum run_outcome outcome
     return 0;
 }
 
-static uint32_t next_backoff_ms(struct run_trouble *trouble)
-{
-    uint32_t ms = trouble->backoff_ms > 0 ? 2 * trouble->backoff_ms : BACKOFF_MIN_MS;
-    trouble->backoff_ms = ms < BACKOFF_MAX_MS ? ms : BACKOFF_MAX_MS;
-    return trouble->backoff_ms;
-}
-
 static void end_run(struct run_state *state, int status)
 {
     state->has_ended = true;
@@ -493,7 +436,7 @@ void run_end_attempt(struct connect_run *run, enum run_outcome outcome)
 {
     struct run_state *state = run->state;
     outcome = close_node(run, outcome);
-    state->trouble.outages += outcome == RUN_OUTAGE;
+    state->outages += outcome == RUN_OUTAGE;
     int status = judge_failure(run, outcome);
     if (*run->cli->signal) {
         end_run(state, cli_status_of_signal(run->cli));
@@ -506,17 +449,15 @@ void run_end_attempt(struct connect_run *run, enum run_outcome outcome)
     } else if (outcome == RUN_CONFLICT) {
         stand_by(run);
     } else {
-        report_failure(run);
-    }
-    if (!state->has_ended && run_pause(run, next_backoff_ms(&state->trouble)) != RUN_OK) {
-        end_run(state, cli_status_of_signal(run->cli));
+        attempts_fail(&state->attempts, run->failure);
+        attempts_say(&state->attempts, "%s: %s; trying again", run->options->name, run->failure);
     }
 }
 
 bool run_begin_attempt(struct connect_run *run)
 {
     struct run_state *state = run->state;
-    while (!state->has_ended) {
+    while (!state->has_ended && attempts_next(&state->attempts)) {
         progress_init(&state->progress, run->cli->connection.is_quiet, clock_now());
         state->attempt_events = state->advanced_events = 0;
         enum run_outcome outcome = open_node(run);
@@ -524,6 +465,9 @@ bool run_begin_attempt(struct connect_run *run)
             return true;
         }
         run_end_attempt(run, outcome);
+    }
+    if (!state->has_ended) {
+        end_run(state, cli_status_of_signal(run->cli));
     }
     return false;
 }
@@ -545,8 +489,7 @@ int run_open(struct connect_run *run, const struct cli *cli, const struct connec
         .node = {.options = &cli->connection,
                  .silence_ms = RUN_SILENCE_MS,
                  .wake_fd = cli->wake_fd,
-                 .avoids_cut_off = true,
-                 .first = SIZE_MAX}, // each connection adds 1 beforehand
+                 .avoids_cut_off = true},
         .starts_over = options->starts_over,
     };
     if (link_end_check_files(&run->node) != 0) {
@@ -558,14 +501,15 @@ int run_open(struct connect_run *run, const struct cli *cli, const struct connec
         cli_say("out of memory");
         return STATUS_NO_RESOURCES;
     }
-    *state = (struct run_state){.unit = UNIT_STATUS_INIT};
-    snprintf(state->bookmark.name, sizeof state->bookmark.name, PROCESSOR_BOOKMARK_PREFIX "%s",
-             options->name);
-    state->reporter = reporter_open(&(struct reporter_config){.connection = &cli->connection,
-                                                              .bookmark = state->bookmark.name,
-                                                              .unit = &state->unit,
-                                                              .pace_ms = RUN_RECHECK_MS,
-                                                              .adds_skips = !options->starts_over});
+    *state = (struct run_state){.unit = UNIT_STATUS_INIT,
+                                .attempts = {.wake_fd = cli->wake_fd, .node = &run->node.first}};
+    snprintf(state->name, sizeof state->name, PROCESSOR_BOOKMARK_PREFIX "%s", options->name);
+    const struct reporter_config config = {.connection = &cli->connection,
+                                           .bookmark = state->name,
+                                           .unit = &state->unit,
+                                           .pace_ms = RUN_RECHECK_MS,
+                                           .adds_skips = !options->starts_over};
+    state->attempts.reporter = reporter_open(&config);
     return 0;
 }
 
@@ -577,7 +521,7 @@ int run_close(struct connect_run *run)
     if (state->bookmark.is_behind) {
         move_bookmark_at_exit(run);
     }
-    reporter_close(state->reporter, ending_of(status));
+    reporter_close(state->attempts.reporter, ending_of(status));
     clear_bookmark(&state->bookmark);
     clear_bookmark(&state->saved);
     cli_remark(run->cli, "%s: %" PRIu64 " stored, %" PRIu64 " ignored, %" PRIu64 " skipped",

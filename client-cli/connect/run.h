@@ -58,11 +58,11 @@ enum run_outcome run_pause(struct connect_run *run, uint32_t ms) MUST_CHECK;
 int run_open(struct connect_run *run, const struct cli *cli,
              const struct connect_options *options) MUST_CHECK;
 
-// Connects `node`, and waits out its outages. Returns false when the run has ended.
+// Pauses, connects `node`, and waits out its outages. Returns false when the run has ended.
 bool run_begin_attempt(struct connect_run *run);
 
-// Prints and reports a failure, and pauses if another attempt follows: after an outage, conflict or
-// misfit. RUN_OK means that --once has caught up.
+// Prints and reports a failure. Another attempt follows after an outage, conflict or misfit. RUN_OK
+// means that --once has caught up.
 void run_end_attempt(struct connect_run *run, enum run_outcome outcome);
 
 // Frees a run that has ended, and returns its exit status.

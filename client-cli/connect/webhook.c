@@ -21,6 +21,7 @@
 #include "client-cli/connect/loss_marker.h"
 #include "client-cli/connect/outage_report.h"
 #include "client-cli/connect/webhook_message.h"
+#include "client-cli/follow/attempts.h"
 #include "client-cli/subscriptions/backlog.h"
 #include "client-cli/subscriptions/definition_found.h"
 #include "client-cli/subscriptions/group_member.h"
@@ -41,7 +42,6 @@ enum {
     FAILURE_SIZE = 200,
 };
 
-static const struct retry_backoff OUTAGE_BACKOFF = {.delay_ms = 100, .max_ms = 10000};
 // For a subscription that was created without a retry delay.
 static const struct retry_backoff DEFAULT_BACKOFF = {.delay_ms = 1000};
 
@@ -100,11 +100,6 @@ struct webhook {
 
 enum { UNIT_PART_RECEIVER, UNIT_PART_NODE };
 
-static struct instant after_ms(int64_t ms)
-{
-    return instant_add(clock_now(), duration_ms(ms));
-}
-
 static bool is_ending(const struct webhook *webhook)
 {
     return webhook->stop_at.ns != INSTANT_NEVER.ns;
@@ -115,7 +110,7 @@ static void begin_ending(struct webhook *webhook, int status)
 {
     if (!is_ending(webhook)) {
         webhook->status = status;
-        webhook->stop_at = after_ms(STOP_TIMEOUT_MS);
+        webhook->stop_at = clock_after_ms(STOP_TIMEOUT_MS);
         wakes_clear(&webhook->member.wakes);
         group_member_finish(&webhook->member);
     }
@@ -157,7 +152,7 @@ static void remove_delivery(struct webhook *webhook, struct delivery *delivery)
 {
     end_request(webhook, delivery);
     list_remove(&delivery->node);
-    webhook->idle_at = after_ms(IDLE_AFTER_MS);
+    webhook->idle_at = clock_after_ms(IDLE_AFTER_MS);
     webhook_message_deinit(&delivery->message);
     free(delivery);
 }
@@ -200,7 +195,7 @@ static void on_event(struct webhook *webhook, uint64_t place, const struct weir_
     if (event->attempt > 1) {
         webhook->extend_at = clock_now(); // or the node assumes that we wait for more events
     }
-    webhook->extend_at = instant_earlier(webhook->extend_at, after_ms(FIRST_EXTENSION_MS));
+    webhook->extend_at = instant_earlier(webhook->extend_at, clock_after_ms(FIRST_EXTENSION_MS));
     LIST_FOR_EACH(&webhook->deliveries, link)
     {
         if (weir_id_compare(delivery_of(link)->id, event->id) == 0) {
@@ -278,7 +273,7 @@ static void keep_in_flight(struct webhook *webhook)
         const struct delivery *delivery = delivery_of(link);
         tell_group(webhook, (struct acknowledgement){ACK_WORKING, delivery->place, delivery->id});
     }
-    webhook->extend_at = after_ms(webhook->ack_wait_ms / EXTENSIONS_PER_ACK_WAIT + 1);
+    webhook->extend_at = clock_after_ms(webhook->ack_wait_ms / EXTENSIONS_PER_ACK_WAIT + 1);
 }
 
 // --- Answers -----------------------------------------------------------------------------------
@@ -335,14 +330,13 @@ static void on_outage(struct webhook *webhook, struct delivery *delivery)
     int64_t pause_s = delivery->exchange.retry_after_s;
     if (pause_s > 0) {
         struct instant at =
-            after_ms(1000 * (pause_s < RETRY_AFTER_S_MAX ? pause_s : RETRY_AFTER_S_MAX));
+            clock_after_ms(1000 * (pause_s < RETRY_AFTER_S_MAX ? pause_s : RETRY_AFTER_S_MAX));
         webhook->resume_at = instant_reached(at, webhook->resume_at) ? webhook->resume_at : at;
     }
     if (delivery->outage.count == 0) {
-        delivery->outage.stuck_at = after_ms(STUCK_AFTER_MS);
+        delivery->outage.stuck_at = clock_after_ms(STUCK_AFTER_MS);
     }
-    delivery->outage.retry_at =
-        after_ms(retry_backoff_ms(OUTAGE_BACKOFF, delivery->outage.count++));
+    delivery->outage.retry_at = clock_after_ms(attempts_pause_ms(delivery->outage.count++));
     describe_failure(&delivery->exchange, delivery->outage.reason);
     end_request(webhook, delivery);
     if (++delivery->outage.count_in_row == ONCE_OUTAGES_MAX && webhook->options->is_once) {
@@ -549,7 +543,7 @@ static struct instant check_backlog(struct webhook *webhook)
     if (!instant_reached(due, clock_now())) {
         return due;
     }
-    webhook->check_at = after_ms(BUSY_CHECK_MS);
+    webhook->check_at = clock_after_ms(BUSY_CHECK_MS);
     int err = 0;
     struct instant next = backlog_ask(&webhook->backlog, webhook->member.weir, &err);
     if (err) {
@@ -569,7 +563,7 @@ static void wait_for_work(struct webhook *webhook, struct instant until)
         polled[1].events = wants_output ? POLLIN | POLLOUT : POLLIN;
         until = instant_earlier(until, (struct instant){.ns = weir_deadline(member->weir)});
     }
-    int timeout_ms = (int)clock_timeout_ms(instant_earlier(until, after_ms(POLL_MS_MAX)));
+    int timeout_ms = (int)clock_timeout_ms(instant_earlier(until, clock_after_ms(POLL_MS_MAX)));
     int err = http_client_poll(webhook->http, polled, HTTP_POLLED_MAX, timeout_ms);
     if (err) {
         end_with_error(webhook, err, err_text(err));
@@ -619,18 +613,18 @@ static void leave_group(struct webhook *webhook)
 static int open_member(struct webhook *webhook)
 {
     const struct cli *cli = webhook->cli;
-    for (;;) {
+    struct attempts attempts = {.wake_fd = cli->wake_fd};
+    while (attempts_next(&attempts)) {
+        if (attempts.failures > 0) {
+            group_member_close(&webhook->member);
+        }
         int status = group_member_open(&webhook->member, cli, cli->wake_fd, true, &webhook->attach);
         if (status != STATUS_CANNOT_CONNECT || !note_node_outage(webhook)) {
             return status;
         }
-        struct pollfd wake = {.fd = cli->wake_fd, .events = POLLIN};
-        (void)poll(&wake, 1, (int)retry_backoff_ms(OUTAGE_BACKOFF, webhook->node_outages - 1));
-        if (*cli->signal) {
-            return cli_status_of_signal(cli);
-        }
-        group_member_close(&webhook->member);
+        attempts_fail(&attempts, NULL);
     }
+    return cli_status_of_signal(cli);
 }
 
 // Returns the exit status.
@@ -686,6 +680,7 @@ int webhook_main(const struct cli *cli, const struct connect_options *options)
                    .in_flight = 1},
         .unit = UNIT_STATUS_INIT,
         .stop_at = INSTANT_NEVER,
+        .member.wakes.fd = -1,
     };
     list_init(&webhook.deliveries);
     on_tuning(&webhook, &webhook.definition);

@@ -1,186 +1,255 @@
-// Each move first looks at the subscription. Moving that of another archive would let a policy
-// remove events which the other archive lacks. A subscription has no field for an owner, so the
-// archive's id is kept as its group key, which has no effect without consumers.
+// Each write first reads the subscription. Moving the bookmark of another follower would let a
+// policy remove events which that follower lacks. A subscription has no field for an owner, so the
+// owner is encoded as its group key, which has no effect without consumers.
 
 #include "client-cli/follow/bookmark.h"
 
+#include <assert.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "client-cli/common/answer.h"
 #include "client-cli/common/position_check.h"
-#include "proto/base/bookmark_name.h"
 #include "proto/model/resume_cursor.h"
 
-enum { REQUEST_TIMEOUT_MS = 30000 };
+#define LINK_OWNER_PREFIX "link-"
+#define LINK_OWNER_OLDER "-older" // a suffix
 
-static int await_result(struct weir *weir, int err, uint64_t ticket,
-                        const struct weir_result **result_out, struct reason *reason)
-{
-    int outcome = err != 0 ? err : weir_wait_result(weir, ticket, REQUEST_TIMEOUT_MS, result_out);
-    if (outcome != 0) {
-        reason_set(reason, outcome, "%s",
-                   outcome > 0 ? "no node has answered in time" : weir_reason_text(weir));
-        return outcome > 0 ? ERR_TIMEOUT : outcome;
-    }
-    const struct weir_result *result = *result_out;
-    return result->err == 0 ? 0 : reason_set(reason, result->err, "%s", result->text);
-}
+// --- Owners ------------------------------------------------------------------------------------
 
-struct owner {
+struct key {
     char text[64];
 };
 
-static struct owner owner_of(const struct bookmark *bookmark)
+static struct key encode_owner(const struct bookmark_owner *owner)
 {
-    struct owner owner;
-    if (bookmark->key) {
-        snprintf(owner.text, sizeof owner.text, "%s", bookmark->key);
+    struct key key = {LINK_OWNER_HALTED};
+    if (owner->kind == BOOKMARK_LINK) {
+        snprintf(key.text, sizeof key.text, LINK_OWNER_PREFIX "%s%s", owner->id,
+                 owner->is_catching_up ? LINK_OWNER_OLDER : "");
+    } else if (owner->kind == BOOKMARK_ARCHIVE) {
+        snprintf(key.text, sizeof key.text, ARCHIVE_OWNER_PREFIX "%s", owner->id);
+    } else if (owner->kind == BOOKMARK_BACKUP) {
+        snprintf(key.text, sizeof key.text, BACKUP_OWNER_PREFIX "%08" PRIx32, owner->number);
+    } else if (owner->kind == BOOKMARK_PROCESSOR) {
+        snprintf(key.text, sizeof key.text, PROCESSOR_OWNER_PREFIX "%08" PRIx32, owner->number);
     } else {
-        snprintf(owner.text, sizeof owner.text, ARCHIVE_OWNER_PREFIX "%s", bookmark->archive_id);
+        assert(owner->kind == BOOKMARK_HALTED_LINK);
+    }
+    return key;
+}
+
+struct bookmark_owner bookmark_link_owner(const struct weir_definition *definition)
+{
+    const char *key = definition->key_attribute;
+    if (!key) {
+        return (struct bookmark_owner){.kind = BOOKMARK_UNOWNED};
+    }
+    struct bookmark_owner owner = {.kind = BOOKMARK_NOT_A_LINK,
+                                   .is_catching_up = strstr(key, LINK_OWNER_OLDER) != NULL};
+    if (strncmp(key, LINK_OWNER_PREFIX, strlen(LINK_OWNER_PREFIX)) == 0) {
+        owner.kind = strcmp(key, LINK_OWNER_HALTED) == 0 ? BOOKMARK_HALTED_LINK : BOOKMARK_LINK;
+        snprintf(owner.id, sizeof owner.id, "%.*s", WEIR_UUID_TEXT_SIZE - 1,
+                 key + strlen(LINK_OWNER_PREFIX));
     }
     return owner;
 }
 
-// A position passes all events of the subscription's patterns, so the archive must have each.
-static bool has_further_pattern(const struct weir_definition *definition,
-                                const struct patterns *archived)
+// Their patterns never change, and their clients may change nodes unnoticed.
+static bool is_archive_or_backup(const struct bookmark *bookmark)
 {
-    for (size_t i = 0; i < definition->patterns_count; i++) {
-        size_t j = 0;
-        while (j < archived->count && strcmp(archived->texts[j], definition->patterns[i]) != 0) {
-            j++;
-        }
-        if (j == archived->count) {
-            return true;
-        }
-    }
-    return definition->patterns_count == 0 || definition->names_count > 0;
+    return bookmark->owner.kind == BOOKMARK_ARCHIVE || bookmark->owner.kind == BOOKMARK_BACKUP;
 }
 
-// Reads the subscription, which is valid until the next request. ERR_NOT_FOUND: it does not exist.
+// The definition points into `key`.
+static struct weir_definition define(const struct bookmark *bookmark, struct key *key)
+{
+    *key = encode_owner(&bookmark->owner);
+    return (struct weir_definition){
+        .size = sizeof(struct weir_definition),
+        .patterns = bookmark->patterns,
+        .patterns_count = bookmark->patterns_count,
+        .key = WEIR_KEY_ATTRIBUTE,
+        .key_attribute = key->text,
+    };
+}
+
+static bool has_owner_of(const struct weir_definition *a, const struct weir_definition *b)
+{
+    return a->key_attribute && strcmp(a->key_attribute, b->key_attribute) == 0;
+}
+
+static bool has_patterns_of(const struct weir_definition *a, const struct weir_definition *b)
+{
+    for (size_t i = 0; i < b->patterns_count; i++) {
+        size_t j = 0;
+        while (j < a->patterns_count && strcmp(a->patterns[j], b->patterns[i]) != 0) {
+            j++;
+        }
+        if (j == a->patterns_count) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// A position passes all events of the subscription's patterns, so an archive must have each.
+static bool is_own(const struct bookmark *bookmark, const struct weir_definition *found)
+{
+    struct key key;
+    const struct weir_definition own = define(bookmark, &key);
+    bool is_covered =
+        found->patterns_count > 0 && found->names_count == 0 && has_patterns_of(&own, found);
+    return has_owner_of(found, &own) && (is_covered || !is_archive_or_backup(bookmark));
+}
+
+// --- Reading and writing -----------------------------------------------------------------------
+
+static int await_change(struct weir *weir, int err, uint64_t ticket, struct reason *reason)
+{
+    const struct weir_result *result;
+    return answer_await_success(weir, err, ticket, ANSWER_TIMEOUT_MS, &result, reason);
+}
+
+int bookmark_read(const char *name, struct weir *weir, const struct weir_subscription_row **row_out,
+                  struct reason *reason)
+{
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    *row_out = NULL;
+    int err = weir_subscriptions_show(weir, name, NULL, &ticket);
+    int outcome = answer_await_success(weir, err, ticket, ANSWER_TIMEOUT_MS, &result, reason);
+    if (outcome != 0) {
+        return outcome == ERR_NOT_FOUND ? 0 : outcome;
+    }
+    return weir_result_subscription(result, row_out) == 0
+               ? 0
+               : reason_set(reason, ERR_CORRUPT, "the node's answer cannot be read");
+}
+
+// As bookmark_read. ERR_LOCKED, without a row: the subscription has another owner.
 static int read_own(const struct bookmark *bookmark, struct weir *weir,
                     const struct weir_subscription_row **row_out, struct reason *reason)
 {
-    const struct weir_result *result = NULL;
-    const struct weir_subscription_row *row;
-    uint64_t ticket = 0;
-    int err = weir_subscriptions_show(weir, bookmark->name, NULL, &ticket);
-    err = await_result(weir, err, ticket, &result, reason);
-    if (err != 0) {
-        return err;
+    *row_out = NULL;
+    int outcome = bookmark->name ? bookmark_read(bookmark->name, weir, row_out, reason) : 0;
+    if (!*row_out || is_own(bookmark, (*row_out)->definition)) {
+        return outcome;
     }
-    if (weir_result_subscription(result, &row) != 0) {
-        return reason_set(reason, ERR_CORRUPT, "the node's answer cannot be read");
-    }
-    const char *key = row->definition->key_attribute;
-    if (key && strcmp(key, owner_of(bookmark).text) == 0 &&
-        !has_further_pattern(row->definition, bookmark->patterns)) {
-        *row_out = row;
-        return 0;
-    }
-    return reason_set(reason, ERR_INVALID,
+    *row_out = NULL;
+    return reason_set(reason, ERR_LOCKED,
                       "it belongs to another archive, or to a consumer. Choose another name, or "
                       "if it is no longer needed, run `weir subscriptions delete %s'",
                       bookmark->name);
 }
 
-int bookmark_check(const struct bookmark *bookmark, struct weir *weir, struct reason *reason)
-{
-    const struct weir_subscription_row *row;
-    int err = bookmark->name ? read_own(bookmark, weir, &row, reason) : 0;
-    return err == ERR_NOT_FOUND ? 0 : err;
-}
-
-int bookmark_covers(const struct bookmark *bookmark, struct weir *weir, struct bytes cursor,
-                    bool *covers_out, struct reason *reason)
-{
-    const struct weir_subscription_row *row = NULL;
-    int err = bookmark->name ? read_own(bookmark, weir, &row, reason) : 0;
-    if (err != 0 && err != ERR_NOT_FOUND && err != ERR_INVALID) {
-        return err;
-    }
-    struct version_vector position = {0};
-    struct version_vector wanted = {0};
-    struct reason ignored;
-    *covers_out = row &&
-                  version_vector_parse(bytes_of_text(row->cursor), &position, &ignored) == 0 &&
-                  resume_cursor_parse(cursor, &wanted, NULL, &ignored) == 0 &&
-                  version_vector_includes(&position, &wanted);
-    version_vector_deinit(&position);
-    version_vector_deinit(&wanted);
-    return 0;
-}
-
-// The client may have changed nodes since it read the events.
 static int check_reached(struct weir *weir, const char *cursor, struct reason *reason)
 {
     struct position_finding finding;
     int outcome = position_check(weir, cursor, &finding, reason);
-    if (outcome != 0) {
-        return outcome < 0 ? outcome : reason_set(reason, ERR_CLOSED, "interrupted");
-    }
-    return finding.verdict == POSITION_REACHED
-               ? 0
+    return outcome != 0 || finding.verdict == POSITION_REACHED
+               ? outcome
                : reason_set(reason, ERR_BUSY, "%s", finding.cause.text);
 }
 
-static int reset_or_create(const struct bookmark *bookmark, struct weir *weir,
-                           const struct weir_definition *wanted, struct reason *reason)
+int bookmark_replace(const struct bookmark *bookmark, struct weir *weir,
+                     const struct weir_subscription_row *row, const char *cursor,
+                     struct reason *reason)
 {
-    const struct weir_result *result = NULL;
-    uint64_t ticket = 0;
-    const struct weir_subscription_row *row;
-    int err = read_own(bookmark, weir, &row, reason);
-    if (err != 0 && err != ERR_NOT_FOUND) {
-        return err;
-    }
-    bool exists = err == 0;
+    assert(bookmark->name && cursor);
+    struct key key;
+    struct weir_definition wanted = define(bookmark, &key);
+    wanted.start = WEIR_START_CURSOR;
+    wanted.start_cursor = cursor;
+    bool exists = row != NULL;
+    bool stays = exists && has_owner_of(row->definition, &wanted) &&
+                 has_patterns_of(&wanted, row->definition) &&
+                 (is_archive_or_backup(bookmark) || has_patterns_of(row->definition, &wanted));
     // The check comes last: the client repeats a question at another node, but not the change.
-    err = check_reached(weir, wanted->start_cursor, reason);
-    if (err != 0) {
-        return err;
+    int outcome = is_archive_or_backup(bookmark) ? check_reached(weir, cursor, reason) : 0;
+    if (outcome != 0) {
+        return outcome;
     }
-    err = exists ? weir_subscriptions_reset(weir, bookmark->name, wanted, NULL, &ticket)
-                 : weir_subscriptions_create(weir, bookmark->name, wanted, NULL, &ticket);
-    return await_result(weir, err, ticket, &result, reason);
+    uint64_t ticket = 0;
+    if (exists) {
+        int err = stays ? weir_subscriptions_reset(weir, bookmark->name, &wanted, NULL, &ticket)
+                        : bookmark_send_delete(bookmark->name, weir, &ticket);
+        outcome = await_change(weir, err, ticket, reason);
+        if (outcome != ERR_NOT_FOUND && (stays || outcome != 0)) {
+            return outcome;
+        }
+    }
+    int err = weir_subscriptions_create(weir, bookmark->name, &wanted, NULL, &ticket);
+    return await_change(weir, err, ticket, reason);
 }
 
-int bookmark_move(struct bookmark *bookmark, struct weir *weir, const char *cursor,
+static int write_own(const struct bookmark *bookmark, struct weir *weir, const char *cursor,
+                     struct reason *reason)
+{
+    const struct weir_subscription_row *row;
+    int outcome = read_own(bookmark, weir, &row, reason);
+    if (outcome != 0 || (row && bookmark->skips_same_cursor && strcmp(row->cursor, cursor) == 0)) {
+        return outcome;
+    }
+    return bookmark_replace(bookmark, weir, row, cursor, reason);
+}
+
+// ERR_DENIED may mean that a rival has created the bookmark between the two requests.
+int bookmark_write(const struct bookmark *bookmark, struct weir *weir, const char *cursor,
+                   struct reason *reason)
+{
+    int outcome = write_own(bookmark, weir, cursor, reason);
+    return outcome == ERR_DENIED ? write_own(bookmark, weir, cursor, reason) : outcome;
+}
+
+int bookmark_send_marker(const char *name, struct weir *weir, const struct patterns *patterns,
+                         uint64_t *ticket_out)
+{
+    const struct bookmark marker = {.owner.kind = BOOKMARK_PROCESSOR,
+                                    .patterns = patterns->texts,
+                                    .patterns_count = patterns->count};
+    struct key key;
+    struct weir_definition definition = define(&marker, &key);
+    definition.start = WEIR_START_END;
+    return weir_subscriptions_create(weir, name, &definition, NULL, ticket_out);
+}
+
+int bookmark_send_delete(const char *name, struct weir *weir, uint64_t *ticket_out)
+{
+    return weir_subscriptions_delete(weir, name, NULL, ticket_out);
+}
+
+// --- Archives and backups ----------------------------------------------------------------------
+
+static int error_of(int outcome, struct reason *reason)
+{
+    if (outcome == WEIR_WOKEN) {
+        return reason_set(reason, ERR_CLOSED, "interrupted");
+    }
+    return outcome == ERR_LOCKED ? ERR_INVALID : outcome;
+}
+
+int bookmark_move(const struct bookmark *bookmark, struct weir *weir, const char *cursor,
                   struct reason *reason)
 {
-    if (!bookmark->name) {
-        return 0;
-    }
+    assert(is_archive_or_backup(bookmark));
     char *bare = strndup(cursor, (size_t)(strchrnul(cursor, RESUME_CURSOR_SEPARATOR) - cursor));
     if (!bare) {
         return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
     }
-    const struct owner owner = owner_of(bookmark);
-    const struct weir_definition definition = {
-        .size = sizeof definition,
-        .patterns = bookmark->patterns->texts,
-        .patterns_count = bookmark->patterns->count,
-        .key = WEIR_KEY_ATTRIBUTE,
-        .key_attribute = owner.text,
-        .start = WEIR_START_CURSOR,
-        .start_cursor = bare,
-    };
-    int err = reset_or_create(bookmark, weir, &definition, reason);
-    if (err == ERR_DENIED) {
-        err = reset_or_create(bookmark, weir, &definition, reason); // a rival may have created it
-    }
+    int outcome = bookmark->name ? bookmark_write(bookmark, weir, bare, reason) : 0;
     free(bare);
-    bookmark->has_failed = err != 0;
-    return err;
+    return error_of(outcome, reason);
 }
 
-int bookmark_take_back(struct bookmark *bookmark, struct weir *weir, struct reason *reason)
+int bookmark_take_back(const struct bookmark *bookmark, struct weir *weir, struct reason *reason)
 {
-    const struct weir_subscription_row *row = NULL;
-    int err = bookmark->name ? read_own(bookmark, weir, &row, reason) : 0;
+    const struct weir_subscription_row *row;
+    int err = error_of(read_own(bookmark, weir, &row, reason), reason);
     if (!row) {
-        return err == ERR_NOT_FOUND || err == ERR_INVALID ? 0 : err;
+        return err == ERR_INVALID ? 0 : err;
     }
     struct position_finding finding;
     int outcome = position_check_briefly(weir, row->cursor, &finding, reason);
@@ -188,4 +257,28 @@ int bookmark_take_back(struct bookmark *bookmark, struct weir *weir, struct reas
         return 0;
     }
     return bookmark_move(bookmark, weir, "@", reason);
+}
+
+int bookmark_check(const struct bookmark *bookmark, struct weir *weir, struct reason *reason)
+{
+    const struct weir_subscription_row *row;
+    return error_of(read_own(bookmark, weir, &row, reason), reason);
+}
+
+int bookmark_covers(const struct bookmark *bookmark, struct weir *weir, struct bytes cursor,
+                    bool *covers_out, struct reason *reason)
+{
+    const struct weir_subscription_row *row;
+    int err = error_of(read_own(bookmark, weir, &row, reason), reason);
+    if (err != 0 && err != ERR_INVALID) {
+        return err;
+    }
+    struct version_vector position = {0};
+    struct version_vector wanted = {0};
+    *covers_out = row && version_vector_parse(bytes_of_text(row->cursor), &position, NULL) == 0 &&
+                  resume_cursor_parse(cursor, &wanted, NULL, NULL) == 0 &&
+                  version_vector_includes(&position, &wanted);
+    version_vector_deinit(&position);
+    version_vector_deinit(&wanted);
+    return 0;
 }

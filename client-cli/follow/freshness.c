@@ -227,23 +227,9 @@ static int examine_node(const struct cli *cli, struct weir *weir, struct freshne
 // Makes freshness->cli name `count` addresses, from the one at `first` on and then around.
 static void use_addresses(struct freshness *freshness, size_t first, size_t count)
 {
-    const struct connection_addresses *addresses = &freshness->addresses;
     struct connection_options *connection = &freshness->cli.connection;
-    for (size_t i = 0; i < count; i++) {
-        connection->hosts[i] = addresses->list[(first + i) % addresses->count];
-    }
+    connection_addresses_rotate(&freshness->addresses, first, connection->hosts);
     connection->hosts_count = connection->addresses_count = count;
-}
-
-// The index of the address that answered; 0 if the client went on to the node's Unix socket.
-static size_t index_of(const struct connection_addresses *addresses, struct weir *weir)
-{
-    for (size_t i = 0; i < addresses->count; i++) {
-        if (strcmp(addresses->list[i], weir_address(weir)) == 0) {
-            return i;
-        }
-    }
-    return 0;
 }
 
 // A node that has founded a cluster of its own has no problems, but not the events either.
@@ -289,7 +275,7 @@ int freshness_check(struct freshness *freshness, const struct cli *cli, bool as_
     if (status != 0 || count == 1) {
         return status;
     }
-    size_t chosen = index_of(&freshness->addresses, *weir);
+    size_t chosen = connection_addresses_find(&freshness->addresses, *weir);
     for (size_t i = chosen + 1; i < count && freshness->report.problems > 0 && !*cli->signal; i++) {
         chosen = try_address(freshness, i, as_administrator, weir) ? i : chosen;
     }

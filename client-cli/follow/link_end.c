@@ -9,11 +9,12 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "client-cli/common/answer.h"
 #include "client-cli/common/clock.h"
 #include "proto/base/message.h"
 #include "proto/model/token.h"
 
-enum { CONNECT_TIMEOUT_MS = 10000, REQUEST_TIMEOUT_MS = 30000 };
+enum { CONNECT_TIMEOUT_MS = 10000 };
 
 static bool begins_with_option(const char *text)
 {
@@ -59,6 +60,11 @@ int link_end_fail(struct link_end *end, int err, const char *text)
         message_format(end->failure, sizeof end->failure, "local cluster: %s", text);
     }
     return err;
+}
+
+int link_end_take(struct link_end *end, int outcome, const struct reason *reason)
+{
+    return outcome < 0 ? link_end_fail(end, outcome, reason->text) : outcome;
 }
 
 static int read_secrets(struct link_end *end, struct weir_options *options,
@@ -129,7 +135,7 @@ static int take_cluster(struct link_end *end)
 
 int link_end_choose_best(struct link_end *end)
 {
-    int outcome = weir_wait_best_node(end->weir, REQUEST_TIMEOUT_MS);
+    int outcome = weir_wait_best_node(end->weir, ANSWER_TIMEOUT_MS);
     if (outcome == WEIR_LATE) {
         return link_end_fail(end, ERR_TIMEOUT, "the node has not answered in time");
     }
@@ -138,9 +144,7 @@ int link_end_choose_best(struct link_end *end)
     }
     struct connection_addresses addresses;
     connection_options_addresses(end->options, &addresses);
-    for (size_t i = 0; i < addresses.count; i++) {
-        end->first = strcmp(addresses.list[i], weir_address(end->weir)) == 0 ? i : end->first;
-    }
+    end->first = connection_addresses_find(&addresses, end->weir);
     return 0;
 }
 
@@ -180,10 +184,7 @@ int link_end_open(struct link_end *end)
     struct connection_addresses addresses;
     const char *rotated[CONNECTION_ADDRESSES_MAX];
     connection_options_addresses(end->options, &addresses);
-    end->first = (end->first + 1) % addresses.count;
-    for (size_t i = 0; i < addresses.count; i++) {
-        rotated[i] = addresses.list[(end->first + i) % addresses.count];
-    }
+    connection_addresses_rotate(&addresses, end->first, rotated);
     return open_any(end, rotated, addresses.count);
 }
 
@@ -239,19 +240,9 @@ int link_end_check_addresses(struct link_end *end)
 int link_end_result(struct link_end *end, int err, uint64_t ticket,
                     const struct weir_result **result_out)
 {
-    int outcome =
-        err != 0 ? err : weir_wait_result(end->weir, ticket, REQUEST_TIMEOUT_MS, result_out);
-    if (outcome == WEIR_WOKEN) {
-        return outcome;
-    }
-    if (outcome > 0) {
-        return link_end_fail(end, ERR_TIMEOUT, "the node has not answered in time");
-    }
-    if (outcome < 0) {
-        return link_end_fail(end, outcome, weir_reason_text(end->weir));
-    }
-    const struct weir_result *result = *result_out;
-    return result->err != 0 ? link_end_fail(end, result->err, result->text) : 0;
+    struct reason why = {0};
+    int outcome = answer_await_success(end->weir, err, ticket, ANSWER_TIMEOUT_MS, result_out, &why);
+    return link_end_take(end, outcome, &why);
 }
 
 static int read_newest_after(struct link_end *end, const char *name, const char *cursor,
@@ -315,61 +306,6 @@ int link_end_get(struct link_end *end, struct weir_id id, const struct weir_even
     return err < 0 ? link_end_fail(end, err, weir_err_text(err)) : 0;
 }
 
-int link_end_show(struct link_end *end, const char *name,
-                  const struct weir_subscription_row **row_out)
-{
-    const struct weir_result *result;
-    uint64_t ticket = 0;
-    int err = weir_subscriptions_show(end->weir, name, NULL, &ticket);
-    int outcome = link_end_result(end, err, ticket, &result);
-    *row_out = NULL;
-    if (outcome != 0) {
-        return outcome == WEIR_ERR_NOT_FOUND ? 0 : outcome;
-    }
-    err = weir_result_subscription(result, row_out);
-    return err < 0 ? link_end_fail(end, err, weir_err_text(err)) : 0;
-}
-
-static bool has_patterns_of(const struct weir_definition *a, const struct weir_definition *b)
-{
-    for (size_t i = 0; i < b->patterns_count; i++) {
-        size_t j = 0;
-        while (j < a->patterns_count && strcmp(a->patterns[j], b->patterns[i]) != 0) {
-            j++;
-        }
-        if (j == a->patterns_count) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static bool is_same_bookmark(const struct weir_definition *a, const struct weir_definition *b)
-{
-    return has_patterns_of(a, b) && has_patterns_of(b, a) && a->key == WEIR_KEY_ATTRIBUTE &&
-           strcmp(a->key_attribute, b->key_attribute) == 0;
-}
-
-int link_end_move_bookmark(struct link_end *end, const char *name,
-                           const struct weir_subscription_row *row,
-                           const struct weir_definition *definition)
-{
-    assert(definition->key == WEIR_KEY_ATTRIBUTE);
-    const struct weir_result *result;
-    uint64_t ticket = 0;
-    if (row) {
-        bool stays = is_same_bookmark(row->definition, definition);
-        int err = stays ? weir_subscriptions_reset(end->weir, name, definition, NULL, &ticket)
-                        : weir_subscriptions_delete(end->weir, name, NULL, &ticket);
-        int outcome = link_end_result(end, err, ticket, &result);
-        if (outcome != WEIR_ERR_NOT_FOUND && (stays || outcome != 0)) {
-            return outcome;
-        }
-    }
-    int err = weir_subscriptions_create(end->weir, name, definition, NULL, &ticket);
-    return link_end_result(end, err, ticket, &result);
-}
-
 int link_end_next_notice(struct link_end *end, struct instant until,
                          const struct weir_notice **notice_out)
 {
@@ -400,7 +336,7 @@ int link_end_subscribe(struct link_end *end, struct weir_subscribe_options optio
     if (outcome != 0) {
         return link_end_fail(end, outcome, weir_reason_text(end->weir));
     }
-    struct instant until = instant_add(clock_now(), duration_ms(REQUEST_TIMEOUT_MS));
+    struct instant until = instant_add(clock_now(), duration_ms(ANSWER_TIMEOUT_MS));
     const struct weir_notice *notice = NULL;
     while (outcome == 0 && (!notice || notice->kind != WEIR_NOTICE_SUBSCRIBED)) {
         outcome = link_end_next_notice(end, until, &notice);
@@ -423,14 +359,13 @@ int link_end_check_position(struct link_end *end, const char *cursor,
                             struct position_finding *finding_out)
 {
     struct reason reason = {0};
-    int outcome = position_check(end->weir, cursor, finding_out, &reason);
-    return outcome < 0 ? link_end_fail(end, outcome, reason.text) : outcome;
+    return link_end_take(end, position_check(end->weir, cursor, finding_out, &reason), &reason);
 }
 
 int link_end_check_start(struct link_end *end, const char *cursor,
                          struct position_finding *finding_out)
 {
     struct reason reason = {0};
-    int outcome = position_check_briefly(end->weir, cursor, finding_out, &reason);
-    return outcome < 0 ? link_end_fail(end, outcome, reason.text) : outcome;
+    return link_end_take(end, position_check_briefly(end->weir, cursor, finding_out, &reason),
+                         &reason);
 }

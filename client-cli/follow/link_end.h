@@ -1,5 +1,5 @@
-// The connection of a link to one of its clusters. It is never resumed: after a failure the link
-// opens a new one, to the next node.
+// The connection of a link or a connector to one cluster. It is never resumed: each attempt opens a
+// new one.
 #pragma once
 
 #include "client-cli/common/connection_options.h"
@@ -43,6 +43,9 @@ int link_end_check_addresses(struct link_end *end) MUST_CHECK;
 // Sets `failure`, and returns `err`.
 int link_end_fail(struct link_end *end, int err, const char *text);
 
+// Takes the outcome and the reason of a function that has used `weir`, and returns that outcome.
+int link_end_take(struct link_end *end, int outcome, const struct reason *reason) MUST_CHECK;
+
 // Waits for the result of a request whose call has returned `err`. A refusal is an error too.
 int link_end_result(struct link_end *end, int err, uint64_t ticket,
                     const struct weir_result **result_out) MUST_CHECK;
@@ -55,16 +58,6 @@ int link_end_read_newest(struct link_end *end, const char *name, uint64_t *versi
 // Reads an event, which is valid until the next request. NULL: the node does not have it.
 int link_end_get(struct link_end *end, struct weir_id id,
                  const struct weir_event **event_out) MUST_CHECK;
-
-// Reads a durable subscription, which is valid until the next request. NULL: it does not exist.
-int link_end_show(struct link_end *end, const char *name,
-                  const struct weir_subscription_row **row_out) MUST_CHECK;
-
-// Resets a durable subscription to the start of the definition, or creates it. `row` is the result
-// of link_end_show. A subscription with other patterns or another key is replaced.
-int link_end_move_bookmark(struct link_end *end, const char *name,
-                           const struct weir_subscription_row *row,
-                           const struct weir_definition *definition) MUST_CHECK;
 
 // Begins the end's subscription, and waits until the node serves it. It sets `options.size`.
 int link_end_subscribe(struct link_end *end, struct weir_subscribe_options options) MUST_CHECK;

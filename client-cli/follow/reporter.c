@@ -108,9 +108,7 @@ static struct weir *connect_node(const struct reporter *reporter, const struct r
     if (!report->socket_path[0]) {
         connection_options_addresses(connection, &addresses);
         options.addresses_count = addresses.count;
-        for (size_t i = 0; i < addresses.count; i++) {
-            list[i] = addresses.list[(reporter->first_address + i) % addresses.count];
-        }
+        connection_addresses_rotate(&addresses, reporter->first_address, list);
     }
     char token[CONNECTION_TOKEN_SIZE];
     struct reason ignored;

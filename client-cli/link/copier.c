@@ -383,7 +383,7 @@ static void note_working(struct copier *copier)
         copier_say(copier, COPIER_REMARK, "the link works again");
     }
     copier->has_failed = false;
-    copier->said_count = 0;
+    copier->said.count = 0;
     copier->setbacks = 0;
 }
 

@@ -6,7 +6,9 @@
 
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/position_check.h"
+#include "client-cli/common/said.h"
 #include "client-cli/common/skip_series.h"
+#include "client-cli/follow/bookmark.h"
 #include "client-cli/link/link_batch.h"
 #include "client-cli/link/link_pace.h"
 #include "client-cli/link/link_position.h"
@@ -61,7 +63,6 @@ struct copier_config {
 };
 
 enum {
-    COPIER_SAID_MAX = 64,
     COPIER_OWNER_SIZE = 64,
     COPIER_ROUTES_MAX = 4096,
 };
@@ -93,7 +94,7 @@ struct copier_stall {
 struct copier_bookmark {
     const char *cursor;
     const char *patterns; // as in a position
-    const char *key;      // the attribute that is its group key, or NULL
+    struct bookmark_owner owner;
 };
 
 // The events that a first run or a reset would skip, or store twice.
@@ -124,14 +125,13 @@ struct copier {
     struct link_cluster target;
     struct link_pace pace;
     struct copier_stall stall;
-    struct instant subscribed_at;   // INSTANT_NEVER: there is no subscription
-    bool has_failed;                // since the link last worked
-    char failure[LINK_STUCK_SIZE];  // the last of those failures
-    uint64_t said[COPIER_SAID_MAX]; // hashes of the newest messages since then, as a ring
-    size_t said_count;
-    uint32_t setbacks;  // failed reads and batches since the link last worked
-    uint64_t remarked;  // hash of the last text that may recur while it works
-    bool has_told_loss; // of the present target
+    struct instant subscribed_at;  // INSTANT_NEVER: there is no subscription
+    bool has_failed;               // since the link last worked
+    char failure[LINK_STUCK_SIZE]; // the last of those failures
+    struct said said;              // since then
+    uint32_t setbacks;             // failed reads and batches since the link last worked
+    uint64_t remarked;             // hash of the last text that may recur while it works
+    bool has_told_loss;            // of the present target
     struct copier_review review;
     char lag[LINK_STUCK_SIZE]; // empty unless the source's node has not reached the position
     struct instant lags_since; // INSTANT_NEVER: a node with a majority has reached it since
@@ -256,8 +256,8 @@ int copier_on_rights_checked(struct copier *copier, const char *pattern,
 bool copier_accepts_bookmark(struct copier *copier, const struct copier_bookmark *bookmark,
                              struct instant now);
 
-// The group key that the bookmark gets in this step.
-void copier_bookmark_key(const struct copier *copier, char out[COPIER_OWNER_SIZE]);
+// The owner that the bookmark gets in this step.
+struct bookmark_owner copier_bookmark_owner(const struct copier *copier);
 
 // `failure` is NULL if the bookmark was changed, or belongs to another target.
 void copier_on_bookmark_halted(struct copier *copier, const char *failure);

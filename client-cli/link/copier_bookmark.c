@@ -1,9 +1,8 @@
 // A bookmark serves one target. If two targets moved it, a policy would remove events that only one
-// of them has. A subscription has no field for an owner, so the target's uuid is kept in its group
-// key, which has no effect without consumers. Bookmarks of version 1.0.0 have no key.
+// of them has. So its owner is the target's uuid. Bookmarks of version 1.0.0 have no owner.
 //
 // A position that is ahead of the source halts the link. The source will pass that position in
-// time, and the link could then no longer tell. So the key also records the halt, until a reset.
+// time, and the link could then no longer tell. So the owner records the halt, until a reset.
 // It records --older copy too, because the bookmark alone then does not tell how far the link is.
 
 #include <assert.h>
@@ -12,10 +11,6 @@
 #include "client-cli/common/command.h"
 #include "client-cli/link/copier_state.h"
 #include "proto/base/message.h"
-
-#define KEY_PREFIX "link-"
-#define KEY_HALTED KEY_PREFIX "halted"
-#define KEY_OLDER "-older" // a suffix
 
 #define ADVICE_AHEAD                                                                               \
     "Two clusters from one disk image may share this link's name: start each with an empty data "  \
@@ -26,31 +21,15 @@ enum { LAG_GRACE_MS = 10000 };
 
 enum owner { OWNER_NOBODY, OWNER_TARGET, OWNER_FORMER_TARGET, OWNER_OTHER, OWNER_HALTED };
 
-bool copier_bookmark_is_catching_up(const struct copier_bookmark *bookmark)
-{
-    return bookmark->key && strstr(bookmark->key, KEY_OLDER);
-}
-
-// The key must begin with KEY_PREFIX.
-static void read_cluster(const char *key, char out[WEIR_UUID_TEXT_SIZE])
-{
-    snprintf(out, WEIR_UUID_TEXT_SIZE, "%.*s", WEIR_UUID_TEXT_SIZE - 1, key + strlen(KEY_PREFIX));
-}
-
 static enum owner find_owner(const struct copier *copier, const struct copier_bookmark *bookmark)
 {
-    const char *key = bookmark ? bookmark->key : NULL;
-    if (!key) {
+    if (!bookmark || bookmark->owner.kind == BOOKMARK_UNOWNED) {
         return OWNER_NOBODY;
     }
-    if (strcmp(key, KEY_HALTED) == 0) {
-        return OWNER_HALTED;
+    if (bookmark->owner.kind != BOOKMARK_LINK) {
+        return bookmark->owner.kind == BOOKMARK_HALTED_LINK ? OWNER_HALTED : OWNER_OTHER;
     }
-    if (strncmp(key, KEY_PREFIX, strlen(KEY_PREFIX)) != 0) {
-        return OWNER_OTHER;
-    }
-    char id[WEIR_UUID_TEXT_SIZE];
-    read_cluster(key, id);
+    const char *id = bookmark->owner.id;
     return strcmp(id, copier->target.id) == 0              ? OWNER_TARGET
            : copier_cluster_is_or_was(&copier->target, id) ? OWNER_FORMER_TARGET
                                                            : OWNER_OTHER;
@@ -58,30 +37,29 @@ static enum owner find_owner(const struct copier *copier, const struct copier_bo
 
 static void describe_owner(const struct copier_bookmark *bookmark, char out[COPIER_OWNER_SIZE])
 {
-    const char *key = bookmark->key;
-    if (key && strncmp(key, KEY_PREFIX, strlen(KEY_PREFIX)) == 0) {
-        char id[WEIR_UUID_TEXT_SIZE];
-        read_cluster(key, id);
-        message_format(out, COPIER_OWNER_SIZE, "the cluster %s", id);
+    const struct bookmark_owner *owner = &bookmark->owner;
+    if (owner->kind == BOOKMARK_LINK) {
+        message_format(out, COPIER_OWNER_SIZE, "the cluster %s", owner->id);
     } else {
-        snprintf(out, COPIER_OWNER_SIZE, key ? "an archive or a consumer" : "another cluster");
+        snprintf(out, COPIER_OWNER_SIZE,
+                 owner->kind == BOOKMARK_UNOWNED ? "another cluster" : "an archive or a consumer");
     }
 }
 
 // A remote target may have many sites, which must not all need a reset if it is restored twice from
-// one backup. So its key names an early ancestor. Local targets from one backup may be two shops.
-void copier_bookmark_key(const struct copier *copier, char out[COPIER_OWNER_SIZE])
+// one backup. So the owner is an early ancestor. Local targets from one backup may be two shops.
+struct bookmark_owner copier_bookmark_owner(const struct copier *copier)
 {
     if (copier->step == COPIER_HALT_BOOKMARK) {
-        snprintf(out, COPIER_OWNER_SIZE, KEY_HALTED);
-        return;
+        return (struct bookmark_owner){.kind = BOOKMARK_HALTED_LINK};
     }
     const struct link_cluster *target = &copier->target;
     size_t restores = copier->config.is_target_remote ? target->former_count : 0;
     restores = restores < LINK_FORMER_MAX / 2 ? restores : LINK_FORMER_MAX / 2;
-    snprintf(out, COPIER_OWNER_SIZE, KEY_PREFIX "%s%s",
-             restores > 0 ? target->former[restores - 1] : target->id,
-             copier->stored.is_catching_up ? KEY_OLDER : "");
+    struct bookmark_owner owner = {.kind = BOOKMARK_LINK,
+                                   .is_catching_up = copier->stored.is_catching_up};
+    memcpy(owner.id, restores > 0 ? target->former[restores - 1] : target->id, sizeof owner.id);
+    return owner;
 }
 
 // The link retries if the fault may lie with the node: with a remote address, with a node that does

@@ -341,7 +341,7 @@ static void refuse_target(struct copier *copier, struct instant now)
 
 static int go_on_from_bookmark(struct copier *copier, const struct copier_bookmark *bookmark)
 {
-    if (copier_bookmark_is_catching_up(bookmark)) {
+    if (bookmark->owner.is_catching_up) {
         copier_stop(copier, STATUS_FAILURE,
                     "the position at the target is gone, and the link was copying older events. So "
                     "the target has events after the bookmark, which would be stored twice. To "

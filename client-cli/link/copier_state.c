@@ -5,7 +5,6 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
-#include "proto/base/hash.h"
 #include "proto/base/message.h"
 
 int copier_set_text(char **text, const char *value)
@@ -58,14 +57,9 @@ void copier_say_once(struct copier *copier, enum copier_tone tone, const char *f
     va_start(arguments, format);
     message_format_list(text, sizeof text, format, arguments);
     va_end(arguments);
-    uint64_t hash = hash64(bytes_of_text(text));
-    for (size_t i = 0; i < copier->said_count && i < COPIER_SAID_MAX; i++) {
-        if (copier->said[i] == hash) {
-            return;
-        }
+    if (said_is_news(&copier->said, text)) {
+        copier->config.say(copier->config.context, tone, text);
     }
-    copier->said[copier->said_count++ % COPIER_SAID_MAX] = hash;
-    copier->config.say(copier->config.context, tone, text);
 }
 
 void copier_stop(struct copier *copier, int status, const char *format, ...)

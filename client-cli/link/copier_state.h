@@ -47,9 +47,6 @@ void copier_echo_describe_twins(const struct link_lineage *copy, struct weir_id 
 // The next event of each route is then looked up at the target again.
 void copier_echo_forget_routes(struct copier *copier);
 
-// Whether the link was copying older events when it last moved the bookmark.
-bool copier_bookmark_is_catching_up(const struct copier_bookmark *bookmark);
-
 // Forgets all stalls, because the source is a new one.
 void copier_stall_clear(struct copier *copier);
 void copier_stall_note_subscribed(struct copier *copier);

@@ -3,7 +3,6 @@
 
 #include "client-cli/link/direction.h"
 
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -11,6 +10,7 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/views.h"
+#include "client-cli/follow/attempts.h"
 #include "client-cli/follow/first_end.h"
 #include "client-cli/link/direction_report.h"
 #include "client-cli/link/direction_voice.h"
@@ -48,24 +48,8 @@ static int report_failure(struct direction *direction, const struct link_end *en
     return 0;
 }
 
-static int sleep_until(const struct direction *direction, struct instant until)
-{
-    struct pollfd wake = {.fd = direction->config->wake_fd, .events = POLLIN};
-    do {
-        if (poll(&wake, 1, (int)clock_timeout_ms(until)) > 0) {
-            return WEIR_WOKEN;
-        }
-    } while (!instant_reached(until, clock_now()));
-    return 0;
-}
-
 static int connect_ends(struct direction *direction)
 {
-    link_end_close(&direction->source);
-    link_end_close(&direction->target);
-    if (sleep_until(direction, direction->copier.until) != 0) {
-        return WEIR_WOKEN;
-    }
     const struct copier_config *config = &direction->copier.config;
     int outcome = link_end_open(&direction->source);
     if (outcome == 0) {
@@ -76,6 +60,7 @@ static int connect_ends(struct direction *direction)
         first_end_miss(&direction->first_end);
         return report_failure(direction, &direction->source, outcome);
     }
+    direction->target.first++; // not after a failure of the source, which could skip an address
     outcome = link_end_open(&direction->target);
     if (outcome != 0) {
         return report_failure(direction, &direction->target, outcome);
@@ -106,7 +91,7 @@ static int check_rival(struct direction *direction)
 static int read_position(struct direction *direction)
 {
     struct copier *copier = &direction->copier;
-    if (sleep_until(direction, copier->until) != 0) {
+    if (!clock_sleep_until(copier->until, direction->config->wake_fd)) {
         return WEIR_WOKEN;
     }
     uint64_t version = 0;
@@ -131,9 +116,11 @@ static int read_position(struct direction *direction)
 static int read_bookmark(struct direction *direction)
 {
     const struct weir_subscription_row *row;
-    int outcome = link_end_show(&direction->source, direction->bookmark, &row);
+    struct link_end *source = &direction->source;
+    struct reason reason = {0};
+    int outcome = bookmark_read(direction->bookmark, source->weir, &row, &reason);
     if (outcome != 0 && outcome != WEIR_ERR_DENIED) {
-        return report_failure(direction, &direction->source, outcome);
+        return report_failure(direction, source, link_end_take(source, outcome, &reason));
     }
     if (!row) {
         return copier_on_bookmark(&direction->copier, NULL, clock_now());
@@ -143,7 +130,8 @@ static int read_bookmark(struct direction *direction)
         definition->patterns_count > 0
             ? link_position_join_patterns(definition->patterns, definition->patterns_count)
             : strdup("");
-    const struct copier_bookmark bookmark = {row->cursor, patterns, definition->key_attribute};
+    const struct copier_bookmark bookmark = {row->cursor, patterns,
+                                             bookmark_link_owner(definition)};
     int err =
         patterns ? copier_on_bookmark(&direction->copier, &bookmark, clock_now()) : ERR_MEMORY;
     free(patterns);
@@ -154,25 +142,25 @@ static int read_bookmark(struct direction *direction)
 static int write_bookmark(struct direction *direction, const char *cursor)
 {
     struct copier *copier = &direction->copier;
-    const struct weir_subscription_row *row;
-    int outcome = link_end_show(&direction->source, direction->bookmark, &row);
-    const struct copier_bookmark found = {.cursor = row ? row->cursor : NULL,
-                                          .key = row ? row->definition->key_attribute : NULL};
-    if (outcome != 0 || !copier_accepts_bookmark(copier, row ? &found : NULL, clock_now())) {
-        return outcome;
-    }
-    char key[COPIER_OWNER_SIZE];
-    copier_bookmark_key(copier, key);
-    const struct weir_definition definition = {
-        .size = sizeof definition,
+    const struct bookmark bookmark = {
+        .name = direction->bookmark,
+        .owner = copier_bookmark_owner(copier),
         .patterns = copier->config.patterns,
         .patterns_count = copier->config.patterns_count,
-        .key = WEIR_KEY_ATTRIBUTE,
-        .key_attribute = key,
-        .start = WEIR_START_CURSOR,
-        .start_cursor = cursor,
     };
-    return link_end_move_bookmark(&direction->source, direction->bookmark, row, &definition);
+    struct reason reason = {0};
+    struct weir *weir = direction->source.weir;
+    const struct weir_subscription_row *row;
+    int outcome = bookmark_read(bookmark.name, weir, &row, &reason);
+    struct copier_bookmark found = {0};
+    if (row) {
+        found =
+            (struct copier_bookmark){row->cursor, .owner = bookmark_link_owner(row->definition)};
+    }
+    if (outcome == 0 && copier_accepts_bookmark(copier, row ? &found : NULL, clock_now())) {
+        outcome = bookmark_replace(&bookmark, weir, row, cursor, &reason);
+    }
+    return link_end_take(&direction->source, outcome, &reason);
 }
 
 // Checks the position up to which events count as copied.
@@ -424,6 +412,28 @@ static int do_step(struct direction *direction)
     return 0;
 }
 
+// An attempt lasts until the copier wants new connections. The copier also chooses the pause, and
+// each of its steps is reported. Returns 0, WEIR_WOKEN or ERR_MEMORY.
+static int run_attempts(struct direction *direction)
+{
+    struct copier *copier = &direction->copier;
+    struct attempts attempts = {.wake_fd = direction->config->wake_fd,
+                                .node = &direction->source.first};
+    int outcome = 0;
+    while (outcome == 0 && copier->step != COPIER_STOP && attempts_next(&attempts)) {
+        do {
+            enum copier_step step = copier->step;
+            outcome = do_step(direction);
+            direction_report_step(&direction->report, copier, step);
+        } while (outcome == 0 && copier->step != COPIER_CONNECT && copier->step != COPIER_STOP);
+        link_end_close(&direction->source);
+        link_end_close(&direction->target);
+        attempts_fail(&attempts, NULL);
+        attempts.next_at = copier->until;
+    }
+    return outcome;
+}
+
 // libweir pings a silent source after half of this time. Over the line, that must be rare. The
 // delay lets the answer to a probe arrive first, which makes the ping needless.
 static uint32_t source_silence_ms(const struct direction_config *config)
@@ -464,11 +474,7 @@ int direction_run(const struct direction_config *config)
         first_end_init(&direction.first_end);
     }
     direction_report_open(&direction.report, config, direction.bookmark);
-    while (outcome == 0 && direction.copier.step != COPIER_STOP) {
-        enum copier_step step = direction.copier.step;
-        outcome = do_step(&direction);
-        direction_report_step(&direction.report, &direction.copier, step);
-    }
+    outcome = outcome != 0 ? outcome : run_attempts(&direction);
     if (outcome < 0) {
         direction_voice_say(copier.context, COPIER_WARNING,
                             outcome == ERR_MEMORY ? "out of memory. Give the link more memory and "
@@ -477,8 +483,6 @@ int direction_run(const struct direction_config *config)
     }
     int status = outcome < 0 ? STATUS_NO_RESOURCES : direction.copier.status;
     direction_report_close(&direction.report, status);
-    link_end_close(&direction.source);
-    link_end_close(&direction.target);
     first_end_deinit(&direction.first_end);
     copier_deinit(&direction.copier);
     return status;

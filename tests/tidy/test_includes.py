@@ -138,6 +138,7 @@ TABLE = {
     + ["proto/model/numbered.h"]  # the cursor of a barrier
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # positions are checked
     "client-cli/follow": COMMAND
+    + ["proto/model/retry_backoff.h"]  # the pauses between attempts
     + ["proto/model/token.h"]  # a token file is checked before the first attempt
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # bookmarks are cursors
     "client-cli/archive": FOLLOWER
