@@ -483,8 +483,7 @@ static int run(struct cli *cli, int argc, char **argv)
     size_t length = 0;
     FILE *out = open_memstream(&script, &length);
     if (!out) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     if (options.action == ACTION_BASH) {
         write_bash(out, cli);

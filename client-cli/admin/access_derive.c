@@ -79,8 +79,7 @@ int access_derive(const struct cli *cli, const struct weir_access_action *action
     }
     int err = read_maker(cli, maker, &reason);
     if (err != 0) {
-        cli_say("%s", reason.text);
-        return cli_status(err);
+        return cli_fail(err, reason.text);
     }
     struct rights_draft draft = {.is_literal = action->is_literal};
     err = fill_rights(&draft, action, &reason);

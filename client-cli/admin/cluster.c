@@ -50,11 +50,8 @@ static int pause_until(const struct cli *cli, struct weir *weir, struct instant 
     for (;;) {
         const struct weir_notice *notice;
         int outcome = weir_wait_next(weir, clock_timeout_ms(until), &notice);
-        if (outcome == WEIR_WOKEN) {
-            return cli_status_of_signal(cli);
-        }
-        if (outcome < 0) {
-            return cli_failed(weir, outcome);
+        if (outcome < 0 || outcome == WEIR_WOKEN) {
+            return cli_waited(cli, weir, outcome);
         }
         if (outcome == WEIR_LATE) {
             return 0;

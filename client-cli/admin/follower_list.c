@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "client-cli/admin/screen.h"
+#include "client-cli/common/answer.h"
 #include "client-cli/common/cell.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
@@ -60,17 +61,13 @@ static int add_row(struct follower_list *list, const struct weir_follower *row)
 static int wait_for(struct weir *weir, uint64_t ticket, const struct weir_result **result_out,
                     struct reason *reason)
 {
-    int outcome = weir_wait_result(weir, ticket, -1, result_out);
-    if (outcome != 0) {
-        return outcome > 0 ? outcome : reason_set(reason, outcome, "%s", weir_reason_text(weir));
-    }
-    const struct weir_result *result = *result_out;
-    if (result->err == WEIR_ERR_UNSUPPORTED) {
-        return reason_set(reason, result->err,
+    int outcome = answer_await_success(weir, 0, ticket, -1, result_out, reason);
+    if (outcome == WEIR_ERR_UNSUPPORTED) {
+        return reason_set(reason, outcome,
                           "this node is too old to list followers: upgrade it, or use "
                           "`weir subscriptions list'");
     }
-    return result->err == 0 ? 0 : reason_set(reason, result->err, "%s", result->text);
+    return outcome;
 }
 
 static int take_row(struct follower_list *list, struct weir *weir, uint64_t ticket,

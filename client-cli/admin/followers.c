@@ -95,7 +95,7 @@ static int open_best_node(const struct cli *cli, struct weir **weir_out)
     }
     int outcome = weir_wait_best_node(weir, -1);
     if (outcome != 0) {
-        status = outcome == WEIR_WOKEN ? cli_status_of_signal(cli) : cli_failed(weir, outcome);
+        status = cli_waited(cli, weir, outcome);
         weir_free(weir);
         return status;
     }
@@ -120,11 +120,8 @@ static int run_followers(struct cli *cli, int argc, char **argv)
     struct reason reason;
     int outcome = follower_list_load(&list, weir, &reason);
     weir_free(weir);
-    if (outcome == WEIR_WOKEN) {
-        status = cli_status_of_signal(cli);
-    } else if (outcome != 0) {
-        cli_say("%s", reason.text);
-        status = cli_status(outcome);
+    if (outcome != 0) {
+        status = cli_end_wait(cli, outcome, reason.text);
     } else {
         status = print_list(cli, &list, options.format);
     }

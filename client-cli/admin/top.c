@@ -146,12 +146,8 @@ static int sample_and_show(struct top *top, bool is_live)
         outcome =
             pause_sampling(top) ? top_sampler_take(top->sampler, &top->page, &reason) : WEIR_WOKEN;
     }
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(&top->cli);
-    }
     if (outcome != 0) {
-        cli_say("%s", reason.text);
-        return cli_status(outcome);
+        return cli_end_wait(&top->cli, outcome, reason.text);
     }
     top->page_time = clock_now();
     return is_live ? show_live(top) : output_end(&top->page, 0);

@@ -53,8 +53,7 @@ int top_sampler_open(const struct cli *cli, struct top_sampler **sampler_out)
 {
     struct top_sampler *sampler = calloc(1, sizeof *sampler);
     if (!sampler) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     sampler->cli = cli;
     int status = administrator_open_at(cli, NULL, false, &sampler->weir);

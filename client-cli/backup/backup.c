@@ -170,8 +170,7 @@ static const struct syntax backup_syntax = {
 
 static int say_reason(const struct reason *reason, int err)
 {
-    cli_say("%s", reason->text);
-    return cli_status(err);
+    return cli_fail(err, reason->text);
 }
 
 static int fail_fetch(struct backup_fetch *fetch, const struct reason *reason)

@@ -117,8 +117,7 @@ static int cut_first_range(struct backup_fetch *fetch, uint16_t actor, struct by
     buffer_clear(&fetch->cut);
     if (empty_range_append_rest(&fetch->cut, &header, range, held->last, &held->hash) ||
         buffer_append(&fetch->cut, rest)) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return cli_status(ERR_MEMORY);
+        return cli_fail(ERR_MEMORY, NULL);
     }
     *chunks = buffer_bytes(&fetch->cut);
     return 0;
@@ -282,8 +281,7 @@ static int note_rest_as_missing(struct backup_fetch *fetch)
         const struct version_entry *end = &source.cursor.entries[i];
         if (held_up_to(fetch, end->actor) < end->counter &&
             version_vector_raise(&source.missing_removals, end->actor, end->counter)) {
-            cli_say("%s", err_text(ERR_MEMORY));
-            status = cli_status(ERR_MEMORY);
+            status = cli_fail(ERR_MEMORY, NULL);
         }
     }
     status = status ? status : update_missing(fetch, &source);
@@ -299,8 +297,7 @@ int backup_fetch_save(struct backup_fetch *fetch, int (*save)(struct backup_fetc
     // This run goes on without the guess, which it could not drop after a lost range.
     struct version_vector known = {0};
     if (version_vector_copy(&known, &fetch->list->missing)) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return cli_status(ERR_MEMORY);
+        return cli_fail(ERR_MEMORY, NULL);
     }
     int status = note_rest_as_missing(fetch);
     status = status ? status : save(fetch);

@@ -456,8 +456,7 @@ static int append_chunks(struct backup_fetch *fetch, struct bytes chunks, uint64
     struct follower *follower = filling->follower;
     struct backup_chain *chain = filling->chain;
     if (buffer_append(&chain->pending, chunks) != 0) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     chain->pending_events += events;
     if (chain->pending.length < OBJECT_BYTES) {
@@ -563,8 +562,7 @@ static int fetch_point(struct follower *follower, struct backup_chain *chain, st
                                  .context = &filling};
     bool is_partial = false;
     if (backup_chain_rewind(chain) != 0) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     chain->list.cluster = source->cluster;
     memcpy(chain->list.cluster_name, source->cluster_name, sizeof source->cluster_name);

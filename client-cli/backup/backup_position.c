@@ -41,13 +41,7 @@ int backup_position_check(const struct backup_list *list, const struct backup_so
         outcome = position_check(weir, (const char *)cursor.data, finding_out, &reason);
     }
     buffer_deinit(&cursor);
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(cli);
-    }
-    if (outcome != 0) {
-        cli_say("%s", reason.text[0] ? reason.text : err_text(outcome));
-    }
-    return cli_status(outcome);
+    return cli_end_wait(cli, outcome, reason.text);
 }
 
 int backup_position_status(const struct position_finding *finding)

@@ -65,8 +65,7 @@ int backup_reading_failed(const struct cli *cli, int err, const struct reason *r
     if (*cli->signal) {
         return cli_status_of_signal(cli);
     }
-    cli_say("%s", reason->text[0] ? reason->text : err_text(err));
-    return cli_status(err);
+    return cli_fail(err, reason->text);
 }
 
 static int verify_files(const struct cli *cli, const char *path, enum format format)

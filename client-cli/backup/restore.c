@@ -255,8 +255,7 @@ static int restore_all(const struct cli *cli, const struct options *options,
         return backup_objects_failed(cli, err, &reason, &intact);
     }
     if (err && err != ERR_CLOSED) {
-        cli_say("%s", reason.text[0] ? reason.text : err_text(err));
-        return cli_status(err);
+        return cli_fail(err, reason.text);
     }
     if (err || !WIFEXITED(wait_status) || WEXITSTATUS(wait_status) != 0) {
         cli_say("nothing was restored"); // the server has said why

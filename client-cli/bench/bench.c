@@ -299,8 +299,7 @@ static int run(struct cli *cli, int argc, char **argv)
     set_defaults(&options);
     struct bench_result *result = calloc(1, sizeof *result);
     if (!result) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     int status = measure(cli, &options, result);
     // Also what an incomplete fan-out has counted is worth its line.

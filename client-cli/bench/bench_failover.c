@@ -82,8 +82,7 @@ static int on_notice(struct failover_bench *bench, const struct weir_notice *not
         return STATUS_FAILURE;
     } else if (notice->kind == WEIR_NOTICE_PRODUCED) {
         if (notice->produced->err != 0) {
-            cli_say("%s", notice->produced->text);
-            return cli_status(notice->produced->err);
+            return cli_fail(notice->produced->err, notice->produced->text);
         }
         bench->acknowledged++;
     }
@@ -257,8 +256,7 @@ int bench_failover(const struct cli *cli, const struct bench_options *options,
     int status = open_clients(&bench);
     if (status == 0 && (!bench.events || !bench.is_seen ||
                         buffer_reserve(&bench.payload, stamped.payload_bytes) != 0)) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        status = STATUS_FAILURE;
+        status = cli_fail(ERR_MEMORY, NULL);
     }
     if (status == 0) {
         status = run(&bench);

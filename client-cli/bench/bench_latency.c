@@ -273,8 +273,7 @@ int bench_latency(const struct cli *cli, const struct bench_options *options,
     if (status == 0 &&
         (!bench.events || !bench.expected || (options->is_replicate && !bench.acknowledged_ns) ||
          buffer_reserve(&bench.payload, stamped.payload_bytes) != 0)) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        status = STATUS_FAILURE;
+        status = cli_fail(ERR_MEMORY, NULL);
     }
     status = status != 0 ? status : run(&bench);
     buffer_deinit(&bench.payload);

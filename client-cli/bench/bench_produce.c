@@ -114,8 +114,7 @@ int bench_produce(const struct cli *cli, const struct bench_options *options,
         bench.drafts[i].size = sizeof *bench.drafts;
     }
     if (status == 0 && (!bench.events || !bench.in_flight || !bench.drafts)) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        status = STATUS_FAILURE;
+        status = cli_fail(ERR_MEMORY, NULL);
     }
     status = status != 0 ? status : run(&bench);
     free(bench.drafts);

@@ -50,11 +50,8 @@ static int next(struct subscription_bench *bench, uint64_t events,
     int64_t left_ms =
         bench->until.ns == INSTANT_NEVER.ns ? -1 : (bench->until.ns - now.ns) / 1000000 + 1;
     int outcome = weir_wait_next(bench->weir, left_ms, notice_out);
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(bench->cli);
-    }
-    if (outcome < 0) {
-        return cli_failed(bench->weir, outcome);
+    if (outcome < 0 || outcome == WEIR_WOKEN) {
+        return cli_waited(bench->cli, bench->weir, outcome);
     }
     return 0;
 }

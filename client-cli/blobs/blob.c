@@ -124,8 +124,7 @@ static int next_event(struct blob *blob, uint64_t subscription, const struct wei
         }
         progress_clear(&blob->progress);
         if (outcome != 0) {
-            return outcome == WEIR_WOKEN ? cli_status_of_signal(blob->cli)
-                                         : cli_failed(blob->weir, outcome);
+            return cli_waited(blob->cli, blob->weir, outcome);
         }
         if (notice->kind == WEIR_NOTICE_DISCONNECTED) {
             cli_remark(blob->cli, "%s%s", notice->connection->text,
@@ -135,8 +134,7 @@ static int next_event(struct blob *blob, uint64_t subscription, const struct wei
             if (notice->end->reason != WEIR_END_ERROR) {
                 return 0;
             }
-            cli_say("%s", notice->end->text);
-            return cli_status(notice->end->err);
+            return cli_fail(notice->end->err, notice->end->text);
         }
     }
 }

@@ -70,13 +70,10 @@ static int ask_for_policy(struct blob *blob, bool *has_policy_out)
     const struct weir_result *result;
     const struct weir_policy *policy;
     uint64_t ticket = 0;
-    int outcome = weir_retention(blob->weir, &action, NULL, &ticket);
-    if (outcome == 0) {
-        outcome = weir_wait_result(blob->weir, ticket, -1, &result);
-    }
-    if (outcome != 0) {
-        return outcome == WEIR_WOKEN ? cli_status_of_signal(blob->cli)
-                                     : cli_failed(blob->weir, outcome);
+    int err = weir_retention(blob->weir, &action, NULL, &ticket);
+    int status = cli_answer(blob->cli, blob->weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
     }
     *has_policy_out = result->err != 0 || weir_result_policy(result, &policy) != WEIR_NOTHING;
     return 0;
@@ -95,8 +92,7 @@ static int keep_content_type(struct upload *upload, const struct blob_copy *copy
         }
         upload->stored_type = strndup((const char *)attribute.value.data, attribute.value.length);
         if (!upload->stored_type) {
-            cli_say("%s", err_text(ERR_MEMORY));
-            return STATUS_FAILURE;
+            return cli_fail(ERR_MEMORY, NULL);
         }
         upload->content_type = upload->stored_type;
         break;
@@ -243,8 +239,7 @@ static int take_result(struct upload *upload, struct window *window, bool *has_c
     }
     progress_clear(&blob->progress);
     if (outcome != 0) {
-        return outcome == WEIR_WOKEN ? cli_status_of_signal(blob->cli)
-                                     : cli_failed(blob->weir, outcome);
+        return cli_waited(blob->cli, blob->weir, outcome);
     }
     if (*has_conflict || result.err == WEIR_ERR_CONFLICT) {
         *has_conflict = true;

@@ -33,8 +33,8 @@ static int open_at_any(const struct cli *cli, const char *const *list, size_t co
                        const char **access_out, struct weir **weir_out)
 {
     char path[CONNECTION_ADDRESS_SIZE];
-    char node[WEIR_UUID_TEXT_SIZE];
-    char found[WEIR_UUID_TEXT_SIZE];
+    struct cli_peer peer = {0};
+    struct cli_peer found = {0};
     const char *addresses[] = {path};
     struct weir_options named = {.reconnect = WEIR_RECONNECT_NEVER,
                                  .addresses = list,
@@ -42,7 +42,7 @@ static int open_at_any(const struct cli *cli, const char *const *list, size_t co
                                  .begins_with_first = true};
     struct weir_options at_socket = {
         .reconnect = WEIR_RECONNECT_NEVER, .addresses = addresses, .addresses_count = 1};
-    int status = cli_open_known(cli, &named, -1, weir_out, node);
+    int status = cli_open_peer(cli, &named, -1, weir_out, &peer);
     if (status != 0) {
         return status;
     }
@@ -52,8 +52,8 @@ static int open_at_any(const struct cli *cli, const char *const *list, size_t co
         return 0;
     }
     struct weir *other;
-    status = cli_open_known(cli, &at_socket, -1, &other, found);
-    if (status == 0 && strcmp(found, node) != 0) {
+    status = cli_open_peer(cli, &at_socket, -1, &other, &found);
+    if (status == 0 && strcmp(found.node, peer.node) != 0) {
         weir_free(other);
         return 0;
     }

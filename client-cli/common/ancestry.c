@@ -72,8 +72,7 @@ static int take_answer(struct survey *survey, const struct weir_connection *node
     snprintf(best->cluster, sizeof best->cluster, "%s", node->cluster);
     best->seals = seals ? strdup(seals) : NULL;
     if (seals && !best->seals) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     return 0;
 }
@@ -94,8 +93,7 @@ static int ask_node(const struct cli *cli, const char *address, struct survey *s
     struct reason why;
     int err = connection_options_secure(&cli->connection, &options, token, &why);
     if (err != 0) {
-        cli_say("%s", why.text);
-        return cli_status(err);
+        return cli_fail(err, why.text);
     }
     struct weir *weir;
     int outcome = weir_open(&options, -1, &weir, &survey->failure);

@@ -8,11 +8,8 @@ int best_node_choose(const struct cli *cli, struct weir *weir)
     struct connection_addresses addresses;
     connection_options_addresses(&cli->connection, &addresses);
     int outcome = addresses.count > 1 ? weir_wait_best_node(weir, CHOICE_MS) : 0;
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(cli);
-    }
-    if (outcome < 0) {
-        return cli_failed(weir, outcome);
+    if (outcome < 0 || outcome == WEIR_WOKEN) {
+        return cli_waited(cli, weir, outcome);
     }
     const struct weir_notice *notice;
     while (weir_next(weir, &notice) == 0) {

@@ -158,15 +158,6 @@ int cli_open_peer(const struct cli *cli, struct weir_options *options, int64_t t
     return 0;
 }
 
-int cli_open_known(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
-                   struct weir **weir_out, char node_out[WEIR_UUID_TEXT_SIZE])
-{
-    struct cli_peer peer = {0};
-    int status = cli_open_peer(cli, options, timeout_ms, weir_out, &peer);
-    memcpy(node_out, peer.node, sizeof peer.node);
-    return status;
-}
-
 int cli_open_cluster(const struct cli *cli, struct weir_options *options, struct weir **weir_out,
                      char cluster_out[WEIR_UUID_TEXT_SIZE])
 {
@@ -179,8 +170,7 @@ int cli_open_cluster(const struct cli *cli, struct weir_options *options, struct
 int cli_open_within(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
                     struct weir **weir_out)
 {
-    char node[WEIR_UUID_TEXT_SIZE];
-    return cli_open_known(cli, options, timeout_ms, weir_out, node);
+    return cli_open_peer(cli, options, timeout_ms, weir_out, &(struct cli_peer){0});
 }
 
 int cli_open_with(const struct cli *cli, struct weir_options *options, struct weir **weir_out)
@@ -195,24 +185,39 @@ int cli_open(const struct cli *cli, enum weir_reconnect reconnect, uint32_t sile
     return cli_open_with(cli, &options, weir_out);
 }
 
+int cli_fail(int err, const char *text)
+{
+    cli_say("%s", text && text[0] ? text : err_text(err));
+    return cli_status(err);
+}
+
 int cli_failed(const struct weir *weir, int err)
 {
-    cli_say("%s", weir_reason_text(weir));
-    return cli_status(err);
+    return cli_fail(err, weir_reason_text(weir));
+}
+
+int cli_end_wait(const struct cli *cli, int outcome, const char *text)
+{
+    if (outcome == WEIR_WOKEN) {
+        return cli_status_of_signal(cli);
+    }
+    return outcome == 0 ? 0 : cli_fail(outcome, text);
+}
+
+int cli_waited(const struct cli *cli, const struct weir *weir, int outcome)
+{
+    return outcome == 0 ? 0 : cli_end_wait(cli, outcome, weir_reason_text(weir));
+}
+
+int cli_answer(const struct cli *cli, struct weir *weir, int err, uint64_t ticket,
+               const struct weir_result **result_out)
+{
+    return cli_waited(cli, weir, err != 0 ? err : weir_wait_result(weir, ticket, -1, result_out));
 }
 
 int cli_result(const struct cli *cli, struct weir *weir, int err, uint64_t ticket,
                const struct weir_result **result_out)
 {
-    int outcome = err != 0 ? err : weir_wait_result(weir, ticket, -1, result_out);
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(cli);
-    }
-    if (outcome < 0) {
-        return cli_failed(weir, outcome);
-    }
-    if ((*result_out)->err != 0) {
-        cli_say("%s", (*result_out)->text);
-    }
-    return cli_status((*result_out)->err);
+    int status = cli_answer(cli, weir, err, ticket, result_out);
+    return status != 0 ? status : cli_end_wait(cli, (*result_out)->err, (*result_out)->text);
 }

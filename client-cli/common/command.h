@@ -109,9 +109,6 @@ int cli_open_with(const struct cli *cli, struct weir_options *options, struct we
 // The same; gives up after `timeout_ms` (-1: as the options say).
 int cli_open_within(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
                     struct weir **weir_out);
-// The same; also gives the uuid of the node.
-int cli_open_known(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
-                   struct weir **weir_out, char node_out[WEIR_UUID_TEXT_SIZE]);
 // Like cli_open_with; also gives the uuid of the cluster.
 int cli_open_cluster(const struct cli *cli, struct weir_options *options, struct weir **weir_out,
                      char cluster_out[WEIR_UUID_TEXT_SIZE]);
@@ -126,10 +123,21 @@ struct cli_peer {
 int cli_open_peer(const struct cli *cli, struct weir_options *options, int64_t timeout_ms,
                   struct weir **weir_out, struct cli_peer *peer_out);
 
+// Prints the text, or the error's own if that is NULL or empty, and returns the exit status.
+int cli_fail(int err, const char *text);
+
+// The exit status for the outcome of a wait: 0, WEIR_WOKEN, or an error, which is printed with this
+// text or with the client's reason.
+int cli_end_wait(const struct cli *cli, int outcome, const char *text);
+int cli_waited(const struct cli *cli, const struct weir *weir, int outcome);
+
 // Why the last call failed with `err`, or why the client has ended; returns the exit status.
 int cli_failed(const struct weir *weir, int err);
 
 // Waits for the result of a request, whose call returned `err` and the ticket. Returns 0, or says
 // what is wrong and returns the exit status.
 int cli_result(const struct cli *cli, struct weir *weir, int err, uint64_t ticket,
+               const struct weir_result **result_out);
+// The same, but the caller handles a refusal.
+int cli_answer(const struct cli *cli, struct weir *weir, int err, uint64_t ticket,
                const struct weir_result **result_out);

@@ -74,8 +74,7 @@ int output_text(struct output *output, const char *format, ...)
 int output_end(struct output *output, int err)
 {
     if (err != 0) {
-        cli_say("%s", err_text(err));
-        return cli_status(err);
+        return cli_fail(err, NULL);
     }
     int outcome = output_flush(output);
     if (outcome == OUTPUT_INTERRUPTED) {

@@ -51,11 +51,9 @@ static int wait_for_id(const struct cli *cli, struct weir *weir, struct weir_id 
     const struct weir_result *result;
     uint64_t ticket = 0;
     int err = weir_get(weir, id, &options, &ticket);
-    if (err == 0) {
-        err = weir_wait_result(weir, ticket, -1, &result);
-    }
-    if (err != 0) {
-        return err == WEIR_WOKEN ? cli_status_of_signal(cli) : cli_failed(weir, err);
+    int status = cli_answer(cli, weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
     }
     if (result->err != WEIR_ERR_TIMEOUT) {
         return 0;

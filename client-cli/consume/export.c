@@ -191,8 +191,7 @@ static int find_place(const char *path, struct bytes text, struct place *place)
         place->cursor = strndup((const char *)value.data, value.length);
         struct bytes reads = bytes_of(rest.data, export_marks_reads(rest));
         if (!place->cursor || buffer_append(&place->reads, reads) != 0) {
-            cli_say("%s", err_text(ERR_MEMORY));
-            return STATUS_FAILURE;
+            return cli_fail(ERR_MEMORY, NULL);
         }
     }
     kept = kept > 0 ? kept : length + 1 + patterns.length;
@@ -269,12 +268,8 @@ static int check_position(const struct cli *cli, struct weir *weir, const char *
     struct position_finding finding;
     struct reason reason = {0};
     int outcome = position_check(weir, cursor, &finding, &reason);
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(cli);
-    }
     if (outcome != 0) {
-        cli_say("%s", reason.text);
-        return cli_status(outcome);
+        return cli_end_wait(cli, outcome, reason.text);
     }
     if (finding.verdict == POSITION_AHEAD) {
         cli_say("the file is ahead of this cluster, so it would skip new events: %s. It comes from "
@@ -339,8 +334,7 @@ static int check_reads(struct place *place, const char *reads, struct buffer *ou
         (is_first && buffer_append(&place->reads, buffer_bytes(&marks)) != 0) ||
         (is_first && !place->cursor && buffer_append(output, buffer_bytes(&marks)) != 0)) {
         buffer_deinit(&marks);
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     place->has_other_rights =
         !export_marks_equal(buffer_bytes(&marks), buffer_bytes(&place->reads));
@@ -363,8 +357,7 @@ static int begin_events(void *context, const char *reads, struct buffer *output)
         return status;
     }
     if (export_mark_append(output, EXPORT_MARK_RESTORED, place->former_cluster) != 0) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     place->former_cluster[0] = '\0';
     return 0;
@@ -399,8 +392,7 @@ static int export_events(const struct cli *cli, const struct options *options, s
     bool is_file = strcmp(options->location, "-") != 0;
     for (size_t i = 0; i < options->patterns.count; i++) {
         if (export_mark_append(&place->patterns, EXPORT_MARK_PATTERN, options->patterns.texts[i])) {
-            cli_say("%s", err_text(ERR_MEMORY));
-            return STATUS_FAILURE;
+            return cli_fail(ERR_MEMORY, NULL);
         }
     }
     int status = is_file ? open_file(options->location, place) : 0;

@@ -123,12 +123,6 @@ static int add_event(struct trace *trace, const struct weir_event *event, uint32
     return output_end(&trace->output, err);
 }
 
-static int fail_to_wait(const struct trace *trace, int outcome)
-{
-    return outcome == WEIR_WOKEN ? cli_status_of_signal(trace->cli)
-                                 : cli_failed(trace->weir, outcome);
-}
-
 // Sets *event_out to NULL if the event does not exist.
 static int fetch_event(struct trace *trace, struct weir_id id, const struct weir_event **event_out)
 {
@@ -136,22 +130,19 @@ static int fetch_event(struct trace *trace, struct weir_id id, const struct weir
     const struct weir_result *result;
     uint64_t ticket = 0;
     *event_out = NULL;
-    int outcome = weir_get(trace->weir, id, &request, &ticket);
-    if (outcome == 0) {
-        outcome = weir_wait_result(trace->weir, ticket, -1, &result);
-    }
-    if (outcome != 0) {
-        return fail_to_wait(trace, outcome);
+    int err = weir_get(trace->weir, id, &request, &ticket);
+    int status = cli_answer(trace->cli, trace->weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
     }
     if (result->err == WEIR_ERR_NOT_FOUND) {
         return 0;
     }
     if (result->err != 0) {
-        cli_say("%s", result->text);
-        return cli_status(result->err);
+        return cli_fail(result->err, result->text);
     }
-    outcome = weir_result_event(result, event_out);
-    return outcome < 0 ? output_end(&trace->output, outcome) : 0;
+    err = weir_result_event(result, event_out);
+    return err < 0 ? output_end(&trace->output, err) : 0;
 }
 
 static int report_missing(struct weir_id id, bool is_parent)
@@ -260,7 +251,7 @@ static int add_descendants(struct trace *trace)
             return 0;
         }
     }
-    return fail_to_wait(trace, outcome);
+    return cli_waited(trace->cli, trace->weir, outcome);
 }
 
 // Very deep levels get their number instead of more indentation.

@@ -105,26 +105,6 @@ static bool hides_events(const struct cluster_table *table)
     return false;
 }
 
-// Like cli_result, but the caller handles a refusal. NULL: no answer came, see *status_out.
-static const struct weir_result *wait_for_answer(const struct cli *cli, struct weir *weir, int err,
-                                                 uint64_t ticket, int *status_out)
-{
-    const struct weir_result *result = NULL;
-    int outcome = err != 0 ? err : weir_wait_result(weir, ticket, -1, &result);
-    if (outcome == 0) {
-        *status_out = 0;
-        return result;
-    }
-    *status_out = outcome == WEIR_WOKEN ? cli_status_of_signal(cli) : cli_failed(weir, outcome);
-    return NULL;
-}
-
-static int say_error(int err)
-{
-    cli_say("%s", err_text(err));
-    return STATUS_FAILURE;
-}
-
 static int compare_members(const struct cli *cli, struct weir *weir,
                            struct freshness_report *report, struct version_vector *announced)
 {
@@ -132,9 +112,9 @@ static int compare_members(const struct cli *cli, struct weir *weir,
     struct cluster_table table;
     uint64_t ticket = 0;
     int err = weir_cluster(weir, &action, NULL, &ticket);
-    int status;
-    const struct weir_result *result = wait_for_answer(cli, weir, err, ticket, &status);
-    if (!result) {
+    const struct weir_result *result;
+    int status = cli_answer(cli, weir, err, ticket, &result);
+    if (status != 0) {
         return status;
     }
     report->is_denied = result->err == WEIR_ERR_DENIED;
@@ -158,7 +138,7 @@ static int compare_members(const struct cli *cli, struct weir *weir,
         err = add_held(&table, announced);
     }
     cluster_table_deinit(&table);
-    return err != 0 ? say_error(err) : 0;
+    return err != 0 ? cli_fail(err, NULL) : 0;
 }
 
 static int name_missing(const struct cli *cli, struct weir *weir,
@@ -178,7 +158,7 @@ static int name_missing(const struct cli *cli, struct weir *weir,
             add_member(report, member, "has events that have not reached this node");
         }
     }
-    return err < 0 ? say_error(err) : 0;
+    return err < 0 ? cli_fail(err, NULL) : 0;
 }
 
 static int await_announced(const struct cli *cli, struct weir *weir,
@@ -189,17 +169,17 @@ static int await_announced(const struct cli *cli, struct weir *weir,
     if (version_vector_format(announced, &cursor) != 0 ||
         buffer_append(&cursor, bytes_of("", 1)) != 0) {
         buffer_deinit(&cursor);
-        return say_error(ERR_MEMORY);
+        return cli_fail(ERR_MEMORY, NULL);
     }
     const struct weir_request_options options = {.size = sizeof options,
                                                  .after = (const char *)cursor.data,
                                                  .after_timeout_ms = CATCH_UP_MS};
     const struct weir_id unlikely = {.counter = 1, .actor = ACTORS_MAX}; // only the wait matters
     int err = weir_get(weir, unlikely, &options, &ticket);
-    int status;
-    const struct weir_result *result = wait_for_answer(cli, weir, err, ticket, &status);
+    const struct weir_result *result;
+    int status = cli_answer(cli, weir, err, ticket, &result);
     buffer_deinit(&cursor);
-    if (!result || result->err == 0 || result->err == WEIR_ERR_NOT_FOUND) {
+    if (status != 0 || result->err == 0 || result->err == WEIR_ERR_NOT_FOUND) {
         return status;
     }
     bool is_late = result->err == WEIR_ERR_TIMEOUT;

@@ -39,8 +39,7 @@ static int load_of_writer(struct import_records *records, struct producer *produ
         }
         if (notice->kind == WEIR_NOTICE_EVENT &&
             import_history_read(&copies->history, copies->cluster, notice->event) != 0) {
-            cli_say("%s", err_text(ERR_MEMORY));
-            return STATUS_FAILURE;
+            return cli_fail(ERR_MEMORY, NULL);
         }
         if (notice->kind != WEIR_NOTICE_END) {
             continue;
@@ -53,8 +52,7 @@ static int load_of_writer(struct import_records *records, struct producer *produ
         cli_say("cannot read which events were imported earlier: %s", notice->end->text);
         return cli_status(notice->end->err);
     }
-    return outcome == WEIR_WOKEN ? cli_status_of_signal(producer->cli)
-                                 : cli_failed(producer->weir, outcome);
+    return cli_waited(producer->cli, producer->weir, outcome);
 }
 
 int import_records_load(struct import_records *records, struct producer *producer)
@@ -86,8 +84,7 @@ static int send_record(struct import_records *records, struct weir *weir)
     size_t length_max = allowed < IMPORT_RECORD_BYTES_MAX ? allowed : IMPORT_RECORD_BYTES_MAX;
     if (import_history_write(&copies->history, copies->cluster, length_max, &data) != 0) {
         buffer_deinit(&data);
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     const struct weir_draft draft = {
         .size = sizeof draft, .name = IMPORTS_NAMESPACE, .data = bytes_to(buffer_bytes(&data))};

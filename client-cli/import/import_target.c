@@ -245,8 +245,7 @@ static int take_notice(struct reading *reading, const struct weir_notice *notice
         reading->frontier = notice->mark->at.counter;
     }
     if (err != 0) {
-        cli_say("%s", reason.text);
-        return cli_status(err);
+        return cli_fail(err, reason.text);
     }
     if (is_progress) {
         extend_deadline(reading);

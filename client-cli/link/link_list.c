@@ -140,11 +140,10 @@ static int print_links(const struct cli *cli, struct weir *weir, struct listing 
         const struct weir_notice *notice;
         int outcome = weir_wait_next(weir, -1, &notice);
         if (outcome != 0) {
-            return outcome == WEIR_WOKEN ? cli_status_of_signal(cli) : cli_failed(weir, outcome);
+            return cli_waited(cli, weir, outcome);
         }
         if (notice->kind == WEIR_NOTICE_END && notice->end->err != 0) {
-            cli_say("%s", notice->end->text);
-            return cli_status(notice->end->err);
+            return cli_fail(notice->end->err, notice->end->text);
         }
         int err = notice->kind == WEIR_NOTICE_EVENT ? print_link(listing, notice->event) : 0;
         if (err != 0 || notice->kind == WEIR_NOTICE_END) {

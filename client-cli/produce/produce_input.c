@@ -452,8 +452,7 @@ int produce_input_run(const struct produce_input *input, struct producer *produc
     int status = STATUS_FAILURE;
     stream.drafts = calloc(stream.batch_max, sizeof *stream.drafts);
     if (!stream.drafts) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     producer->copies = input->copies;
     if (open_source(&stream, &reason) == 0) {

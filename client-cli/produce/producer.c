@@ -328,8 +328,7 @@ static int on_produced(struct producer *producer, const struct weir_produced *pr
     if (produced->err == 0 || err != 0) {
         err = err != 0 ? err : on_stored(producer, produced);
         if (err != 0) {
-            cli_say("%s", err_text(err));
-            return cli_status(err);
+            return cli_fail(err, NULL);
         }
     } else {
         on_failed(producer, produced);

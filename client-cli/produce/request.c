@@ -142,8 +142,7 @@ static int await_notice(struct call *call, struct weir_subscribe_options *subscr
     if (outcome == WEIR_LATE) {
         return say_late(call);
     }
-    return outcome == WEIR_WOKEN ? cli_status_of_signal(call->cli)
-                                 : cli_failed(call->weir, outcome);
+    return cli_waited(call->cli, call->weir, outcome);
 }
 
 static int take_cursor(struct call *call)
@@ -193,8 +192,7 @@ static int store_request(struct call *call, struct bytes data)
         return cli_failed(call->weir, outcome);
     }
     if (produced.err != 0) {
-        cli_say("%s", produced.text);
-        return cli_status(produced.err);
+        return cli_fail(produced.err, produced.text);
     }
     call->id = produced.first;
     weir_id_format(call->id, call->id_text);

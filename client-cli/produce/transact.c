@@ -277,7 +277,7 @@ static int transact(const struct cli *cli, const struct options *options, struct
     struct weir_produced produced;
     outcome = weir_wait_produced(weir, ticket, -1, &produced);
     if (outcome != 0) {
-        int status = outcome == WEIR_WOKEN ? cli_status_of_signal(cli) : cli_failed(weir, outcome);
+        int status = cli_waited(cli, weir, outcome);
         cli_say("no answer came: the transaction may or may not be stored");
         advise_on_repeating(options, transaction);
         return status;

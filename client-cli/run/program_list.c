@@ -225,8 +225,7 @@ static int read_events(struct listing *listing, const char *suffix, event_noter 
             return cli_status(notice->end->err);
         }
     }
-    return outcome == WEIR_WOKEN ? cli_status_of_signal(listing->cli)
-                                 : cli_failed(listing->weir, outcome);
+    return cli_waited(listing->cli, listing->weir, outcome);
 }
 
 static struct cell version_cell(uint64_t version, const char *absent)

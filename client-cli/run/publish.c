@@ -80,12 +80,6 @@ static void note_version(struct publication *publication, const struct weir_even
     }
 }
 
-static int status_of_wait(const struct publication *publication, int outcome)
-{
-    return outcome == WEIR_WOKEN ? cli_status_of_signal(publication->cli)
-                                 : cli_failed(publication->weir, outcome);
-}
-
 static int read_versions(struct publication *publication)
 {
     const char *name = publication->namespace;
@@ -104,7 +98,7 @@ static int read_versions(struct publication *publication)
             return cli_status(notice->end->err);
         }
     }
-    return status_of_wait(publication, outcome);
+    return cli_waited(publication->cli, publication->weir, outcome);
 }
 
 static int await_start(const struct publication *publication)
@@ -151,8 +145,7 @@ static int store_version(struct publication *publication, uint64_t version)
     uint8_t signature[SIGNATURE_LENGTH];
     if (complete_manifest(publication, version) != 0 ||
         signing_key_sign(&publication->key, buffer_bytes(&publication->text), signature) != 0) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     char encoded[2 * SIGNATURE_LENGTH];
     *base64_put(BASE64_STANDARD, bytes_of(signature, sizeof signature), (uint8_t *)encoded) = '\0';
@@ -174,7 +167,7 @@ static int store_version(struct publication *publication, uint64_t version)
         outcome = weir_wait_produced(publication->weir, ticket, -1, &produced);
     }
     if (outcome != 0) {
-        return status_of_wait(publication, outcome);
+        return cli_waited(publication->cli, publication->weir, outcome);
     }
     if (produced.err != 0) {
         cli_say("%s", produced.text);

@@ -241,8 +241,7 @@ int serve_programs(const struct cli *cli, const struct serve_options *options)
     }
     struct serve *serve = calloc(1, sizeof *serve);
     if (!serve) {
-        cli_say("%s", err_text(ERR_MEMORY));
-        return STATUS_FAILURE;
+        return cli_fail(ERR_MEMORY, NULL);
     }
     serve->host.cli = cli;
     serve->host.wakes.fd = -1;

@@ -27,12 +27,6 @@ struct early_reply {
     uint8_t bytes[];
 };
 
-static int fail_wait(const struct relay *relay, int outcome)
-{
-    return outcome == WEIR_WOKEN ? cli_status_of_signal(relay->cli)
-                                 : cli_failed(relay->weir, outcome);
-}
-
 static int fail_subscription(const struct relay *relay, const struct weir_end *end)
 {
     cli_say("cannot read the replies in %s: %s", relay->options->reply_name,
@@ -88,7 +82,7 @@ static int follow_replies(struct relay *relay)
             return 0;
         }
     }
-    return fail_wait(relay, outcome);
+    return cli_waited(relay->cli, relay->weir, outcome);
 }
 
 int relay_open(struct relay *relay, const struct cli *cli, const struct gateway_options *options,

@@ -20,17 +20,6 @@ struct preview {
     struct reason text;
 };
 
-// Returns 0 if there is a result, which may be an error. Otherwise returns the exit status.
-static int await_answer(const struct cli *cli, struct weir *weir, int err, uint64_t ticket,
-                        const struct weir_result **result_out)
-{
-    int outcome = err != 0 ? err : weir_wait_result(weir, ticket, -1, result_out);
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(cli);
-    }
-    return outcome < 0 ? cli_failed(weir, outcome) : 0;
-}
-
 static int report_refusal(const char *name, const struct weir_result *result)
 {
     bool is_named = result->err == WEIR_ERR_NOT_FOUND; // by the text
@@ -59,7 +48,7 @@ static int find_preview(const struct cli *cli, struct weir *weir,
     uint64_t ticket = 0;
     change.is_dry_run = true;
     int err = weir_subscriptions_change(weir, &change, &options->request, &ticket);
-    int status = await_answer(cli, weir, err, ticket, &result);
+    int status = cli_answer(cli, weir, err, ticket, &result);
     if (status != 0 || result->err == WEIR_ERR_UNSUPPORTED) {
         return status;
     }
@@ -164,7 +153,7 @@ static int apply_change(const struct cli *cli, struct weir *weir,
     int err = preview->is_supported
                   ? weir_subscriptions_change(weir, change, &options->request, &ticket)
                   : ask_older_node(weir, options, &ticket);
-    int status = await_answer(cli, weir, err, ticket, &result);
+    int status = cli_answer(cli, weir, err, ticket, &result);
     if (status != 0) {
         return status;
     }
@@ -237,7 +226,7 @@ static int apply_tuning(const struct cli *cli, struct weir *weir,
     uint64_t ticket = 0;
     int err =
         weir_subscriptions_set(weir, options->change.name, &tuning, &options->request, &ticket);
-    int status = await_answer(cli, weir, err, ticket, &result);
+    int status = cli_answer(cli, weir, err, ticket, &result);
     if (status != 0 || result->err == 0) {
         return status;
     }

@@ -67,8 +67,7 @@ static int take_filter(struct group_member *member, const struct weir_definition
     struct reason reason = {0};
     int err = own_filter_init(&member->filter, asked, &reason);
     if (err) {
-        cli_say("%s", reason.text[0] != '\0' ? reason.text : err_text(err));
-        return cli_status(err);
+        return cli_fail(err, reason.text[0] != '\0' ? reason.text : err_text(err));
     }
     if (own_filter_is_empty(&member->filter)) {
         return 0;

@@ -315,19 +315,15 @@ static int find_start(struct replay *replay, struct buffer *cursor)
     const struct weir_subscription_row *row;
     uint64_t ticket = 0;
     int err = weir_subscriptions_show(replay->member.weir, replay->progress.text, NULL, &ticket);
-    int outcome = err != 0 ? err : weir_wait_result(replay->member.weir, ticket, -1, &result);
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(replay->cli);
-    }
-    if (outcome < 0) {
-        return cli_failed(replay->member.weir, outcome);
+    int status = cli_answer(replay->cli, replay->member.weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
     }
     if (result->err == WEIR_ERR_NOT_FOUND) {
         return 0;
     }
     if (result->err != 0) {
-        cli_say("%s", result->text);
-        return cli_status(result->err);
+        return cli_fail(result->err, result->text);
     }
     err = weir_result_subscription(result, &row);
     err = err != 0 ? err : buffer_append(cursor, bytes_of(row->cursor, strlen(row->cursor) + 1));

@@ -291,19 +291,15 @@ static int list_one(const struct cli *cli, const struct options *options, struct
 {
     const struct weir_result *result = NULL;
     const struct cell parked = wait_for_parked(weir, tickets.follower);
-    int outcome = weir_wait_result(weir, tickets.subscription, -1, &result);
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(cli);
-    }
-    if (outcome < 0) {
-        return cli_failed(weir, outcome);
+    int status = cli_answer(cli, weir, 0, tickets.subscription, &result);
+    if (status != 0) {
+        return status;
     }
     if (result->err == WEIR_ERR_NOT_FOUND) {
         return -1; // deleted meanwhile
     }
     if (result->err != 0) {
-        cli_say("%s", result->text);
-        return cli_status(result->err);
+        return cli_fail(result->err, result->text);
     }
     int err = print_rows(options, output, result, parked.text);
     return err != 0 ? cli_status(err) : status_of_flush(cli, output_flush(output));
@@ -437,12 +433,9 @@ static int show_one(const struct cli *cli, const struct options *options, struct
     const struct weir_result *result = NULL;
     uint64_t ticket = 0;
     int err = weir_subscriptions_show(weir, options->name, &how, &ticket);
-    int outcome = err != 0 ? err : weir_wait_result(weir, ticket, -1, &result);
-    if (outcome == WEIR_WOKEN) {
-        return cli_status_of_signal(cli);
-    }
-    if (outcome < 0) {
-        return cli_failed(weir, outcome);
+    int status = cli_answer(cli, weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
     }
     if (result->err != 0) {
         bool is_named = result->err == WEIR_ERR_NOT_FOUND; // by the text
