@@ -2,39 +2,8 @@
 
 #include "client-cli/common/ambiguous_id.h"
 
-#include <stdlib.h>
-
+#include "client-cli/common/read_start.h"
 #include "proto/text/moment.h"
-
-// A cursor is written as "@1042.1,998.2".
-static bool has_actor(const char *cursor, uint16_t actor)
-{
-    for (const char *dot = strchr(cursor, '.'); dot; dot = strchr(dot + 1, '.')) {
-        if (strtoul(dot + 1, NULL, 10) == actor) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static int ask_for_actor(const struct cli *cli, struct weir *weir, uint16_t actor, bool *exists_out)
-{
-    const struct weir_result *result;
-    uint64_t ticket = 0;
-    int err = weir_ping(weir, NULL, &ticket);
-    int status = cli_result(cli, weir, err, ticket, &result);
-    if (status != 0) {
-        return status;
-    }
-    const char *cursor = "@";
-    err = weir_result_cursor(result, &cursor);
-    if (err < 0) {
-        cli_say("cannot read the node's cursor: %s", err_text(err));
-        return STATUS_FAILURE;
-    }
-    *exists_out = has_actor(cursor, actor);
-    return 0;
-}
 
 int ambiguous_id_check(const struct cli *cli, const char *option, const char *text)
 {
@@ -47,8 +16,10 @@ int ambiguous_id_check(const struct cli *cli, const char *option, const char *te
     if (status != 0) {
         return status;
     }
-    bool exists = false;
-    status = ask_for_actor(cli, weir, id.actor, &exists);
+    struct version_vector held = {0};
+    status = read_start_ask_held(cli, weir, &held);
+    bool exists = version_vector_get(&held, id.actor) > 0;
+    version_vector_deinit(&held);
     weir_free(weir);
     if (status != 0 || exists) {
         return status;

@@ -109,12 +109,18 @@ struct position_finding position_judge(const struct version_vector *position,
 
 // --- Asking ------------------------------------------------------------------------------------
 
-static int read_answer(const struct weir_result *result, struct version_vector *held,
-                       struct buffer *members)
+int position_read_held(const struct weir_result *result, struct version_vector *held)
 {
     const char *cursor = "@";
     int err = weir_result_cursor(result, &cursor);
-    if (err < 0 || (err = version_vector_parse(bytes_of_text(cursor), held, NULL)) != 0) {
+    return err < 0 ? err : version_vector_parse(bytes_of_text(cursor), held, NULL);
+}
+
+static int read_answer(const struct weir_result *result, struct version_vector *held,
+                       struct buffer *members)
+{
+    int err = position_read_held(result, held);
+    if (err != 0) {
         return err;
     }
     const struct weir_member *member;
@@ -162,27 +168,22 @@ static int ask_node(struct weir *weir, const struct version_vector *position,
     return err == 0 ? 0 : reason_set(reason, err, "%s", err_text(err));
 }
 
-// Returns early if the events arrive. The wait also lets a node up to 1.0.0 that has just started
-// make its first promise.
-static int await_position(struct weir *weir, const struct version_vector *position,
-                          struct reason *reason)
+int position_send_wait(struct weir *weir, const struct version_vector *position,
+                       uint32_t timeout_ms, bool never_moves, uint64_t *ticket_out)
 {
     struct buffer cursor = {0};
-    if (version_vector_format(position, &cursor) != 0 ||
-        buffer_append(&cursor, bytes_of("", 1)) != 0) {
-        buffer_deinit(&cursor);
-        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    int err = ERR_MEMORY;
+    if (version_vector_format(position, &cursor) == 0 &&
+        buffer_append(&cursor, bytes_of("", 1)) == 0) {
+        const struct weir_request_options options = {.size = sizeof options,
+                                                     .after = (const char *)cursor.data,
+                                                     .after_timeout_ms = timeout_ms,
+                                                     .never_moves = never_moves};
+        const struct weir_id unlikely = {.counter = 1, .actor = ACTORS_MAX};
+        err = weir_get(weir, unlikely, &options, ticket_out);
     }
-    const struct weir_request_options options = {.size = sizeof options,
-                                                 .after = (const char *)cursor.data,
-                                                 .after_timeout_ms = CATCH_UP_MS,
-                                                 .never_moves = true};
-    const struct weir_id unlikely = {.counter = 1, .actor = ACTORS_MAX};
-    const struct weir_result *result;
-    uint64_t ticket = 0;
-    int err = weir_get(weir, unlikely, &options, &ticket);
     buffer_deinit(&cursor);
-    return answer_await(weir, err, ticket, REQUEST_TIMEOUT_MS, &result, reason);
+    return err;
 }
 
 static int check_vector(struct weir *weir, const struct version_vector *position,
@@ -197,7 +198,11 @@ static int check_vector(struct weir *weir, const struct version_vector *position
         *finding_out = first;
         return 0;
     }
-    outcome = await_position(weir, position, reason);
+    // The wait also lets a node up to 1.0.0 that has just started make its first promise.
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = position_send_wait(weir, position, CATCH_UP_MS, true, &ticket);
+    outcome = answer_await(weir, err, ticket, REQUEST_TIMEOUT_MS, &result, reason);
     return outcome != 0 ? outcome : ask_node(weir, position, finding_out, reason);
 }
 

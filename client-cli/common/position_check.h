@@ -45,3 +45,10 @@ struct position_witness {
 // The decision of position_check, without I/O.
 struct position_finding position_judge(const struct version_vector *position,
                                        const struct position_witness *witness);
+
+// Parses the cursor of a result: the events that the node held. The caller deinitialises `held`.
+int position_read_held(const struct weir_result *result, struct version_vector *held) MUST_CHECK;
+
+// Sends a request whose answer waits until the node has reached the position.
+int position_send_wait(struct weir *weir, const struct version_vector *position,
+                       uint32_t timeout_ms, bool never_moves, uint64_t *ticket_out) MUST_CHECK;

@@ -9,35 +9,21 @@
 #include <string.h>
 
 #include "client-cli/common/gone_notices.h"
-#include "proto/model/version_vector.h"
+#include "client-cli/common/position_check.h"
 
 enum { ID_WAIT_MS = 5000, REMARK_TIMEOUT_MS = 5000 };
 
-// Finds the highest counter of all events that the node has had.
-static int ask_for_counter(const struct cli *cli, struct weir *weir, uint64_t *counter_out)
+int read_start_ask_held(const struct cli *cli, struct weir *weir, struct version_vector *held)
 {
     const struct weir_result *result;
     uint64_t ticket = 0;
     int err = weir_ping(weir, NULL, &ticket);
     int status = cli_result(cli, weir, err, ticket, &result);
-    if (status != 0) {
-        return status;
-    }
-    const char *cursor = "@";
-    struct version_vector held = {0};
-    struct reason reason;
-    err = weir_result_cursor(result, &cursor);
-    if (err >= 0) {
-        err = version_vector_parse(bytes_of_text(cursor), &held, &reason);
-    }
-    uint64_t counter = version_vector_highest(&held);
-    version_vector_deinit(&held);
-    if (err != 0) {
+    if (status == 0 && (err = position_read_held(result, held)) != 0) {
         cli_say("cannot read the node's cursor: %s", err_text(err));
         return STATUS_FAILURE;
     }
-    *counter_out = counter;
-    return 0;
+    return status;
 }
 
 // Only the wait of this request matters: the event may be absent, or hidden from the token.
@@ -76,8 +62,10 @@ int read_start_await_id(const struct cli *cli, struct weir *weir,
         subscribe->stop != WEIR_STOP_NEVER) {
         return 0;
     }
-    uint64_t counter = 0;
-    int status = ask_for_counter(cli, weir, &counter);
+    struct version_vector held = {0};
+    int status = read_start_ask_held(cli, weir, &held);
+    uint64_t counter = version_vector_highest(&held);
+    version_vector_deinit(&held);
     if (status != 0 || subscribe->start_id.counter <= counter + is_included) {
         return status;
     }

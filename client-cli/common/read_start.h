@@ -2,6 +2,7 @@
 #pragma once
 
 #include "client-cli/common/command.h"
+#include "proto/model/version_vector.h"
 
 // For a tail that starts at or after an id. If that id is ahead of the node, waits a few seconds
 // for the node to reach it. Other subscriptions pass at once. Returns 0, or prints an error and
@@ -18,3 +19,6 @@ bool read_start_remark_on_plain(const struct cli *cli, struct weir *weir, const 
 // prints an error and returns the exit status, as for a beginning that is certainly gone.
 int read_start_check_beginning(const struct cli *cli, struct weir *weir,
                                struct weir_subscribe_options *subscribe);
+
+// Finds the events that the node has had. Returns 0, or says why not and returns the exit status.
+int read_start_ask_held(const struct cli *cli, struct weir *weir, struct version_vector *held);

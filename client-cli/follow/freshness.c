@@ -10,6 +10,7 @@
 
 #include "client-cli/common/administrator.h"
 #include "client-cli/common/cluster_table.h"
+#include "client-cli/common/position_check.h"
 #include "client-cli/common/status_text.h"
 #include "proto/base/limits.h"
 #include "proto/base/message.h"
@@ -164,21 +165,10 @@ static int name_missing(const struct cli *cli, struct weir *weir,
 static int await_announced(const struct cli *cli, struct weir *weir,
                            const struct version_vector *announced, struct freshness_report *report)
 {
-    struct buffer cursor = {0};
     uint64_t ticket = 0;
-    if (version_vector_format(announced, &cursor) != 0 ||
-        buffer_append(&cursor, bytes_of("", 1)) != 0) {
-        buffer_deinit(&cursor);
-        return cli_fail(ERR_MEMORY, NULL);
-    }
-    const struct weir_request_options options = {.size = sizeof options,
-                                                 .after = (const char *)cursor.data,
-                                                 .after_timeout_ms = CATCH_UP_MS};
-    const struct weir_id unlikely = {.counter = 1, .actor = ACTORS_MAX}; // only the wait matters
-    int err = weir_get(weir, unlikely, &options, &ticket);
+    int err = position_send_wait(weir, announced, CATCH_UP_MS, false, &ticket);
     const struct weir_result *result;
     int status = cli_answer(cli, weir, err, ticket, &result);
-    buffer_deinit(&cursor);
     if (status != 0 || result->err == 0 || result->err == WEIR_ERR_NOT_FOUND) {
         return status;
     }
