@@ -276,7 +276,7 @@ static int commit_if_needed(struct exporter *exporter)
     if (has_lines || begins) {
         return commit_file(exporter, NULL, day);
     }
-    if (exporter->is_lost && exporter->options->follows) {
+    if (exporter->losses.is_lost && exporter->options->follows) {
         return exporter_check_overtaken(exporter); // no put would tell us of a takeover
     }
     return exporter->has_move_failed ? exporter_move_bookmark(exporter) : 0;
@@ -430,10 +430,10 @@ static bool has_node_reached(struct exporter *exporter)
 static int on_subscribed(struct exporter *exporter, const char *reads)
 {
     reporter_set_failure(exporter->reporter, "");
-    if (exporter->is_lost) {
+    if (exporter->losses.is_lost) {
         progress_clear(&exporter->archive.progress);
         cli_remark(exporter->cli, "connected again");
-        exporter->is_lost = false;
+        exporter->losses.is_lost = false;
         if (exporter->options->follows && !has_node_reached(exporter)) {
             return NODE_CHANGED;
         }
@@ -459,13 +459,7 @@ void exporter_on_disconnected(struct exporter *exporter, const struct weir_conne
 {
     reporter_set_failure(exporter->reporter, connection->text);
     progress_clear(&exporter->archive.progress);
-    if (!exporter->is_lost) {
-        cli_remark(exporter->cli, "%s; connecting again", connection->text);
-        exporter->is_lost = true;
-        exporter->losses = (struct losses){0};
-    } else if (losses_is_news(&exporter->losses, connection)) {
-        cli_remark(exporter->cli, "%s", connection->text);
-    }
+    losses_say(&exporter->losses, exporter->cli, connection);
 }
 
 static int on_notice(struct exporter *exporter, const struct weir_notice *notice)

@@ -34,7 +34,6 @@ struct exporter {
     struct weir *weir;
     uint64_t subscription;
     bool has_caught_up;
-    bool is_lost; // the connection, and that was said
     struct losses losses;
     uint64_t gone_said;
 

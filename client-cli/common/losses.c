@@ -18,3 +18,13 @@ bool losses_is_news(struct losses *losses, const struct weir_connection *failed)
     losses->said[at].text = text;
     return true;
 }
+
+void losses_say(struct losses *losses, const struct cli *cli, const struct weir_connection *failed)
+{
+    if (!losses->is_lost) {
+        cli_remark(cli, "%s; connecting again", failed->text);
+        *losses = (struct losses){.is_lost = true};
+    } else if (losses_is_news(losses, failed)) {
+        cli_remark(cli, "%s", failed->text);
+    }
+}

@@ -66,7 +66,6 @@ struct consumer {
     bool has_written_end; // of an export, or the final event
     bool has_said_reads;
     bool is_leaving;       // at a notice that the subscription's cursor has passed, but we have not
-    bool is_lost;          // the connection, and that was said
     struct losses losses;  // since then
     uint64_t start_ticket; // asks whether the node holds the cursor that we start from; 0: no more
     uint64_t match_ticket; // asks whether anything matches that is there already; 0: no more
@@ -391,13 +390,9 @@ static enum step on_disconnected(struct consumer *consumer,
     if (is_complete(consumer)) {
         return done(consumer, STATUS_OK);
     }
-    if (consumer->options->reconnects && !consumer->is_lost) {
+    if (consumer->options->reconnects) {
         progress_clear(&consumer->progress);
-        cli_remark(consumer->cli, "%s; connecting again", connection->text);
-        consumer->is_lost = true;
-        consumer->losses = (struct losses){0};
-    } else if (consumer->is_lost && losses_is_news(&consumer->losses, connection)) {
-        cli_remark(consumer->cli, "%s", connection->text);
+        losses_say(&consumer->losses, consumer->cli, connection);
     }
     return STEP_ON;
 }
@@ -434,9 +429,9 @@ static enum step on_subscribed(struct consumer *consumer, const char *reads)
     }
     consumer->rest_due = INSTANT_NEVER; // this node says whether it has the rest
     consumer->rest_ticket = 0;
-    if (consumer->is_lost) {
+    if (consumer->losses.is_lost) {
         say_cursor(consumer, "connected again, continuing after");
-        consumer->is_lost = false;
+        consumer->losses.is_lost = false;
     } else if (consumer->cli->connection.is_verbose) {
         say_cursor(consumer, "subscribed, starting after");
     }

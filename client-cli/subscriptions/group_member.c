@@ -158,32 +158,21 @@ static void on_attached(struct group_member *member, const struct weir_attached 
         cli_remark(cli, "created subscription \"%s\"", member->name);
     } else if (is_first) {
         on_joined(member);
-    } else if (member->is_lost) {
+    } else if (member->losses.is_lost) {
         cli_remark(cli, "connected again, continuing with subscription \"%s\"", member->name);
     }
-    if (member->follows_tuning && (member->is_lost || member->is_standing_by)) {
+    if (member->follows_tuning && (member->losses.is_lost || member->is_standing_by)) {
         generation_ask(&member->generation, member->weir, member->name);
     }
     if (member->is_standing_by) {
         cli_remark(cli, "taking over in subscription \"%s\"", member->name);
         member->is_standing_by = false;
     }
-    if (is_first || member->is_lost) {
+    if (is_first || member->losses.is_lost) {
         cli_say_verbose(cli, "coordinated by node %s", attached->coordinator);
     }
     member->is_attached = true;
-    member->is_lost = false;
-}
-
-static void on_disconnected(struct group_member *member, const struct weir_connection *connection)
-{
-    if (!member->is_lost) {
-        cli_remark(member->cli, "%s; connecting again", connection->text);
-        member->is_lost = true;
-        member->losses = (struct losses){0};
-    } else if (losses_is_news(&member->losses, connection)) {
-        cli_remark(member->cli, "%s", connection->text);
-    }
+    member->losses.is_lost = false;
 }
 
 static void leave_place(struct group_member *member, uint64_t place)
@@ -296,7 +285,7 @@ bool group_member_notice(struct group_member *member, const struct weir_notice *
         on_attached(member, notice->attached);
         return false;
     case WEIR_NOTICE_DISCONNECTED:
-        on_disconnected(member, notice->connection);
+        losses_say(&member->losses, member->cli, notice->connection);
         return false;
     case WEIR_NOTICE_ACKED:
         on_acked(member, notice->acked);

@@ -22,7 +22,6 @@ struct group_member {
     struct wakes wakes;
     const struct weir_definition *asked; // what the options say, where that is worth a remark if
                                          // the subscription differs from it; NULL: nothing
-    bool is_lost;                        // the connection, and that was said
     struct losses losses;                // since then
     struct own_filter filter;
     bool has_met_other_event; // one outside that filter
