@@ -24,16 +24,6 @@
 
 enum { DATE_LENGTH = 10, FOLDER_LENGTH = sizeof ARCHIVE_FOLDER_PREFIX - 1 + DATE_LENGTH };
 
-static bool take_text(struct bytes *rest, const char *text)
-{
-    size_t length = strlen(text);
-    if (rest->length < length || memcmp(rest->data, text, length) != 0) {
-        return false;
-    }
-    *rest = bytes_of(rest->data + length, rest->length - length);
-    return true;
-}
-
 static void format_folder(uint32_t day, char out[FOLDER_LENGTH + 1])
 {
     char timestamp[TIMESTAMP_TEXT_LENGTH + 1];
@@ -45,7 +35,7 @@ static bool parse_folder(struct bytes text, uint32_t *day_out)
 {
     char timestamp[] = "0000-00-00T00:00:00.000Z";
     uint64_t ms;
-    if (!take_text(&text, ARCHIVE_FOLDER_PREFIX) || text.length != DATE_LENGTH) {
+    if (!bytes_skip_prefix(&text, ARCHIVE_FOLDER_PREFIX) || text.length != DATE_LENGTH) {
         return false;
     }
     memcpy(timestamp, text.data, DATE_LENGTH);
@@ -212,7 +202,7 @@ int archive_append_takeover(struct buffer *out, const char *cluster, const char 
 static int parse_takeovers(struct archive_file *file, struct reason *reason)
 {
     struct bytes rest = file->body;
-    while (take_text(&rest, TAKEOVER_HEAD)) {
+    while (bytes_skip_prefix(&rest, TAKEOVER_HEAD)) {
         (void)archive_take_line(&rest);
     }
     file->takeovers = take_bytes(&file->body, file->body.length - rest.length);
@@ -340,7 +330,7 @@ bool archive_mark_read(struct bytes line, struct archive_mark *mark_out)
 {
     struct bytes rest = line;
     struct reason reason;
-    if (!take_text(&rest, "{\"mark\":")) {
+    if (!bytes_skip_prefix(&rest, "{\"mark\":")) {
         return false;
     }
     *mark_out = (struct archive_mark){0};
@@ -400,8 +390,8 @@ int archive_repeat_gone(struct buffer *out, struct bytes lines, struct bytes cur
         struct archive_mark mark;
         struct bytes line = archive_take_line(&lines);
         struct bytes rest = bytes_of(line.data, line.length + 1);
-        if ((take_text(&rest, REPEATED_HEAD) || take_text(&rest, GONE_HEAD) ||
-             take_text(&rest, EARLIER_HEAD)) &&
+        if ((bytes_skip_prefix(&rest, REPEATED_HEAD) || bytes_skip_prefix(&rest, GONE_HEAD) ||
+             bytes_skip_prefix(&rest, EARLIER_HEAD)) &&
             archive_mark_read(line, &mark) && strlen(mark.at) > strlen("@") &&
             !archive_mark_is_passed(&mark, &vector)) {
             err = buffer_append(out, bytes_of_text(mark.is_earlier ? EARLIER_HEAD : REPEATED_HEAD));
@@ -437,9 +427,9 @@ int archive_cut_gone(struct buffer *out, struct bytes lines, const struct versio
 
 bool archive_line_read(struct bytes line, struct archive_line *line_out)
 {
-    if (!take_text(&line, "{\"id\":\"") || line.length < EVENT_ID_TEXT_LENGTH ||
+    if (!bytes_skip_prefix(&line, "{\"id\":\"") || line.length < EVENT_ID_TEXT_LENGTH ||
         event_id_parse(take_bytes(&line, EVENT_ID_TEXT_LENGTH), &line_out->id, NULL) != 0 ||
-        !take_text(&line, "\",\"namespace\":\"")) {
+        !bytes_skip_prefix(&line, "\",\"namespace\":\"")) {
         return false;
     }
     const uint8_t *quote = memchr(line.data, '"', line.length);
@@ -448,11 +438,11 @@ bool archive_line_read(struct bytes line, struct archive_line *line_out)
     }
     line_out->name = take_bytes(&line, (size_t)(quote - line.data));
     if (memchr(line_out->name.data, '\\', line_out->name.length) ||
-        !take_text(&line, "\",\"timestamp\":\"") || line.length < TIMESTAMP_TEXT_LENGTH) {
+        !bytes_skip_prefix(&line, "\",\"timestamp\":\"") || line.length < TIMESTAMP_TEXT_LENGTH) {
         return false;
     }
     line_out->timestamp = take_bytes(&line, TIMESTAMP_TEXT_LENGTH);
     const uint8_t *time = line_out->timestamp.data; // other forms do not sort like their times
     return time[DATE_LENGTH] == 'T' && time[TIMESTAMP_TEXT_LENGTH - 1] == 'Z' &&
-           take_text(&line, "\",");
+           bytes_skip_prefix(&line, "\",");
 }

@@ -168,11 +168,6 @@ static const struct syntax backup_syntax = {
 
 // --- Adding files ------------------------------------------------------------------------------
 
-static int say_reason(const struct reason *reason, int err)
-{
-    return cli_fail(err, reason->text);
-}
-
 static int fail_fetch(struct backup_fetch *fetch, const struct reason *reason)
 {
     progress_clear(&fetch->progress);
@@ -221,7 +216,7 @@ static int add_events(const struct cli *cli, const struct options *options, stru
     bool is_partial = false;
     int err = backup_writer_open(&writer, path, &source->cluster, source->cluster_name, &reason);
     if (err) {
-        return say_reason(&reason, err);
+        return cli_fail(err, reason.text);
     }
     writer.list.time_ms = moment_now_ms();
     struct backup_fetch fetch = {.cli = cli,
@@ -239,7 +234,7 @@ static int add_events(const struct cli *cli, const struct options *options, stru
                 path, fetch.broken.last, fetch.broken.actor);
     }
     if (outcome == 0 && (err = backup_writer_finish(&writer, &reason)) != 0) {
-        outcome = say_reason(&reason, err);
+        outcome = cli_fail(err, reason.text);
     }
     if (outcome == 0) {
         uint64_t bytes = backup_list_bytes(&writer.list);

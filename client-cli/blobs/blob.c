@@ -30,7 +30,7 @@ static bool read_part(const struct weir_event *event, struct blob_part *part_out
 
 static int find_version(struct blob *blob, uint64_t *version_out)
 {
-    const struct weir_request_options request = read_options_request(blob->read);
+    const struct weir_request_options request = after_options_request(&blob->read->after);
     const struct weir_result *result;
     uint64_t ticket = 0;
     int err = weir_namespace_version(blob->weir, blob->name, NULL, &request, &ticket);
@@ -44,7 +44,7 @@ static int find_version(struct blob *blob, uint64_t *version_out)
 
 int blob_fetch_part(struct blob *blob, uint64_t number, const struct weir_event **event_out)
 {
-    const struct weir_request_options request = read_options_request(blob->read);
+    const struct weir_request_options request = after_options_request(&blob->read->after);
     const struct weir_result *result;
     uint64_t ticket = 0;
     int err = weir_page(blob->weir, blob->name, number, 1, &request, &ticket);

@@ -32,3 +32,10 @@ static const struct option_row rows[] = {
 };
 
 const struct option_set after_option_set = {rows, check_timeout};
+
+struct weir_request_options after_options_request(const struct after_options *after)
+{
+    return (struct weir_request_options){.size = sizeof(struct weir_request_options),
+                                         .after = after->cursor,
+                                         .after_timeout_ms = after->timeout_ms};
+}

@@ -2,52 +2,28 @@
 
 #include <stdlib.h>
 
-// Room for one more. NULL: no memory.
-static void *grow(void *rows, size_t count, size_t size)
-{
-    bool is_full = (count & (count - 1)) == 0; // a power of two, or none
-    return is_full ? reallocarray(rows, count ? 2 * count : 1, size) : rows;
-}
-
-static int read_members(struct cluster_table *table, const struct weir_result *result)
-{
-    for (;;) {
-        const struct weir_member *member;
-        int outcome = weir_result_member(result, &member);
-        if (outcome != 0) {
-            return outcome == WEIR_NOTHING ? 0 : outcome;
-        }
-        void *rows = grow(table->members, table->members_count, sizeof *member);
-        if (!rows) {
-            return ERR_MEMORY;
-        }
-        table->members = rows;
-        table->members[table->members_count++] = *member;
-    }
-}
-
-static int read_alarms(struct cluster_table *table, const struct weir_result *result)
-{
-    for (;;) {
-        const struct weir_alarm *alarm;
-        int outcome = weir_result_alarm(result, &alarm);
-        if (outcome != 0) {
-            return outcome == WEIR_NOTHING ? 0 : outcome;
-        }
-        void *rows = grow(table->alarms, table->alarms_count, sizeof *alarm);
-        if (!rows) {
-            return ERR_MEMORY;
-        }
-        table->alarms = rows;
-        table->alarms[table->alarms_count++] = *alarm;
-    }
-}
+#include "proto/base/bytes.h"
 
 int cluster_table_read(struct cluster_table *table, const struct weir_result *result)
 {
-    *table = (struct cluster_table){.status = result->cluster};
-    int err = read_members(table, result);
-    return err != 0 ? err : read_alarms(table, result);
+    struct buffer members = {0};
+    struct buffer alarms = {0};
+    const struct weir_member *member;
+    const struct weir_alarm *alarm;
+    int outcome = 0;
+    while (outcome == 0 && (outcome = weir_result_member(result, &member)) == 0) {
+        outcome = buffer_append(&members, bytes_of(member, sizeof *member));
+    }
+    outcome = outcome == WEIR_NOTHING ? 0 : outcome;
+    while (outcome == 0 && (outcome = weir_result_alarm(result, &alarm)) == 0) {
+        outcome = buffer_append(&alarms, bytes_of(alarm, sizeof *alarm));
+    }
+    *table = (struct cluster_table){.status = result->cluster,
+                                    .members = (void *)members.data,
+                                    .members_count = members.length / sizeof *member,
+                                    .alarms = (void *)alarms.data,
+                                    .alarms_count = alarms.length / sizeof *alarm};
+    return outcome == WEIR_NOTHING ? 0 : outcome;
 }
 
 void cluster_table_deinit(struct cluster_table *table)

@@ -136,8 +136,7 @@ int cli_open_peer(const struct cli *cli, struct weir_options *options, int64_t t
     options->on_gone = cli->connection.fails_on_gone ? WEIR_ON_GONE_FAIL : WEIR_ON_GONE_CONTINUE;
     int err = connection_options_secure(&cli->connection, options, token, &why);
     if (err != 0) {
-        cli_say("%s", why.text);
-        return cli_status(err);
+        return cli_fail(err, why.text);
     }
     int outcome = weir_open(options, timeout_ms, weir_out, &reason);
     if (outcome == WEIR_WOKEN) {

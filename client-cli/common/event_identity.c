@@ -14,17 +14,12 @@ enum {
     PARENT_BYTES = PAIR_HEAD_BYTES + 1 + EVENT_ID_KEY_LENGTH,
 };
 
-static bool has_key(const struct weir_attribute *attribute, const char *key)
-{
-    return bytes_equal(bytes_from(attribute->key), bytes_of_text(key));
-}
-
 // The last attribute with this key, or NULL.
 static const struct weir_attribute *find_last(const struct weir_attribute *attributes, size_t count,
                                               const char *key)
 {
     while (count-- > 0) {
-        if (has_key(&attributes[count], key)) {
+        if (attribute_has_key(&attributes[count], key)) {
             return &attributes[count];
         }
     }
@@ -41,7 +36,7 @@ static bool is_added_by_weir(const struct weir_attribute *attribute)
         ATTRIBUTE_ORIGINAL_NUMBER,  PARKED_WAS,
     };
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
-        if (has_key(attribute, keys[i])) {
+        if (attribute_has_key(attribute, keys[i])) {
             return true;
         }
     }
@@ -63,8 +58,8 @@ static struct weir_id id_of_text(const struct weir_attribute *attribute)
 static struct weir_id id_of_was(const struct weir_attribute *attribute)
 {
     const uint8_t *value = attribute->value.data;
-    if (!has_key(attribute, PARKED_WAS) || attribute->value.length != EVENT_ID_KEY_LENGTH ||
-        value[0] >= '\t') {
+    if (!attribute_has_key(attribute, PARKED_WAS) ||
+        attribute->value.length != EVENT_ID_KEY_LENGTH || value[0] >= '\t') {
         return (struct weir_id){0};
     }
     struct event_id id = event_id_decode_key(value);

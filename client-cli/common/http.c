@@ -9,12 +9,12 @@
 
 #include <assert.h>
 #include <curl/curl.h>
-#include <dlfcn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/library.h"
 
 #define LIBRARY "libcurl.so.4"
 #define REGION_HEADER "x-amz-bucket-region:"
@@ -40,16 +40,9 @@ struct http_client {
 
 static bool load_functions(struct http_client *client)
 {
-    void *library = dlopen(LIBRARY, RTLD_NOW | RTLD_LOCAL); // stays, with its handlers for exit
-    if (!library) {
-        return false;
-    }
-    bool is_whole = true;
-#define LOAD(name)                                                                                 \
-    client->name = (__typeof__(client->name))dlsym(library, "curl_" #name);                        \
-    is_whole &= client->name != NULL;
-    CURL_FUNCTIONS(LOAD)
-    return is_whole;
+#define SYMBOL(name) {"curl_" #name, &client->name},
+    const struct library_symbol symbols[] = {CURL_FUNCTIONS(SYMBOL){0}};
+    return library_load(LIBRARY, "libcurl4", symbols, NULL) == 0;
 }
 
 int http_client_open(const struct http_settings *settings, struct http_client **client_out,

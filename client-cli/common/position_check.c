@@ -10,6 +10,7 @@
 
 #include "client-cli/common/answer.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/cluster_table.h"
 #include "proto/base/limits.h"
 #include "proto/model/resume_cursor.h"
 
@@ -116,22 +117,6 @@ int position_read_held(const struct weir_result *result, struct version_vector *
     return err < 0 ? err : version_vector_parse(bytes_of_text(cursor), held, NULL);
 }
 
-static int read_answer(const struct weir_result *result, struct version_vector *held,
-                       struct buffer *members)
-{
-    int err = position_read_held(result, held);
-    if (err != 0) {
-        return err;
-    }
-    const struct weir_member *member;
-    while ((err = weir_result_member(result, &member)) == 0) {
-        if (buffer_append(members, bytes_of(member, sizeof *member)) != 0) {
-            return ERR_MEMORY;
-        }
-    }
-    return err < 0 ? err : 0;
-}
-
 static int ask_node(struct weir *weir, const struct version_vector *position,
                     struct position_finding *finding_out, struct reason *reason)
 {
@@ -152,19 +137,20 @@ static int ask_node(struct weir *weir, const struct version_vector *position,
         return reason_set(reason, result->err, "%s", result->text);
     }
     struct version_vector held = {0};
-    struct buffer members = {0};
-    err = read_answer(result, &held, &members);
+    struct cluster_table table = {0};
+    err = position_read_held(result, &held);
+    err = err != 0 ? err : cluster_table_read(&table, result);
     if (err == 0) {
         const struct position_witness witness = {
             .held = &held,
-            .members = (const void *)members.data,
-            .members_count = members.length / sizeof *witness.members,
+            .members = table.members,
+            .members_count = table.members_count,
             .may_produce = result->cluster->may_produce,
         };
         *finding_out = position_judge(position, &witness);
     }
     version_vector_deinit(&held);
-    buffer_deinit(&members);
+    cluster_table_deinit(&table);
     return err == 0 ? 0 : reason_set(reason, err, "%s", err_text(err));
 }
 

@@ -84,15 +84,6 @@ int read_options_await(struct read_options *options, const struct cli *cli, stru
     return status != 0 ? status : read_options_raise(options, result);
 }
 
-struct weir_request_options read_options_request(const struct read_options *options)
-{
-    return (struct weir_request_options){
-        .size = sizeof(struct weir_request_options),
-        .after = options->after.cursor,
-        .after_timeout_ms = options->after.timeout_ms,
-    };
-}
-
 struct weir_id read_options_end_id(const char *text, const char *option,
                                    struct option_parser *parser)
 {

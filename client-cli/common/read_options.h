@@ -27,6 +27,3 @@ int read_options_raise(struct read_options *options, const struct weir_result *r
 // Parses the id of --before or --until, or ends the program with a usage error.
 struct weir_id read_options_end_id(const char *text, const char *option,
                                    struct option_parser *parser);
-
-// The options of a request that waits for after.cursor.
-struct weir_request_options read_options_request(const struct read_options *options);

@@ -14,6 +14,39 @@ static inline struct weir_bytes bytes_to(struct bytes bytes)
     return (struct weir_bytes){.data = bytes.data, .length = bytes.length};
 }
 
+// Removes the prefix from the text. Returns false if the text does not begin with it.
+static inline bool bytes_skip_prefix(struct bytes *text, const char *prefix)
+{
+    size_t length = strlen(prefix);
+    if (text->length < length || memcmp(text->data, prefix, length) != 0) {
+        return false;
+    }
+    *text = bytes_of(text->data + length, text->length - length);
+    return true;
+}
+
+// Takes the bytes before the separator, and the separator, off the front of *rest.
+static inline bool bytes_take_until(struct bytes *rest, char separator, struct bytes *part_out)
+{
+    const uint8_t *end = rest->length > 0 ? memchr(rest->data, separator, rest->length) : NULL;
+    if (!end) {
+        return false;
+    }
+    *part_out = bytes_of(rest->data, (size_t)(end - rest->data));
+    *rest = bytes_of(end + 1, rest->length - part_out->length - 1);
+    return true;
+}
+
+static inline bool texts_contain(const char *const *texts, size_t count, const char *text)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(texts[i], text) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static inline bool id_is_none(struct weir_id id)
 {
     return id.counter == 0 && id.actor == 0;
@@ -41,6 +74,11 @@ static inline struct weir_attribute attribute_to(const struct attribute *attribu
     return (struct weir_attribute){.key = bytes_to(attribute->key),
                                    .value = bytes_to(attribute->value),
                                    .is_text = attribute->value_is_text};
+}
+
+static inline bool attribute_has_key(const struct weir_attribute *attribute, const char *key)
+{
+    return bytes_equal(bytes_from(attribute->key), bytes_of_text(key));
 }
 
 // The attribute by which a subscription selects the children of an event. It points into `key`.

@@ -27,7 +27,7 @@ struct backwards {
 static int find_first(struct backwards *backwards)
 {
     const struct backwards_options *options = backwards->options;
-    const struct weir_request_options request = read_options_request(options->read);
+    const struct weir_request_options request = after_options_request(&options->read->after);
     const struct weir_result *result;
     uint64_t ticket = 0;
     int err = weir_namespace_version(backwards->weir, options->name, NULL, &request, &ticket);
@@ -106,7 +106,8 @@ static int print_page(struct backwards *backwards, const struct weir_result *res
 
 static int print_pages(struct backwards *backwards)
 {
-    const struct weir_request_options options = read_options_request(backwards->options->read);
+    const struct weir_request_options options =
+        after_options_request(&backwards->options->read->after);
     int status = STATUS_OK;
     // Output stays in the buffer only if its reader has gone.
     while (status == STATUS_OK && backwards->output.buffer.length == 0 && backwards->has_pages &&

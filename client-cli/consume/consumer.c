@@ -27,6 +27,7 @@
 #include "client-cli/consume/cursor_file.h"
 #include "client-cli/consume/mark_line.h"
 #include "client-cli/consume/restored_cursor.h"
+#include "client-cli/subscriptions/group_member.h"
 #include "proto/text/final.h"
 
 enum {
@@ -42,8 +43,6 @@ enum {
     CLUSTER_TIMEOUT_MS = 1000,
     START_TIMEOUT_MS = 1000,
     REST_MS = 20000, // a member that is started again may have the rest
-    SILENCE_MS_MIN = 2000,
-    SILENCE_MS_MAX = 20000
 };
 
 struct consumer {
@@ -697,15 +696,6 @@ static int consume(struct consumer *consumer)
     return write_cursor(consumer) == STEP_ON ? status : consumer->status;
 }
 
-static uint32_t silence_ms(const struct consumer_options *options)
-{
-    uint64_t ms = 4 * (uint64_t)options->subscribe.heartbeat_ms;
-    if (ms == 0 || ms > SILENCE_MS_MAX) {
-        return SILENCE_MS_MAX;
-    }
-    return ms < SILENCE_MS_MIN ? SILENCE_MS_MIN : (uint32_t)ms;
-}
-
 static int open_wakes(struct consumer *consumer)
 {
     if (wakes_open(&consumer->wakes) != 0 ||
@@ -725,7 +715,7 @@ static int open_in(struct consumer *consumer, const char *cluster,
     woken.wake_fd = consumer->wakes.fd;
     struct weir_options options = {
         .reconnect = consumer->options->reconnects ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
-        .silence_ms = silence_ms(consumer->options),
+        .silence_ms = group_member_silence_ms(consumer->options->subscribe.heartbeat_ms),
         .cluster = cluster,
     };
     int status = cli_open_cluster(&woken, &options, &consumer->weir, cluster_out);

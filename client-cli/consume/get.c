@@ -47,7 +47,7 @@ static int print_found(const struct options *options, struct output *output,
 
 static int get_event(const struct cli *cli, const struct options *options, struct weir *weir)
 {
-    const struct weir_request_options request = read_options_request(&options->read);
+    const struct weir_request_options request = after_options_request(&options->read.after);
     struct output output;
     const struct weir_result *result;
     uint64_t ticket = 0;

@@ -113,7 +113,7 @@ static int print_page(const struct options *options, struct output *output,
 static int list(const struct cli *cli, const struct options *options, struct weir *weir,
                 struct output *output)
 {
-    const struct weir_request_options request = read_options_request(&options->read);
+    const struct weir_request_options request = after_options_request(&options->read.after);
     struct buffer last_name = {0};
     int status = STATUS_OK;
     bool has_more = true;

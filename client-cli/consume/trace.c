@@ -126,7 +126,7 @@ static int add_event(struct trace *trace, const struct weir_event *event, uint32
 // Sets *event_out to NULL if the event does not exist.
 static int fetch_event(struct trace *trace, struct weir_id id, const struct weir_event **event_out)
 {
-    const struct weir_request_options request = read_options_request(&trace->options->read);
+    const struct weir_request_options request = after_options_request(&trace->options->read.after);
     const struct weir_result *result;
     uint64_t ticket = 0;
     *event_out = NULL;

@@ -12,6 +12,7 @@
 
 #include "client-cli/common/answer.h"
 #include "client-cli/common/position_check.h"
+#include "client-cli/common/views.h"
 #include "proto/model/resume_cursor.h"
 
 #define LINK_OWNER_PREFIX "link-"
@@ -84,11 +85,7 @@ static bool has_owner_of(const struct weir_definition *a, const struct weir_defi
 static bool has_patterns_of(const struct weir_definition *a, const struct weir_definition *b)
 {
     for (size_t i = 0; i < b->patterns_count; i++) {
-        size_t j = 0;
-        while (j < a->patterns_count && strcmp(a->patterns[j], b->patterns[i]) != 0) {
-            j++;
-        }
-        if (j == a->patterns_count) {
+        if (!texts_contain(a->patterns, a->patterns_count, b->patterns[i])) {
             return false;
         }
     }

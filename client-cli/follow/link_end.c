@@ -361,11 +361,3 @@ int link_end_check_position(struct link_end *end, const char *cursor,
     struct reason reason = {0};
     return link_end_take(end, position_check(end->weir, cursor, finding_out, &reason), &reason);
 }
-
-int link_end_check_start(struct link_end *end, const char *cursor,
-                         struct position_finding *finding_out)
-{
-    struct reason reason = {0};
-    return link_end_take(end, position_check_briefly(end->weir, cursor, finding_out, &reason),
-                         &reason);
-}

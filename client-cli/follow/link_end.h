@@ -70,8 +70,6 @@ int link_end_next_notice(struct link_end *end, struct instant until,
 // The cursor after the notices so far, as from weir_resume_cursor.
 int link_end_read_cursor(struct link_end *end, const char **cursor_out) MUST_CHECK;
 
-// As position_check and position_check_briefly.
+// As position_check.
 int link_end_check_position(struct link_end *end, const char *cursor,
                             struct position_finding *finding_out) MUST_CHECK;
-int link_end_check_start(struct link_end *end, const char *cursor,
-                         struct position_finding *finding_out) MUST_CHECK;

@@ -18,16 +18,6 @@
 
 #define CLEARS "the reset clears this from `weir link list': "
 
-static bool is_present_pattern(const struct copier *copier, const char *pattern)
-{
-    for (size_t i = 0; i < copier->config.patterns_count; i++) {
-        if (strcmp(copier->config.patterns[i], pattern) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool overlaps_present(const struct copier *copier, const struct link_coverage_entry *entry)
 {
     return link_coverage_may_overlap(entry, copier->config.patterns, copier->config.patterns_count);
@@ -126,7 +116,8 @@ static void tell_doubles(const struct copier *copier)
             continue;
         }
         may_double = true;
-        if (!is_present_pattern(copier, entry->pattern)) {
+        if (!texts_contain(copier->config.patterns, copier->config.patterns_count,
+                           entry->pattern)) {
             char shown[LINK_PATTERNS_SHOWN_SIZE];
             message_format(shown, sizeof shown, "%s", entry->pattern);
             utf8_clean(shown);
@@ -223,7 +214,8 @@ static void prune_earlier(struct copier *copier)
     for (size_t i = earlier->count; i > 0; i--) {
         const struct link_coverage_entry *entry = &earlier->entries[i - 1];
         if (version_vector_includes(&copier->review.start, &entry->cursor)
-                ? is_present_pattern(copier, entry->pattern)
+                ? texts_contain(copier->config.patterns, copier->config.patterns_count,
+                                entry->pattern)
                 : is_undone(copier, entry)) {
             link_coverage_remove(earlier, i - 1);
         }

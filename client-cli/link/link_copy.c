@@ -41,11 +41,6 @@ struct attribute_list {
     char from[FROM_SIZE];
 };
 
-static bool has_key(const struct weir_attribute *attribute, const char *key)
-{
-    return bytes_equal(bytes_from(attribute->key), bytes_of_text(key));
-}
-
 static int read_attributes(struct attribute_list *list, const struct weir_event *event)
 {
     bool has_ttl = weir_event_ttl(event) > 0;
@@ -60,18 +55,18 @@ static int read_attributes(struct attribute_list *list, const struct weir_event 
     struct weir_attribute attribute;
     int outcome;
     while ((outcome = weir_event_attribute(event, &position, &attribute)) == 0) {
-        if (has_key(&attribute, ATTRIBUTE_PARENT)) {
+        if (attribute_has_key(&attribute, ATTRIBUTE_PARENT)) {
             continue; // the id means nothing in another cluster
         }
-        if (has_key(&attribute, ATTRIBUTE_COPIED_FROM)) {
+        if (attribute_has_key(&attribute, ATTRIBUTE_COPIED_FROM)) {
             continue;
         }
         if (list->count == ATTRIBUTES_MAX) {
             return ERR_CORRUPT;
         }
-        list->via =
-            has_key(&attribute, ATTRIBUTE_COPIED_VIA) ? &list->items[list->count] : list->via;
-        list->has_origin |= has_key(&attribute, ATTRIBUTE_ORIGINAL_ID);
+        list->via = attribute_has_key(&attribute, ATTRIBUTE_COPIED_VIA) ? &list->items[list->count]
+                                                                        : list->via;
+        list->has_origin |= attribute_has_key(&attribute, ATTRIBUTE_ORIGINAL_ID);
         list->items[list->count++] = attribute;
         list->bytes += PAIR_HEAD_BYTES + attribute.key.length + attribute.value.length;
     }
@@ -289,8 +284,10 @@ bool link_copy_read_origin(const struct link_copy_rules *rules, const struct wei
     size_t position = 0;
     struct weir_attribute attribute;
     while (!rules->has_prefix && weir_event_attribute(event, &position, &attribute) == 0) {
-        via = has_key(&attribute, ATTRIBUTE_COPIED_VIA) ? bytes_from(attribute.value) : via;
-        from = has_key(&attribute, ATTRIBUTE_COPIED_FROM) ? bytes_from(attribute.value) : from;
+        via =
+            attribute_has_key(&attribute, ATTRIBUTE_COPIED_VIA) ? bytes_from(attribute.value) : via;
+        from = attribute_has_key(&attribute, ATTRIBUTE_COPIED_FROM) ? bytes_from(attribute.value)
+                                                                    : from;
     }
     if (via.length == 0) {
         return false;
@@ -307,7 +304,7 @@ struct weir_bytes link_copy_route(const struct weir_event *event)
     size_t position = 0;
     struct weir_attribute attribute;
     while (weir_event_attribute(event, &position, &attribute) == 0) {
-        route = has_key(&attribute, ATTRIBUTE_COPIED_VIA) ? attribute.value : route;
+        route = attribute_has_key(&attribute, ATTRIBUTE_COPIED_VIA) ? attribute.value : route;
     }
     return route;
 }

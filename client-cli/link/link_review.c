@@ -177,7 +177,9 @@ static int find_start(struct link_end *source, struct copier *copier,
 static int check_start(struct link_end *source, struct copier *copier)
 {
     struct position_finding finding;
-    int outcome = link_end_check_start(source, copier->next.cursor, &finding);
+    struct reason reason = {0};
+    int outcome = position_check_briefly(source->weir, copier->next.cursor, &finding, &reason);
+    outcome = link_end_take(source, outcome, &reason);
     if (outcome == 0) {
         (void)copier_accepts_finding(copier, &finding, clock_now());
     }

@@ -99,27 +99,16 @@ int manifest_append(const struct manifest *manifest, struct buffer *out)
     return err;
 }
 
-// Removes the prefix from the text. Returns false if the text does not begin with it.
-static bool skip_prefix(struct bytes *text, const char *prefix)
-{
-    size_t length = strlen(prefix);
-    if (text->length < length || memcmp(text->data, prefix, length) != 0) {
-        return false;
-    }
-    *text = bytes_of(text->data + length, text->length - length);
-    return true;
-}
-
 // Fields come in the order of their enum, each at most once.
 static bool parse_manifest(struct bytes text, struct manifest *manifest, uint64_t *number_out)
 {
     memset(manifest, 0, sizeof *manifest);
-    if (!skip_prefix(&text, HEADER)) {
+    if (!bytes_skip_prefix(&text, HEADER)) {
         return false;
     }
     for (enum manifest_field field = 0; field < MANIFEST_FIELDS_COUNT; field++) {
         struct bytes rest = text;
-        if (!skip_prefix(&rest, KEYS[field]) || !skip_prefix(&rest, " ")) {
+        if (!bytes_skip_prefix(&rest, KEYS[field]) || !bytes_skip_prefix(&rest, " ")) {
             continue;
         }
         const uint8_t *end = memchr(rest.data, '\n', rest.length);

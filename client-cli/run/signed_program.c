@@ -1,6 +1,7 @@
 // A valid signature or manifest never contains NUL, so that byte separates the parts of a record.
 
 #include "client-cli/run/signed_program.h"
+#include "client-cli/common/views.h"
 
 #include <assert.h>
 
@@ -41,21 +42,11 @@ struct bytes signed_program_file(const struct signed_program *program)
                     program->record.length - program->file_offset);
 }
 
-static struct bytes take_text(struct bytes *rest)
-{
-    const uint8_t *end = rest->length > 0 ? memchr(rest->data, '\0', rest->length) : NULL;
-    if (!end) {
-        return bytes_of_text("");
-    }
-    struct bytes text = bytes_of(rest->data, (size_t)(end - rest->data));
-    *rest = bytes_of(end + 1, rest->length - text.length - 1);
-    return text;
-}
-
 struct signed_parts signed_parts_of_record(struct bytes record)
 {
-    struct signed_parts parts = {.file = record};
-    parts.signature = take_text(&parts.file);
-    parts.manifest = take_text(&parts.file);
+    struct signed_parts parts = {
+        .signature = bytes_of_text(""), .manifest = bytes_of_text(""), .file = record};
+    (void)bytes_take_until(&parts.file, '\0', &parts.signature);
+    (void)bytes_take_until(&parts.file, '\0', &parts.manifest);
     return parts;
 }

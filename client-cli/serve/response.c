@@ -64,18 +64,6 @@ static struct bytes skip_blanks(struct bytes text)
     return text;
 }
 
-// Takes the bytes before the separator, and the separator, off the front of *rest.
-static bool take_until(struct bytes *rest, char separator, struct bytes *part_out)
-{
-    const uint8_t *end = rest->length > 0 ? memchr(rest->data, separator, rest->length) : NULL;
-    if (!end) {
-        return false;
-    }
-    *part_out = bytes_of(rest->data, (size_t)(end - rest->data));
-    *rest = bytes_of(end + 1, rest->length - part_out->length - 1);
-    return true;
-}
-
 static const char *copy_text(struct response *response, struct bytes text)
 {
     char *copy = memcpy(response->text + response->text_length, text.data, text.length);
@@ -137,12 +125,12 @@ static int take_cgi_head(struct response *response, struct reason *reason)
 {
     struct bytes line;
     struct bytes name;
-    while (take_until(&response->body, '\n', &line)) {
+    while (bytes_take_until(&response->body, '\n', &line)) {
         line.length -= line.length > 0 && line.data[line.length - 1] == '\r';
         if (line.length == 0) {
             return 0;
         }
-        if (!take_until(&line, ':', &name)) {
+        if (!bytes_take_until(&line, ':', &name)) {
             break;
         }
         int err = is_named(name, "status") ? set_status(response, skip_blanks(line), reason)

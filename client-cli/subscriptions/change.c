@@ -20,7 +20,7 @@ struct preview {
     struct reason text;
 };
 
-static int report_refusal(const char *name, const struct weir_result *result)
+int change_report_refusal(const char *name, const struct weir_result *result)
 {
     bool is_named = result->err == WEIR_ERR_NOT_FOUND; // by the text
     cli_say("%s%s%s", is_named ? "" : name, is_named ? "" : ": ", result->text);
@@ -53,7 +53,7 @@ static int find_preview(const struct cli *cli, struct weir *weir,
         return status;
     }
     if (result->err != 0) {
-        return report_refusal(change.name, result);
+        return change_report_refusal(change.name, result);
     }
     if (weir_result_skipped(result, &skipped) != 0) {
         cli_say("nothing was done: the node's answer cannot be read");
@@ -158,7 +158,7 @@ static int apply_change(const struct cli *cli, struct weir *weir,
         return status;
     }
     if (result->err != 0) {
-        return report_refusal(change->name, result);
+        return change_report_refusal(change->name, result);
     }
     bool is_stale = preview->stale_events > 0 && weir_result_skipped(result, &skipped) == 0 &&
                     skipped->events == preview->stale_events;
@@ -233,7 +233,7 @@ static int apply_tuning(const struct cli *cli, struct weir *weir,
     if (result->err == WEIR_ERR_UNSUPPORTED) {
         cli_say("set needs all nodes to be newer than 1.0.0");
     }
-    return report_refusal(options->change.name, result);
+    return change_report_refusal(options->change.name, result);
 }
 
 int change_run_set(const struct cli *cli, const struct change_options *options)

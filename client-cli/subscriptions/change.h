@@ -15,3 +15,6 @@ int change_run(const struct cli *cli, const struct change_options *options);
 
 // The same for `set', which takes only the name and the definition of the change.
 int change_run_set(const struct cli *cli, const struct change_options *options);
+
+// Prints the refusal of a request about this subscription, and returns the exit status.
+int change_report_refusal(const char *name, const struct weir_result *result);

@@ -9,6 +9,8 @@
 
 #include "proto/model/retry_backoff.h"
 
+#include "client-cli/common/views.h"
+#include "client-cli/subscriptions/own_filter.h"
 #include "proto/base/bytes.h"
 
 struct search {
@@ -78,11 +80,7 @@ int definition_find(const struct cli *cli, struct weir *weir, const char *name,
     } while (after.length > 0 && (((const uint8_t *)after.data)[after.length] & 0xC0) == 0x80);
     int status = search_page(&search, after, &last);
     while (status == 0 && last.length > 0) {
-        struct buffer next = {0};
-        status = search_page(&search, (struct weir_bytes){.data = last.data, .length = last.length},
-                             &next);
-        buffer_deinit(&last);
-        last = next;
+        status = search_page(&search, bytes_to(buffer_bytes(&last)), &last);
     }
     buffer_deinit(&last);
     return status;
@@ -96,37 +94,12 @@ const struct weir_definition *definition_peek(struct weir *weir, const char *nam
 
 // --- What differs ------------------------------------------------------------------------------
 
-static bool has_pattern(const struct weir_definition *definition, const char *pattern)
-{
-    for (size_t i = 0; i < definition->patterns_count; i++) {
-        if (strcmp(definition->patterns[i], pattern) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool has_attribute(const struct weir_definition *definition,
-                          const struct weir_attribute *wanted)
-{
-    for (size_t i = 0; i < definition->attributes_count; i++) {
-        const struct weir_attribute *attribute = &definition->attributes[i];
-        if (bytes_equal(bytes_of(attribute->key.data, attribute->key.length),
-                        bytes_of(wanted->key.data, wanted->key.length)) &&
-            bytes_equal(bytes_of(attribute->value.data, attribute->value.length),
-                        bytes_of(wanted->value.data, wanted->value.length))) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool are_patterns_equal(const struct weir_definition *asked,
                                const struct weir_definition *actual)
 {
     bool are_equal = asked->patterns_count == actual->patterns_count;
     for (size_t i = 0; i < asked->patterns_count && are_equal; i++) {
-        are_equal = has_pattern(actual, asked->patterns[i]);
+        are_equal = texts_contain(actual->patterns, actual->patterns_count, asked->patterns[i]);
     }
     return are_equal;
 }
@@ -136,7 +109,8 @@ static bool are_attributes_equal(const struct weir_definition *asked,
 {
     bool are_equal = asked->attributes_count == actual->attributes_count;
     for (size_t i = 0; i < asked->attributes_count && are_equal; i++) {
-        are_equal = has_attribute(actual, &asked->attributes[i]);
+        are_equal = definition_has_attribute(actual, bytes_from(asked->attributes[i].key),
+                                             bytes_from(asked->attributes[i].value));
     }
     return are_equal;
 }

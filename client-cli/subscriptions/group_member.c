@@ -22,8 +22,7 @@ enum {
     SILENCE_MS_MAX = 20000
 };
 
-// With heartbeats a dead node is noticed sooner.
-static uint32_t silence_ms(uint32_t heartbeat_ms)
+uint32_t group_member_silence_ms(uint32_t heartbeat_ms)
 {
     uint64_t ms = 4 * (uint64_t)heartbeat_ms;
     return ms == 0 || ms > SILENCE_MS_MAX ? SILENCE_MS_MAX
@@ -45,7 +44,7 @@ int group_member_open(struct group_member *member, const struct cli *cli, int si
     woken.wake_fd = member->wakes.fd;
     struct weir_options client = {
         .reconnect = reconnects ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
-        .silence_ms = silence_ms(options->heartbeat_ms),
+        .silence_ms = group_member_silence_ms(options->heartbeat_ms),
         // These are for the replies of exec, which bounds them itself: one for each job.
         .repeats = true,
         .pending_bytes_max = UINT64_MAX,

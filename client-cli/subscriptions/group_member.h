@@ -87,3 +87,6 @@ void group_member_unread(struct group_member *member, uint64_t place, struct wei
 // Leaves: sends what was acknowledged, and waits for the answer, but not for ever. Signals do not
 // wake it.
 void group_member_leave(struct group_member *member);
+
+// The silence after which a consumer gives a node up. With heartbeats it is shorter.
+uint32_t group_member_silence_ms(uint32_t heartbeat_ms);

@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/whole_file.h"
 #include "proto/base/utf8.h"
 
 enum { READ_BYTES = 4096, GRACE_MS = 5000 };
@@ -99,20 +100,6 @@ static bool open_pipe(int ends_out[2])
     return pipe2(ends_out, O_CLOEXEC) == 0 && fcntl(ends_out[0], F_SETFL, O_NONBLOCK) == 0;
 }
 
-static int write_all(int fd, struct bytes data)
-{
-    while (data.length > 0) {
-        ssize_t written = write(fd, data.data, data.length);
-        if (written < 0 && errno != EINTR) {
-            return errno;
-        }
-        if (written > 0) {
-            data = bytes_of(data.data + written, data.length - (size_t)written);
-        }
-    }
-    return 0;
-}
-
 // Read from its beginning, and changed by nobody. Negative: see errno.
 static int open_input(struct bytes data)
 {
@@ -120,7 +107,7 @@ static int open_input(struct bytes data)
     if (fd < 0) {
         return -1;
     }
-    int error = write_all(fd, data);
+    int error = write_whole(fd, data) ? 0 : errno;
     if (error == 0 && lseek(fd, 0, SEEK_SET) == 0 &&
         fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE) == 0) {
         return fd;

@@ -133,13 +133,13 @@ static bool has_other_namespace(const struct own_filter *filter,
     return has_other;
 }
 
-static bool requires_attribute(const struct weir_definition *subscription,
-                               const struct attribute_match *match)
+bool definition_has_attribute(const struct weir_definition *subscription, struct bytes key,
+                              struct bytes value)
 {
     for (size_t i = 0; i < subscription->attributes_count; i++) {
         const struct weir_attribute *attribute = &subscription->attributes[i];
-        if (bytes_equal(bytes_from(attribute->key), match->name) &&
-            bytes_equal(bytes_from(attribute->value), match->value)) {
+        if (bytes_equal(bytes_from(attribute->key), key) &&
+            bytes_equal(bytes_from(attribute->value), value)) {
             return true;
         }
     }
@@ -153,7 +153,8 @@ const char *own_filter_check_subscription(const struct own_filter *filter,
         return OPTION_NAMESPACE;
     }
     for (uint32_t i = 0; i < filter->matches_count; i++) {
-        if (!requires_attribute(subscription, &filter->matches[i])) {
+        if (!definition_has_attribute(subscription, filter->matches[i].name,
+                                      filter->matches[i].value)) {
             return OPTION_ATTRIBUTE;
         }
     }

@@ -31,3 +31,6 @@ const char *own_filter_check_event(const struct own_filter *filter, const struct
 // Returns an option that some possible event of the subscription certainly does not match, or NULL.
 const char *own_filter_check_subscription(const struct own_filter *filter,
                                           const struct weir_definition *subscription);
+
+bool definition_has_attribute(const struct weir_definition *subscription, struct bytes key,
+                              struct bytes value);

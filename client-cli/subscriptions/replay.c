@@ -55,12 +55,6 @@ struct draft {
     char original[WEIR_ID_TEXT_SIZE];
 };
 
-static bool has_key(const struct weir_attribute *attribute, const char *key)
-{
-    return attribute->key.length == strlen(key) &&
-           memcmp(attribute->key.data, key, attribute->key.length) == 0;
-}
-
 // The attributes but the parent and the first `skipped` of them. WEIR_ERR_CORRUPT.
 static int take_attributes(struct draft *draft, const struct weir_event *event, size_t skipped)
 {
@@ -69,7 +63,7 @@ static int take_attributes(struct draft *draft, const struct weir_event *event, 
     size_t count = 0;
     int outcome;
     while ((outcome = weir_event_attribute(event, &position, &attribute)) == 0) {
-        if (has_key(&attribute, ATTRIBUTE_PARENT)) {
+        if (attribute_has_key(&attribute, ATTRIBUTE_PARENT)) {
             continue;
         }
         if (skipped > 0) {
@@ -92,7 +86,7 @@ static bool lacks_attributes(const struct draft *draft, const struct weir_event 
 {
     struct weir_attribute was;
     size_t count = draft->draft.attributes_count;
-    return count > 0 && has_key(&draft->attributes[count - 1], PARKED_LEFT_OUT) &&
+    return count > 0 && attribute_has_key(&draft->attributes[count - 1], PARKED_LEFT_OUT) &&
            weir_event_find(event, PARKED_WAS, &was) == 0 && event_was(event, &was, was_out);
 }
 
@@ -141,7 +135,7 @@ static void mark_replayed(struct draft *draft, const struct weir_event *event)
     struct weir_id id;
     size_t bytes = 0;
     for (size_t i = 0; i < made->attributes_count; i++) {
-        if (has_key(&draft->attributes[i], REPLAY_ATTRIBUTE)) {
+        if (attribute_has_key(&draft->attributes[i], REPLAY_ATTRIBUTE)) {
             return;
         }
         bytes += draft->attributes[i].key.length + draft->attributes[i].value.length;

@@ -219,15 +219,6 @@ static int print_rows(const struct options *options, struct output *output,
     return outcome < 0 ? outcome : 0;
 }
 
-static struct weir_request_options request_options(const struct options *options)
-{
-    return (struct weir_request_options){
-        .size = sizeof(struct weir_request_options),
-        .after = options->after.cursor,
-        .after_timeout_ms = options->after.timeout_ms,
-    };
-}
-
 // Names behind each other, each with its zero. 0 or ERR_*.
 static int keep_names(const struct weir_result *result, struct buffer *names)
 {
@@ -363,7 +354,7 @@ static void warn_if_full(struct weir *weir)
 static int list(const struct cli *cli, const struct options *options, struct weir *weir,
                 struct output *output)
 {
-    struct weir_request_options how = request_options(options);
+    struct weir_request_options how = after_options_request(&options->after);
     struct buffer names = {0};
     int status = -1;
     if (options->format == FORMAT_HUMAN && subscriptions_print_head(output) != 0) {
@@ -429,7 +420,7 @@ static int add_replay_count_json(struct output *output, struct replay_count coun
 static int show_one(const struct cli *cli, const struct options *options, struct weir *weir,
                     struct output *output)
 {
-    const struct weir_request_options how = request_options(options);
+    const struct weir_request_options how = after_options_request(&options->after);
     const struct weir_result *result = NULL;
     uint64_t ticket = 0;
     int err = weir_subscriptions_show(weir, options->name, &how, &ticket);
@@ -438,9 +429,7 @@ static int show_one(const struct cli *cli, const struct options *options, struct
         return status;
     }
     if (result->err != 0) {
-        bool is_named = result->err == WEIR_ERR_NOT_FOUND; // by the text
-        cli_say("%s%s%s", is_named ? "" : options->name, is_named ? "" : ": ", result->text);
-        return cli_status(result->err);
+        return change_report_refusal(options->name, result);
     }
     if (result->remark) {
         cli_say("%s", result->remark);
@@ -465,7 +454,7 @@ static int run_change(const struct cli *cli, const struct options *options)
                    .name = options->name,
                    .definition = is_deletion ? NULL : &options->definition.definition,
                    .is_dry_run = options->is_dry_run},
-        .request = request_options(options),
+        .request = after_options_request(&options->after),
         .format = options->format,
         .is_sure = options->is_sure,
     };
@@ -505,7 +494,7 @@ static int run(struct cli *cli, int argc, char **argv)
             .is_discard = options.action == ACTION_DISCARD,
             .ids = buffer_bytes(&options.ids),
             .format = options.format,
-            .request = request_options(&options),
+            .request = after_options_request(&options.after),
         };
         status = status != 0 ? status : unpark_run(cli, &unpark);
         buffer_deinit(&options.ids);
