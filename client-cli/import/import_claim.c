@@ -17,6 +17,7 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/views.h"
+#include "client-cli/import/import_records.h"
 #include "proto/base/hash.h"
 #include "proto/model/import_record.h"
 
@@ -113,21 +114,13 @@ bool import_claim_is_valid(const struct import_claim *claim)
 
 // --- Records -----------------------------------------------------------------------------------
 
-// The node takes a record only as a request of its own.
 static int send_claim(struct import_claim *claim, struct weir *weir, uint64_t term, bool is_release,
                       weir_on_produced *on_produced)
 {
     char data[RECORD_SIZE];
     snprintf(data, sizeof data, "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %d ", claim->key,
              term, claim->self.machine, claim->self.process, is_release);
-    const struct weir_draft draft = {
-        .size = sizeof draft, .name = IMPORTS_NAMESPACE, .data = weir_text(data)};
-    const struct weir_produce_options options = {
-        .size = sizeof options, .on_produced = on_produced, .context = claim};
-    weir_flush(weir);
-    int err = weir_produce(weir, &draft, 1, &options, NULL);
-    weir_flush(weir);
-    return err;
+    return import_records_send(weir, weir_text(data), on_produced, claim);
 }
 
 static bool parse_claim(struct bytes rest, struct claim_record *out)
@@ -237,20 +230,11 @@ static void take_notice(struct contest *contest, const struct weir_notice *notic
 static int subscribe_claims(struct contest *contest)
 {
     static const char *const WRITERS[WRITERS_COUNT] = {IMPORT_WRITER_UNLIMITED, IMPORT_WRITER_OWN};
-    const char *const name = IMPORTS_NAMESPACE;
+    const struct weir_subscribe_options options = {.has_marks = true};
     int err = 0;
     for (size_t i = 0; err == 0 && i < WRITERS_COUNT; i++) {
-        const struct weir_attribute match = {.key = weir_text(IMPORT_RECORD_WRITER),
-                                             .value = weir_text(WRITERS[i])};
-        const struct weir_subscribe_options options = {
-            .size = sizeof options,
-            .names = &name,
-            .names_count = 1,
-            .attributes = &match,
-            .attributes_count = 1,
-            .has_marks = true,
-        };
-        err = weir_subscribe(contest->producer->weir, &options, &contest->readers[i].subscription);
+        err = import_records_subscribe(contest->producer->weir, WRITERS[i], options,
+                                       &contest->readers[i].subscription);
     }
     return err;
 }

@@ -10,24 +10,41 @@
 
 enum { PERIOD_MS = 250 };
 
-static int load_of_writer(struct import_records *records, struct producer *producer,
-                          const char *writer)
+int import_records_subscribe(struct weir *weir, const char *writer,
+                             struct weir_subscribe_options options, uint64_t *subscription_out)
 {
     const char *const name = IMPORTS_NAMESPACE;
     const struct weir_attribute match = {.key = weir_text(IMPORT_RECORD_WRITER),
                                          .value = weir_text(writer)};
-    const struct weir_subscribe_options options = {
-        .size = sizeof options,
-        .names = &name,
-        .names_count = 1,
-        .attributes = &match,
-        .attributes_count = 1,
-        .stop = WEIR_STOP_NOW,
-    };
+    options.size = sizeof options;
+    options.names = &name;
+    options.names_count = 1;
+    options.attributes = &match;
+    options.attributes_count = 1;
+    return weir_subscribe(weir, &options, subscription_out);
+}
+
+// The node takes a record only as a request of its own.
+int import_records_send(struct weir *weir, struct weir_bytes data, weir_on_produced *on_produced,
+                        void *context)
+{
+    const struct weir_draft draft = {.size = sizeof draft, .name = IMPORTS_NAMESPACE, .data = data};
+    const struct weir_produce_options options = {
+        .size = sizeof options, .on_produced = on_produced, .context = context};
+    weir_flush(weir);
+    int err = weir_produce(weir, &draft, 1, &options, NULL);
+    weir_flush(weir);
+    return err;
+}
+
+static int load_of_writer(struct import_records *records, struct producer *producer,
+                          const char *writer)
+{
+    const struct weir_subscribe_options options = {.stop = WEIR_STOP_NOW};
     struct copies *copies = records->copies;
     const struct weir_notice *notice;
     uint64_t subscription;
-    int outcome = weir_subscribe(producer->weir, &options, &subscription);
+    int outcome = import_records_subscribe(producer->weir, writer, options, &subscription);
     while (outcome == 0 && (outcome = weir_wait_next(producer->weir, -1, &notice)) == 0) {
         if (notice->kind == WEIR_NOTICE_DISCONNECTED) {
             producer->is_lost = true;
@@ -75,7 +92,6 @@ static bool has_unsaved(const struct import_records *records)
     return records->err == 0 && !import_history_is_saved(&records->copies->history);
 }
 
-// The node takes a record only as a request of its own.
 static int send_record(struct import_records *records, struct weir *weir)
 {
     struct copies *copies = records->copies;
@@ -86,13 +102,7 @@ static int send_record(struct import_records *records, struct weir *weir)
         buffer_deinit(&data);
         return cli_fail(ERR_MEMORY, NULL);
     }
-    const struct weir_draft draft = {
-        .size = sizeof draft, .name = IMPORTS_NAMESPACE, .data = bytes_to(buffer_bytes(&data))};
-    const struct weir_produce_options options = {
-        .size = sizeof options, .on_produced = on_recorded, .context = records};
-    weir_flush(weir);
-    int err = weir_produce(weir, &draft, 1, &options, NULL);
-    weir_flush(weir);
+    int err = import_records_send(weir, bytes_to(buffer_bytes(&data)), on_recorded, records);
     buffer_deinit(&data);
     if (err != 0) {
         records->err = reason_set(&records->reason, err, "%s", weir_reason_text(weir));

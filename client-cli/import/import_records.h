@@ -27,3 +27,9 @@ int import_records_finish(struct import_records *records, struct producer *produ
 
 // At the end of the import: says if a record was refused. Returns the exit status.
 int import_records_report(const struct import_records *records);
+
+// As weir_subscribe and weir_produce, for the records of one writer, and for one new record.
+int import_records_subscribe(struct weir *weir, const char *writer,
+                             struct weir_subscribe_options options, uint64_t *subscription_out);
+int import_records_send(struct weir *weir, struct weir_bytes data, weir_on_produced *on_produced,
+                        void *context);
