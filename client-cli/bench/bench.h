@@ -67,3 +67,13 @@ void bench_events_free(struct bench_events *events);
 // The next namespace in turn, and the next payload.
 const char *bench_events_name(struct bench_events *events);
 struct weir_bytes bench_events_payload(struct bench_events *events);
+
+// When the event with this number is due, at the rate of the options.
+struct instant bench_due(const struct bench_options *options, struct instant start,
+                         uint64_t number);
+
+// Produces the next event with a stamp at its start: run, number and due time, of 8 bytes each. The
+// number is also the context of its notice. Has the results of weir_produce.
+enum { STAMP_LENGTH = 24 };
+int bench_events_send_stamped(struct bench_events *events, struct weir *weir, uint64_t run,
+                              uint64_t number, struct instant due) MUST_CHECK;

@@ -2,6 +2,7 @@
 // not cost more than sending it. Each is a record as applications write them, which LZ4 shrinks to
 // about a third; or, with --random, random letters, which it cannot shrink.
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -102,4 +103,26 @@ struct weir_bytes bench_events_payload(struct bench_events *events)
     uint64_t which = random_below(&events->random, events->payloads_count);
     return (struct weir_bytes){.data = events->payloads + which * events->payload_bytes,
                                .length = events->payload_bytes};
+}
+
+struct instant bench_due(const struct bench_options *options, struct instant start, uint64_t number)
+{
+    double offset = (double)number * 1e9 / (double)options->rate;
+    return instant_add(start, (struct duration){.ns = (int64_t)offset});
+}
+
+int bench_events_send_stamped(struct bench_events *events, struct weir *weir, uint64_t run,
+                              uint64_t number, struct instant due)
+{
+    assert(events->payload_bytes >= STAMP_LENGTH);
+    struct weir_bytes payload = bench_events_payload(events);
+    uint8_t *stamp = (uint8_t *)payload.data; // weir_produce copies it
+    store_be64(stamp, run);
+    store_be64(stamp + 8, number);
+    store_be64(stamp + 16, (uint64_t)due.ns);
+    const struct weir_draft draft = {
+        .size = sizeof draft, .name = bench_events_name(events), .data = payload};
+    const struct weir_produce_options options = {.size = sizeof options,
+                                                 .context = (void *)(uintptr_t)number};
+    return weir_produce(weir, &draft, 1, &options, NULL);
 }

@@ -14,7 +14,6 @@
 #include "proto/base/bytes.h"
 
 enum {
-    STAMP_LENGTH = 24, // run, number, due: 8 bytes each
     NAME_LENGTH = 48,
     ATTACH_TIMEOUT_MS = 10000,
     DRAIN_MS = 30000,
@@ -29,7 +28,6 @@ struct failover_bench {
     struct weir *producer;
     struct weir *consumer;
     struct bench_events *events;
-    struct buffer payload;
     char name[NAME_LENGTH];
     uint64_t run;
     uint64_t total;
@@ -124,28 +122,13 @@ static int turn(struct failover_bench *bench, struct instant until)
     return status != 0 ? status : take(bench, bench->consumer);
 }
 
-static struct instant due(const struct failover_bench *bench, uint64_t number)
-{
-    double offset = (double)number * 1e9 / (double)bench->options->rate;
-    return instant_add(bench->start, (struct duration){.ns = (int64_t)offset});
-}
-
 // Everything that is due. 0 or the exit status.
 static int send_due(struct failover_bench *bench)
 {
-    while (bench->sent < bench->total && instant_reached(due(bench, bench->sent), clock_now())) {
-        struct weir_bytes payload = bench_events_payload(bench->events);
-        uint8_t *stamp = bench->payload.data;
-        memcpy(stamp, payload.data, payload.length);
-        store_be64(stamp, bench->run);
-        store_be64(stamp + 8, bench->sent);
-        store_be64(stamp + 16, (uint64_t)due(bench, bench->sent).ns);
-        struct weir_draft draft = {
-            .size = sizeof draft,
-            .name = bench_events_name(bench->events),
-            .data = {.data = stamp, .length = payload.length},
-        };
-        int err = weir_produce(bench->producer, &draft, 1, NULL, NULL);
+    while (bench->sent < bench->total &&
+           instant_reached(bench_due(bench->options, bench->start, bench->sent), clock_now())) {
+        int err = bench_events_send_stamped(bench->events, bench->producer, bench->run, bench->sent,
+                                            bench_due(bench->options, bench->start, bench->sent));
         if (err != 0) {
             return cli_failed(bench->producer, err);
         }
@@ -193,10 +176,13 @@ static int run(struct failover_bench *bench)
     int status = attach(bench);
     bench->start = clock_now();
     bench->last = bench->start;
-    struct instant until = instant_add(due(bench, bench->total), duration_ms(DRAIN_MS));
+    struct instant until =
+        instant_add(bench_due(bench->options, bench->start, bench->total), duration_ms(DRAIN_MS));
     while (status == 0 && (bench->seen < bench->total || bench->acknowledged < bench->total) &&
            !instant_reached(until, clock_now())) {
-        struct instant next = bench->sent < bench->total ? due(bench, bench->sent) : until;
+        struct instant next = bench->sent < bench->total
+                                  ? bench_due(bench->options, bench->start, bench->sent)
+                                  : until;
         status = turn(bench, instant_earlier(next, bench->progress->next));
         status = status != 0 ? status : send_due(bench);
         progress_update(bench->progress, bench->seen, clock_now());
@@ -254,8 +240,7 @@ int bench_failover(const struct cli *cli, const struct bench_options *options,
     bench.events = bench_events_new(&stamped);
     bench.is_seen = calloc(bench.total, sizeof *bench.is_seen);
     int status = open_clients(&bench);
-    if (status == 0 && (!bench.events || !bench.is_seen ||
-                        buffer_reserve(&bench.payload, stamped.payload_bytes) != 0)) {
+    if (status == 0 && (!bench.events || !bench.is_seen)) {
         status = cli_fail(ERR_MEMORY, NULL);
     }
     if (status == 0) {
@@ -265,7 +250,6 @@ int bench_failover(const struct cli *cli, const struct bench_options *options,
     weir_free(bench.producer);
     weir_free(bench.consumer);
     bench_events_free(bench.events);
-    buffer_deinit(&bench.payload);
     free(bench.is_seen);
     return status;
 }

@@ -16,8 +16,7 @@
 #include "client-cli/bench/bench_loop.h"
 #include "proto/base/bytes.h"
 
-// Run, number, due: 8 bytes each.
-enum { STAMP_LENGTH = 24, DRAIN_MS = 10000, NAME_LENGTH = 48, DELETIONS_MAX = 512 };
+enum { DRAIN_MS = 10000, NAME_LENGTH = 48, DELETIONS_MAX = 512 };
 
 struct latency_bench {
     const struct bench_options *options;
@@ -25,7 +24,6 @@ struct latency_bench {
     struct bench_result *result;
     struct bench_loop loop; // connection 0 produces, the others consume
     struct bench_events *events;
-    struct buffer payload;
     uint64_t run;
     uint64_t total;
     uint64_t sent;
@@ -83,38 +81,15 @@ static int on_notice(void *context, struct bench_connection *connection,
     return 0;
 }
 
-static struct instant due(const struct latency_bench *bench, uint64_t number)
-{
-    double offset = (double)number * 1e9 / (double)bench->options->rate;
-    return instant_add(bench->start, (struct duration){.ns = (int64_t)offset});
-}
-
-static int send_one(struct latency_bench *bench)
-{
-    struct weir_bytes payload = bench_events_payload(bench->events);
-    uint8_t *stamp = bench->payload.data;
-    memcpy(stamp, payload.data, payload.length);
-    store_be64(stamp, bench->run);
-    store_be64(stamp + 8, bench->sent);
-    store_be64(stamp + 16, (uint64_t)due(bench, bench->sent).ns);
-    struct weir_draft draft = {
-        .size = sizeof draft,
-        .name = bench_events_name(bench->events),
-        .data = {.data = stamp, .length = payload.length},
-    };
-    struct weir_produce_options options = {
-        .size = sizeof options,
-        .context = (void *)(uintptr_t)bench->sent,
-    };
-    return weir_produce(bench->loop.connections[0].weir, &draft, 1, &options, NULL);
-}
-
 // Everything that is due. 0 or the exit status.
 static int send_due(struct latency_bench *bench)
 {
     struct instant now = clock_now();
-    while (bench->sent < bench->total && instant_reached(due(bench, bench->sent), now)) {
-        int err = send_one(bench);
+    while (bench->sent < bench->total &&
+           instant_reached(bench_due(bench->options, bench->start, bench->sent), now)) {
+        int err = bench_events_send_stamped(bench->events, bench->loop.connections[0].weir,
+                                            bench->run, bench->sent,
+                                            bench_due(bench->options, bench->start, bench->sent));
         if (err == ERR_BUSY) {
             break; // too many are pending; it stays due
         }
@@ -219,10 +194,13 @@ static int run(struct latency_bench *bench)
     struct bench_handler handler = {.on_notice = on_notice, .context = bench};
     int status = subscribe(bench, &handler);
     bench->start = instant_add(clock_now(), duration_ms(1));
-    struct instant until = instant_add(due(bench, bench->total), duration_ms(DRAIN_MS));
+    struct instant until =
+        instant_add(bench_due(bench->options, bench->start, bench->total), duration_ms(DRAIN_MS));
     while (status == 0 &&
            (bench->complete + 1 < bench->loop.count || bench->acknowledged < bench->total)) {
-        struct instant next = bench->sent < bench->total ? due(bench, bench->sent) : until;
+        struct instant next = bench->sent < bench->total
+                                  ? bench_due(bench->options, bench->start, bench->sent)
+                                  : until;
         next = instant_earlier(next, bench->progress->next);
         status = bench_loop_turn(&bench->loop, next, &handler);
         status = status != 0 ? status : send_due(bench);
@@ -271,12 +249,10 @@ int bench_latency(const struct cli *cli, const struct bench_options *options,
     bench.acknowledged_ns =
         options->is_replicate ? calloc(bench.total, sizeof *bench.acknowledged_ns) : NULL;
     if (status == 0 &&
-        (!bench.events || !bench.expected || (options->is_replicate && !bench.acknowledged_ns) ||
-         buffer_reserve(&bench.payload, stamped.payload_bytes) != 0)) {
+        (!bench.events || !bench.expected || (options->is_replicate && !bench.acknowledged_ns))) {
         status = cli_fail(ERR_MEMORY, NULL);
     }
     status = status != 0 ? status : run(&bench);
-    buffer_deinit(&bench.payload);
     bench_events_free(bench.events);
     free(bench.expected);
     free(bench.acknowledged_ns);
