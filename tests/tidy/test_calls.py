@@ -47,6 +47,9 @@ SHELL_WAITS = re.compile(r"(?:^|[;&|(]|\bdo\b|\bthen\b)\s*sleep\s+[0-9$]", re.MU
 
 CALL = re.compile(r"(?<![\w.>])(" + "|".join(sorted(BANNED | dict.fromkeys(ENDING))) + r")\s*\(")
 REMOVALS_LOCK = re.compile(r"\bgone->lock\b")
+BOOKMARK_OWNER = re.compile(r"\b\w+_OWNER_(?:PREFIX|HALTED)\b")
+SUBSCRIPTION_WRITE = re.compile(r"\bweir_subscriptions_(?:create|reset|delete)\b")
+FOLLOWERS = tuple(f"client-cli/{name}/" for name in "archive backup connect follow link".split())
 NDEBUG = re.compile(r"\bNDEBUG\b")
 
 PLANTED_SWITCH = re.compile(r"\bPLANTED_(?!NONE\b|COUNT\b)\w+")
@@ -71,6 +74,11 @@ def check_c(root, path):
             yield f"{path}:{line}: {name}(): the process ends in main, run, supervisor and weir"
     if not path.startswith("storage/removal/") and REMOVALS_LOCK.search(text):
         yield f"{path}: only storage/removal takes gone->lock; add a function there"
+    if path.startswith("client-cli/") and path != "client-cli/follow/bookmark.c":
+        if BOOKMARK_OWNER.search(text) or (
+            path.startswith(FOLLOWERS) and SUBSCRIPTION_WRITE.search(text)
+        ):
+            yield f"{path}: only follow/bookmark.c writes bookmarks and encodes their owners"
     for match in NDEBUG.finditer(text):
         yield f"{path}:{tidy.line_of(text, match.start())}: NDEBUG: assertions stay on"
 
@@ -104,6 +112,8 @@ BAD = [
     ("sleep", {"tests/unit/a.c": "void f(void)\n{\n    sleep(1);\n}\n"}),
     ("abort in a library", {"storage/a.c": "void f(void)\n{\n    abort();\n}\n"}),
     ("the lock of removals", {"storage/read/a.c": "void *a = &store->gone->lock;\n"}),
+    ("a second writer", {"client-cli/link/a.c": "void *a = weir_subscriptions_reset;\n"}),
+    ("an owner's encoding", {"client-cli/admin/a.c": "char *a = BACKUP_OWNER_PREFIX;\n"}),
     ("assertions switched off", {"storage/a.c": "#define NDEBUG\n#include <assert.h>\n"}),
     ("a new planted switch", {"planted.h": "PLANTED_A,\n" * (PLANTED_SWITCHES_MAX + 1)}),
     ("a sleeping script", {"tests/a": "#!/bin/sh\nwhile true; do sleep 1; done\n"}),

@@ -680,6 +680,7 @@ unit_tests += {
       'common/print_event',
       'common/text_decoder',
       'consume/cursor_file',
+      'follow/attempts',
       'link/copier',
       'produce/copies',
       'subscriptions/ack_line',
