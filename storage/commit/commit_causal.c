@@ -37,6 +37,11 @@ int commit_put_relayed(struct store *store)
 {
     __attribute__((cleanup(buffer_deinit))) struct buffer record = {0};
     struct commit *commit = store->commit;
+    // An unused node is recognised by its few keys, so an empty record is not stored.
+    if (commit->relayed.awaited.count == 0 && commit->relayed.overtaken.count == 0) {
+        disk_batch_delete(commit->batch, LOG_META, bytes_of_text(META_RELAYED));
+        return 0;
+    }
     if (version_vector_encode(&commit->relayed.awaited, &record) ||
         version_vector_encode(&commit->relayed.overtaken, &record)) {
         return ERR_MEMORY;

@@ -794,9 +794,6 @@ int store_mark_clean(struct store *store)
         disk_batch_delete(batch, LOG_META, bytes_of_text(META_GIVEN_UP));
     }
     batch_put_totals(store);
-    int result = commit_put_relayed(store);
-    if (result == 0) {
-        result = disk_write(store->log, batch);
-    }
+    int result = commit_put_relayed(store) ? ERR_MEMORY : disk_write(store->log, batch);
     return result == 0 ? disk_sync(store->log) : result;
 }

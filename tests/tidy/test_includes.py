@@ -49,7 +49,7 @@ TABLE = {
     + removal("gone", "gone_view", "sweep", "sweep_state", "ttl_list"),
     "storage/causal": MODEL,
     "storage/commit": PART_OF_LOG
-    + ["storage/indexer/indexer.h", "storage/causal/holdback.h"]
+    + ["storage/indexer/indexer.h", "storage/causal/holdback.h", "storage/causal/relayed_events.h"]
     + removal("gone", "gone_records", "hidden", "sweep", "sweep_state", "ttl_list"),
     "storage/indexer": PART_OF_LOG + ["storage/read/readers.h"] + removal("gone"),
     "storage/read": PART_OF_LOG
@@ -69,6 +69,7 @@ TABLE = {
     "server/delivery": MODEL + ["storage/store.h"],
     "server/session": MODEL
     + ["storage/store.h", "storage/identity.h", "storage/row_lookup.h", "server/delivery/"]
+    + ["storage/causal/relayed_events.h"]
     + ["storage/numbered_names.h"],  # a produce asks it without a read
     "server/durable": MODEL
     + ["storage/store.h", "server/durable/core/group.h", "server/session/"]
