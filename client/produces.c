@@ -16,6 +16,7 @@
 #include "client/produces_state.h"
 #include "client/roster.h"
 #include "proto/base/limits.h"
+#include "proto/model/error_text.h"
 
 enum { TICKETS_FIRST = 256, SPARE_BYTES_MAX = 1024 * 1024 };
 
@@ -27,8 +28,6 @@ enum {
     RANDOM_KEY_LENGTH = WEIR_KEY_SEED_SIZE + sizeof(uint64_t), // the seed and the ticket
     CONDITIONAL_BYTES = sizeof(struct outgoing) + sizeof(struct conditional), // count as pending
 };
-
-#define NOTHING_STORED "nothing was stored"
 
 // Of the memory of batches that are done, some is kept: it has the size that the next one needs.
 static void give_back(struct produces *produces, struct batch *batch)
@@ -348,13 +347,11 @@ static void settle(struct produces *produces, struct outgoing *outgoing, int err
     }
     produces->pending_bytes -= CONDITIONAL_BYTES + outgoing->conditional->parts.steps.length;
     if (outgoing->conditional->is_unknown) {
-        static const char REFUSAL[] = "nothing was stored: "; // it is true only of that attempt
-        const struct reason cause = outgoing->reason;
-        bool is_refusal = strncmp(cause.text, REFUSAL, sizeof REFUSAL - 1) == 0;
+        const struct reason cause = outgoing->reason; // its outcome is only that of one attempt
         outgoing->err = reason_set(&outgoing->reason, ERR_UNKNOWN,
                                    "an attempt got no answer, so the events may or may not be "
                                    "stored. The last attempt: %s",
-                                   cause.text + (is_refusal ? sizeof REFUSAL - 1 : 0));
+                                   error_text_without_outcome(cause.text));
     }
 }
 
@@ -403,6 +400,7 @@ static void fail_behind(struct produces *produces, struct outgoing *failed)
         }
         outgoing->is_behind_failure = true;
         outgoing->err = failed->err;
+        outgoing->denial = failed->denial;
         outgoing->reason = failed->reason;
         if (outgoing->state != OUTGOING_SENT) {
             settle(produces, outgoing, failed->err);
@@ -512,6 +510,9 @@ bool produces_answered(struct produces *produces, struct outgoing *outgoing,
         if (outgoing->conditional) {
             parts_take_error(&outgoing->conditional->parts, reply);
         }
+        if (!outgoing->is_behind_failure) {
+            outgoing->denial = (enum weir_detail)reply->error.detail;
+        }
         return take_refusal(produces, outgoing, reply->error.code, reply->error.text);
     }
     if (produces->has_denied) {
@@ -589,7 +590,7 @@ static void give_up(struct produces *produces, struct outgoing *first, int err, 
     assert(first->conditional && first->state == OUTGOING_QUEUED);
     struct reason cause;
     reason_set(&cause, err, "%s", text[0] ? text : "no node could be reached");
-    bool tells_outcome = strstr(cause.text, NOTHING_STORED) != NULL; // as a node's refusal does
+    bool tells_outcome = error_text_tells_outcome(cause.text); // as a node's refusal does
     for (struct list_node *node = &first->node; node != &produces->batches; node = node->next) {
         struct outgoing *outgoing = outgoing_of(node);
         if (!is_unfinished_conditional(outgoing)) {
@@ -599,7 +600,7 @@ static void give_up(struct produces *produces, struct outgoing *first, int err, 
         bool adds_outcome = !is_sent && !outgoing->conditional->is_unknown && !tells_outcome;
         outgoing->is_behind_failure = true;
         outgoing->err = reason_set(&outgoing->reason, err, "%s%s",
-                                   adds_outcome ? NOTHING_STORED ": " : "", cause.text);
+                                   adds_outcome ? TEXT_NOTHING_STORED ": " : "", cause.text);
         if (!is_sent) {
             settle(produces, outgoing, err);
             produces->given_up++;

@@ -52,10 +52,11 @@ struct outgoing {
     struct event_id first;
     uint32_t nodes_durable;
     uint32_t remarks;
-    uint32_t full_count;    // consecutive attempts that were refused because a disk is full
-    bool is_behind_failure; // and therefore not sent again
-    bool is_denied;         // on this connection, and queued for a newer token; see `reason`
-    struct reason reason;   // must come last, because only its first byte is zeroed
+    uint32_t full_count;     // consecutive attempts that were refused because a disk is full
+    enum weir_detail denial; // of the last refusal; it counts only if `err` is ERR_DENIED
+    bool is_behind_failure;  // and therefore not sent again
+    bool is_denied;          // on this connection, and queued for a newer token; see `reason`
+    struct reason reason;    // must come last, because only its first byte is zeroed
 };
 
 static inline bool outgoing_is_transaction(const struct outgoing *outgoing)

@@ -22,6 +22,7 @@ static void fill(const struct outgoing *outgoing, const struct ticket *entry, ui
     }
     if (outgoing->err != 0) {
         produced->text = outgoing->reason.text[0] ? outgoing->reason.text : err_text(outgoing->err);
+        produced->detail = outgoing->err == ERR_DENIED ? outgoing->denial : WEIR_DETAIL_NONE;
         return;
     }
     produced->first.counter = outgoing->first.counter + entry->offset;

@@ -260,6 +260,7 @@ void requests_answered(struct requests *requests, struct asked *asked, const str
             fail(requests, asked, err,
                  is_old ? bytes_of_text("this node is too old for this command: upgrade it")
                         : reply->error.text);
+            asked->result.detail = (enum weir_detail)reply->error.detail;
         }
         return;
     }

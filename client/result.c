@@ -475,7 +475,8 @@ int weir_result_skipped(const struct weir_result *result, const struct weir_skip
                                            .removed = jobs.removed,
                                            .is_at_least = jobs.is_at_least,
                                            .has_policy = jobs.has_policy,
-                                           .is_from_checkpoint = jobs.is_from_checkpoint};
+                                           .is_from_checkpoint = jobs.is_from_checkpoint,
+                                           .replays_nothing = jobs.replays_nothing};
     *skipped_out = &asked->skipped;
     return 0;
 }

@@ -184,6 +184,17 @@ void weir_free(struct weir *weir)
     free(weir);
 }
 
+static_assert((int)WEIR_DETAIL_NEEDS_TOKEN == DETAIL_NEEDS_TOKEN &&
+                  (int)WEIR_DETAIL_UNKNOWN_TOKEN == DETAIL_UNKNOWN_TOKEN &&
+                  (int)WEIR_DETAIL_MAYBE_GONE == DETAIL_MAYBE_GONE &&
+                  (int)WEIR_DETAIL_CONCURRENCY_CHANGED == DETAIL_CONCURRENCY_CHANGED,
+              "details keep their numbers from the wire");
+
+enum weir_detail weir_last_detail(const struct weir *weir)
+{
+    return weir->last_detail;
+}
+
 const char *weir_reason_text(const struct weir *weir)
 {
     return weir->reason.text[0] ? weir->reason.text : err_text(weir->err);
@@ -327,7 +338,9 @@ static void tell_lost(struct weir *weir, int err, uint64_t repeated)
         .err = err,
         .text = lost->reason.text[0] ? lost->reason.text : err_text(err),
         .repeated = untold + repeated,
+        .detail = weir->lost_detail,
     };
+    weir->lost_detail = WEIR_DETAIL_NONE;
     weir->made.is_due = false; // the program has not heard of it
 }
 
@@ -340,6 +353,9 @@ static uint64_t end_connection(struct weir *weir, int err)
     }
     core_fail(connection->core, err, weir->lost_reason.text);
     weir_pump(weir);
+    if (core_detail(connection->core) != DETAIL_NONE) {
+        weir->lost_detail = weir->last_detail = (enum weir_detail)core_detail(connection->core);
+    }
     uint64_t repeated = produces_lost(&weir->produces, weir->stream_sent, weir->lost_reason.text);
     requests_lost(&weir->requests, weir->stream_sent);
     weir_lose_attachments(weir, connection->core);

@@ -347,6 +347,7 @@ static void on_refused(struct weir *weir, struct standing *standing, const struc
         weir->retry_at = instant_earlier(weir->retry_at, attachment->retry_at);
     } else {
         end(weir, standing, WEIR_END_ERROR, err, reply->error.text);
+        standing->end.detail = (enum weir_detail)reply->error.detail;
     }
 }
 

@@ -345,6 +345,7 @@ static int on_end(struct weir *weir, struct standing *standing, const struct not
     }
     if (is_error) {
         standing_end(standing, WEIR_END_ERROR, err, reply->error.text);
+        standing->end.detail = (enum weir_detail)reply->error.detail;
         offer_resume_cursor(standing, reply);
     } else {
         enum weir_end_reason reason =

@@ -64,9 +64,11 @@ struct weir {
     uint64_t stream_sent; // bytes taken from this connection's output
     int lost_err;         // why closing is wanted
     struct reason lost_reason;
-    struct list_node draining; // struct connection, oldest first
-    struct uuid cluster;       // zeros: not known yet
-    struct uuid node;          // of the connection before; zeros: none
+    enum weir_detail lost_detail;
+    enum weir_detail last_detail; // of the last error from a node
+    struct list_node draining;    // struct connection, oldest first
+    struct uuid cluster;          // zeros: not known yet
+    struct uuid node;             // of the connection before; zeros: none
     uint64_t data_bytes_max;
 
     struct produces produces;

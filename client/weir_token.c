@@ -51,12 +51,10 @@ static bool has_newer_token(struct weir *weir, const struct connection *connecti
     return !has_current_token(weir, connection);
 }
 
-// An unknown token has the same error code as a missing right, so only the text tells them apart.
-static bool may_lack_token(const struct weir *weir, struct bytes denial)
+static bool may_lack_token(const struct weir *weir, const struct reply *denial)
 {
-    static const char UNKNOWN[] = "this token is not valid here";
-    return !instant_reached(weir->token_spread_at, weir->now) && denial.length >= strlen(UNKNOWN) &&
-           memcmp(denial.data, UNKNOWN, strlen(UNKNOWN)) == 0;
+    return denial->error.detail == DETAIL_UNKNOWN_TOKEN &&
+           !instant_reached(weir->token_spread_at, weir->now);
 }
 
 // A change of the cluster may have been under way when its token became invalid.
@@ -69,8 +67,12 @@ static bool is_sent_only_once(const struct notice *notice)
 void weir_check_denial(struct weir *weir, struct connection *connection, struct notice *notice)
 {
     struct reply *reply = &notice->reply;
-    if (notice->kind != NOTICE_REFUSED || reply->error.code != WIRE_DENIED ||
-        (!has_newer_token(weir, connection) && !may_lack_token(weir, reply->error.text))) {
+    if (notice->kind != NOTICE_REFUSED) {
+        return;
+    }
+    weir->last_detail = (enum weir_detail)reply->error.detail;
+    if (reply->error.code != WIRE_DENIED ||
+        (!has_newer_token(weir, connection) && !may_lack_token(weir, reply))) {
         return;
     }
     if (connection == weir->connection) {

@@ -1574,6 +1574,17 @@ components:
         remark: *string
         type: *string
         detail: *string
+        detail_code: &detail_code
+          type: string
+          description: |-
+            Tells apart the cases of one type of error. Later versions may add values.
+
+            | value | meaning |
+            |---|---|
+            | `needs_token` | the node needs a token, and the request has none |
+            | `unknown_token` | the token was removed, has expired or is of another cluster |
+            | `maybe_gone` | the node cannot tell whether this reader has lost an event |
+            | `unknown_parameter` | the node does not know the parameter named in `parameter` |
         names: *name
         up_to: *cursor
         partial: &boolean {type: boolean}
@@ -1956,6 +1967,8 @@ components:
         title: *string
         status: *integer
         detail: {type: string, description: A sentence for people.}
+        detail_code: *detail_code
+        parameter: {type: string, description: "With unknown_parameter, its name."}
         cursor: *cursor
         restored_cursor: {type: string, description: "With other_cluster after a restore, where to go on."}
         id: {type: [string, "null"], description: "With no_reply, the stored request."}

@@ -35,6 +35,7 @@ model_sources = files(
   'model/chunk_prefix.c',
   'model/cluster_row.c',
   'model/derived_token.c',
+  'model/error_text.c',
   'model/event.c',
   'model/event_id.c',
   'model/filter.c',

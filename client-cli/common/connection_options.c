@@ -188,7 +188,8 @@ bool connection_options_has_token(const struct connection_options *connection)
 }
 
 // The first word, behind the byte order mark that some editors write. `path` NULL: of WEIR_TOKEN.
-static int read_token(const char *path, char out[CONNECTION_TOKEN_SIZE], struct reason *reason)
+static int read_token(const char *path, bool is_remote, char out[CONNECTION_TOKEN_SIZE],
+                      struct reason *reason)
 {
     char *own = getenv("WEIR_TOKEN");
     FILE *file = path ? fopen(path, "re") : fmemopen(own, strlen(own), "r");
@@ -199,8 +200,8 @@ static int read_token(const char *path, char out[CONNECTION_TOKEN_SIZE], struct 
     }
     if (error == ENOENT && strncmp(path, "weir_", 5) == 0) {
         return reason_set(reason, ERR_IO,
-                          "--token-file wants the name of a file, and this one does not exist: "
-                          "to give the token itself, set WEIR_TOKEN");
+                          "--token-file wants the name of a file, and this one does not exist%s",
+                          is_remote ? "" : ": to give the token itself, set WEIR_TOKEN");
     }
     if (error != 0) {
         return reason_set(reason, ERR_IO, "cannot read the token in %s: %s", path, strerror(error));
@@ -221,7 +222,7 @@ int connection_options_secure(const struct connection_options *connection, struc
     out->tls_ca_file = out->tls ? ca_file : NULL;
     out->insecure = connection->is_insecure;
     out->token = connection_options_has_token(connection) ? token : NULL;
-    return out->token ? read_token(connection->token_file, token, reason) : 0;
+    return out->token ? read_token(connection->token_file, is_remote, token, reason) : 0;
 }
 
 // `weir access add ... > FILE` leaves the file empty for a moment, so a file that was just changed
@@ -235,7 +236,7 @@ static bool reread_token(void *path, char out[WEIR_TOKEN_TEXT_SIZE])
         if (stat(path, &status) != 0 || !S_ISREG(status.st_mode)) {
             return false;
         }
-        int err = read_token(path, out, &ignored);
+        int err = read_token(path, false, out, &ignored);
         if (err != ERR_INVALID || time(NULL) - status.st_mtime > WAIT_SECONDS) {
             return err == 0;
         }

@@ -3,12 +3,11 @@
 
 #include "client-cli/common/gone_notices.h"
 
-#include <string.h>
-
 #include "client-cli/common/command.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
 #include "proto/base/hash.h"
+#include "proto/model/error_text.h"
 #include "proto/model/gone_doubt.h"
 #include "proto/model/gone_notice.h"
 #include "proto/model/number_range.h"
@@ -83,11 +82,7 @@ void gone_say(const struct weir_gone *gone, uint64_t *previous)
 
 void gone_say_error(const char *text)
 {
-    static const char ADVICE[] = "use on-gone=continue";
-    const char *advice = strstr(text, ADVICE);
-    if (!advice) {
-        cli_say("%s", text);
-        return;
-    }
-    cli_say("%.*suse --on-gone continue%s", (int)(advice - text), text, advice + strlen(ADVICE));
+    char reworded[ERROR_TEXT_SIZE];
+    error_text_for_command(text, reworded);
+    cli_say("%s", reworded);
 }

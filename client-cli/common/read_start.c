@@ -114,9 +114,7 @@ static int probe(const struct cli *cli, struct weir *weir, struct weir_subscribe
         return cli_failed(weir, err);
     }
     const struct weir_end *end = notice->end;
-    // The protocol's error has no flag for this.
-    *is_uncertain_out = end->err == WEIR_ERR_GONE &&
-                        strstr(end->text, "may be gone (the node has no exact record)");
+    *is_uncertain_out = end->detail == WEIR_DETAIL_MAYBE_GONE;
     if (end->reason != WEIR_END_ERROR || *is_uncertain_out) {
         return 0;
     }

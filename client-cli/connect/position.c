@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "client-cli/common/views.h"
+#include "proto/model/error_text.h"
 #include "proto/text/json_members.h"
 #include "proto/text/json_writer.h"
 
@@ -129,25 +130,11 @@ static int format_position(const struct connect_position *position, struct buffe
     return to.err;
 }
 
-// Drops the numbers of the part and of the event, which mean nothing to the operator.
-static const char *without_numbers(const char *text)
-{
-    while (strncmp(text, "part ", strlen("part ")) == 0 ||
-           strncmp(text, "event ", strlen("event ")) == 0) {
-        const char *end = strstr(text, ": ");
-        if (!end) {
-            break;
-        }
-        text = end + strlen(": ");
-    }
-    return text;
-}
-
 static enum run_outcome explain_refusal(struct connect_run *run, const struct weir_produced *answer,
                                         bool blames_events)
 {
     const char *name = run->options->name;
-    const char *why = without_numbers(answer->text);
+    const char *why = error_text_without_numbers(answer->text);
     bool is_unfit = answer->err == WEIR_ERR_INVALID || answer->err == WEIR_ERR_LIMIT;
     bool is_denied = answer->err == WEIR_ERR_DENIED && answer->has_failed_part;
     if (blames_events && is_denied && run->options->skips_misfits) {

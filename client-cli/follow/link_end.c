@@ -31,12 +31,6 @@ static bool begins_with_option(const char *text)
 // Nodes and libweir name the options of an ordinary client, which here belong to the local cluster.
 static void describe_remote_failure(char out[LINK_STUCK_SIZE], const char *text)
 {
-    if (strstr(text, "needs a token: set WEIR_TOKEN")) {
-        text = "this node needs a token: name a file that holds it with --token-file. An "
-               "administrator makes one with `weir access add NAME --link LINK'";
-    } else if (strstr(text, "token itself, set WEIR_TOKEN")) {
-        text = "--token-file wants the name of a file, and this one does not exist";
-    }
     char renamed[2 * LINK_STUCK_SIZE];
     size_t used = 0;
     while (*text && used + sizeof "--remote-" < sizeof renamed) {
@@ -55,6 +49,11 @@ int link_end_fail(struct link_end *end, int err, const char *text)
 {
     assert(err < 0);
     if (end->options->is_remote) {
+        if (err == ERR_DENIED && end->weir &&
+            weir_last_detail(end->weir) == WEIR_DETAIL_NEEDS_TOKEN) {
+            text = "this node needs a token: name a file that holds it with --token-file. An "
+                   "administrator makes one with `weir access add NAME --link LINK'";
+        }
         describe_remote_failure(end->failure, text);
     } else {
         message_format(end->failure, sizeof end->failure, "local cluster: %s", text);

@@ -13,6 +13,7 @@
 #include "proto/base/hash.h"
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
+#include "proto/model/error_text.h"
 
 enum {
     RECONNECT_MS = 100,
@@ -490,13 +491,6 @@ static int on_stored(struct copier *copier, uint64_t version, struct instant now
     return choose_step(copier, now);
 }
 
-// A node's text begins with the number of the part, which means nothing to the link's operator.
-static const char *without_part(const char *text)
-{
-    const char *end = strncmp(text, "part ", strlen("part ")) == 0 ? strstr(text, ": ") : NULL;
-    return end ? end + strlen(": ") : text;
-}
-
 static const char *remedy_for_refusal(int err)
 {
     switch (err) {
@@ -540,12 +534,13 @@ static int on_copies_refused(struct copier *copier, const struct weir_produced *
     if (!link_batch_blame_chosen(&copier->batch)) {
         return choose_step(copier, now);
     }
+    const char *why = error_text_without_numbers(answer->text);
     if (answer->err == WEIR_ERR_DENIED && copier->config.skips_misfits) {
-        reason_set(&copier->denial, 0, "%s", without_part(answer->text));
+        reason_set(&copier->denial, 0, "%s", why);
         copier->step = COPIER_CHECK_RIGHTS;
         return 0;
     }
-    return on_misfit_found(copier, answer->err, without_part(answer->text), NULL, now);
+    return on_misfit_found(copier, answer->err, why, NULL, now);
 }
 
 int copier_on_rights_checked(struct copier *copier, const char *pattern, struct instant now)

@@ -79,11 +79,10 @@ static void take(struct backlog *backlog, const struct weir_result *result)
     }
 }
 
-// Whether the library has left a node that is cut off; see client/blocking/watch.c.
 static bool is_move(const struct weir_notice *notice)
 {
     return notice->kind == WEIR_NOTICE_DISCONNECTED &&
-           strstr(notice->connection->text, "reaches more members");
+           notice->connection->detail == WEIR_DETAIL_CUT_OFF;
 }
 
 void backlog_notice(struct backlog *backlog, const struct weir_notice *notice)

@@ -8,7 +8,6 @@
 
 #include "client-cli/common/confirm.h"
 #include "client-cli/subscriptions/definition_found.h"
-#include "proto/base/bookmark_name.h"
 #include "proto/text/subscription_json.h"
 
 enum { QUESTION_SIZE = 1024 };
@@ -63,7 +62,8 @@ static int find_preview(const struct cli *cli, struct weir *weir,
     preview->jobs = (struct skipped_jobs){.events = skipped->events,
                                           .removed = skipped->removed,
                                           .is_at_least = skipped->is_at_least,
-                                          .has_policy = skipped->has_policy};
+                                          .has_policy = skipped->has_policy,
+                                          .replays_nothing = skipped->replays_nothing};
     reason_set(&preview->text, 0, "%s", result->remark ? result->remark : "");
     if (change.kind == WEIR_CHANGE_RESET && skipped->events > 0 && !skipped->is_at_least &&
         skipped->is_from_checkpoint && has_no_lag(weir, change.name)) {
@@ -164,9 +164,9 @@ static int apply_change(const struct cli *cli, struct weir *weir,
                     skipped->events == preview->stale_events;
     if (result->remark && !is_stale) {
         cli_say("%s: %s", change->name, result->remark);
-    } else if (strstr(preview->text.text, TEXT_REPLAYS_NOTHING)) {
+    } else if (preview->jobs.replays_nothing) {
         // The node takes a confirmed reset to a cursor for a move by the bookmark's owner.
-        cli_say("%s: %s", change->name, strstr(preview->text.text, TEXT_REPLAYS_NOTHING));
+        cli_say("%s: %s", change->name, preview->text.text);
     }
     if (options->format == FORMAT_JSON) {
         return STATUS_OK;

@@ -11,7 +11,6 @@
 
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/subscriptions/definition_found.h"
-#include "proto/model/tuning_text.h"
 
 enum {
     LEAVE_TIMEOUT_MS = 10000,
@@ -225,8 +224,7 @@ static int stand_by(struct group_member *member)
 // Scripts rely on a consumer without --standby failing, unless a change has taken its place away.
 static bool may_stand_by(const struct group_member *member, const struct weir_end *end)
 {
-    bool is_surplus =
-        member->is_attached && end->text && strstr(end->text, TEXT_CONCURRENCY_CHANGED);
+    bool is_surplus = member->is_attached && end->detail == WEIR_DETAIL_CONCURRENCY_CHANGED;
     return !member->is_leaving && (member->is_standby || member->is_standing_by || is_surplus);
 }
 

@@ -236,6 +236,7 @@ static void move(struct weir *weir, const struct watch *watch)
     give_jobs_back(weir);
     weir->roster.chosen_plus_1 = watch->better.address + 1;
     weir->is_redirected = watch->is_awaited;
+    weir->lost_detail = WEIR_DETAIL_CUT_OFF;
     weir_begin_leaving(weir, why.text);
 }
 

@@ -218,6 +218,11 @@ const char *core_reason(const struct core *core)
     return core->reason.text[0] ? core->reason.text : err_text(core->err);
 }
 
+enum error_detail core_detail(const struct core *core)
+{
+    return core->detail;
+}
+
 bool core_has_transactions(const struct core *core)
 {
     return (core->features & FEATURE_TRANSACTIONS) != 0;

@@ -86,6 +86,7 @@ enum { CORE_NOTHING = 1 };
 // ERR_VERSION, ERR_MEMORY.
 int core_next(struct core *core, struct notice *notice_out) MUST_CHECK;
 const char *core_reason(const struct core *core);
+enum error_detail core_detail(const struct core *core);
 
 // The next notice of those that no program waits with: READY, the answers to requests, and what is
 // said of attachments but for their events and most marks. Other

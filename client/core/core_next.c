@@ -10,6 +10,7 @@
 
 #include "client/core/core_state.h"
 #include "proto/base/limits.h"
+#include "proto/model/error_text.h"
 #include "proto/model/request_type.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
@@ -289,9 +290,27 @@ static bool is_progress(const struct reply *reply)
     return reply->kind == REPLY_PONG && reply->id == 0;
 }
 
+// Programs get only the details that their header names.
+static enum error_detail find_detail(const struct reply *reply)
+{
+    if (reply->error.detail == DETAIL_NONE) {
+        return error_text_detail(reply->error.code, reply->error.text);
+    }
+    return error_detail_name(reply->error.detail) ? reply->error.detail : DETAIL_NONE;
+}
+
+static int decode_reply(struct core *core, struct bytes message, struct reply *reply_out)
+{
+    int outcome = reply_decode(message, reply_out, &core->reason);
+    if (outcome == 0 && reply_out->kind == REPLY_ERROR) {
+        reply_out->error.detail = find_detail(reply_out);
+    }
+    return outcome;
+}
+
 static int on_message(struct core *core, struct bytes message, struct notice *notice)
 {
-    int outcome = reply_decode(message, &notice->reply, &core->reason);
+    int outcome = decode_reply(core, message, &notice->reply);
     if (outcome == MESSAGE_UNKNOWN_KIND) {
         return QUIET; // of a later version
     }
@@ -317,6 +336,7 @@ static int on_message(struct core *core, struct bytes message, struct notice *no
         return on_subscription(core, subscription, notice);
     }
     if (reply->kind == REPLY_ERROR && reply->id == 0) {
+        core->detail = reply->error.detail;
         return reason_set(&core->reason, refusal_err(reply->error.code), "the node says: %.*s",
                           (int)reply->error.text.length, (const char *)reply->error.text.data);
     }
@@ -346,7 +366,7 @@ static int take_early(struct core *core, struct notice *notice)
     buffer_deinit(&core->early);
     core->early = first->message;
     first->message = (struct buffer){0};
-    int err = reply_decode(buffer_bytes(&core->early), &notice->reply, &core->reason);
+    int err = decode_reply(core, buffer_bytes(&core->early), &notice->reply);
     return err != 0 ? err : on_produced(core, notice);
 }
 

@@ -38,6 +38,7 @@ struct core {
     int err;
     bool is_closing; // err counts once nothing incoming is left
     struct reason reason;
+    enum error_detail detail; // if a node's error has ended the connection
 };
 
 // An open subscription, or one that ended with the last notice; NULL if there is none.

@@ -281,6 +281,7 @@ struct weir_skipped {
     bool is_at_least;        // the count ended early, or the node lacks events before the start
     bool has_policy;         // a policy removes the events that the subscription has finished
     bool is_from_checkpoint; // the node does not coordinate it, so the counts may be too high
+    bool replays_nothing;    // it resets a bookmark, whose owner keeps its position elsewhere
 };
 
 // SUBSCRIPTIONS, from weir_subscriptions_change: gives the count, which lives as long as the

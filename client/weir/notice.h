@@ -70,7 +70,8 @@ struct weir_end {
     // WEIR_ERR_GONE: the cursor from which a new subscription continues after the removed events.
     // NULL if that would skip other events: then use WEIR_ON_GONE_CONTINUE.
     const char *resume_cursor;
-    bool has_skipped_plain; // a read with `number_min` has passed plain events of its namespace
+    bool has_skipped_plain;  // a read with `number_min` has passed plain events of its namespace
+    enum weir_detail detail; // ERROR
 };
 
 struct weir_connection {
@@ -95,7 +96,8 @@ struct weir_connection {
     // For each of `former_clusters`, the cursor that covers its restored events. NULL from a node
     // of version 1.0.0, for a client without access, and with `may_lack_seals`.
     const char *const *former_seals;
-    bool may_lack_seals; // the node cannot tell yet, but will tell a later connection
+    bool may_lack_seals;     // the node cannot tell yet, but will tell a later connection
+    enum weir_detail detail; // DISCONNECTED
 };
 
 // Only the members for its kind are set. Everything in it is valid until the next call of

@@ -93,6 +93,8 @@ struct weir_produced {
 
     // Plain events were stored in a numbered namespace, where reads by number skip them.
     bool is_mixed;
+
+    enum weir_detail detail; // of `err`
 };
 
 typedef void weir_on_produced(struct weir *weir, const struct weir_produced *produced);
@@ -170,6 +172,10 @@ WEIR_API uint64_t weir_data_bytes_max(const struct weir *weir);
 
 // Why the last call on this client was refused, for people. Valid until the next call. Never NULL.
 WEIR_API const char *weir_reason_text(const struct weir *weir);
+
+// The detail of the last error that a node has sent. It serves where a function returns a node's
+// error without a result, as weir_wait_settled does, or weir_next when the client has ended.
+WEIR_API enum weir_detail weir_last_detail(const struct weir *weir);
 
 #ifdef __cplusplus
 }

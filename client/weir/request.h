@@ -227,6 +227,7 @@ struct weir_result {
     uint64_t epoch;           // its last epoch,
     uint64_t sequence;        // and the last sequence stored in that epoch
     const struct weir_removed *removed; // REMOVED, RETENTION
+    enum weir_detail detail;            // of `err`
 };
 
 // These functions take the contents of a result, one item at a time. What an item points to is

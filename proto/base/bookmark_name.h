@@ -10,5 +10,3 @@
 #define BACKUP_OWNER_PREFIX "backup-" // before eight hex digits in lower case
 #define PROCESSOR_BOOKMARK_PREFIX "process."
 #define PROCESSOR_OWNER_PREFIX "processor-" // likewise
-
-#define TEXT_REPLAYS_NOTHING "a reset of this bookmark replays nothing"

@@ -70,3 +70,20 @@ const char *wire_error_name(enum wire_error error)
     }
     return "unknown_error";
 }
+
+const char *error_detail_name(enum error_detail detail)
+{
+    switch (detail) {
+    case DETAIL_NONE:
+        break;
+    case DETAIL_NEEDS_TOKEN:
+        return "needs_token";
+    case DETAIL_UNKNOWN_TOKEN:
+        return "unknown_token";
+    case DETAIL_MAYBE_GONE:
+        return "maybe_gone";
+    case DETAIL_CONCURRENCY_CHANGED:
+        return "concurrency_changed";
+    }
+    return NULL;
+}

@@ -76,6 +76,17 @@ enum wire_error {
 };
 const char *wire_error_name(enum wire_error error); // "invalid_glob"; never NULL
 
+// Tells apart the cases of one error code. The numbers are frozen too.
+enum error_detail {
+    DETAIL_NONE = 0,
+    DETAIL_NEEDS_TOKEN = 1,         // DENIED: the client has no token
+    DETAIL_UNKNOWN_TOKEN = 2,       // DENIED: the node does not know the client's token
+    DETAIL_MAYBE_GONE = 3,          // GONE: the node cannot tell whether the reader lost an event
+    DETAIL_CONCURRENCY_CHANGED = 4, // BUSY: the subscription is full, and its limit was changed
+};
+// Returns a name such as "needs_token", or NULL for DETAIL_NONE and for an unknown number.
+const char *error_detail_name(enum error_detail detail);
+
 struct reply_hello {
     uint32_t version;
     struct bytes server_version; // "weir 0.1.0"
@@ -334,8 +345,8 @@ struct reply {
         struct {
             uint32_t code; // enum wire_error
             struct bytes text;
+            uint32_t detail;             // enum error_detail
             struct number_range numbers; // GONE: as in gone_notice; not on the wire
-            bool is_uncertain;           // the same for GONE_MAYBE
             bool has_part;               // the error concerns one part of a transaction,
             uint32_t part;               // which has this index
             // WIRE_GONE: with `accounted`, it is past the removed events. It may be empty, and the

@@ -5,7 +5,12 @@
 #include "proto/base/bytes.h"
 
 enum { SKIPPED_JOBS_LENGTH = 17 };
-enum { SKIPPED_AT_LEAST = 1 << 0, SKIPPED_HAS_POLICY = 1 << 1, SKIPPED_FROM_CHECKPOINT = 1 << 2 };
+enum {
+    SKIPPED_AT_LEAST = 1 << 0,
+    SKIPPED_HAS_POLICY = 1 << 1,
+    SKIPPED_FROM_CHECKPOINT = 1 << 2,
+    SKIPPED_REPLAYS_NOTHING = 1 << 3,
+};
 
 struct skipped_jobs {
     uint64_t events;
@@ -13,6 +18,7 @@ struct skipped_jobs {
     bool is_at_least;        // the count ended early, or the node lacks events before the start
     bool has_policy;         // a policy removes the events that the subscription has finished
     bool is_from_checkpoint; // another node may coordinate it, and know of more finished events
+    bool replays_nothing;    // a reset of a bookmark, whose owner keeps its position elsewhere
 };
 
 // ERR_MEMORY.
@@ -24,7 +30,8 @@ static inline MUST_CHECK int skipped_jobs_encode(const struct skipped_jobs *jobs
     store_be64(bytes + 8, jobs->removed);
     bytes[16] = (jobs->is_at_least ? SKIPPED_AT_LEAST : 0) |
                 (jobs->has_policy ? SKIPPED_HAS_POLICY : 0) |
-                (jobs->is_from_checkpoint ? SKIPPED_FROM_CHECKPOINT : 0);
+                (jobs->is_from_checkpoint ? SKIPPED_FROM_CHECKPOINT : 0) |
+                (jobs->replays_nothing ? SKIPPED_REPLAYS_NOTHING : 0);
     return buffer_append(out, bytes_of(bytes, sizeof bytes));
 }
 
@@ -40,6 +47,7 @@ static inline bool skipped_jobs_decode(struct bytes bytes, struct skipped_jobs *
         .is_at_least = (bytes.data[16] & SKIPPED_AT_LEAST) != 0,
         .has_policy = (bytes.data[16] & SKIPPED_HAS_POLICY) != 0,
         .is_from_checkpoint = (bytes.data[16] & SKIPPED_FROM_CHECKPOINT) != 0,
+        .replays_nothing = (bytes.data[16] & SKIPPED_REPLAYS_NOTHING) != 0,
     };
     return true;
 }

@@ -301,7 +301,7 @@ static void unpack_error(struct unpack *unpack, struct reply *reply)
     reply->error.text = unpack_text(unpack, "text");
     reply->error.numbers = (struct number_range){0};
     reply->error.resume_cursor = (struct bytes){0};
-    reply->error.is_uncertain = false;
+    reply->error.detail = DETAIL_NONE;
     reply->error.has_part = false;
     reply->error.part = 0;
 }
@@ -502,6 +502,8 @@ static uint32_t unpack_second_tail(struct unpack *unpack, struct reply *reply)
         reply->hello.restore_counter = unpack_u64(unpack, "the restore's counter");
     } else if (reply->kind == REPLY_PONG) {
         reply->reach.members = unpack_u32(unpack, "members");
+    } else if (reply->kind == REPLY_ERROR) {
+        reply->error.detail = unpack_u32(unpack, "detail");
     } else {
         return 0;
     }

@@ -251,11 +251,17 @@ static void pack_mark(struct pack *pack, const struct reply *reply, struct buffe
 
 static void pack_error(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
-    pack_front(pack, reply, reply->error.has_part ? 3 : 2, out);
+    bool has_detail = reply->error.detail != DETAIL_NONE;
+    pack_front(pack, reply, has_detail ? 4 : reply->error.has_part ? 3 : 2, out);
     pack_uint(pack, reply->error.code);
     pack_text(pack, reply->error.text);
     if (reply->error.has_part) {
         pack_uint(pack, reply->error.part);
+    } else if (has_detail) {
+        pack_nil(pack);
+    }
+    if (has_detail) {
+        pack_uint(pack, reply->error.detail);
     }
 }
 

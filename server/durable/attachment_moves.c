@@ -165,9 +165,10 @@ static void retry_later(struct attachment *attachment)
     }
 }
 
-void attachment_refused(struct attachment *attachment, enum wire_error error, const char *text)
+void attachment_refused(struct attachment *attachment, struct denial refusal)
 {
     struct attachments *attachments = attachment->attachments;
+    const enum wire_error error = refusal.code;
     struct instant now = attachments->service->now;
     assert(attachment->place == PLACE_NOWHERE);
     if (attachment->retry_until.ns == INSTANT_NEVER.ns) {
@@ -184,7 +185,7 @@ void attachment_refused(struct attachment *attachment, enum wire_error error, co
                is_known(attachment, false)) {
         attachment_end(attachment, 0, WIRE_BUSY, TEXT_UNKNOWN_AT_COORDINATOR);
     } else {
-        attachment_end(attachment, 0, error, text);
+        attachment_end_with(attachment, 0, refusal);
     }
 }
 

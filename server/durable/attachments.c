@@ -170,6 +170,11 @@ void attachment_say_mark(struct attachment *attachment, enum letter_kind kind)
 void attachment_end(struct attachment *attachment, uint32_t reason, enum wire_error error,
                     const char *text)
 {
+    attachment_end_with(attachment, reason, (struct denial){error, text});
+}
+
+void attachment_end_with(struct attachment *attachment, uint32_t reason, struct denial error)
+{
     assert(!attachment->recipient.hosting && attachment->place != PLACE_OVER);
     struct letter *letter = take_answer(attachment);
     attachment->place = PLACE_OVER;
@@ -177,8 +182,9 @@ void attachment_end(struct attachment *attachment, uint32_t reason, enum wire_er
     timer_clear(&attachment->attachments->service->timers, &attachment->retry);
     if (letter) { // else the client hears of it when it says something
         letter->end_reason = reason;
-        letter->error = error;
-        reason_set(&letter->reason, 0, "%s", text);
+        letter->error = error.code;
+        letter->detail = error.detail;
+        reason_set(&letter->reason, 0, "%s", error.text);
         recipient_say(&attachment->recipient, letter, LETTER_ENDED);
     }
 }
@@ -381,18 +387,19 @@ static void attach_here(struct attachment *attachment)
     enum wire_error denied =
         check_request(attachment->attachments, attach->name, attach->rights, NULL, &reason);
     if (denied) {
-        attachment_refused(attachment, denied, reason.text);
+        attachment_refused(attachment, (struct denial){denied, reason.text});
         return;
     }
     if (!attachment->peer && attachments_await_peers(attachments)) {
         cluster_why_not(attachments->node, &reason);
-        attachment_refused(attachment, WIRE_REFUSED, reason.text);
+        attachment_refused(attachment, (struct denial){WIRE_REFUSED, reason.text});
         return;
     }
     recipient->actor = attachment->peer ? attachment->peer->actor : node_actor(attachments->node);
     int err = groups_attach(attachments->groups, attach->name, recipient, &reason);
     if (err) {
-        attachment_refused(attachment, change_error(err), reason.text);
+        attachment_refused(attachment,
+                           (struct denial){change_error(err), reason.text, recipient->full_detail});
         return;
     }
     attachment->place = PLACE_HERE;
@@ -425,11 +432,13 @@ static void attachment_ended(struct attachment *attachment)
         }
     } else if (attachment->end_reason == 0 && attachment->end_error == 0) {
         // another node coordinates it, or it has begun anew
-        attachment_refused(attachment, WIRE_SHUTTING_DOWN,
-                           "the subscription moved to another node, or was reset");
+        attachment_refused(attachment,
+                           (struct denial){WIRE_SHUTTING_DOWN,
+                                           "the subscription moved to another node, or was reset"});
     } else {
-        attachment_end(attachment, attachment->end_reason, attachment->end_error,
-                       attachment->end_text.text);
+        const struct denial error = {attachment->end_error, attachment->end_text.text,
+                                     attachment->recipient.full_detail};
+        attachment_end_with(attachment, attachment->end_reason, error);
     }
 }
 

@@ -150,6 +150,8 @@ void attachment_say_mark(struct attachment *attachment, enum letter_kind kind);
 // The last word: a reason, or 0 and an error.
 void attachment_end(struct attachment *attachment, uint32_t reason, enum wire_error error,
                     const char *text);
+// The same, for an error that may have a detail.
+void attachment_end_with(struct attachment *attachment, uint32_t reason, struct denial error);
 void attachment_place(struct attachment *attachment); // one that is nowhere: here, or over a link
 
 void attachment_take_ack(struct attachments *attachments, struct attachment *attachment,
@@ -202,7 +204,7 @@ void attachment_give_back(struct attachment *attachment, enum block_kind kind, s
 void attachment_leave(struct attachment *attachment);
 void attachment_look_soon(struct attachment *attachment); // its coordinator may be another one
 // Nothing came of an attempt to attach it: it is tried again, or that is the end of it.
-void attachment_refused(struct attachment *attachment, enum wire_error error, const char *text);
+void attachment_refused(struct attachment *attachment, struct denial refusal);
 
 // --- attachment_heard.c ------------------------------------------------------------------------
 

@@ -73,6 +73,8 @@ static void describe_skipped(const struct call *call, struct reason *text_out)
     }
 }
 
+#define TEXT_REPLAYS_NOTHING "a reset of this bookmark replays nothing"
+
 // The owner of a bookmark goes on from a position that it keeps elsewhere. Returns NULL for others.
 static const char *describe_bookmark(const struct call *call)
 {
@@ -137,7 +139,9 @@ static void change_ended(void *context, int err, const char *text)
     }
     struct reason skipped;
     describe_skipped(call, &skipped);
-    append_remark(&skipped, describe_bookmark(call));
+    const char *bookmark = describe_bookmark(call);
+    call->skipped.replays_nothing = bookmark != NULL;
+    append_remark(&skipped, bookmark);
     append_remark(&skipped, call->is_start_unchecked ? TEXT_START_UNCHECKED : NULL);
     log_change(call, is_bookmark_replacement(request)
                          ? "a link does this when it replaces its bookmark"

@@ -36,10 +36,12 @@ void forward_begin(struct attachment *attachment, struct peer_forwards *peer)
     uint64_t channel = peer->channel_last + 1;
     int err = channel_add(&peer->own, channel, attachment, FORWARD_CHANNELS_MAX);
     if (err) {
-        attachment_refused(attachment, WIRE_BUSY,
-                           err == ERR_BUSY ? "this node already forwards as many consumers to the "
+        attachment_refused(
+            attachment,
+            (struct denial){WIRE_BUSY, err == ERR_BUSY
+                                           ? "this node already forwards as many consumers to the "
                                              "coordinator as it can: attach through another node"
-                                           : "the node is out of memory");
+                                           : "the node is out of memory"});
         return;
     }
     peer->channel_last = channel;
@@ -301,12 +303,13 @@ static void take_attached(struct attachment *attachment, const struct reply_atta
 }
 
 // It does not attach it, or no longer.
-static void take_refusal(struct attachment *attachment, enum wire_error error, struct bytes text)
+static void take_refusal(struct attachment *attachment, enum wire_error error,
+                         enum error_detail detail, struct bytes text)
 {
     struct reason why;
     set_text(&why, text);
     forward_end(attachment);
-    attachment_refused(attachment, error, why.text);
+    attachment_refused(attachment, (struct denial){error, why.text, detail});
 }
 
 static int take(struct peer_forwards *peer, struct attachment *attachment,
@@ -335,9 +338,10 @@ static int take(struct peer_forwards *peer, struct attachment *attachment,
     } else if (reply->kind == DELIVERY_END && reply->end.reason == END_DELETED) {
         end(attachment, END_DELETED, 0, "");
     } else if (reply->kind == DELIVERY_END) {
-        take_refusal(attachment, WIRE_SHUTTING_DOWN, bytes_of_text("the coordinator is stopping"));
+        take_refusal(attachment, WIRE_SHUTTING_DOWN, DETAIL_NONE,
+                     bytes_of_text("the coordinator is stopping"));
     } else if (reply->kind == REPLY_ERROR && is_its) {
-        take_refusal(attachment, reply->error.code, reply->error.text);
+        take_refusal(attachment, reply->error.code, reply->error.detail, reply->error.text);
     } else if (reply->kind == REPLY_ACKED || reply->kind == REPLY_ERROR) {
         take_answer(attachment, reply);
     }
@@ -375,8 +379,9 @@ void forwards_take_end(struct peer_forwards *peer, uint64_t channel)
     struct attachment *attachment = channel_find(&peer->own, channel);
     if (attachment) {
         forget(attachment);
-        attachment_refused(attachment, WIRE_SHUTTING_DOWN,
-                           "the coordinator did not accept this consumer");
+        attachment_refused(
+            attachment,
+            (struct denial){WIRE_SHUTTING_DOWN, "the coordinator did not accept this consumer"});
     }
 }
 

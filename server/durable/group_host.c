@@ -7,7 +7,6 @@
 
 #include "proto/base/hash.h"
 #include "proto/model/parked_event.h"
-#include "proto/model/tuning_text.h"
 #include "server/durable/coordinators.h"
 #include "server/durable/groups_state.h"
 #include "server/durable/holders.h"
@@ -280,16 +279,19 @@ static void tell(struct recipient *recipient, enum letter_kind kind)
     }
 }
 
-static int explain_full(const struct hosting *hosting, struct reason *reason)
+static int explain_full(const struct hosting *hosting, struct recipient *recipient,
+                        struct reason *reason)
 {
     const struct bytes name = durable_name(hosting->durable);
     const struct tuning tuning =
         subscription_fold_tuning(hosting->durable->fold, (struct event_id){0});
+    bool is_changed = tuning_has(&tuning, TUNING_CONCURRENCY);
+    recipient->full_detail = is_changed ? DETAIL_CONCURRENCY_CHANGED : DETAIL_NONE;
     return reason_set(reason, ERR_BUSY,
                       "%ssubscription \"%.*s\" already has its maximum number of consumers (%u): "
                       "stop one, or raise --concurrency with weir subscriptions set",
-                      tuning_has(&tuning, TUNING_CONCURRENCY) ? TEXT_CONCURRENCY_CHANGED : "",
-                      (int)name.length, (const char *)name.data, hosting->definition.concurrency);
+                      is_changed ? "after a change, " : "", (int)name.length,
+                      (const char *)name.data, hosting->definition.concurrency);
 }
 
 // Those that are more than there may be now are ended. So are those of other nodes, which attach
@@ -306,7 +308,7 @@ static int rejoin(struct hosting *hosting)
             end_recipient(recipient, 0, 0, "");
         } else if (err == ERR_BUSY) {
             struct reason reason;
-            (void)explain_full(hosting, &reason);
+            (void)explain_full(hosting, recipient, &reason);
             end_recipient(recipient, 0, WIRE_BUSY, reason.text);
         } else if (err) {
             return err;
@@ -389,6 +391,7 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
                   struct reason *reason)
 {
     struct durable *durable = durable_find(groups, name);
+    recipient->full_detail = DETAIL_NONE;
     if (!durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
         return reason_set(reason, ERR_NOT_FOUND,
                           "there is no subscription %.*s: create it first, or attach with `create`",
@@ -414,7 +417,7 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
     }
     err = err ? err : join(hosting, recipient);
     if (err == ERR_BUSY) {
-        return explain_full(hosting, reason);
+        return explain_full(hosting, recipient, reason);
     }
     if (err) {
         return reason_set(reason, err, "out of memory");

@@ -105,14 +105,15 @@ struct recipient {
     struct tree_node by_id;  // 0, the id
     consumer_id id;
     struct instant since;
-    uint64_t client_number; // the same for all of one connection; 0: unknown
-    bool is_told;           // that the group has caught up
-    bool is_short;          // there was no memory for what goes to it: it is detached soon
-    bool is_denied;         // is_short, because it may not read a parked event
-    bool was_repeated;      // a worker may have its events already, so none of them goes back
-    bool has_missed;        // a run for the repeated answer could not be read
-    bool was_moved;         // what it had in flight may be in flight again
-    uint32_t redeliveries;  // to it, that have not gone out: what follows waits behind them
+    uint64_t client_number;        // the same for all of one connection; 0: unknown
+    bool is_told;                  // that the group has caught up
+    bool is_short;                 // there was no memory for what goes to it: it is detached soon
+    bool is_denied;                // is_short, because it may not read a parked event
+    enum error_detail full_detail; // if it was refused or ended because the group is full
+    bool was_repeated;     // a worker may have its events already, so none of them goes back
+    bool has_missed;       // a run for the repeated answer could not be read
+    bool was_moved;        // what it had in flight may be in flight again
+    uint32_t redeliveries; // to it, that have not gone out: what follows waits behind them
 };
 
 // Callbacks to the owner of a recipient, which must not call the groups in turn.

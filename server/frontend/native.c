@@ -244,6 +244,8 @@ static int end_with(struct native *native, uint64_t id, enum wire_error code, in
 {
     struct session_item item = {.head = {.kind = REPLY_ERROR, .id = id}};
     item.head.error.code = code;
+    item.head.error.detail =
+        native->session ? session_denial_detail(native->session, code) : DETAIL_NONE;
     item.head.error.text = bytes_of_text(text);
     if (!native->has_hello && (code == WIRE_MALFORMED || code == WIRE_FRAME_TOO_LARGE)) {
         native->frontend.why = NOT_WEIR;

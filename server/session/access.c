@@ -25,17 +25,20 @@ static const struct denial NEEDS_TOKEN = {
     WIRE_DENIED,
     "this node needs a token: set WEIR_TOKEN to yours, or ask an "
     "administrator for one (weir access add). On its machine, root and the node's user need none "
-    "with --socket DATA_DIR/socket"};
+    "with --socket DATA_DIR/socket",
+    DETAIL_NEEDS_TOKEN};
 // For a client without FEATURE_EXTEND, which came in the same version as tokens.
 static const struct denial NEEDS_TOKEN_AND_UPGRADE = {
     WIRE_DENIED,
     "this node needs a token: set WEIR_TOKEN to yours (not in weir 0.1.0: upgrade it), or ask an "
     "administrator for one (weir access add). On its machine, root and the node's user need none "
-    "with --socket DATA_DIR/socket"};
+    "with --socket DATA_DIR/socket",
+    DETAIL_NEEDS_TOKEN};
 static const struct denial UNKNOWN_TOKEN = {
     WIRE_DENIED,
     "this token is not valid here: it was removed, has expired or is of another cluster; ask an "
-    "administrator of the cluster for a new one (weir access add)"};
+    "administrator of the cluster for a new one (weir access add)",
+    DETAIL_UNKNOWN_TOKEN};
 static const struct denial UNKNOWN_MAKER = {
     WIRE_DENIED,
     "the maker of this derived token is not valid here: it lacks the right --delegate, "
@@ -246,6 +249,11 @@ struct access *service_take_access(struct service *service)
 const struct denial *session_denial(const struct session *session)
 {
     return session->denied;
+}
+
+enum error_detail session_denial_detail(const struct session *session, enum wire_error code)
+{
+    return session->denied && session->denied->code == code ? session->denied->detail : DETAIL_NONE;
 }
 
 bool session_may_monitor(const struct session *session)

@@ -163,19 +163,27 @@ void consumers_close(struct session *session)
 }
 
 // What ends it, as a letter that the first loop did not write.
-static void end_here(struct consumer *consumer, uint32_t reason, enum wire_error error,
-                     const char *text)
+// `reason` is 0 for an error.
+static void end_with(struct consumer *consumer, uint32_t reason, struct denial error)
 {
     struct letter *letter = consumer->end;
     if (letter) { // else it ends already
         consumer->end = NULL;
         letter->consumer = consumer;
         letter->end_reason = reason;
-        letter->error = error;
-        reason_set(&letter->reason, 0, "%s", text);
+        letter->error = error.code;
+        letter->detail = error.detail;
+        reason_set(&letter->reason, 0, "%s", error.text);
         list_append(&consumer->inbox, &letter->link);
     }
     make_ready(consumer);
+}
+
+static void end_here(struct consumer *consumer, uint32_t reason, enum wire_error error,
+                     const char *text)
+{
+    end_with(consumer, reason,
+             (struct denial){error, text, session_denial_detail(consumer->session, error)});
 }
 
 // END follows the answers to what was acknowledged before it, and nothing is handed out meanwhile:
@@ -519,7 +527,8 @@ static void end_with_gone(struct consumer *consumer, const struct gone_notice *n
     consumer->is_stopped = true;
     consumer->farewell = GROUP_MOVED;
     give_back(consumer);
-    end_here(consumer, 0, WIRE_GONE, text.text);
+    enum error_detail detail = notice->flags & GONE_MAYBE ? DETAIL_MAYBE_GONE : DETAIL_NONE;
+    end_with(consumer, 0, (struct denial){WIRE_GONE, text.text, detail});
 }
 
 // Notices cost no credit, so those that wait for a slow client are merged.

@@ -35,6 +35,7 @@ static void fill_ended(const struct letter *letter, uint64_t delivered, struct r
     if (letter->end_reason == 0) {
         head->kind = REPLY_ERROR;
         head->error.code = letter->error;
+        head->error.detail = letter->detail;
         head->error.text = bytes_of_text(letter->reason.text);
         return;
     }

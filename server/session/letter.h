@@ -50,6 +50,7 @@ struct letter {
     uint32_t attempt;
     uint32_t end_reason;          // ENDED; 0: an error
     enum wire_error error;        // ENDED
+    enum error_detail detail;     // ENDED
     enum group_farewell farewell; // DETACH
     struct denial cancel;         // CANCEL: their error, with a static text; 0: only end their wait
     struct reason reason;         // ENDED: the error's text; ATTACHED: the remark

@@ -150,8 +150,12 @@ void session_set_administrator(struct session *session);
 struct denial {
     enum wire_error code;
     const char *text;
+    enum error_detail detail;
 };
 const struct denial *session_denial(const struct session *session);
+
+// Returns the detail for an error with this code, if the session's denial explains the error.
+enum error_detail session_denial_detail(const struct session *session, enum wire_error code);
 
 // Whether the client may read metrics and the whole status.
 bool session_may_monitor(const struct session *session);

@@ -368,7 +368,12 @@ void session_answer_error(struct session *session, uint64_t id, enum wire_error 
     message_format_list(reason.text, sizeof reason.text, format, arguments);
     va_end(arguments);
     struct answer answer = {
-        .id = id, .kind = REPLY_ERROR, .code = code, .text = strdup(reason.text)};
+        .id = id,
+        .kind = REPLY_ERROR,
+        .code = code,
+        .detail = session_denial_detail(session, code),
+        .text = strdup(reason.text),
+    };
     session_answer(session, &answer);
 }
 

@@ -35,7 +35,10 @@ struct answer {
         uint32_t nodes;       // PRODUCED: on how many it is durable
         uint32_t part_plus_1; // ERROR: names a part of a transaction, unless it is 0
     };
-    uint32_t versions_length; // NAMESPACES: `rows` ends with their versions, then their flags
+    union {
+        uint32_t versions_length; // NAMESPACES: `rows` ends with their versions, then their flags
+        uint32_t detail;          // ERROR: enum error_detail
+    };
     uint32_t flags_length;
     union {
         struct event_id first; // PRODUCED

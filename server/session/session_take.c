@@ -83,6 +83,7 @@ static void fill_head(struct session *session, struct session_item *item)
     case REPLY_ERROR:
         item->is_plain_only = answer->remarks != 0;
         head->error.code = answer->code;
+        head->error.detail = answer->detail;
         head->error.has_part = answer->part_plus_1 > 0;
         head->error.part = answer->part_plus_1 > 0 ? answer->part_plus_1 - 1 : 0;
         head->error.text = bytes_of_text(answer->text ? answer->text : "");

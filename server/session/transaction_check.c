@@ -5,6 +5,7 @@
 
 #include <assert.h>
 
+#include "proto/model/error_text.h"
 #include "proto/model/namespace.h"
 #include "proto/model/rights.h"
 #include "proto/model/transaction.h"
@@ -151,7 +152,7 @@ static enum wire_error check_parts(struct parts_check *check, struct produce_dra
         if (error) {
             draft->has_bad_part = true;
             draft->bad_part = draft->steps_count;
-            bool tells_outcome = strstr(why.text, "nothing was stored") != NULL;
+            bool tells_outcome = error_text_tells_outcome(why.text);
             part_reason(reason, 0, draft->bad_part, transaction_count_parts(check->input->steps),
                         part.name, "%s%s", why.text, tells_outcome ? "" : ". Nothing was stored");
             return error;

@@ -12,6 +12,7 @@ PROTO = MODEL + ["proto/wire/"]
 TEXT = ["proto/text/"]
 OS = ["proto/os/"]
 PROGRAM = BASE + TEXT + ["client/weir.h", "client/weir_json.h"]  # as any user of libweir
+PROGRAM += ["proto/model/error_text.h"]  # rewords the errors of nodes
 # Code that two commands need goes to common/ or follow/, unless one is built on the other.
 COMMAND = PROGRAM + OS + ["client-cli/common/"]
 COPYING_COMMAND = COMMAND + ["proto/model/ttl.h"]  # a copy gets the time to live that is left
@@ -171,7 +172,6 @@ TABLE = {
     "client-cli/subscriptions": COPYING_COMMAND
     + ["proto/model/parked_event.h"]  # a replay names its progress as the node does
     + ["proto/model/retry_backoff.h"]  # exec pauses as the coordinator does
-    + ["proto/model/tuning_text.h"]  # a surplus consumer stands by
     + ["proto/model/attribute_match.h", "proto/model/namespace.h"]  # a consumer checks its events
     + ["proto/model/glob.h"],  # exec must not receive its own replies
     "client-cli/serve": COMMAND + ["proto/model/ttl.h"],

@@ -619,6 +619,7 @@ unit_tests += {
       'weir_attach',
       'weir_connection',
       'weir_detach',
+      'weir_details',
       'weir_numbered',
       'weir_produce',
       'weir_requests',

@@ -205,6 +205,14 @@ static void record_refusal(struct http *http, unsigned status, const char *detai
                     bytes_of_text(detail));
 }
 
+void http_write_detail_code(struct json_writer *to, enum error_detail detail)
+{
+    const char *name = error_detail_name(detail);
+    if (name != NULL) {
+        json_write_format(to, ",\"detail_code\":\"%s\"", name);
+    }
+}
+
 int http_answer_problem(struct http *http, const struct http_problem *problem, const char *format,
                         ...)
 {
@@ -222,6 +230,7 @@ int http_answer_problem(struct http *http, const struct http_problem *problem, c
     json_write_format(&to, "{\"type\":\"urn:weir:%s\",\"title\":\"%s\",\"status\":%u,\"detail\":",
                       problem->type, status_text(problem->status), problem->status);
     json_write_string(&to, bytes_of_text(detail));
+    http_write_detail_code(&to, problem->detail);
     json_write(&to, problem->members != NULL ? problem->members : "");
     json_write(&to, "}\n");
     if (problem->status == 401) {
@@ -272,6 +281,8 @@ void http_answer_error(struct http *http, enum wire_error code, struct bytes tex
     if (code == WIRE_DENIED && !http->has_token) {
         problem = HTTP_NO_TOKEN;
     }
+    problem.detail =
+        http->session != NULL ? session_denial_detail(http->session, code) : DETAIL_NONE;
     if (problem.status == 503 && http->is_event_source) {
         // It comes back after this, to where it was: no blank line follows, which would make it
         // forget its position.

@@ -11,6 +11,7 @@ struct http_problem {
     unsigned status;
     const char *type;
     const char *members; // more JSON for the body, each member after a comma; NULL: none
+    enum error_detail detail;
 };
 static const struct http_problem HTTP_BAD_REQUEST = {400, "bad_request"};
 static const struct http_problem HTTP_BAD_PARAMETER = {400, "bad_parameter"};
@@ -40,6 +41,8 @@ int http_answer_problem(struct http *http, const struct http_problem *problem, c
                         ...) PRINTF_LIKE(3, 4);
 // What the service has refused, with its status and its sentence.
 void http_answer_error(struct http *http, enum wire_error code, struct bytes text);
+// Writes the member "detail_code" after a comma, or nothing if the detail has no name.
+void http_write_detail_code(struct json_writer *to, enum error_detail detail);
 // The problem that an error of the service is.
 struct http_problem http_problem_of(enum wire_error code);
 

@@ -68,7 +68,7 @@ bool http_final_start_take(struct http_final_start *start, struct http *http,
 {
     const struct reply *head = &item->head;
     bool is_error = head->kind == REPLY_ERROR;
-    bool is_doubt = is_error && head->error.code == WIRE_GONE && head->error.is_uncertain;
+    bool is_doubt = is_error && head->error.detail == DETAIL_MAYBE_GONE;
     if (start->stage == AT_EMPTY_CURSOR && is_doubt) {
         start->stage = CHECKING_NUMBERS;
         submit(start, http);

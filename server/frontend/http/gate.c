@@ -367,11 +367,13 @@ static int judge_given_token(struct http *http, struct http_request *request,
         http_answer_error(http, denial->code, bytes_of_text(denial->text));
         return HTTP_ANSWERED;
     }
-    if (denial != NULL && http->has_token) {
-        return http_answer_problem(http, &HTTP_NO_TOKEN, "%s", denial->text);
-    }
     if (denial != NULL) {
-        return http_answer_problem(http, &HTTP_NO_TOKEN,
+        struct http_problem problem = HTTP_NO_TOKEN;
+        problem.detail = denial->detail;
+        if (http->has_token) {
+            return http_answer_problem(http, &problem, "%s", denial->text);
+        }
+        return http_answer_problem(http, &problem,
                                    "this node needs a token: send it as Authorization: Bearer "
                                    "TOKEN. An administrator makes one with weir access add%s",
                                    missing_token_advice(&request->head));

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "proto/base/utf8.h"
 #include "proto/text/moment.h"
 #include "proto/text/parse.h"
 #include "server/frontend/http/answer.h"
@@ -27,6 +28,25 @@ const struct http_parameter *http_parameter_next(struct http_target *target, con
     return found;
 }
 
+static int refuse_unknown(struct http *http, struct bytes name)
+{
+    struct reason shown;
+    reason_set(&shown, 0, "%.*s", (int)name.length, (const char *)name.data);
+    utf8_clean(shown.text);
+    struct buffer members = {0};
+    struct json_writer to = {.out = &members};
+    struct http_problem problem = HTTP_BAD_PARAMETER;
+    json_write_field(
+        &to, ",\"detail_code\":\"unknown_parameter\",\"parameter\":", bytes_of_text(shown.text));
+    if (to.err == 0 && buffer_append(&members, bytes_of("", 1)) == 0) {
+        problem.members = (const char *)members.data;
+    }
+    int outcome = http_answer_problem(http, &problem, "unknown parameter '%.*s'", (int)name.length,
+                                      (const char *)name.data);
+    buffer_deinit(&members);
+    return outcome;
+}
+
 int http_parameters_end(struct http *http, const struct http_target *target)
 {
     unsigned i = 0;
@@ -41,9 +61,11 @@ int http_parameters_end(struct http *http, const struct http_target *target)
     while (i > 0 && !is_second) {
         is_second = bytes_equal(target->parameters[--i].name, name);
     }
-    return http_answer_problem(http, &HTTP_BAD_PARAMETER,
-                               is_second ? "%.*s is given twice" : "unknown parameter '%.*s'",
-                               (int)name.length, (const char *)name.data);
+    if (!is_second) {
+        return refuse_unknown(http, name);
+    }
+    return http_answer_problem(http, &HTTP_BAD_PARAMETER, "%.*s is given twice", (int)name.length,
+                               (const char *)name.data);
 }
 
 int http_body_refuse(struct http *http, const struct http_request *request)

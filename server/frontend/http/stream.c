@@ -53,7 +53,7 @@ struct http_stream {
     struct http_backwards *backwards; // NULL: the events come from a subscription
     struct number_range gaps; // backwards, in a JSON document: from the lowest gap to the highest
     struct number_range missing; // the numbers that a failed subscription has named
-    bool is_loss_uncertain;
+    enum error_detail error_detail;
     struct http_final_start *final_start; // only for a fresh read with until-final
 
     // What is being written.
@@ -405,11 +405,12 @@ static void ask_page(struct http *http)
     }
 }
 
-// Writes the keys of an error about removed events, each after a comma.
+// Writes the detail code, and the keys of an error about removed events, each after a comma.
 static void put_missing_keys(const struct http_stream *stream, struct json_writer *to)
 {
     const struct number_range missing = stream->missing;
-    if (stream->is_loss_uncertain) {
+    http_write_detail_code(to, stream->error_detail);
+    if (stream->error_detail == DETAIL_MAYBE_GONE) {
         json_write(to, ",\"maybe\":true");
     }
     gone_json_write_numbers(to, missing);
@@ -476,7 +477,7 @@ static void end_with_error(struct http *http, const struct reply *error)
 {
     struct http_stream *stream = http->kept;
     stream->missing = error->error.numbers;
-    stream->is_loss_uncertain = error->error.is_uncertain;
+    stream->error_detail = error->error.detail;
     if (error->error.code == WIRE_GONE && !http->has_begun) {
         answer_gone(http, error);
     } else {

@@ -191,7 +191,7 @@ static void fill_way_on(struct subscription *subscription, struct reply *head)
     bool is_accounted =
         head->accounted.length > 0 && must_tell_removals(subscription) &&
         version_vector_includes(&subscription->removals.accounted.removals, &report->sources);
-    head->error.is_uncertain = report->flags & GONE_MAYBE;
+    head->error.detail = report->flags & GONE_MAYBE ? DETAIL_MAYBE_GONE : DETAIL_NONE;
     head->cursor = report->covers_filter ? cursor : (struct bytes){0};
     head->error.resume_cursor = report->covers_filter || is_accounted ? cursor : (struct bytes){0};
 }
@@ -216,6 +216,7 @@ void subscription_fill_last(struct subscription *subscription, struct session_it
     head->kind = REPLY_ERROR;
     if (subscription->outcome.error != WIRE_GONE) {
         head->cursor = session_cursor(session);
+        head->error.detail = session_denial_detail(session, subscription->outcome.error);
     } else {
         fill_way_on(subscription, head);
     }

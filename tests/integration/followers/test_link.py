@@ -353,6 +353,9 @@ def a_refusal_names_the_option_that_mends_it(folder):
     with open(token, "w", encoding="ascii") as file:
         file.write("hello\n")
     expect_stop(link(site, hub, *with_token), FAILURE, f"{token}: the token is not valid")
+    mistaken = link(site, hub, *SALES, "--remote-token-file", "weir_secret")
+    expect_stop(mistaken, FAILURE, "--remote-token-file wants the name of a file")
+    expect("WEIR_TOKEN" not in mistaken.stderr.text(), "the advice is for the local cluster")
     with open(token, "w", encoding="ascii") as file:
         file.write(hub.weir("access", "add", "shop", "--produce", "/shop/**").stdout)
     admin = {"WEIR_TOKEN": hub.weir("access", "add", "admin", "--admin").lines[0]}

@@ -293,6 +293,8 @@ const struct expected_reply EXPECTED_REPLIES[] = {
     {"error-part",
      {REPLY_ERROR, 40, CURSOR_1042_1,
       .error = {WIRE_DENIED, BYTES("part 2 of 2: x"), .has_part = true, .part = 1}}},
+    {"error-detail",
+     {REPLY_ERROR, 7, .error = {WIRE_DENIED, BYTES("no token"), DETAIL_NEEDS_TOKEN}}},
     {"error-connection", {REPLY_ERROR, 0, .error = {WIRE_MALFORMED, BYTES("id is 0")}}},
     {"chunks", {DELIVERY_CHUNKS, 6}},
     {"chunks-lz4", {DELIVERY_CHUNKS, 6}},

@@ -687,6 +687,7 @@ static void assert_same_error_reply(const struct reply *a, const struct reply *b
     ck_assert_uint_eq(a->error.code, b->error.code);
     assert_same_bytes(a->error.text, b->error.text);
     ck_assert(a->error.has_part == b->error.has_part && a->error.part == b->error.part);
+    ck_assert_uint_eq(a->error.detail, b->error.detail);
 }
 
 static void assert_same_reply_fields(const struct reply *a, const struct reply *b)

@@ -251,6 +251,7 @@ static void sample_error(struct sample *sample, struct reply *reply_out)
     reply_out->error.text = bytes_up_to(sample, 300);
     reply_out->error.part = number32(sample);
     reply_out->error.has_part = reply_out->error.part != 0;
+    reply_out->error.detail = number32(sample);
 }
 
 static void sample_reply_fields(struct sample *sample, enum reply_kind kind,
