@@ -88,3 +88,19 @@ func TestErrorMarkKeepsItsCause(t *testing.T) {
 		t.Errorf("got type %q and detail %q", got.Type, got.Detail)
 	}
 }
+
+func TestDetailCodeIsSentOrFoundInReleasedTexts(t *testing.T) {
+	for members, want := range map[string]string{
+		`"detail":"other words","detail_code":"unknown_token"`: "unknown_token",
+		`"detail":"this token is not valid here: ask"`:         "unknown_token",
+		`"detail":"this node needs a token: send it"`:          "needs_token",
+		`"detail":"unknown parameter 'a'"`:                     "unknown_parameter",
+		`"detail":"gone","maybe":true`:                         "maybe_gone",
+		`"detail":"no right"`:                                  "",
+	} {
+		got := parseProblem(400, []byte(`{"type":"urn:weir:a",`+members+`}`)).DetailCode
+		if got != want {
+			t.Errorf("%s: got %q, want %q", members, got, want)
+		}
+	}
+}

@@ -52,6 +52,9 @@ type APIError struct {
 	Type   string // such as "version_conflict"; empty if the answer is not from weir
 	Detail string // a sentence for people
 
+	// DetailCode tells apart some cases of one Type, such as "unknown_token". It may be empty.
+	DetailCode string
+
 	Version   uint64 // with ErrVersionConflict, the actual version
 	Part      int    // the index of the transaction's part that is at fault, or -1
 	Namespace string // with a conflict, the namespace of that part
@@ -62,6 +65,7 @@ type APIError struct {
 
 	versionPassed bool // the namespace is beyond the expected version
 	lostLeases    []string
+	parameter     string // with "unknown_parameter"
 }
 
 func (e *APIError) Error() string { return "weir: " + e.Detail }
@@ -101,8 +105,9 @@ func refusalOf(err error) *APIError {
 // parseProblem converts an error answer, or the error mark of a read.
 func parseProblem(status int, body []byte) *APIError {
 	var p struct {
-		Type, Detail, Expectation string
+		Type, Detail, Expectation, Parameter string
 
+		DetailCode           string `json:"detail_code"`
 		Version              uint64
 		Part                 int
 		Namespace            text
@@ -124,6 +129,7 @@ func parseProblem(status int, body []byte) *APIError {
 		Status:               status,
 		Type:                 kind,
 		Detail:               p.Detail,
+		DetailCode:           p.DetailCode,
 		Version:              p.Version,
 		Part:                 p.Part,
 		Namespace:            string(p.Namespace),
@@ -131,6 +137,10 @@ func parseProblem(status int, body []byte) *APIError {
 		FirstRemainingNumber: p.FirstRemainingNumber,
 		RestoredCursor:       p.RestoredCursor,
 		versionPassed:        p.Expectation == "too_low",
+		parameter:            p.Parameter,
+	}
+	if e.DetailCode == "" {
+		e.findDetailCode()
 	}
 	if kind == "gone" {
 		e.Detail += ". In Go, set OnGone to go on"
@@ -139,6 +149,22 @@ func parseProblem(status int, body []byte) *APIError {
 		e.lostLeases = append(e.lostLeases, failed.Lease)
 	}
 	return e
+}
+
+// findDetailCode serves nodes up to 1.1.0, which send no detail code. No other function looks into
+// the text of a node's error.
+func (e *APIError) findDetailCode() {
+	name, isUnknown := strings.CutPrefix(e.Detail, "unknown parameter '")
+	switch {
+	case e.Maybe:
+		e.DetailCode = "maybe_gone"
+	case strings.HasPrefix(e.Detail, "this node needs a token"):
+		e.DetailCode = "needs_token"
+	case strings.HasPrefix(e.Detail, "this token is not valid here"):
+		e.DetailCode = "unknown_token"
+	case isUnknown:
+		e.DetailCode, e.parameter = "unknown_parameter", strings.TrimSuffix(name, "'")
+	}
 }
 
 // An UnknownOutcomeError reports a write that may have been stored, or may still be.

@@ -88,7 +88,7 @@ func (c *Client) Subscribe(ctx context.Context, config SubscriptionConfig) error
 	r := request{method: http.MethodPut, path: subscriptionPath(config.Name), query: query}
 	err = c.newCall(c.timeout).do(ctx, r, &struct{}{})
 	refusal := refusalOf(err)
-	if strings.Contains(refusal.Detail, "unknown parameter 'retry") ||
+	if strings.HasPrefix(refusal.parameter, "retry-delay") ||
 		(refusal.Type == "needs_upgrade" && config.Delivery.RetryDelay != NoDelay) {
 		return fmt.Errorf("%w; upgrade weir on all nodes, or set RetryDelay to weir.NoDelay "+
 			"and no RetryDelayMax", err)

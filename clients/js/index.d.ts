@@ -654,6 +654,8 @@ export class WeirError extends Error {
   readonly status: number | undefined;
   /** The node's name for the error, such as "invalid_glob". */
   readonly type: string | undefined;
+  /** Tells apart some cases of one type, such as "unknown_token". */
+  readonly detailCode: string | undefined;
   /** The index of the part of a transaction that is at fault, from 0. */
   readonly part: number | undefined;
   /** The namespace of that part, after a conflict. */

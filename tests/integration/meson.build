@@ -56,6 +56,7 @@ integration_tests = {
     'session': 60,
   },
   'clients': {
+    'error_details': 180,
     'examples': 240,
     'js_package': 180,
     'local_node': 180,

@@ -189,6 +189,20 @@ defmodule WeirTest do
     end
   end
 
+  test "the detail code is sent, or found in the texts of released nodes" do
+    for {members, code} <- [
+          {%{"detail" => "other words", "detail_code" => "unknown_token"}, "unknown_token"},
+          {%{"detail" => "this token is not valid here: ask"}, "unknown_token"},
+          {%{"detail" => "this node needs a token: send it"}, "needs_token"},
+          {%{"detail" => "unknown parameter 'a'"}, "unknown_parameter"},
+          {%{"detail" => "gone", "maybe" => true}, "maybe_gone"},
+          {%{"detail" => "no right"}, nil}
+        ] do
+      problem = Map.put(members, "type", "urn:weir:invalid")
+      assert Weir.Error.from_problem(problem, 400).detail_code == code
+    end
+  end
+
   test "a forgotten ack is logged" do
     start_client()
     {:ok, subscription} = Weir.subscribe(@client, "s", self())

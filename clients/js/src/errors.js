@@ -1,5 +1,6 @@
 // The error classes, which index.d.ts describes, and their relation to the answers of a node.
 // Names are spelled out, because minifiers rename classes.
+// No other module looks into the text of a node's error.
 
 export class WeirError extends Error {
   name = "WeirError";
@@ -11,6 +12,8 @@ export class WeirError extends Error {
     this.status = details.status;
     /** @type {string | undefined} */
     this.type = details.type;
+    /** @type {string | undefined} */
+    this.detailCode = details.detail_code ?? (details.maybe ? "maybe_gone" : undefined);
     /** @type {number | undefined} */
     this.part = details.part ?? undefined;
     /** @type {string | undefined} */
@@ -144,6 +147,12 @@ const CLASS_OF_TYPE = new Map([
   ["lease_lost", LeaseLost],
 ]);
 
+// Nodes up to 1.1.0 send no detail code. Their texts begin with these words.
+const RELEASED_TEXTS = [
+  ["this node needs a token", "needs_token"], ["this token is not valid here", "unknown_token"],
+  ["unknown parameter '", "unknown_parameter"],
+];
+
 /**
  * Returns the error for a problem document, or for the error mark of a stream.
  * @param {any} problem @param {number} [status]
@@ -152,11 +161,11 @@ export function errorOfProblem(problem, status) {
   const type = problem.type?.replace("urn:weir:", "");
   const fallback = status === undefined || status >= 500 ? Unavailable : WeirError;
   const Class = CLASS_OF_TYPE.get(type) ?? CLASS_OF_STATUS.get(status ?? 0) ?? fallback;
-  const hasAdvice = Class === Gone && problem.detail?.includes("use on-gone=continue");
-  const message = hasAdvice
+  const message = type === "gone"
     ? `${problem.detail}. In JavaScript, pass onGone to go on`
     : problem.detail;
-  return new Class(message, { ...problem, status, type });
+  const released = RELEASED_TEXTS.find(([start]) => String(problem.detail).startsWith(start));
+  return new Class(message, { detail_code: released?.[1], ...problem, status, type });
 }
 
 /**

@@ -1,4 +1,7 @@
-"""The exceptions of the package, and their mapping from HTTP answers."""
+"""The exceptions of the package, and their mapping from HTTP answers.
+
+No other module looks into the text of a node's error.
+"""
 
 import json
 import re
@@ -10,10 +13,12 @@ from ._events import Event, Produced, name_of
 class WeirError(Exception):
     """The base class. `status` and `type` are those of the node's answer, if there was one.
 
+    `detail_code` tells apart some cases of one type, such as "unknown_token".
     If one part of a transaction is at fault, `part` is its index, from 0. A conflict also has its
     `namespace`.
     """
 
+    detail_code: str | None = None
     part: int | None = None
     namespace: str | None = None
 
@@ -116,12 +121,31 @@ _CLASSES: dict[int, type[WeirError]] = {
 }
 
 
-def gone_of(problem: dict[str, Any]) -> Gone:
+# Nodes up to 1.1.0 send no detail code. Their texts begin with these words.
+_RELEASED_TEXTS = {
+    "this node needs a token": "needs_token",
+    "this token is not valid here": "unknown_token",
+    "unknown parameter '": "unknown_parameter",
+}
+
+
+def _detail_code_of(problem: dict[str, Any]) -> str | None:
+    if "detail_code" in problem:
+        return str(problem["detail_code"])
+    if problem.get("maybe"):
+        return "maybe_gone"
+    text = str(problem["detail"])
+    return next((code for start, code in _RELEASED_TEXTS.items() if text.startswith(start)), None)
+
+
+def _gone_at_node(problem: dict[str, Any]) -> Gone:
     """Converts a problem document, or the error mark of a stream."""
-    detail = problem["detail"]
-    if "use on-gone=continue" in detail:
-        detail += ". In Python, pass on_gone to go on"
-    gone = Gone(detail, 410, "gone")
+    return _gone({**problem, "detail": f"{problem['detail']}. In Python, pass on_gone to go on"})
+
+
+def _gone(problem: dict[str, Any]) -> Gone:
+    gone = Gone(problem["detail"], 410, "gone")
+    gone.detail_code = _detail_code_of(problem)
     gone.maybe = problem.get("maybe", False)
     gone.first_number = problem.get("first_number")
     gone.first_remaining_number = problem.get("first_remaining_number")
@@ -140,7 +164,7 @@ def gone_in_update(namespace: str, cause: Gone, has_history: bool) -> Gone:
     elif number is not None:
         detail += f", or from_number={number}, the first remaining number"
     numbers = {"first_number": first, "first_remaining_number": number}
-    return gone_of({"detail": detail, "maybe": cause.maybe, **numbers})
+    return _gone({"detail": detail, "maybe": cause.maybe, **numbers})
 
 
 def gone_in_aggregate(namespace: str, cause: Gone) -> Gone:
@@ -152,7 +176,7 @@ def gone_in_aggregate(namespace: str, cause: Gone) -> Gone:
         "times to live away from it"
     )
     numbers = {"first_number": first, "first_remaining_number": cause.first_remaining_number}
-    return gone_of({"detail": detail, "maybe": cause.maybe, **numbers})
+    return _gone({"detail": detail, "maybe": cause.maybe, **numbers})
 
 
 def gone_in_processor(cause: Gone) -> Gone:
@@ -162,7 +186,15 @@ def gone_in_processor(cause: Gone) -> Gone:
     )
     if doubt := re.search(r"\. Likely cause: [^.]*", cause.detail):
         detail += doubt[0]
-    return gone_of({"detail": detail, "maybe": cause.maybe})
+    return _gone({"detail": detail, "maybe": cause.maybe})
+
+
+def error_of_mark(mark: dict[str, Any]) -> WeirError:
+    """Converts the error mark of a stream."""
+    kind = mark["type"].removeprefix("urn:weir:")
+    error = _gone_at_node(mark) if kind == "gone" else WeirError(mark["detail"], None, kind)
+    error.detail_code = _detail_code_of(mark)
+    return error
 
 
 def error_of_answer(status: int, body: bytes) -> WeirError:
@@ -173,6 +205,7 @@ def error_of_answer(status: int, body: bytes) -> WeirError:
     except (ValueError, KeyError, TypeError, AttributeError):
         return WeirError(f"HTTP status {status}, and not from weir: {body[:200]!r}", status)
     error = _error_of_problem(problem, detail, status, kind)
+    error.detail_code = _detail_code_of(problem)
     error.part = problem.get("part")
     if problem.get("namespace"):
         error.namespace = name_of(problem["namespace"])
@@ -185,7 +218,7 @@ def _error_of_problem(problem: dict[str, Any], detail: str, status: int, kind: s
         conflict.version, conflict.expectation = problem["version"], problem["expectation"]
         return conflict
     if kind == "gone":
-        return gone_of(problem)
+        return _gone_at_node(problem)
     if kind == "other_cluster":
         refusal = BadRequest(detail, status, kind)
         refusal.restored_cursor = problem.get("restored_cursor")

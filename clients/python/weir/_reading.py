@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any, Literal, NamedTuple, Self
 
 from ._cluster import Attempts, Cluster, parse_json
-from ._errors import BadRequest, Gone, Unavailable, WeirError, gone_of
+from ._errors import BadRequest, Gone, Unavailable, WeirError, error_of_mark
 from ._events import Event, Removal, duration_text, pattern_of, removal_of
 from ._http import Exchange, Request
 
@@ -224,10 +224,7 @@ class AsyncEvents:
         if self._lines:  # `_take` has left an error mark
             mark = self._lines.popleft()
             self._lines.clear()
-            kind = mark["type"].removeprefix("urn:weir:")
-            if kind == "gone":
-                raise gone_of(mark)
-            raise WeirError(mark["detail"], None, kind)
+            raise error_of_mark(mark)
         piece = await exchange.read()
         if not piece:
             raise ConnectionError("the answer ended without its last line")

@@ -64,6 +64,9 @@ struct Inner {
 pub(crate) struct Problem {
     r#type: String,
     detail: String,
+    detail_code: Option<String>,
+    pub parameter: Option<String>,
+    maybe: Option<bool>,
     status: Option<u16>,
     part: Option<usize>,
     namespace: Option<String>,
@@ -72,6 +75,24 @@ pub(crate) struct Problem {
     pub expectation: Option<String>,
     #[serde(default)]
     pub failed: Vec<FailedLease>,
+}
+
+impl Problem {
+    /// Serves nodes up to 1.1.0, which send no detail code. No other function looks into the text
+    /// of a node's error.
+    fn find_detail_code(&mut self) -> Option<&'static str> {
+        if self.maybe == Some(true) {
+            Some("maybe_gone")
+        } else if self.detail.starts_with("this node needs a token") {
+            Some("needs_token")
+        } else if self.detail.starts_with("this token is not valid here") {
+            Some("unknown_token")
+        } else {
+            let name = self.detail.strip_prefix("unknown parameter '")?.strip_suffix('\'')?;
+            self.parameter = Some(name.to_owned());
+            Some("unknown_parameter")
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -94,6 +115,11 @@ impl Error {
     /// Returns the node's name for the error, such as `not_found`.
     pub fn code(&self) -> Option<&str> {
         self.0.problem.r#type.strip_prefix("urn:weir:")
+    }
+
+    /// Returns the case of that code, such as `unknown_token`, if the node tells cases apart.
+    pub fn detail_code(&self) -> Option<&str> {
+        self.0.problem.detail_code.as_deref()
     }
 
     /// Returns the index of the transaction's part that is at fault, from 0.
@@ -144,6 +170,9 @@ impl Error {
             ..Problem::default()
         });
         problem.status = status;
+        if problem.detail_code.is_none() {
+            problem.detail_code = problem.find_detail_code().map(String::from);
+        }
         let kind = match (problem.r#type.strip_prefix("urn:weir:"), status) {
             (Some("version_conflict"), _) => {
                 ErrorKind::VersionConflict { version: problem.version.unwrap_or(0) }

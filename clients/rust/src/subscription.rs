@@ -156,9 +156,8 @@ impl IntoFuture for Subscribe {
 
 /// The caller may not know of the default delay, which an old node refuses.
 fn explain_old_node(error: Error) -> Error {
-    if error.code() != Some("needs_upgrade")
-        && !error.to_string().starts_with("unknown parameter 'retry-delay'")
-    {
+    let unknown = error.problem().parameter.as_deref();
+    if error.code() != Some("needs_upgrade") && unknown != Some("retry-delay") {
         return error;
     }
     error.too_old("for retry delays", "upgrade weir on all nodes, or set retry_delay to zero")

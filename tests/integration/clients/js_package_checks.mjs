@@ -8,6 +8,7 @@ import { once } from "node:events";
 import net from "node:net";
 import { inspect } from "node:util";
 import * as client from "../../../clients/js/src/index.js";
+import { errorOfProblem } from "../../../clients/js/src/errors.js";
 import { Nodes, Retries } from "../../../clients/js/src/nodes.js";
 
 const { NewEvent, Weir } = client;
@@ -792,6 +793,19 @@ const checks = {
     assert.ok(parseInt(delays[3], 10) >= 1000);
     await assert.rejects(weir.setSubscription("s", { groupKey: "namespace" }), TypeError);
     await assert.rejects(weir.setSubscription("none", settings), client.NotFound);
+  },
+
+  async the_detail_code_is_sent_or_found_in_released_texts() {
+    for (const [problem, code] of [
+      [{ detail: "this node needs a token", detail_code: "later" }, "later"],
+      [{ detail: "this node needs a token: send it" }, "needs_token"],
+      [{ detail: "this token is not valid here: ask" }, "unknown_token"],
+      [{ detail: "unknown parameter 'a'" }, "unknown_parameter"],
+      [{ detail: "gone", maybe: true }, "maybe_gone"],
+      [{ detail: "no right" }, undefined],
+    ]) {
+      assert.equal(errorOfProblem({ type: "urn:weir:a", ...problem }, 400).detailCode, code);
+    }
   },
 };
 

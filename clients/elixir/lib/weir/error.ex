@@ -17,13 +17,15 @@ defmodule Weir.Error do
     * `:bad_request`, `:not_found`, `:needs_upgrade`, `:other`
 
   `:part` is the index of a transaction's failed part, from 0. `:status` and `:problem` are the
-  HTTP status and the JSON document of the node's answer, if there was one.
+  HTTP status and the JSON document of the node's answer, if there was one. `:detail_code`
+  tells apart some cases of one reason, such as `"unknown_token"`.
   """
 
   defexception [
     :reason,
     :message,
     :status,
+    :detail_code,
     :key,
     :produced,
     :version,
@@ -51,6 +53,7 @@ defmodule Weir.Error do
           reason: reason(),
           message: String.t(),
           status: pos_integer() | nil,
+          detail_code: String.t() | nil,
           key: String.t() | nil,
           produced: Weir.Produced.t() | nil,
           version: non_neg_integer() | nil,
@@ -62,10 +65,13 @@ defmodule Weir.Error do
   @doc false
   @spec from_problem(map(), pos_integer() | nil) :: t()
   def from_problem(%{"type" => "urn:weir:" <> type, "detail" => detail} = problem, status) do
+    problem = with_detail_code(problem)
+
     %__MODULE__{
       reason: reason(type, status),
       message: String.replace(detail, "on-gone=continue", "on_gone: :continue"),
       status: status,
+      detail_code: problem["detail_code"],
       version: problem["version"],
       part: problem["part"],
       namespace: Weir.Codec.bytes(problem["namespace"]),
@@ -80,6 +86,23 @@ defmodule Weir.Error do
       status: status,
       message: "HTTP status #{status}, and not from weir"
     }
+
+  # Nodes up to 1.1.0 send no detail code. No other module looks into the text of a node's error.
+  defp with_detail_code(%{"detail_code" => _} = problem), do: problem
+  defp with_detail_code(problem), do: Map.merge(problem, released_members(problem))
+
+  defp released_members(%{"maybe" => true}), do: %{"detail_code" => "maybe_gone"}
+
+  defp released_members(%{"detail" => "this node needs a token" <> _}),
+    do: %{"detail_code" => "needs_token"}
+
+  defp released_members(%{"detail" => "this token is not valid here" <> _}),
+    do: %{"detail_code" => "unknown_token"}
+
+  defp released_members(%{"detail" => "unknown parameter '" <> name}),
+    do: %{"detail_code" => "unknown_parameter", "parameter" => String.trim_trailing(name, "'")}
+
+  defp released_members(_problem), do: %{}
 
   defp reason("version_conflict", _status), do: :version_conflict
   defp reason("gone", _status), do: :gone

@@ -36,7 +36,9 @@ defmodule Weir.Queue do
   # The caller may not know of the default delay, which a cluster with an old node refuses.
   defp create_with_delay(queue, opts) do
     with {:error, error} <- define(queue, "PUT", opts) do
-      if error.reason == :needs_upgrade or error.message =~ "unknown parameter 'retry-delay" do
+      unknown = error.problem["parameter"]
+
+      if error.reason == :needs_upgrade or unknown in ["retry-delay", "retry-delay-max"] do
         remedy = "upgrade weir on all nodes, or pass retry_delay: 0"
         message = "the cluster is too old for retry delays (#{error.message}): #{remedy}"
         {:error, %{error | reason: :needs_upgrade, message: message}}

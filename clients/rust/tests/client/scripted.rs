@@ -188,6 +188,26 @@ async fn a_cluster_without_retry_delays_gets_advice() -> Outcome {
 }
 
 #[tokio::test]
+async fn the_detail_code_is_sent_or_found_in_released_texts() -> Outcome {
+    let (node, builder) = Mock::start().await;
+    let client = builder.build()?;
+    for (mut problem, code) in [
+        (json!({"detail": "other words", "detail_code": "unknown_token"}), Some("unknown_token")),
+        (json!({"detail": "this token is not valid here: ask"}), Some("unknown_token")),
+        (json!({"detail": "this node needs a token: send it"}), Some("needs_token")),
+        (json!({"detail": "unknown parameter 'a'"}), Some("unknown_parameter")),
+        (json!({"detail": "gone", "maybe": true}), Some("maybe_gone")),
+        (json!({"detail": "no right"}), None),
+    ] {
+        problem["type"] = json!("urn:weir:invalid");
+        let subscribing = spawn(client.subscribe("a", ["/a"]).into_future());
+        node.expect(&["PUT"]).await.answer(400, &problem.to_string()).await;
+        assert_eq!(subscribing.await?.unwrap_err().detail_code(), code);
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_node_that_cannot_change_subscriptions_gets_advice() -> Outcome {
     let (node, builder) = Mock::start().await;
     let client = builder.build()?;

@@ -8,14 +8,7 @@ public final class GoneException extends WeirException {
   private static final long serialVersionUID = 1;
 
   GoneException(ObjectNode problem) {
-    super(
-        problem.put(
-            "detail",
-            problem
-                .path("detail")
-                .asText()
-                .replace("on-gone=continue", "the option onGone")
-                .replace("from-number=", "fromNumber ")));
+    super(ErrorTexts.withOwnOptions(problem));
   }
 
   /** Returns whether the node cannot tell if this reader has lost an event. */

@@ -118,7 +118,7 @@ public final class WeirClient implements AutoCloseable {
     try {
       cluster.call(Request.toSubscription("PUT", name, "", body));
     } catch (WeirException e) {
-      boolean isUnknown = e.status() == 400 && e.getMessage().matches(".*unknown.*retry.delay.*");
+      boolean isUnknown = e.problem.path("parameter").asText().startsWith("retry-delay");
       if (body.hasAny("retry_delay") && (isUnknown || e.type().equals("needs_upgrade"))) {
         throw e.withRemedy("upgrade weir on all nodes, or set retryDelay(Duration.ZERO)");
       }

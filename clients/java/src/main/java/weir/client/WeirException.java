@@ -21,7 +21,7 @@ public class WeirException extends RuntimeException {
 
   WeirException(ObjectNode problem) {
     super(problem.path("detail").asText());
-    this.problem = problem;
+    this.problem = ErrorTexts.withDetailCode(problem);
   }
 
   /** Converts an error answer, which may also be the page of a proxy. */
@@ -61,6 +61,11 @@ public class WeirException extends RuntimeException {
   /** Returns the node's name for the error, such as {@code not_found}, or an empty string. */
   public String type() {
     return problem.path("type").asText().replace("urn:weir:", "");
+  }
+
+  /** Returns the case of that type, such as {@code unknown_token}, or an empty string. */
+  public String detailCode() {
+    return problem.path("detail_code").asText();
   }
 
   /** Returns the index, from 0, of the part of a transaction that is at fault. */

@@ -41,6 +41,24 @@ class EncodingTest {
     assertEquals(WeirException.class, WeirException.of(404, "<html>".getBytes(UTF_8)).getClass());
   }
 
+  private static String detailCodeOf(String text, String members) {
+    String body = "{\"type\":\"urn:weir:a\",\"detail\":\"" + text + "\"" + members + "}";
+    return WeirException.of(400, body.getBytes(UTF_8)).detailCode();
+  }
+
+  @Test
+  void detailCodeIsSentOrFoundInReleasedTexts() {
+    assertEquals("later", detailCodeOf("this node needs a token", ",\"detail_code\":\"later\""));
+    assertEquals("needs_token", detailCodeOf("this node needs a token: send it", ""));
+    assertEquals("unknown_token", detailCodeOf("this token is not valid here: ask", ""));
+    assertEquals("unknown_parameter", detailCodeOf("unknown parameter 'a'", ""));
+    assertEquals("maybe_gone", detailCodeOf("gone", ",\"maybe\":true"));
+    assertEquals("", detailCodeOf("no right", ""));
+    byte[] old =
+        "{\"type\":\"urn:weir:a\",\"detail\":\"unknown parameter 'retry-delay'\"}".getBytes(UTF_8);
+    assertEquals("retry-delay", WeirException.of(400, old).problem.path("parameter").asText());
+  }
+
   @Test
   void lateRefusalDoesNotDiscardTheNewToken() {
     var calls = new AtomicInteger();
