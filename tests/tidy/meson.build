@@ -3,6 +3,7 @@ tidy_tests = [
   'alarms',
   'calls',
   'circles',
+  'error_texts',
   'format',
   'headers',
   'includes',
