@@ -264,7 +264,7 @@ void store_read(struct store_port *port, struct read *read)
     read->port = port;
     read->result = 0;
     if (read->kind == READ_NAMESPACES) {
-        read->ordinal_end = IS_PLANTED(PLANTED_NAMESPACES_BEHIND) ? 0 : port->ordinal;
+        read->namespaces.ordinal_min = IS_PLANTED(PLANTED_NAMESPACES_BEHIND) ? 0 : port->ordinal;
     }
     readers_add(store->readers, read);
 }

@@ -15,13 +15,11 @@
 #include "proto/model/filter.h"
 #include "proto/model/version_vector.h"
 #include "storage/causal/view.h"
-#include "storage/removal/gone_view.h"
+#include "storage/read.h"
 
 struct data_dir;
 struct disk;
 struct key_probe;
-struct latest;
-struct row_lookup;
 struct store;
 struct store_port;
 
@@ -362,172 +360,6 @@ struct shown_chunks {
 // Returns false if they are not cached, or not visible yet.
 bool store_find_shown(struct store_port *port, uint64_t ordinal, struct shown_chunks *chunks_out);
 
-enum read_kind {
-    READ_CANONICAL,  // events in canonical order: above `lower`, inside `upper`, after `position`
-    READ_ARRIVAL,    // chunks in order of arrival: ordinals ordinal .. ordinal_end
-    READ_EVENT,      // one event by `position`
-    READ_LAST,       // where to start for the last `events_max` matching events inside `upper`
-    READ_NEIGHBOR,   // the matching event next to `position`, in `direction`, inside `upper`
-    READ_START,      // the vector of a start position
-    READ_NAMESPACES, // a page of namespaces with what is in them
-    READ_STRAND,     // whole chunks of position.actor above position.counter, ending complete; a
-                     // block ends before a hollow range, and the next begins behind it: whoever
-                     // pulls finds a gap there until it has made the range hollow too. Removed
-                     // events are left out. An empty range around the position comes whole
-    READ_CHUNK,      // the one chunk of position.actor that begins at position.counter, or the
-                     // empty range around that counter; removed events are left out
-    READ_ERASED_COPIES, // CANONICAL over parked events; `names` gets the ids (done_range_next) of
-                        // those whose original was erased, and `originals` gets more names
-    READ_TALLY,         // `names` gets a struct tally for each chunk with matching events above
-                        // `lower` and inside `upper`; `vector` is the `lower` of the next step
-    READ_COUNTS, // `vector` gets 1 + the number of users' events of each strand in `upper` that has
-                 // no lost range; submit it until it is done. STORE_NOT_FOUND if a removal is
-                 // pending or missing, or if the view's `began_serial` is not the newest
-    READ_EXPIRED, // `expired` (expired.h) gets the removals for events inside `upper` that are due
-                  // at `time_ms`; only one such read may run at a time
-    READ_ROWS,    // answers `lookups` (row_lookup.h); see below
-    READ_LATEST,  // CANONICAL, but only the events with the highest id of their namespace inside
-                  // `upper`; needs `latest` and `filter`, brings slices, ignores `events_max`
-    READ_LOST_REMOVALS, // `names` gets the data, and `found` the id, of one removal after
-                        // the view's `told_serial` that was given up and not repeated; `names` may
-                        // stay empty. Submit it until it is done
-};
-
-// The namespaces of the originals of parked and retry copies, as a Bloom filter. Zeros are empty.
-struct original_names {
-    uint8_t bits[32 * KIB];
-};
-
-// Returns false if no erasure with a serial above `serial` takes an event of these namespaces. Does
-// not read the disk, so it may return true needlessly.
-bool store_port_may_have_erased(struct store_port *port, const struct original_names *names,
-                                uint64_t serial);
-
-// The matching events of one chunk. Tallies come in the order of their chunks' first ids, and are
-// not aligned. With `tells_events` each event has its own tally, and its name follows it.
-struct tally {
-    uint64_t first;     // the counter of position 0
-    uint64_t positions; // never 0
-    uint64_t timestamp_ms;
-    uint32_t bytes; // plain; 0 for a chunk that begins at or below `lower`, so none counts twice
-    uint16_t actor;
-    uint16_t name_length;
-    bool has_ttl; // with `tells_events`
-};
-
-enum read_start {
-    START_AFTER_ID, // -> the vector of everything up to and including `position`
-    START_FROM_ID,  // -> the vector of everything before `position`
-    START_TIME,     // -> the vector of everything before `time_ms`
-    START_STABLE,   // -> as START_AFTER_ID, lowered until no produce is cut in two
-};
-
-// A read's search for safe points (read/safe_search.h). The submitter may set `lower` back.
-struct safe_search {
-    uint32_t events_min; // a step ends at the first safe point after so many events; 0: no search
-    bool is_reached;     // result: the step has ended at a safe point
-
-    // The store's.
-    bool has_begun;
-    uint64_t events;       // since the last safe point
-    struct event_id reach; // no produce that the read has begun goes beyond this id
-};
-
-// One read, or a sequence of reads that go on from where the last one ended. The submitter owns
-// the memory and leaves it alone from store_read until store_port_take_read returns it. Results
-// are the submitter's to release; read_deinit releases everything.
-struct read {
-    struct read *next;         // the store's
-    struct store_port *port;   // the store's
-    void *state;               // the store's: open iterators; see read_park
-    struct waypoint *waypoint; // the store's: what outlasts read_park
-    uint32_t steps_count;      // the store's: since read_init or the last step that was done
-    uint64_t sweep_writes;     // the store's: the number of them when the last step ran
-    enum read_kind kind;
-    uint32_t owner; // the submitter's: whose it is
-
-    // what to read
-    struct filter *filter;       // CANONICAL, ARRIVAL, LAST, NEIGHBOR, NAMESPACES; a reference
-                                 // that the read owns; NULL: everything, unfiltered
-    struct version_vector lower; // CANONICAL: exclusive; ARRIVAL: holds all before
-                                 // `ordinal`; advanced by reads
-    struct version_vector upper; // CANONICAL, LAST, NEIGHBOR: inclusive; READ_START: bound;
-                                 // ARRIVAL: holds nothing behind `ordinal_end`
-    struct event_id position;    // CANONICAL: everything up to it is done (advanced by reads);
-                                 // EVENT, NEIGHBOR, READ_START, CHUNK: the id; STRAND: see there
-                                 // (advanced by reads; the counter is 0, the last of a chunk or
-                                 // inside an empty range, else STORE_NOT_FOUND), inside `upper`
-    uint64_t ordinal;            // ARRIVAL: next to read (advanced by reads); ROWS: a result
-    uint64_t ordinal_end;        // ARRIVAL: last to read; ROWS: the answers must cover it
-    enum read_start start;
-    uint64_t time_ms;    // START_TIME
-    int direction;       // NEIGHBOR: -1 previous, +1 next
-    uint64_t events_max; // CANONICAL: stop after so many events; 0: no limit
-    size_t bytes_max;    // CANONICAL, ARRIVAL: about how many bytes in this step
-    bool slices_only;    // CANONICAL, ARRIVAL: the reader of these takes no encoded chunks
-    bool skips_index;    // CANONICAL: the bounds are so narrow that a scan is cheaper
-    bool takes_halves;   // STRAND: also of a produce whose rest is hollow, and what follows
-    bool tells_hollow;   // STRAND: a step that meets a hollow range first brings `hollow` alone
-    bool tells_events;   // TALLY: see struct tally
-    uint32_t chunks_max; // TALLY: in this step; `bytes_max` limits the tallies
-    // STRAND with tells_hollow: the hash of the chunk that ends at `upper`, so that an empty range
-    // can be cut there; or zero. Without tells_hollow such a range comes whole.
-    struct hash128 upper_hash;
-    struct buffer after_name; // NAMESPACES: names behind this one
-    struct buffer last_name;  // NAMESPACES: names up to this one; empty: to the last
-    uint32_t page_max;        // NAMESPACES
-    bool lists_keys;     // NAMESPACES: sets NAMESPACE_HAS_ENTRY; needs the view's `began_serial`
-    bool counts_keys;    // NAMESPACES: see request_namespaces; needs `tells_versions`
-    bool tells_versions; // NAMESPACES: fill `versions`
-    struct row_lookup *lookups; // ROWS: the submitter's array, which also takes the answers
-    struct expired *expired;    // EXPIRED: the submitter's, which takes the results
-    struct latest *latest;      // LATEST: the submitter's; new or reset before the first step
-    uint32_t lookups_count;     // ROWS: may be 0
-    struct gone_view view;
-    struct safe_search safe;          // CANONICAL
-    struct original_names *originals; // ERASED_COPIES: the submitter's
-
-    // results
-    int result;           // 0, STORE_NOT_FOUND (EVENT, NEIGHBOR); ERR_*; ERR_CORRUPT names the
-    struct reason reason; // chunk in reason
-    struct block *block;  // CANONICAL, ARRIVAL, EVENT, NEIGHBOR: events; NULL: none this step
-    bool done;            // CANONICAL, ARRIVAL, NAMESPACES: nothing more to read in bounds;
-                          // LAST, NEIGHBOR: this is the answer, else submit it again
-    struct version_vector vector; // CANONICAL, ARRIVAL: see below; READ_START: the answer
-    struct event_id found;        // LAST: the first of the last N (none id: fewer than N exist);
-                                  // EVENT, NEIGHBOR: the id
-    struct buffer names;    // NAMESPACES: namespace_row entries (namespace_row.h), back to back
-    struct buffer versions; // NAMESPACES: for each of `names` its version, 8 bytes, big-endian
-    struct buffer flags;  // NAMESPACES: for each of `names` a byte (enum namespace_flag), or empty
-    struct hash128 hash;  // STRAND: of the chunk that ends at position, before the step; or zero
-    uint64_t swept_first; // STRAND: start of the empty range around the position, or 0; no `hash`
-    struct {
-        uint64_t last;       // 0: none was met; else it goes from behind `position` up to here
-        struct hash128 hash; // that the next chunk names
-    } hollow;                // STRAND
-    struct version_vector removals; // STRAND, CHUNK: see struct append; empty without thin chunks
-    struct gone_report gone;        // if the view reports
-    bool has_skipped_plain; // CANONICAL: a read by number has passed a plain event of its name
-};
-// A step of LAST or NEIGHBOR, too, ends after a bounded amount of work: then it has found nothing
-// yet, and is not done.
-//
-// `vector` after a CANONICAL step: for each actor that the step passed, the last counter that is
-// delivered or did not match (so: raise the cursor by it). Always ids of their strands. When
-// `done`, everything in `upper` is passed. A step may pass many chunks without any match: it ends
-// after a bounded amount of work, with block NULL and not done.
-//
-// ROWS waits until the rows cover `ordinal_end`. Its answers are exactly those of the chunks up to
-// the resulting `ordinal`. That ordinal falls back while the index is rebuilt, so `ordinal_end`
-// must include every chunk that the submitter relies on. If a chunk of a series is damaged or the
-// index cannot be written, the read fails: it never answers "no row" instead. The view's
-// `hides_by` then includes the removals of every slot that the answers know.
-
-enum { STORE_NOT_FOUND = 3 };
-
-void read_init(struct read *read, enum read_kind kind);
-void read_deinit(struct read *read); // must not be in flight; closes what read_park would
-
 // Submits a step; goes to a reader thread.
 void store_read(struct store_port *port, struct read *read);
 
@@ -547,9 +379,10 @@ struct read *store_port_take_read(struct store_port *port);
 // above this counter of its actor. The block of that step may then have removed events.
 bool store_read_is_stale(const struct store_port *port, const struct read *read, uint64_t above);
 
-// Gives back iterators between steps of a read that waits (no credit). The next step reopens them
-// where they were.
-void read_park(struct read *read);
+// Returns false if no erasure with a serial above `serial` takes an event of these namespaces. Does
+// not read the disk, so it may return true needlessly.
+bool store_port_may_have_erased(struct store_port *port, const struct original_names *names,
+                                uint64_t serial);
 
 // --- The latest event of each namespace --------------------------------------------------------
 // A table of the highest id of each namespace. READ_LATEST fills it, and its owner must not use it

@@ -23,13 +23,13 @@ static int start_counting(struct cluster *cluster, struct read *read)
 // --- For a peer ----------------------------------------------------------------------------------
 
 // Without `counts`, the answer says that they cannot be had now.
-static void send_counts(struct peer *peer, uint64_t token, const struct read *counts)
+static void send_counts(struct peer *peer, uint64_t token, const struct read *read)
 {
     struct buffer vectors = {0};
     struct peer_message message = {.kind = PEER_ANSWER,
                                    .answer = {.token = token, .result = ANSWER_LATER}};
-    if (counts && version_vector_encode(&counts->upper, &vectors) == 0 &&
-        version_vector_encode(&counts->vector, &vectors) == 0) {
+    if (read && version_vector_encode(&read->upper, &vectors) == 0 &&
+        version_vector_encode(&read->counts.events, &vectors) == 0) {
         message.answer.result = ANSWER_OK;
         message.answer.chunk = buffer_bytes(&vectors);
     }
@@ -118,6 +118,7 @@ static void ask_members(struct cluster *cluster)
 
 void cluster_counts_read(struct cluster *cluster, struct read *read)
 {
+    assert(read->kind == READ_COUNTS);
     struct comparison *comparison = &cluster->comparison;
     if (read != &comparison->read) {
         peer_counts_read(container_of(read, struct peer, out.counts_read), read);
@@ -140,7 +141,7 @@ void cluster_counts_read(struct cluster *cluster, struct read *read)
 static void compare_counts(struct cluster *cluster, struct compared_member *member,
                            const struct version_vector *theirs)
 {
-    const struct version_vector *ours = &cluster->comparison.read.vector;
+    const struct version_vector *ours = &cluster->comparison.read.counts.events;
     cluster->comparison.compared_count++;
     for (uint32_t i = 0; i < ours->count; i++) {
         const struct version_entry *entry = &ours->entries[i];

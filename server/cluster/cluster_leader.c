@@ -35,8 +35,9 @@ static void propose_slot(void *context, struct block *slot)
 
 static void read_rows(void *context, struct read *read)
 {
+    assert(read->kind == READ_ROWS);
     struct cluster *cluster = context;
-    if (read->lookups_count > 0 && read->lookups_count <= SMALL_READ_LOOKUPS_MAX) {
+    if (read->rows.lookups_count > 0 && read->rows.lookups_count <= SMALL_READ_LOOKUPS_MAX) {
         service_read_rows(cluster->service, read, READ_OF_ROWS);
     } else {
         service_read(cluster->service, read, READ_OF_ROWS);

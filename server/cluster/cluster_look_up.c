@@ -29,7 +29,7 @@ static void tell_found(struct cluster *cluster, const struct replica_found *foun
 static int read_hash(struct strand_look_up *look_up)
 {
     read_init(&look_up->read, READ_STRAND);
-    look_up->read.position = look_up->at;
+    look_up->read.strand.position = look_up->at;
     look_up->read.bytes_max = 1;
     int err = version_vector_set(&look_up->read.upper, look_up->at.actor, look_up->at.counter);
     if (err == 0) {
@@ -79,8 +79,8 @@ static int read_start(struct strand_look_up *look_up)
 {
     struct read *read = &look_up->read;
     read_init(read, READ_START);
-    read->start = START_STABLE;
-    read->position = look_up->at;
+    read->start.kind = START_STABLE;
+    read->start.id = look_up->at;
     int err = version_vector_copy(&read->upper, store_port_vector(look_up->cluster->service->port));
     if (err == 0) {
         service_read(look_up->cluster->service, read, READ_OF_LOOK_UP);
@@ -90,10 +90,11 @@ static int read_start(struct strand_look_up *look_up)
 
 static void hash_completed(struct strand_look_up *look_up)
 {
+    assert(look_up->read.kind == READ_STRAND);
     struct replica_found found = {
         .counter = look_up->at.counter,
-        .hash = look_up->read.hash,
-        .swept_first = look_up->read.swept_first,
+        .hash = look_up->read.strand.hash,
+        .swept_first = look_up->read.strand.swept_first,
     };
     int result = look_up->read.result;
     block_unref(look_up->read.block);

@@ -116,11 +116,11 @@ static void look_ahead(struct cluster *cluster)
     uint64_t passed = scan->ahead_ordinal > scan->ordinal ? scan->ahead_ordinal : scan->ordinal;
     struct reason reason;
     read_init(&scan->read, READ_ARRIVAL);
-    scan->read.ordinal = passed + 1;
-    scan->read.ordinal_end = store_port_ordinal(cluster->service->port);
+    scan->read.arrival.ordinal = passed + 1;
+    scan->read.arrival.ordinal_end = store_port_ordinal(cluster->service->port);
     scan->read.bytes_max = 1; // a step that fails would drop the events that it has collected
-    scan->read.slices_only = true;
-    if (passed >= scan->read.ordinal_end || cluster->is_over ||
+    scan->read.arrival.slices_only = true;
+    if (passed >= scan->read.arrival.ordinal_end || cluster->is_over ||
         filter_new(&members, 1, &scan->read.filter, &reason)) {
         read_deinit(&scan->read);
         return;
@@ -132,9 +132,10 @@ static void look_ahead(struct cluster *cluster)
 static void end_looking_ahead(struct member_scan *scan, int err)
 {
     if (err == 0) {
-        scan->ahead_ordinal = scan->read.done ? scan->read.ordinal_end : scan->read.ordinal - 1;
+        scan->ahead_ordinal =
+            scan->read.done ? scan->read.arrival.ordinal_end : scan->read.arrival.ordinal - 1;
     } else if (err == ERR_CORRUPT) {
-        scan->ahead_ordinal = scan->read.ordinal;
+        scan->ahead_ordinal = scan->read.arrival.ordinal;
     }
     scan->is_looking_ahead = false;
     read_deinit(&scan->read);
@@ -142,6 +143,7 @@ static void end_looking_ahead(struct member_scan *scan, int err)
 
 void cluster_news_read(struct cluster *cluster)
 {
+    assert(cluster->scan.read.kind == READ_ARRIVAL);
     struct member_scan *scan = &cluster->scan;
     scan->is_reading = false;
     int err = scan->read.result;
@@ -157,7 +159,8 @@ void cluster_news_read(struct cluster *cluster)
     }
     err = err ? err : version_vector_merge(&scan->seen, &scan->read.vector);
     if (err == 0) {
-        scan->ordinal = scan->read.done ? scan->read.ordinal_end : scan->read.ordinal - 1;
+        scan->ordinal =
+            scan->read.done ? scan->read.arrival.ordinal_end : scan->read.arrival.ordinal - 1;
     }
     if (err || scan->read.done || cluster->is_over) {
         // After an error it is begun again, with the next news.
@@ -191,10 +194,10 @@ static void scan_begin(struct cluster *cluster, uint64_t ordinal)
         read_deinit(&scan->read);
         return;
     }
-    scan->read.ordinal = scan->ordinal + 1;
-    scan->read.ordinal_end = ordinal;
+    scan->read.arrival.ordinal = scan->ordinal + 1;
+    scan->read.arrival.ordinal_end = ordinal;
     scan->read.bytes_max = SCAN_READ_BYTES;
-    scan->read.slices_only = true;
+    scan->read.arrival.slices_only = true;
     scan_step(cluster);
 }
 

@@ -170,7 +170,7 @@ void cluster_refold_turn(struct cluster *cluster)
     struct reason reason;
     read_init(read, READ_CANONICAL);
     read->bytes_max = REFOLD_READ_BYTES;
-    read->slices_only = true;
+    read->canonical.slices_only = true;
     refold->is_wanted |= groups_wants_refold(cluster->groups);
     refold->reads_deletions = !refold->is_wanted;
     if (filter_new(entries, sizeof entries / sizeof *entries, &read->filter, &reason) ||

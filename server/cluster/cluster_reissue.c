@@ -81,9 +81,10 @@ static void read_strand(struct cluster *cluster)
     reissued_before_sort(reissue);
     read_deinit(&reissue->read);
     read_init(&reissue->read, READ_STRAND);
-    reissue->read.position = (struct event_id){.counter = reissue->above, .actor = reissue->actor};
+    reissue->read.strand.position =
+        (struct event_id){.counter = reissue->above, .actor = reissue->actor};
     reissue->read.bytes_max = REISSUE_READ_BYTES;
-    reissue->read.takes_halves = true;
+    reissue->read.strand.takes_halves = true;
     if (version_vector_set(&reissue->read.upper, reissue->actor, end ? end->last : 0)) {
         cluster_fail(cluster, "out of memory");
         return;
@@ -117,8 +118,8 @@ static bool reread_if_stale(struct cluster *cluster, size_t offset)
         return false;
     }
     reissue->is_piece_due = false;
-    reissue->read.position.counter = header.prev;
-    (void)position_cut(&reissue->copied, reissue->read.position);
+    reissue->read.strand.position.counter = header.prev;
+    (void)position_cut(&reissue->copied, reissue->read.strand.position);
     read_park(&reissue->read);
     block_drop(reissue);
     read_step(cluster);
@@ -208,14 +209,14 @@ void cluster_reissue(struct cluster *cluster, uint16_t actor, uint64_t above, bo
     reissue->before_count = 0;
     reissue->events_count = 0;
     read_init(&reissue->read, READ_CANONICAL);
-    reissue->read.position = (struct event_id){.counter = above, .actor = actor};
     reissue->read.bytes_max = REISSUE_READ_BYTES;
-    reissue->read.slices_only = true;
-    reissue->read.skips_index = true;
+    reissue->read.canonical.slices_only = true;
+    reissue->read.canonical.skips_index = true;
+    const struct event_id after = {.counter = above, .actor = actor};
     const struct version_vector *held = store_port_vector(cluster->service->port);
     if (reissued_before_filter(&reissue->read.filter) ||
         (is_shared ? version_vector_copy(&reissue->read.upper, held) ||
-                         groups_repeat_checkpoints(cluster->groups, reissue->read.position)
+                         groups_repeat_checkpoints(cluster->groups, after)
                    : version_vector_set(&reissue->read.upper, own, end ? end->last : 0))) {
         cluster_fail(cluster, "out of memory");
         return;

@@ -27,7 +27,7 @@ static void check_pulls(const struct peer *peer)
         assert(pull->is_checked || pull->state != PULL_LIVE);
         live += pull->state == PULL_LIVE;
         waits += pull->state == PULL_WAITS;
-        is_read_wanted |= pull->actor == out->read.position.actor;
+        is_read_wanted |= out->is_read_open && pull->actor == out->read.strand.position.actor;
     }
     assert(live == out->live_count && waits == out->waits_count);
     // Only a member that is linked is sent chunks, and only of strands that it pulls.

@@ -23,16 +23,17 @@ static void answer(struct peer *peer, enum peer_answer_result result, struct eve
 
 void peer_ask_read(struct read *read)
 {
+    assert(read->kind == READ_CHUNK);
     struct peer *peer = container_of(read, struct peer, out.chunk_read);
     peer->out.is_chunk_reading = false;
     if (peer->state == PEER_LINKED) {
-        peer_send_removals(peer, read);
+        peer_send_removals(peer, &read->chunk.removals);
     }
     if (peer->state == PEER_LINKED) {
         bool is_found =
             read->result == 0 && read->block &&
-            !store_read_is_stale(peer->cluster->service->port, read, read->position.counter - 1);
-        answer(peer, is_found ? ANSWER_OK : ANSWER_REFUSED, read->position,
+            !store_read_is_stale(peer->cluster->service->port, read, read->chunk.id.counter - 1);
+        answer(peer, is_found ? ANSWER_OK : ANSWER_REFUSED, read->chunk.id,
                is_found ? block_bytes(read->block) : bytes_of(NULL, 0));
     }
     block_unref(read->block);
@@ -57,7 +58,7 @@ void peer_ask_chunk(struct peer *peer, const struct peer_ask *ask)
     }
     out->chunk_token = ask->token;
     read_init(&out->chunk_read, READ_CHUNK);
-    out->chunk_read.position = id;
+    out->chunk_read.chunk.id = id;
     if (version_vector_set(&out->chunk_read.upper, id.actor, end->last)) {
         read_deinit(&out->chunk_read);
         answer(peer, ANSWER_LATER, id, bytes_of(NULL, 0));

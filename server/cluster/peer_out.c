@@ -70,7 +70,7 @@ static void pull_set_state(struct peer *peer, struct pull *pull, enum pull_state
 static void drop_read(struct peer *peer, uint16_t actor)
 {
     struct peer_out *out = &peer->out;
-    if (!out->is_read_open || out->read.position.actor != actor) {
+    if (!out->is_read_open || out->read.strand.position.actor != actor) {
         return;
     }
     out->is_read_stale |= out->is_reading;
@@ -221,25 +221,25 @@ static void tell_lost(struct peer *peer, struct pull *pull, const struct read *r
             {
                 .actor = pull->actor,
                 .first = pull->position + 1,
-                .last = read->hollow.last,
-                .hash = read->hollow.hash,
+                .last = read->strand.hollow.last,
+                .hash = read->strand.hollow.hash,
             },
     };
-    pull->position = read->hollow.last;
+    pull->position = read->strand.hollow.last;
     pull->is_checked = true;
     if (pull_settle(peer, pull)) {
         peer_send(peer, &message);
     }
 }
 
-void peer_send_removals(struct peer *peer, const struct read *read)
+void peer_send_removals(struct peer *peer, const struct version_vector *removals)
 {
     struct buffer vector = {0};
-    if (version_vector_includes(&peer->out.removals, &read->removals)) {
+    if (version_vector_includes(&peer->out.removals, removals)) {
         return;
     }
-    if (version_vector_merge(&peer->out.removals, &read->removals) ||
-        version_vector_encode(&read->removals, &vector)) {
+    if (version_vector_merge(&peer->out.removals, removals) ||
+        version_vector_encode(removals, &vector)) {
         peer_end(peer, 0, "out of memory");
     } else {
         peer_send(peer,
@@ -254,11 +254,12 @@ static void read_result(struct peer *peer, struct pull *pull)
     struct peer_out *out = &peer->out;
     struct read *read = &out->read;
     // Inside a lost or empty range there is no hash to compare with.
-    bool is_known = read->swept_first == 0 &&
-                    (read->hollow.last == 0 || !hash128_equal(&read->hash, &(struct hash128){{0}}));
+    bool is_known = read->strand.swept_first == 0 &&
+                    (read->strand.hollow.last == 0 ||
+                     !hash128_equal(&read->strand.hash, &(struct hash128){{0}}));
     bool differs =
         read->result == 0 && !pull->is_checked &&
-        (is_known ? !hash128_equal(&read->hash, &pull->hash)
+        (is_known ? !hash128_equal(&read->strand.hash, &pull->hash)
                   : replica_is_unsent(peer->cluster->replica, pull->actor, pull->position));
     if (read->result == STORE_NOT_FOUND || differs) {
         block_unref(read->block);
@@ -266,7 +267,7 @@ static void read_result(struct peer *peer, struct pull *pull)
         pull_forked(peer, pull);
         return;
     }
-    if (read->result == 0 && read->hollow.last != 0) {
+    if (read->result == 0 && read->strand.hollow.last != 0) {
         tell_lost(peer, pull, read);
         return;
     }
@@ -279,7 +280,7 @@ static void read_result(struct peer *peer, struct pull *pull)
     out->read_block = read->block;
     out->is_block_final = pull->was_overtaken && has_credit(peer);
     read->block = NULL;
-    peer_send_removals(peer, read);
+    peer_send_removals(peer, &read->strand.removals);
 }
 
 static void read_close(struct peer_out *out)
@@ -292,10 +293,11 @@ static void read_close(struct peer_out *out)
 
 void peer_chunks_read(struct read *read)
 {
+    assert(read->kind == READ_STRAND);
     struct peer *peer = container_of(read, struct peer, out.read);
     struct peer_out *out = &peer->out;
     out->is_reading = false;
-    struct pull *pull = pull_find(out, out->read.position.actor);
+    struct pull *pull = pull_find(out, out->read.strand.position.actor);
     if (peer->state != PEER_LINKED || out->is_read_stale || !pull) {
         block_unref(out->read.block);
         out->read.block = NULL;
@@ -352,17 +354,17 @@ static void read_next(struct peer *peer)
     uint64_t limit = replica_send_limit(peer->cluster->replica, pull->actor);
     struct event_id position = {.counter = pull->position, .actor = pull->actor};
     struct read *read = &out->read;
-    if (!out->is_read_open || read->position.actor != position.actor ||
-        read->position.counter != position.counter) {
+    if (!out->is_read_open || read->strand.position.actor != position.actor ||
+        read->strand.position.counter != position.counter) {
         read_close(out);
         read_init(read, READ_STRAND);
         out->is_read_open = true;
-        read->position = position;
+        read->strand.position = position;
         read->bytes_max = PEER_FRAME_BYTES;
-        read->tells_hollow = true;
-        read->takes_halves = peer_tells_lost(peer);
+        read->strand.tells_hollow = true;
+        read->strand.takes_halves = peer_tells_lost(peer);
     }
-    read->upper_hash = replica_seal_hash(peer->cluster->replica, pull->actor, limit);
+    read->strand.upper_hash = replica_seal_hash(peer->cluster->replica, pull->actor, limit);
     version_vector_clear(&read->upper);
     if (version_vector_set(&read->upper, pull->actor, end->last < limit ? end->last : limit)) {
         pull_pause(peer, pull);
@@ -387,21 +389,21 @@ static bool give_read(struct peer *peer, struct peer_item *item_out)
 {
     struct peer_out *out = &peer->out;
     struct block *block = out->read_block;
-    struct pull *pull = block ? pull_find(out, out->read.position.actor) : NULL;
+    struct pull *pull = block ? pull_find(out, out->read.strand.position.actor) : NULL;
     if (!pull) {
         return false;
     }
     out->read_block = NULL;
     pull->was_overtaken =
         !out->is_block_final && store_read_is_stale(port_of(peer), &out->read, pull->position);
-    if (pull->was_overtaken ||
-        out->read.position.counter > replica_send_limit(peer->cluster->replica, pull->actor)) {
+    if (pull->was_overtaken || out->read.strand.position.counter >
+                                   replica_send_limit(peer->cluster->replica, pull->actor)) {
         block_unref(block); // the limit or a removal came after the read began: it is repeated
         pull_settle(peer, pull);
         return false;
     }
     *item_out = (struct peer_item){.block = block, .length = block->length};
-    item_fill(peer, pull, out->read.position.counter, item_out);
+    item_fill(peer, pull, out->read.strand.position.counter, item_out);
     pull_settle(peer, pull);
     return true;
 }

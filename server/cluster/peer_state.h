@@ -64,11 +64,11 @@ struct peer_out {
     size_t offset;
     uint64_t gone_serial; // of the port, when `block` was taken
 
-    struct read read; // of the actor in read.position
+    struct read read; // of the actor in read.strand.position
     bool is_reading;
     bool is_read_stale;       // its actor was pulled anew, or is no longer
     bool is_read_open;        // initialised
-    struct block *read_block; // what it brought, to be sent; of the actor in read.position
+    struct block *read_block; // what it brought, to be sent; of the actor in read.strand.position
     bool is_block_final;      // newer removals do not discard `read_block`
 
     struct version_vector removals; // as last sent in REMOVALS
@@ -253,7 +253,7 @@ void peer_unpull(struct peer *peer, uint16_t actor);
 void peer_add_credit(struct peer *peer, uint64_t bytes);
 void peer_has_news(struct peer *peer); // the log has grown
 // Queues REMOVALS in front of the block of this read, if the peer needs it. May end the link.
-void peer_send_removals(struct peer *peer, const struct read *read);
+void peer_send_removals(struct peer *peer, const struct version_vector *removals);
 bool peer_next_chunks(struct peer *peer, struct peer_item *item_out);
 bool peer_out_is_idle(const struct peer *peer);
 void peer_out_stop(struct peer *peer); // gives up what is not sent

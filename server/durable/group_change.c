@@ -391,8 +391,8 @@ static void find_before_gap(struct change *change)
     struct reason reason;
     read_deinit(read);
     read_init(read, READ_NEIGHBOR);
-    read->direction = -1;
-    read->position = number_lookup_id(&change->number_rows);
+    read->neighbor.direction = -1;
+    read->neighbor.position = number_lookup_id(&change->number_rows);
     if (filter_new_with(&entry, 1, &numbered, &read->filter, &reason) ||
         version_vector_copy(&read->upper, store_port_served(service->port))) {
         change_end(change, ERR_MEMORY, TEXT_NO_MEMORY);
@@ -405,6 +405,7 @@ static void find_before_gap(struct change *change)
 static void found_before_gap(struct change *change)
 {
     struct read *read = &change->read;
+    assert(read->kind == READ_NEIGHBOR);
     if (read->result == 0 && !read->done) {
         change->is_in_store = true;
         service_read(change->groups->service, read, READ_OF_CHANGE);
@@ -413,7 +414,7 @@ static void found_before_gap(struct change *change)
     // A start at the very beginning would ignore earlier removals. Counter 1 is the system's.
     const struct event_id first = {.counter = 1, .actor = ACTORS_MAX};
     const struct request_start start = {.kind = START_AT_AFTER_ID,
-                                        .id = read->result == 0 ? read->found : first};
+                                        .id = read->result == 0 ? read->neighbor.found : first};
     find_start(change, &start);
 }
 

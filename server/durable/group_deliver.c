@@ -483,6 +483,7 @@ void groups_redelivery_read(struct read *read)
 static int prepare(struct redelivery *redelivery)
 {
     struct read *read = &redelivery->read;
+    assert(read->kind == READ_CANONICAL);
     const struct hosting *hosting = redelivery->hosting;
     const struct group_run *run = &redelivery->run;
     int err = 0;
@@ -495,7 +496,7 @@ static int prepare(struct redelivery *redelivery)
     struct filter *filter = redelivery->is_retry ? hosting->retry_filter : hosting->filter;
     read->filter = filter_wants_system(filter) ? filter_ref(filter) : NULL;
     read->bytes_max = BLOCK_BYTES_MAX;
-    read->slices_only = true;
+    read->canonical.slices_only = true;
     if (err || version_vector_set(&read->upper, run->actor, run->first + run->count - 1)) {
         return ERR_MEMORY;
     }

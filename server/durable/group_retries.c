@@ -28,7 +28,7 @@ void groups_note_retry(struct groups *groups, struct bytes space)
 // A read is also done when it has brought `events_max`.
 static bool has_reached_end(const struct read *read)
 {
-    return read->done && read->events_max > 0;
+    return read->done && read->canonical.events_max > 0;
 }
 
 // The rights of the consumers cover the subscription's names, so they may get only such events. A
@@ -106,6 +106,7 @@ static void end_read(struct retries *retries, int err)
 
 void groups_retries_read(struct read *read)
 {
+    assert(read->kind == READ_CANONICAL);
     struct retries *retries = container_of(read, struct retries, read);
     struct hosting *hosting = retries->hosting;
     if (!retries->is_dropped && read->result == 0 && !read->done && !read->block) {
@@ -129,9 +130,9 @@ static void begin_read(struct retries *retries)
     struct read *read = &retries->read;
     read_init(read, READ_CANONICAL);
     read->filter = filter_ref(hosting->retry_filter);
-    read->slices_only = true;
+    read->canonical.slices_only = true;
     read->bytes_max = BLOCK_BYTES_MAX;
-    read->events_max = RETRIES_OPEN_MAX - retries->count;
+    read->canonical.events_max = RETRIES_OPEN_MAX - retries->count;
     bool has_arrivals = retries->arrivals != durable_retry_arrivals(hosting->durable);
     if ((has_arrivals && version_vector_copy(&retries->stored, store_port_vector(service->port))) ||
         version_vector_copy(&read->lower, &retries->read_up_to) ||

@@ -342,7 +342,7 @@ void writer_park(struct hosting *hosting, const struct group_action *action)
     list_init(&parking->link);
     list_append(&hosting->parkings, &parking->link);
     read_init(&parking->read, READ_EVENT);
-    parking->read.position = id;
+    parking->read.event.id = id;
     if (version_vector_set(&parking->read.upper, id.actor, id.counter)) {
         group_parked(hosting->group, id, false, hosting->groups->service->now);
         parking_free(parking);

@@ -227,7 +227,7 @@ static void answer_calls(struct groups *groups)
 
 static void reading_free(struct incoming_read *reading)
 {
-    struct latest *latest = reading->read.latest;
+    struct latest *latest = reading->read.latest.table;
     read_deinit(&reading->read);
     latest_free(latest);
     buffer_deinit(&reading->table);
@@ -269,6 +269,7 @@ static struct instant end_of_pause(const struct incoming_read *reading)
 
 void groups_incoming_read(struct read *read)
 {
+    assert(read->kind == READ_LATEST);
     struct incoming_read *reading = container_of(read, struct incoming_read, read);
     struct groups *groups = reading->groups;
     int err = groups->is_over ? ERR_CLOSED : read->result;
@@ -311,8 +312,8 @@ void incoming_links_refresh(struct groups *groups)
     reading->may_lack_events = atomic_load(&service->node->view.may_lack_events);
     read_init(read, READ_LATEST);
     read->bytes_max = STEP_BYTES;
-    read->latest = latest_new(service->node->store);
-    if (!read->latest || filter_new(&entry, 1, &read->filter, &read->reason) ||
+    read->latest.table = latest_new(service->node->store);
+    if (!read->latest.table || filter_new(&entry, 1, &read->filter, &read->reason) ||
         version_vector_copy(&read->upper, store_port_served(service->port))) {
         reading_free(reading);
         return;

@@ -205,9 +205,9 @@ void leader_fetch_begin(struct leader *leader)
     }
     fetch->newest_ordinal = env->ordinal(env->context);
     read_init(&fetch->read, READ_ROWS);
-    fetch->read.lookups = fetch->lookups;
-    fetch->read.lookups_count = fetch->count;
-    fetch->read.ordinal_end = leader->covered.ordinal;
+    fetch->read.rows.lookups = fetch->lookups;
+    fetch->read.rows.lookups_count = fetch->count;
+    fetch->read.rows.ordinal_min = leader->covered.ordinal;
     leader->is_fetching = true;
     env->read(env->context, &fetch->read);
 }
@@ -258,8 +258,9 @@ void leader_fetch_end(struct leader *leader)
     struct runs_fetch *fetch = &leader->fetch;
     struct read *read = &fetch->read;
     bool is_short = read->result == 0 && !is_answered(fetch);
-    if (is_short && read->ordinal_end < fetch->newest_ordinal && leader->term == TERM_SERVING) {
-        read->ordinal_end = fetch->newest_ordinal;
+    if (is_short && read->rows.ordinal_min < fetch->newest_ordinal &&
+        leader->term == TERM_SERVING) {
+        read->rows.ordinal_min = fetch->newest_ordinal;
         leader->config.env.read(leader->config.env.context, read);
         return;
     }

@@ -320,8 +320,8 @@ static uint64_t plain_ordinal_of_lookup(struct leader *leader)
 {
     const struct leader_env *env = &leader->config.env;
     uint64_t ordinal = env->foreign_ordinal(env->context, leader->series.actor);
-    for (uint32_t i = 0; i < leader->lookup.lookups_count; i++) {
-        const struct row_lookup *lookup = &leader->lookup.lookups[i];
+    for (uint32_t i = 0; i < leader->lookup.rows.lookups_count; i++) {
+        const struct row_lookup *lookup = &leader->lookup.rows.lookups[i];
         uint64_t own = lookup->tells_plain ? *plain_ordinal_of(leader, lookup->name) : 0;
         ordinal = own > ordinal ? own : ordinal;
     }
@@ -360,9 +360,9 @@ static void begin_lookups(struct leader *leader)
         };
     }
     read_init(&leader->lookup, READ_ROWS);
-    leader->lookup.lookups = batch->lookups;
-    leader->lookup.lookups_count = count;
-    leader->lookup.ordinal_end = leader->covered.ordinal;
+    leader->lookup.rows.lookups = batch->lookups;
+    leader->lookup.rows.lookups_count = count;
+    leader->lookup.rows.ordinal_min = leader->covered.ordinal;
     leader->is_looking_up = true;
     leader->lookup_ordinal = plain_ordinal_of_lookup(leader);
     env->read(env->context, &leader->lookup);
@@ -394,7 +394,7 @@ static void begin_cover(struct leader *leader)
         .events = leader->confirmed_events,
     };
     read_init(&leader->cover, READ_ROWS);
-    leader->cover.ordinal_end = leader->covering.ordinal;
+    leader->cover.rows.ordinal_min = leader->covering.ordinal;
     leader->is_covering = true;
     leader->cover_period = row_cache_period(env->slot_time_ms(env->context));
     env->read(env->context, &leader->cover);
@@ -475,12 +475,12 @@ static void fail_waiting(struct leader *leader, const struct read *read)
 static bool must_ask_again(const struct leader *leader, const struct read *read)
 {
     if (leader->term != TERM_SERVING || read->result != 0 ||
-        read->ordinal >= leader->lookup_ordinal ||
-        leader->lookup_ordinal - read->ordinal > CATCH_UP_CHUNKS_MAX) {
+        read->rows.ordinal >= leader->lookup_ordinal ||
+        leader->lookup_ordinal - read->rows.ordinal > CATCH_UP_CHUNKS_MAX) {
         return false;
     }
-    for (uint32_t i = 0; i < read->lookups_count; i++) {
-        if (read->lookups[i].kind == ROW_VERSION && !read->lookups[i].is_known) {
+    for (uint32_t i = 0; i < read->rows.lookups_count; i++) {
+        if (read->rows.lookups[i].kind == ROW_VERSION && !read->rows.lookups[i].is_known) {
             return true;
         }
     }
@@ -489,12 +489,13 @@ static bool must_ask_again(const struct leader *leader, const struct read *read)
 
 void leader_read(struct leader *leader, struct read *read)
 {
+    assert(read->kind == READ_ROWS);
     if (read == &leader->fetch.read) {
         leader_fetch_end(leader);
         return;
     }
     if (must_ask_again(leader, read)) {
-        read->ordinal_end = leader->lookup_ordinal;
+        read->rows.ordinal_min = leader->lookup_ordinal;
         leader->config.env.read(leader->config.env.context, read);
         return;
     }
@@ -512,9 +513,9 @@ void leader_read(struct leader *leader, struct read *read)
     } else {
         assert(read == &leader->lookup);
         leader->is_looking_up = false;
-        for (uint32_t i = 0; i < read->lookups_count; i++) {
+        for (uint32_t i = 0; i < read->rows.lookups_count; i++) {
             if (read->result == 0) {
-                fill_row(&leader->cache, leader->batch->rows[i], &read->lookups[i]);
+                fill_row(&leader->cache, leader->batch->rows[i], &read->rows.lookups[i]);
             }
             row_cache_unref(&leader->cache, leader->batch->rows[i]);
         }

@@ -187,7 +187,7 @@ static void check_removal(struct erasing *erasing)
         return;
     }
     read_init(read, READ_EVENT);
-    read->position = id;
+    read->event.id = id;
     if (version_vector_copy(&read->upper, held)) {
         fail_request(erasing, WIRE_BUSY, TEXT_NO_MEMORY);
         return;

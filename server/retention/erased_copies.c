@@ -29,9 +29,11 @@ static int sort_copies(struct bytes slices, struct bytes ranges, struct removal 
 
 int erased_copies_add_removals(struct event_writer *writer, const struct read *read)
 {
+    assert(read->kind == READ_ERASED_COPIES);
     struct removal parked = {.names.text = bytes_of_text(PARKED_NAMESPACE "*"), .is_erasure = true};
     struct removal retried = {.names.text = bytes_of_text(RETRY_NAMESPACE "*"), .is_erasure = true};
-    int err = sort_copies(block_bytes(read->block), buffer_bytes(&read->names), &parked, &retried);
+    int err = sort_copies(block_bytes(read->block), buffer_bytes(&read->erased_copies.ids), &parked,
+                          &retried);
     if (err == 0 && position_spans_count(&parked.position) > 0) {
         err = event_writer_add_removal(writer, &parked);
     }

@@ -110,8 +110,8 @@ static enum duty_outcome begin_pass(struct retention *retention)
     retention->expiry.next = instant_add(service->now, duration_ms(PASS_INTERVAL_MS));
     struct read *read = &pass->reading.read;
     read_init(read, READ_EXPIRED);
-    read->expired = &pass->expired;
-    read->time_ms = now_ms;
+    read->expired.results = &pass->expired;
+    read->expired.time_ms = now_ms;
     pass->reading.done = step_done;
     pass->expired.actor = node_actor(service->node);
     choose_start(&retention->expiry, now_ms, &pass->expired);

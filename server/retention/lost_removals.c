@@ -61,11 +61,12 @@ static bool is_former_actor(const struct replica *replica, uint16_t actor)
 
 static void step_done(struct retention_read *reading)
 {
+    assert(reading->read.kind == READ_LOST_REMOVALS);
     struct retention *retention = container_of(reading, struct retention, lost.reading);
-    struct bytes data = buffer_bytes(&reading->read.names);
+    struct bytes data = buffer_bytes(&reading->read.lost_removals.data);
     struct reason ignored;
     if (reading->read.result != 0 || data.length == 0 ||
-        is_former_actor(retention->replica, reading->read.found.actor)) {
+        is_former_actor(retention->replica, reading->read.lost_removals.id.actor)) {
         go_on(retention, reading->read.result);
     } else if (retention_check_removal(retention, &ignored)) {
         end_search(retention, ERR_CLOSED);

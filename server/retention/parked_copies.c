@@ -74,8 +74,9 @@ static void removal_written(struct event_writer *writer, int err)
 
 static void step_done(struct retention_read *reading)
 {
+    assert(reading->read.kind == READ_ERASED_COPIES);
     struct retention *retention = container_of(reading, struct retention, parked.reading);
-    struct bytes ranges = buffer_bytes(&reading->read.names);
+    struct bytes ranges = buffer_bytes(&reading->read.erased_copies.ids);
     int err = reading->read.result;
     if (err == 0 && (ranges.length == 0 || IS_PLANTED(PLANTED_PARKED_COPY_STAYS))) {
         go_on(retention);
@@ -114,8 +115,7 @@ static void begin_search(struct retention *retention)
     parked->is_running = true;
     parked->searches_count++;
     read_init(read, READ_ERASED_COPIES);
-    read->slices_only = true;
-    read->originals = &parked->originals;
+    read->erased_copies.originals = &parked->originals;
     if (filter_new(entries, sizeof entries / sizeof *entries, &read->filter, &read->reason) ||
         version_vector_copy(&read->lower, &parked->checked) ||
         version_vector_copy(&read->upper, store_port_vector(port))) {

@@ -325,11 +325,12 @@ static int add_earlier_ids(struct removing *removing, const struct event *event)
 
 static void event_found(struct retention_read *reading)
 {
+    assert(reading->read.kind == READ_EVENT);
     struct removing *removing = container_of(reading, struct removing, reading);
     if (!may_go_on(removing)) {
         return;
     }
-    struct event_id id = reading->read.found;
+    struct event_id id = reading->read.event.id;
     struct bytes rest = block_bytes(reading->read.block);
     struct slice slice;
     struct event event;
@@ -386,9 +387,9 @@ static void look_up_name(struct removing *removing)
         (struct row_lookup){.kind = ROW_VERSION, .name = buffer_bytes(&removing->name)};
     read_deinit(read);
     read_init(read, READ_ROWS);
-    read->lookups = &removing->name_lookup;
-    read->lookups_count = 1;
-    read->ordinal_end = store_port_ordinal(removing->retention->service->port);
+    read->rows.lookups = &removing->name_lookup;
+    read->rows.lookups_count = 1;
+    read->rows.ordinal_min = store_port_ordinal(removing->retention->service->port);
     removing->reading.done = name_looked_up;
     retention_read_step(removing->retention, &removing->reading);
 }
@@ -429,7 +430,7 @@ static void count_events(struct removing *removing)
     struct read *read = &removing->reading.read;
     read_deinit(read);
     read_init(read, READ_CANONICAL);
-    read->slices_only = true;
+    read->canonical.slices_only = true;
     read->view.mode = VIEW_REPORTS;
     read->view.holes = HOLES_REPORTED;
     removing->reading.done = count_step_done;
@@ -474,13 +475,14 @@ static void time_step_done(struct retention_read *reading)
 {
     struct removing *removing = container_of(reading, struct removing, reading);
     struct read *read = &reading->read;
+    assert(read->kind == READ_TALLY);
     if (!may_go_on(removing)) {
         return;
     }
     int err = version_vector_copy(&read->lower, &read->vector);
-    for (size_t at = 0; err == 0 && at < read->names.length; at += sizeof(struct tally)) {
+    for (size_t at = 0; err == 0 && at < read->tally.tallies.length; at += sizeof(struct tally)) {
         struct tally tally;
-        memcpy(&tally, read->names.data + at, sizeof tally);
+        memcpy(&tally, read->tally.tallies.data + at, sizeof tally);
         err = judge_tally(removing, &tally);
     }
     if (err) {
@@ -531,7 +533,7 @@ static void time_found(struct retention_read *reading)
     }
     read_deinit(read);
     read_init(read, READ_TALLY);
-    read->chunks_max = TIME_STEP_CHUNKS;
+    read->tally.chunks_max = TIME_STEP_CHUNKS;
     read->bytes_max = TIME_STEP_BYTES;
     reading->done = time_step_done;
     if (filter_new(&removing->removal.names, 1, &read->filter, &read->reason) ||
@@ -660,8 +662,7 @@ static void find_time_when_caught_up(struct removing *removing)
     removing->is_partial = lags;
     removing->call->reply.removed.count.is_at_least = lags;
     read_init(read, READ_START);
-    read->start = START_TIME;
-    read->time_ms = request->before_time_ms;
+    read->start = (struct read_start){.kind = START_TIME, .time_ms = request->before_time_ms};
     look_up(removing, time_found);
 }
 
@@ -702,7 +703,7 @@ static void find_events(struct removing *removing)
             "that has the old id in its attribute \"was\"");
     } else if (!event_id_is_none(request->event)) {
         read_init(read, READ_EVENT);
-        read->position = request->event;
+        read->event.id = request->event;
         look_up(removing, event_found);
     } else if (set_name(removing, request->name) ||
                (request->before_time_ms == 0 && set_position(removing, request->before_id))) {

@@ -34,8 +34,8 @@ int tally_scan_begin_with(struct tally_scan *scan, struct filter *filter, bool t
     assert(scan->state == SCAN_IDLE);
     read_init(read, READ_TALLY);
     read->filter = filter;
-    read->tells_events = tells_events;
-    read->chunks_max = STEP_CHUNKS_MIN;
+    read->tally.tells_events = tells_events;
+    read->tally.chunks_max = STEP_CHUNKS_MIN;
     read->bytes_max = STEP_BYTES;
     scan->reading.done = step_returned;
     scan->lower = lower;
@@ -72,17 +72,18 @@ int tally_scan_stop_actor(struct tally_scan *scan, uint16_t actor, uint64_t last
 static int accept_step(struct tally_scan *scan)
 {
     struct read *read = &scan->reading.read;
+    assert(read->kind == READ_TALLY);
     scan->state = SCAN_DUE;
     if (read->result != 0) {
         scan->reason = read->reason;
         return read->result;
     }
     if (read->view.hides_by < store_port_gone_serial(scan->retention->service->port)) {
-        read->chunks_max /= read->chunks_max > STEP_CHUNKS_MIN ? 2 : 1;
+        read->tally.chunks_max /= read->tally.chunks_max > STEP_CHUNKS_MIN ? 2 : 1;
         read_park(read);
         return 0;
     }
-    read->chunks_max *= read->chunks_max < STEP_CHUNKS_MAX ? 2 : 1;
+    read->tally.chunks_max *= read->tally.chunks_max < STEP_CHUNKS_MAX ? 2 : 1;
     scan->offset = 0;
     scan->state = SCAN_GIVING;
     return 0;
@@ -91,8 +92,8 @@ static int accept_step(struct tally_scan *scan)
 static bool take_tally(struct tally_scan *scan, struct tally *tally_out, struct bytes *name_out)
 {
     const struct read *read = &scan->reading.read;
-    while (scan->offset < read->names.length) {
-        const uint8_t *at = read->names.data + scan->offset;
+    while (scan->offset < read->tally.tallies.length) {
+        const uint8_t *at = read->tally.tallies.data + scan->offset;
         memcpy(tally_out, at, sizeof *tally_out);
         *name_out = bytes_of(at + sizeof *tally_out, tally_out->name_length);
         scan->offset += sizeof *tally_out + tally_out->name_length;

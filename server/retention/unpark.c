@@ -200,7 +200,8 @@ static int take_found_attributes(const struct read *lookup, struct original_even
 static int begin_lookup(struct unparking *unparking, struct event_id id)
 {
     struct read *read = &unparking->lookup.read;
-    read->position = id;
+    assert(read->kind == READ_EVENT);
+    read->event.id = id;
     if (version_vector_copy(&read->upper, store_port_served(unparking->retention->service->port))) {
         return ERR_MEMORY;
     }
@@ -406,7 +407,8 @@ static void begin_reading(struct unparking *unparking)
 {
     struct retention *retention = unparking->retention;
     struct read *read = &unparking->reading.read;
-    read->slices_only = true;
+    assert(read->kind == READ_CANONICAL);
+    read->canonical.slices_only = true;
     read->bytes_max = STEP_BYTES;
     if (filter_new(&unparking->removal.names, 1, &read->filter, &read->reason) ||
         version_vector_copy(&read->upper, store_port_served(retention->service->port)) ||

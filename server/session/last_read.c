@@ -11,7 +11,7 @@ void last_read_begin(struct last_read *last, struct read *read, uint32_t events_
     newest_slices_deinit(&last->gathered);
     last->events_max = events_max;
     read_init(read, READ_LAST);
-    read->events_max = events_max;
+    read->last.count = events_max;
 }
 
 void last_read_deinit(struct last_read *last)
@@ -29,17 +29,20 @@ static void change_kind(struct read *read, enum read_kind kind)
     read_init(read, kind);
     read->upper = upper;
     read->filter = filter;
-    read->slices_only = true;
+    if (kind == READ_CANONICAL) {
+        read->canonical.slices_only = true;
+    }
 }
 
 // The first of the last N is known, or there are fewer.
 static void begin_at_found(struct read *read)
 {
-    const struct event_id found = read->found;
+    assert(read->kind == READ_LAST);
+    const struct event_id found = read->last.first;
     change_kind(read, event_id_is_none(found) ? READ_CANONICAL : READ_START);
     if (!event_id_is_none(found)) {
-        read->start = IS_PLANTED(PLANTED_LAST_ONE_SHORT) ? START_AFTER_ID : START_FROM_ID;
-        read->position = found;
+        read->start.kind = IS_PLANTED(PLANTED_LAST_ONE_SHORT) ? START_AFTER_ID : START_FROM_ID;
+        read->start.id = found;
     }
 }
 

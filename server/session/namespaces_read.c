@@ -10,17 +10,18 @@ int namespaces_read_prepare(struct read *read, struct filter **filter_out,
     const struct filter_entry pattern = {.text = request->pattern};
     bool has_pattern = pattern.text.length > 0;
     read_init(read, READ_NAMESPACES);
-    read->page_max = request->page_max > 0 && request->page_max < NAMESPACES_PAGE_MAX
-                         ? request->page_max
-                         : NAMESPACES_PAGE_MAX;
-    read->lists_keys = request->lists_keys;
-    read->counts_keys = request->counts_keys;
-    if (buffer_append(&read->after_name, request->after_name) ||
-        buffer_append(&read->last_name, request->last_name)) {
+    read->namespaces.page_max = request->page_max > 0 && request->page_max < NAMESPACES_PAGE_MAX
+                                    ? request->page_max
+                                    : NAMESPACES_PAGE_MAX;
+    read->namespaces.lists_keys = request->lists_keys;
+    read->namespaces.counts_keys = request->counts_keys;
+    if (buffer_append(&read->namespaces.after_name, request->after_name) ||
+        buffer_append(&read->namespaces.last_name, request->last_name)) {
         return ERR_MEMORY;
     }
     int err = access_filter(session, &pattern, has_pattern, NULL, filter_out, reason);
-    if (err == 0 && read->counts_keys && !has_pattern && !filter_is_every_name(*filter_out)) {
+    if (err == 0 && read->namespaces.counts_keys && !has_pattern &&
+        !filter_is_every_name(*filter_out)) {
         return reason_set(reason, ERR_DENIED, "this token may not read all keys");
     }
     return err;

@@ -21,17 +21,18 @@ void number_lookup_prepare(struct number_lookup *lookup, struct read *read,
         (struct row_lookup){.kind = ROW_NUMBER, .name = name, .number = number};
     read_deinit(read);
     read_init(read, READ_ROWS);
-    read->lookups = lookup->rows;
-    read->lookups_count = LOOKUP_NUMBER + 1;
-    read->ordinal_end = store_port_ordinal(service->port);
+    read->rows.lookups = lookup->rows;
+    read->rows.lookups_count = LOOKUP_NUMBER + 1;
+    read->rows.ordinal_min = store_port_ordinal(service->port);
 }
 
 void number_lookup_add_end(struct number_lookup *lookup, struct read *read, uint64_t last)
 {
-    assert(read->lookups == lookup->rows && last > 0);
+    assert(read->kind == READ_ROWS);
+    assert(read->rows.lookups == lookup->rows && last > 0);
     lookup->rows[LOOKUP_END] = lookup->rows[LOOKUP_NUMBER];
     lookup->rows[LOOKUP_END].number = last;
-    read->lookups_count = LOOKUP_END + 1;
+    read->rows.lookups_count = LOOKUP_END + 1;
 }
 
 void number_lookup_add_gap(struct number_lookup *lookup, struct trimmed *trimmed,

@@ -114,9 +114,14 @@ static int prepare_read(const struct page_read *page, struct read *read, enum re
     struct reason reason;
     read_deinit(read);
     read_init(read, kind);
-    read->events_max = request->events_max;
     read->bytes_max = request->bytes_max < read->bytes_max ? request->bytes_max : read->bytes_max;
-    read->slices_only = true;
+    if (kind == READ_LAST) {
+        read->last.count = request->events_max;
+    } else {
+        assert(kind == READ_CANONICAL);
+        read->canonical.events_max = request->events_max;
+        read->canonical.slices_only = true;
+    }
     return filter_new_with(&entry, 1, &numbers, &read->filter, &reason);
 }
 
@@ -177,7 +182,7 @@ static int take_rows(struct page_read *page, struct read *read, const struct ser
         return ERR_MEMORY;
     }
     uint64_t numbers = window->last - window->first + 1;
-    read->skips_index =
+    read->canonical.skips_index =
         numbers <= request->events_max && end.counter - begin.counter <= numbers * DENSE_COUNTERS;
     return 0;
 }
@@ -256,7 +261,8 @@ static int take_gap(struct page_read *page, struct read *read, const struct serv
 
 static int take_search(struct page_read *page, struct read *read, const struct service *service)
 {
-    struct event_id found = read->found;
+    assert(read->kind == READ_LAST);
+    struct event_id found = read->last.first;
     if (!read->done) {
         return 0;
     }

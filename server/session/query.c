@@ -148,8 +148,10 @@ static void answer_version(struct query *query)
 
 static void answer_namespaces(struct query *query)
 {
-    if (buffer_append(&query->read.names, buffer_bytes(&query->read.versions)) ||
-        buffer_append(&query->read.names, buffer_bytes(&query->read.flags))) {
+    assert(query->read.kind == READ_NAMESPACES);
+    struct read_namespaces *page = &query->read.namespaces;
+    if (buffer_append(&page->rows, buffer_bytes(&page->versions)) ||
+        buffer_append(&page->rows, buffer_bytes(&page->flags))) {
         query_refuse(query, WIRE_BUSY, "out of memory");
         return;
     }
@@ -157,23 +159,24 @@ static void answer_namespaces(struct query *query)
         .id = query->id,
         .kind = REPLY_NAMESPACES,
         .code = !query->read.done,
-        .versions_length = (uint32_t)query->read.versions.length,
-        .flags_length = (uint32_t)query->read.flags.length,
-        .rows = query->read.names,
+        .versions_length = (uint32_t)page->versions.length,
+        .flags_length = (uint32_t)page->flags.length,
+        .rows = page->rows,
     };
-    query->read.names = (struct buffer){0};
+    page->rows = (struct buffer){0};
     session_answer(query->session, &answer);
     query_end(query);
 }
 
 static void answer_not_found(struct query *query)
 {
-    const struct event_id *id = &query->read.position;
     if (query->kind == REQUEST_GET) {
+        const struct event_id *id = &query->read.event.id;
         session_answer_error(query->session, query->id, WIRE_NOT_FOUND,
                              "this node has no event %" PRIu64 ".%u", id->counter, id->actor);
         query_end(query);
     } else if (query->kind == REQUEST_STRAND) {
+        const struct event_id *id = &query->read.strand.position;
         session_answer_error(query->session, query->id, WIRE_NOT_FOUND,
                              "this node has no chunk that ends with %" PRIu64 ".%u", id->counter,
                              id->actor);
@@ -251,15 +254,15 @@ static void page_completed(struct query *query)
 // Returns true if it has begun again a NEIGHBOR whose events a trim may have replaced meanwhile.
 static bool neighbor_restart(struct query *query)
 {
-    if (query->kind != REQUEST_NEIGHBOR || query->read.direction < 0 ||
+    if (query->kind != REQUEST_NEIGHBOR || query->read.neighbor.direction < 0 ||
         query->restarts == RESTARTS_MAX || !query_has_met_removal(query)) {
         return false;
     }
     query->restarts++;
     read_deinit(&query->read);
     read_init(&query->read, READ_NEIGHBOR);
-    query->read.direction = 1;
-    query->read.position = query->neighbor;
+    query->read.neighbor.direction = 1;
+    query->read.neighbor.position = query->neighbor;
     if (query_prepare_again(query)) {
         query_refuse(query, WIRE_BUSY, "out of memory");
     } else {
@@ -298,7 +301,7 @@ static void query_succeeded(struct query *query)
     } else if (query->kind != REQUEST_NAMESPACES) {
         query->read.block = NULL;
         answer_events(query, block);
-    } else if (!query->read.done && query->read.names.length == 0) {
+    } else if (!query->read.done && query->read.namespaces.rows.length == 0) {
         query_launch(query); // a long stretch of names that do not match
     } else {
         answer_namespaces(query);

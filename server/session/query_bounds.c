@@ -19,15 +19,16 @@ int query_prepare(struct query *query)
 {
     const struct service *service = query->session->service;
     query->read.filter = query->filter ? filter_ref(query->filter) : NULL;
-    query->read.ordinal_end = store_port_ordinal(service->port);
     query->gone_serial = store_port_gone_serial(service->port);
     query->read.view.began_serial = query->gone_serial;
     query->began_during_trim = !event_id_is_none(find_held_back_trim(query));
-    query->read.slices_only = true;
-    query->read.tells_versions =
-        query->read.counts_keys ||
-        (query->kind == REQUEST_NAMESPACES && session_takes_numbers(query->session) &&
-         service_may_hold_numbers(service));
+    if (query->read.kind == READ_ROWS) {
+        query->read.rows.ordinal_min = store_port_ordinal(service->port);
+    } else if (query->read.kind == READ_NAMESPACES) {
+        query->read.namespaces.tells_versions =
+            query->read.namespaces.counts_keys ||
+            (session_takes_numbers(query->session) && service_may_hold_numbers(service));
+    }
     // A backup gets the events after a seal too, because they may not be stored again yet.
     return version_vector_copy(&query->read.upper, query->kind == REQUEST_STRAND
                                                        ? store_port_vector(service->port)
@@ -56,9 +57,10 @@ int query_prepare_again(struct query *query)
 // Returns the newest event that the answered rows name. The index also knows held-back events.
 static struct event_id newest_of_rows(const struct read *read)
 {
+    assert(read->kind == READ_ROWS);
     struct event_id newest = {0};
-    for (uint32_t i = 0; i < read->lookups_count; i++) {
-        const struct row_lookup *lookup = &read->lookups[i];
+    for (uint32_t i = 0; i < read->rows.lookups_count; i++) {
+        const struct row_lookup *lookup = &read->rows.lookups[i];
         if (lookup->is_found && event_id_compare(lookup->row.id, newest) > 0) {
             newest = lookup->row.id;
         }

@@ -13,9 +13,9 @@ enum { STRAND_BYTES = 1 * MIB }; // about, of a reply to STRAND, or one larger p
 
 static int read_of_neighbor(struct read *read, const struct request_neighbor *neighbor)
 {
-    read->direction = neighbor->which == NEIGHBOR_PREVIOUS ? -1 : 1;
+    read->neighbor.direction = neighbor->which == NEIGHBOR_PREVIOUS ? -1 : 1;
     if (neighbor->which != NEIGHBOR_FIRST) {
-        read->position = neighbor->event;
+        read->neighbor.position = neighbor->event;
     }
     return 0;
 }
@@ -37,7 +37,7 @@ int query_fill(struct query *query, const struct request *request, struct reason
     const struct filter_conditions all = {0};
     if (request->kind == REQUEST_GET) {
         read_init(&query->read, READ_EVENT);
-        query->read.position = request->get.event;
+        query->read.event.id = request->get.event;
         return 0;
     }
     if (request->kind == REQUEST_LAST) {
@@ -48,7 +48,7 @@ int query_fill(struct query *query, const struct request *request, struct reason
     if (request->kind == REQUEST_NEIGHBOR) {
         read_init(&query->read, READ_NEIGHBOR);
         int err = read_of_neighbor(&query->read, &request->neighbor);
-        query->neighbor = query->read.position;
+        query->neighbor = query->read.neighbor.position;
         return err ? err
                    : access_filter(session, request->neighbor.entries,
                                    request->neighbor.entries_count, &all, &query->filter, reason);
@@ -71,8 +71,8 @@ int query_fill(struct query *query, const struct request *request, struct reason
         query->session->holds_stubs = true;
     }
     read_init(&query->read, READ_STRAND);
-    query->read.position = (struct event_id){request->strand.after, request->strand.actor};
+    query->read.strand.position = (struct event_id){request->strand.after, request->strand.actor};
     query->read.bytes_max = STRAND_BYTES;
-    query->read.takes_halves = true;
+    query->read.strand.takes_halves = true;
     return 0;
 }

@@ -50,8 +50,8 @@ static void ask_store(struct service *service)
     struct read *read = &bound->read;
     read_deinit(read);
     read_init(read, READ_START);
-    read->start = START_STABLE;
-    read->position = (struct event_id){.counter = bound->asked.counter, .actor = ACTORS_MAX};
+    read->start.kind = START_STABLE;
+    read->start.id = (struct event_id){.counter = bound->asked.counter, .actor = ACTORS_MAX};
     if (version_vector_copy(&read->upper, store_port_served(service->port))) {
         publish_bound(service, ERR_MEMORY, "out of memory");
     } else {

@@ -7,10 +7,10 @@
 static struct row_lookup *add_row(struct version_lookup *lookup, struct read *read,
                                   struct row_lookup row)
 {
-    assert(read->lookups_count < sizeof lookup->rows / sizeof *lookup->rows);
+    assert(read->rows.lookups_count < sizeof lookup->rows / sizeof *lookup->rows);
     row.name = buffer_bytes(&lookup->name);
-    lookup->rows[read->lookups_count] = row;
-    return &lookup->rows[read->lookups_count++];
+    lookup->rows[read->rows.lookups_count] = row;
+    return &lookup->rows[read->rows.lookups_count++];
 }
 
 int version_lookup_prepare(struct version_lookup *lookup, struct read *read,
@@ -26,7 +26,7 @@ int version_lookup_prepare(struct version_lookup *lookup, struct read *read,
         buffer_append(&lookup->producer, request->producer)) {
         return ERR_MEMORY;
     }
-    read->lookups = lookup->rows;
+    read->rows.lookups = lookup->rows;
     struct trimmed *trimmed = request->tells_length ? &lookup->trimmed : NULL;
     add_row(lookup, read,
             (struct row_lookup){ROW_VERSION, .trimmed = trimmed,

@@ -340,9 +340,13 @@ static int indexer_add_arrivals(struct store *store, uint64_t from)
 
 static bool indexer_covers(const struct store *store, const struct read *read)
 {
-    bool needs_rows = read->kind == READ_ROWS || read->tells_versions;
-    return (!needs_rows || index_rows_cover(store->index, read->ordinal_end)) &&
-           (read->kind == READ_ROWS || index_ordinal(store->index) >= read->ordinal_end);
+    if (read->kind == READ_ROWS) {
+        return index_rows_cover(store->index, read->rows.ordinal_min);
+    }
+    assert(read->kind == READ_NAMESPACES);
+    const struct read_namespaces *page = &read->namespaces;
+    return (!page->tells_versions || index_rows_cover(store->index, page->ordinal_min)) &&
+           index_ordinal(store->index) >= page->ordinal_min;
 }
 
 bool indexer_holds_read(struct store *store, struct read *read)

@@ -17,7 +17,7 @@ int store_open_index(struct store *store, bool is_other_log) MUST_CHECK;
 void indexer_count_behind(struct store *store);
 
 // A page of namespaces, and rows, are exact: they wait until the index holds all that was visible
-// when they were asked for (read->ordinal_end). If this returns true, the indexer keeps the read,
+// when they were asked for (`ordinal_min`). If this returns true, the indexer keeps the read,
 // and puts it back into the readers' queue later.
 bool indexer_holds_read(struct store *store, struct read *read);
 

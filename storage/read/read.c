@@ -1,5 +1,9 @@
 // Begins, parks and frees a read, whatever its kind.
 
+#include "storage/read.h"
+
+#include <string.h>
+
 #include "proto/base/limits.h"
 #include "storage/indexer/indexer.h"
 #include "storage/read/steps.h"
@@ -8,7 +12,9 @@
 
 void read_init(struct read *read, enum read_kind kind)
 {
-    *read = (struct read){.kind = kind, .bytes_max = BLOCK_BYTES_MAX};
+    memset(read, 0, sizeof *read); // an initialiser need only zero the union's first member
+    read->kind = kind;
+    read->bytes_max = BLOCK_BYTES_MAX;
 }
 
 void read_park(struct read *read)
@@ -24,6 +30,47 @@ void read_park(struct read *read)
     }
 }
 
+static void deinit_part(struct read *read)
+{
+    switch (read->kind) {
+    case READ_NAMESPACES:
+        buffer_deinit(&read->namespaces.after_name);
+        buffer_deinit(&read->namespaces.last_name);
+        buffer_deinit(&read->namespaces.rows);
+        buffer_deinit(&read->namespaces.versions);
+        buffer_deinit(&read->namespaces.flags);
+        break;
+    case READ_STRAND:
+        version_vector_deinit(&read->strand.removals);
+        break;
+    case READ_CHUNK:
+        version_vector_deinit(&read->chunk.removals);
+        break;
+    case READ_COUNTS:
+        version_vector_deinit(&read->counts.events);
+        break;
+    case READ_TALLY:
+        buffer_deinit(&read->tally.tallies);
+        break;
+    case READ_ERASED_COPIES:
+        buffer_deinit(&read->erased_copies.ids);
+        break;
+    case READ_LOST_REMOVALS:
+        buffer_deinit(&read->lost_removals.data);
+        break;
+    case READ_CANONICAL:
+    case READ_ARRIVAL:
+    case READ_LATEST:
+    case READ_EVENT:
+    case READ_NEIGHBOR:
+    case READ_LAST:
+    case READ_START:
+    case READ_ROWS:
+    case READ_EXPIRED:
+        break;
+    }
+}
+
 void read_deinit(struct read *read)
 {
     read_park(read);
@@ -32,20 +79,15 @@ void read_deinit(struct read *read)
     version_vector_deinit(&read->lower);
     version_vector_deinit(&read->upper);
     version_vector_deinit(&read->vector);
-    version_vector_deinit(&read->removals);
     version_vector_deinit(&read->gone.up_to);
     version_vector_deinit(&read->gone.certain);
     version_vector_deinit(&read->gone.sources);
     version_vector_deinit(&read->gone.awaited);
     gone_view_deinit(&read->view);
     buffer_deinit(&read->gone.names);
-    buffer_deinit(&read->after_name);
-    buffer_deinit(&read->last_name);
-    buffer_deinit(&read->names);
-    buffer_deinit(&read->versions);
-    buffer_deinit(&read->flags);
     block_unref(read->block);
-    *read = (struct read){0};
+    deinit_part(read);
+    memset(read, 0, sizeof *read);
 }
 
 int read_fail_without_index(const struct store *store, struct read *read)

@@ -86,7 +86,7 @@ static int arrival_move(struct arrival_step *step)
                           "a record of the order of arrival is damaged");
     }
     uint64_t ordinal = load_be64(key.data);
-    if (ordinal > read->ordinal_end) {
+    if (ordinal > read->arrival.ordinal_end) {
         read->done = true;
         return 1;
     }
@@ -126,8 +126,8 @@ static int arrival_move(struct arrival_step *step)
         result = version_vector_raise(&read->vector, arrival.actor, chunk_last(&header));
     }
     if (result == 0) {
-        read->ordinal = ordinal + 1;
-        read->done = ordinal == read->ordinal_end;
+        read->arrival.ordinal = ordinal + 1;
+        read->done = ordinal == read->arrival.ordinal_end;
         disk_iterator_next(step->arrivals);
     }
     return result;
@@ -163,7 +163,7 @@ static int arrival_run(struct arrival_step *step)
     struct read *read = step->read;
     uint8_t key[ARRIVAL_KEY_LENGTH];
     int result = 0;
-    store_be64(key, read->ordinal);
+    store_be64(key, read->arrival.ordinal);
     disk_iterator_seek(step->arrivals, bytes_of(key, sizeof key));
     for (unsigned moves = 0; result == 0 && !read->done && moves < CHUNKS_PER_STEP_MAX &&
                              step->work < STEP_WORK_MAX && step->out.length < read->bytes_max;
@@ -180,9 +180,10 @@ static int arrival_run(struct arrival_step *step)
 
 int read_step_arrival(struct store *store, struct read *read)
 {
+    assert(read->kind == READ_ARRIVAL);
     bool wants_all = read->filter == NULL || filter_is_everything(read->filter);
     bool wants_system = filter_wants_system(read->filter);
-    bool goes_whole = wants_all && !wants_system && !read->slices_only;
+    bool goes_whole = wants_all && !wants_system && !read->arrival.slices_only;
     struct arrival_step step = {.store = store,
                                 .read = read,
                                 .wants_all = wants_all,
@@ -190,7 +191,7 @@ int read_step_arrival(struct store *store, struct read *read)
                                 .kind = goes_whole ? BLOCK_CHUNKS : BLOCK_SLICES};
     assert(read->block == NULL && read->bytes_max > 0);
     version_vector_clear(&read->vector);
-    read->done = read->ordinal > read->ordinal_end;
+    read->done = read->arrival.ordinal > read->arrival.ordinal_end;
     struct version_vector held = {0};
     int result = passage_held(store, &held);
     if (result == 0) {

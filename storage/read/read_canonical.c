@@ -30,6 +30,7 @@ struct open_chunk {
 
 struct canonical {
     struct read_state base;
+    struct read_canonical *part; // the caller's, and valid only during a step
     struct chunk_source *source;
     struct filter_cache *cache; // NULL: no filter, or everything
     bool wants_all;             // nothing to match but the bounds, and the system
@@ -73,7 +74,7 @@ static bool reads_whole_namespace(const struct read *read, struct bytes *name_ou
     return filter && filter_only_name(filter, name_out) && !filter_has_conditions(filter);
 }
 
-static int canonical_open(struct store *store, struct read *read)
+static int canonical_open(struct store *store, struct read *read, struct read_canonical *part)
 {
     struct canonical *canonical = calloc(1, sizeof *canonical);
     if (canonical == NULL) {
@@ -81,6 +82,7 @@ static int canonical_open(struct store *store, struct read *read)
     }
     canonical->base.free = canonical_free;
     canonical->base.can_resume = true;
+    canonical->part = part;
     canonical->wants_all = read->filter == NULL || filter_is_everything(read->filter);
     canonical->wants_system = filter_wants_system(read->filter);
     int result = 0;
@@ -89,7 +91,7 @@ static int canonical_open(struct store *store, struct read *read)
         result = canonical->cache == NULL ? ERR_MEMORY : 0;
     }
     if (result == 0) {
-        result = source_open_read(store, read, &read->lower, &canonical->source);
+        result = source_open_read(store, read, &read->lower, part->skips_index, &canonical->source);
     }
     if (result != 0) {
         canonical_free(&canonical->base);
@@ -232,6 +234,7 @@ static int open_chunk_walk(struct open_chunk *open)
 // Drops the events that fail the filter's conditions. The names at the chunk's positions match.
 static void open_chunk_narrow(struct open_chunk *open, struct read *read)
 {
+    struct canonical *canonical = read->state;
     if (!read->filter || !filter_has_conditions(read->filter)) {
         return;
     }
@@ -244,7 +247,7 @@ static void open_chunk_narrow(struct open_chunk *open, struct read *read)
         event_next_trusted(&encoded, &event);
         if (!filter_accepts(read->filter, &event)) {
             open->positions ^= (uint64_t)1 << i;
-            read->has_skipped_plain |=
+            canonical->part->has_skipped_plain |=
                 filter_wants_only_numbered(read->filter) && !event_number_of(&event, &number);
         }
     }
@@ -375,17 +378,18 @@ static int canonical_emit_first(struct read *read, struct event_id bound)
         positions &= ((uint64_t)1 << ahead) - 1;
     }
     assert(positions != 0);
-    if (read->events_max > 0) {
-        positions = positions_first(positions, read->events_max);
+    if (canonical->part->events_max > 0) {
+        positions = positions_first(positions, canonical->part->events_max);
     }
     int result = canonical_emit(canonical, open, positions);
     if (result != 0) {
         return result;
     }
-    safe_search_note(&read->safe, &open->header, (unsigned)__builtin_popcountll(positions));
-    if (read->events_max > 0) {
-        read->events_max -= (unsigned)__builtin_popcountll(positions);
-        read->done = read->events_max == 0;
+    safe_search_note(&canonical->part->safe, &open->header,
+                     (unsigned)__builtin_popcountll(positions));
+    if (canonical->part->events_max > 0) {
+        canonical->part->events_max -= (unsigned)__builtin_popcountll(positions);
+        read->done = canonical->part->events_max == 0;
     }
     open->positions &= ~positions;
     if (open->positions == 0 && !read->done) {
@@ -406,13 +410,13 @@ static int canonical_emit_first(struct read *read, struct event_id bound)
 // --- Whole chunks
 // ----------------------------------------------------------------------------------
 
-static bool chunk_is_wanted_whole(const struct canonical *canonical, const struct read *read,
+static bool chunk_is_wanted_whole(const struct canonical *canonical,
                                   const struct source_chunk *chunk)
 {
     uint64_t all = UINT64_MAX >> (64 - chunk->header.count);
     return canonical->wants_all && (chunk->header.flags & CHUNK_HAS_SYSTEM) == 0 &&
            canonical->open_count == 0 && chunk->positions == all &&
-           (read->events_max == 0 || read->events_max >= chunk->header.count);
+           (canonical->part->events_max == 0 || canonical->part->events_max >= chunk->header.count);
 }
 
 // Moves the source past a chunk, and returns whether events of the next chunk may belong between
@@ -435,10 +439,11 @@ static bool next_may_overlap(struct read *read, const struct chunk_header *heade
 
 static int chunk_passed_whole(struct read *read, const struct chunk_header *header)
 {
-    safe_search_note(&read->safe, header, header->count);
-    if (read->events_max > 0) {
-        read->events_max -= header->count;
-        read->done = read->events_max == 0;
+    struct canonical *canonical = read->state;
+    safe_search_note(&canonical->part->safe, header, header->count);
+    if (canonical->part->events_max > 0) {
+        canonical->part->events_max -= header->count;
+        read->done = canonical->part->events_max == 0;
     }
     return read_pass(read, header);
 }
@@ -544,11 +549,11 @@ static bool step_is_full(const struct canonical *canonical, const struct read *r
 static bool stops_at_safe_point(struct read *read, struct event_id unread)
 {
     const struct canonical *canonical = read->state;
-    if (read->safe.events_min == 0) {
+    if (canonical->part->safe.events_min == 0) {
         return false;
     }
     struct event_id open = canonical->open_count > 0 ? open_chunk_next(canonical->heap[0]) : unread;
-    return safe_search_stops_before(&read->safe,
+    return safe_search_stops_before(&canonical->part->safe,
                                     event_id_compare(open, unread) < 0 ? open : unread);
 }
 
@@ -600,8 +605,8 @@ static int canonical_move(struct store *store, struct read *read)
         return canonical_emit_first(read, heap_bound(canonical, has_chunk ? &key : NULL));
     }
     canonical->looked_at++;
-    bool is_whole = chunk_is_wanted_whole(canonical, read, &chunk);
-    if (is_whole && (read->slices_only || canonical->slices.length > 0)) {
+    bool is_whole = chunk_is_wanted_whole(canonical, &chunk);
+    if (is_whole && (canonical->part->slices_only || canonical->slices.length > 0)) {
         return canonical_emit_chunk(store, read, &chunk);
     }
     if (!is_whole) {
@@ -692,15 +697,16 @@ static int canonical_reopen(struct read *read)
 }
 
 // 0, ERR_*, or SOURCE_PAUSE if the step has only searched for the filter's names.
-static int canonical_begin_step(struct store *store, struct read *read)
+static int canonical_begin_step(struct store *store, struct read *read, struct read_canonical *part)
 {
     struct canonical *canonical = read->state;
-    if (safe_search_begin_step(store, read)) {
+    if (safe_search_begin_step(store, &part->safe, read)) {
         return ERR_MEMORY;
     }
     if (canonical == NULL) {
-        return canonical_open(store, read);
+        return canonical_open(store, read, part);
     }
+    canonical->part = part;
     buffer_clear(&canonical->slices);
     canonical->slices_events = 0;
     canonical->looked_at = 0;
@@ -709,11 +715,11 @@ static int canonical_begin_step(struct store *store, struct read *read)
     return canonical->base.is_stale ? canonical_reopen(read) : 0;
 }
 
-int read_step_canonical(struct store *store, struct read *read)
+int read_step_canonical(struct store *store, struct read *read, struct read_canonical *part)
 {
     read->done = false;
     assert(read->block == NULL && read->bytes_max > 0);
-    int result = canonical_begin_step(store, read);
+    int result = canonical_begin_step(store, read, part);
     if (result == SOURCE_PAUSE) {
         read_park(read);
         return version_vector_copy(&read->vector, &read->lower);
@@ -722,7 +728,7 @@ int read_step_canonical(struct store *store, struct read *read)
         return result;
     }
     struct canonical *canonical = read->state;
-    source_expect(canonical->source, read->events_max > 0 ? read->events_max : UINT64_MAX);
+    source_expect(canonical->source, part->events_max > 0 ? part->events_max : UINT64_MAX);
     while (result == 0 && !step_is_full(canonical, read)) {
         result = canonical_move(store, read);
     }

@@ -48,14 +48,16 @@ static int is_system_chunk(struct counting *counting, const struct chunk_place *
 // Counts some records of the actor at the read's position, and advances that.
 static int count_records(struct counting *counting, struct read *read, uint64_t upper)
 {
-    uint16_t actor = read->position.actor;
-    uint64_t count = read->position.counter == 0 ? 1 : version_vector_get(&read->vector, actor);
+    uint16_t actor = read->counts.position.actor;
+    uint64_t count =
+        read->counts.position.counter == 0 ? 1 : version_vector_get(&read->counts.events, actor);
     struct chunk_place place;
-    int result = strand_find_from(counting->strands, actor, read->position.counter + 1, &place);
+    int result =
+        strand_find_from(counting->strands, actor, read->counts.position.counter + 1, &place);
     for (unsigned i = 0; result == 0 && i < RECORDS_PER_STEP_MAX; i++) {
         if (place.record.is_hollow) {
-            read->position.counter = upper;
-            return version_vector_set(&read->vector, actor, 0);
+            read->counts.position.counter = upper;
+            return version_vector_set(&read->counts.events, actor, 0);
         }
         int is_skipped = place.record.is_empty ? 1 : is_system_chunk(counting, &place);
         if (is_skipped < 0) {
@@ -65,7 +67,7 @@ static int count_records(struct counting *counting, struct read *read, uint64_t 
             count += place.record.last - place.first + 1 -
                      (unsigned)__builtin_popcountll(place.record.gone);
         }
-        read->position.counter = place.record.last;
+        read->counts.position.counter = place.record.last;
         if (place.record.last >= upper) {
             break;
         }
@@ -75,7 +77,7 @@ static int count_records(struct counting *counting, struct read *read, uint64_t 
     if (result != 0) {
         return result == STRAND_NONE ? STORE_NOT_FOUND : result;
     }
-    return version_vector_set(&read->vector, actor, count);
+    return version_vector_set(&read->counts.events, actor, count);
 }
 
 // Moves the position to a strand that is not counted yet. Returns its bound, or 0 at the end.
@@ -83,10 +85,11 @@ static uint64_t find_uncounted(struct read *read)
 {
     for (uint32_t i = 0; i < read->upper.count; i++) {
         const struct version_entry *entry = &read->upper.entries[i];
-        if (entry->actor > read->position.actor) {
-            read->position = (struct event_id){.actor = entry->actor};
+        if (entry->actor > read->counts.position.actor) {
+            read->counts.position = (struct event_id){.actor = entry->actor};
         }
-        if (entry->actor == read->position.actor && read->position.counter < entry->counter) {
+        if (entry->actor == read->counts.position.actor &&
+            read->counts.position.counter < entry->counter) {
             return entry->counter;
         }
     }
@@ -95,6 +98,7 @@ static uint64_t find_uncounted(struct read *read)
 
 int read_step_counts(struct store *store, struct read *read)
 {
+    assert(read->kind == READ_COUNTS);
     struct counting counting = {.system.prefix = META_SYSTEM,
                                 .removals.prefix = META_REMOVAL_CHUNKS};
     if (!gone_is_swept(store->gone, read->view.began_serial)) {

@@ -156,12 +156,12 @@ static int check_namesakes(struct store *store, struct read *read, struct namesa
 {
     const struct filter_entry exact = {.text = namesakes->originals[0].name, .is_exact = true};
     const struct filter_entry pattern = {.text = bytes_of_text(PARKED_NAMESPACE "*")};
-    original_names_add(read->originals, gone_hash_name(store->gone, exact.text));
+    original_names_add(read->erased_copies.originals, gone_hash_name(store->gone, exact.text));
     int err = check_names(store, exact, namesakes);
     if (err || !namespace_is_parked(exact.text)) {
         return err;
     }
-    original_names_add(read->originals, 0); // the hash of every pattern
+    original_names_add(read->erased_copies.originals, 0); // the hash of every pattern
     return check_names(store, pattern, namesakes);
 }
 
@@ -181,7 +181,7 @@ static int check_originals(struct store *store, struct read *read, struct origin
     for (size_t at = 0; err == 0 && at < count; at++) {
         if (originals[at].is_erased && event_id_compare(originals[at].copy, last) != 0) {
             last = originals[at].copy;
-            err = done_range_append(&read->names,
+            err = done_range_append(&read->erased_copies.ids,
                                     &(struct done_range){last.actor, last.counter, last.counter});
         }
     }
@@ -190,10 +190,11 @@ static int check_originals(struct store *store, struct read *read, struct origin
 
 int read_step_erased_copies(struct store *store, struct read *read)
 {
-    assert(read->slices_only && read->originals);
+    assert(read->kind == READ_ERASED_COPIES);
+    assert(read->erased_copies.originals);
     struct buffer originals = {0};
-    buffer_clear(&read->names);
-    int err = read_step_canonical(store, read);
+    buffer_clear(&read->erased_copies.ids);
+    int err = read_step_canonical(store, read, &(struct read_canonical){.slices_only = true});
     struct bytes rest = err == 0 && read->block ? block_bytes(read->block) : bytes_of(NULL, 0);
     while (err == 0 && rest.length > 0) {
         struct slice slice;

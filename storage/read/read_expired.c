@@ -101,7 +101,7 @@ static int folder_set_names(struct expired_folder *folder, struct bytes name)
 
 static int folder_init(struct due_walk *walk, struct expired_folder *folder, struct bytes name)
 {
-    folder->removal.due_ms = walk->read->time_ms;
+    folder->removal.due_ms = walk->read->expired.time_ms;
     int err = folder_set_names(folder, name);
     if (err == 0 && folder->glob) {
         err = details_begin(&folder->list, DETAILS_COMPLETE | DETAILS_NAMED);
@@ -147,7 +147,7 @@ static int list_name(struct expired *expired, uint32_t at, const struct detail *
 
 static int folder_add(struct due_walk *walk, uint32_t at, struct bytes name, struct event_id id)
 {
-    struct expired *expired = walk->read->expired;
+    struct expired *expired = walk->read->expired.results;
     struct expired_folder *folder = &expired->folders[at];
     struct position *position = &folder->removal.position;
     if (folder->list.length == 0) {
@@ -176,7 +176,7 @@ static bool folder_matches(const struct expired_folder *folder, struct bytes nam
 
 static int add_event(struct due_walk *walk, struct bytes name, struct event_id id)
 {
-    struct expired *expired = walk->read->expired;
+    struct expired *expired = walk->read->expired.results;
     uint32_t at = expired->recent;
     if (at == expired->count || !folder_matches(&expired->folders[at], name)) {
         for (at = 0; at < expired->count && !folder_matches(&expired->folders[at], name);) {
@@ -213,11 +213,11 @@ static int add_events(struct due_walk *walk, const struct chunk_header *header)
         struct event event;
         event_next_trusted(&body, &event);
         uint64_t due_ms = hidden >> i & 1 ? 0 : event_due_ms(&event, header->timestamp_ms);
-        if (due_ms != 0 && due_ms <= read->time_ms) {
+        if (due_ms != 0 && due_ms <= read->expired.time_ms) {
             struct event_id id = {.counter = header->first + i, .actor = header->actor};
             err = add_event(walk, event.name, id);
             walk->has_found = true;
-        } else if (due_ms != 0 && due_ms <= read->expired->horizon_ms) {
+        } else if (due_ms != 0 && due_ms <= read->expired.results->horizon_ms) {
             walk->is_finished = false;
         }
     }
@@ -235,7 +235,7 @@ static int add_chunk(struct due_walk *walk, struct event_id id)
     }
     int result = strand_find_from(walk->strands, id.actor, id.counter, &place);
     if (result != 0 || place.first != id.counter || place.record.is_hollow) {
-        walk->read->expired->has_damage |= result == ERR_CORRUPT;
+        walk->read->expired.results->has_damage |= result == ERR_CORRUPT;
         return result < 0 && result != ERR_CORRUPT ? result : 0;
     }
     buffer_clear(&walk->chunk);
@@ -245,15 +245,15 @@ static int add_chunk(struct due_walk *walk, struct event_id id)
         walk->bytes += header.plain_length;
         result = add_events(walk, &header);
     }
-    walk->read->expired->has_damage |= result == ERR_CORRUPT;
+    walk->read->expired.results->has_damage |= result == ERR_CORRUPT;
     return result == ERR_CORRUPT ? 0 : result;
 }
 
 static int walk_entries(struct due_walk *walk, const struct due_entry *entries, size_t count)
 {
     struct read *read = walk->read;
-    struct expired *expired = read->expired;
-    for (size_t i = 0; i < count && entries[i].time_ms <= read->time_ms; i++) {
+    struct expired *expired = read->expired.results;
+    for (size_t i = 0; i < count && entries[i].time_ms <= read->expired.time_ms; i++) {
         if (walk->bytes >= STEP_BYTES || expired_is_full(expired)) {
             return 0;
         }
@@ -269,7 +269,7 @@ static int walk_entries(struct due_walk *walk, const struct due_entry *entries, 
         expired->unswept_count += !walk->has_found;
         expired->last = entries[i];
     }
-    read->done = count < STEP_CHUNKS || entries[count - 1].time_ms > read->time_ms;
+    read->done = count < STEP_CHUNKS || entries[count - 1].time_ms > read->expired.time_ms;
     return 0;
 }
 
@@ -278,19 +278,20 @@ static int walk_entries(struct due_walk *walk, const struct due_entry *entries, 
 static bool tries_summary(const struct store *store, const struct read *read,
                           const struct expired_folder *folder)
 {
-    size_t bytes = read->expired->summary_bytes;
-    uint64_t chance = hash64_keyed(folder->removal.names.text, store->config.seed + read->time_ms);
+    size_t bytes = read->expired.results->summary_bytes;
+    uint64_t chance =
+        hash64_keyed(folder->removal.names.text, store->config.seed + read->expired.time_ms);
     return bytes == 0 || chance % bytes < folder->list.length + bytes / SUMMARY_LISTS;
 }
 
 // A summary would take the due events of a damaged or skipped chunk, even if no list names them.
 static int summarise_folders(struct store *store, const struct read *read)
 {
-    struct expired *expired = read->expired;
+    struct expired *expired = read->expired.results;
     if (expired->actor == 0 || expired->has_damage || expired->from_ms != 0) {
         return 0;
     }
-    uint64_t found_ms = read->done ? read->time_ms : expired->last.time_ms;
+    uint64_t found_ms = read->done ? read->expired.time_ms : expired->last.time_ms;
     int err = 0;
     for (uint32_t i = 0; err == 0 && i < expired->count; i++) {
         struct expired_folder *folder = &expired->folders[i];
@@ -303,7 +304,7 @@ static int summarise_folders(struct store *store, const struct read *read)
 
 static int begin_walk(struct store *store, const struct read *read)
 {
-    struct expired *expired = read->expired;
+    struct expired *expired = read->expired.results;
     uint64_t added_ms;
     int err = ttl_list_refresh(store->ttl, store->log, &added_ms);
     if (err) {
@@ -313,18 +314,19 @@ static int begin_walk(struct store *store, const struct read *read)
     expired->last = ttl_list_start(store->ttl);
     expired->from_ms = from_ms > expired->last.time_ms ? from_ms : 0;
     expired->last.time_ms = expired->from_ms != 0 ? from_ms : expired->last.time_ms;
-    expired->resume_ms = read->time_ms + 1;
+    expired->resume_ms = read->expired.time_ms + 1;
     expired->unswept_count = 0;
     return 0;
 }
 
 int read_step_expired(struct store *store, struct read *read)
 {
+    assert(read->kind == READ_EXPIRED);
     struct due_walk walk = {.store = store, .read = read};
-    struct expired *expired = read->expired;
+    struct expired *expired = read->expired.results;
     struct due_entry entries[STEP_CHUNKS];
     size_t count;
-    assert(read->time_ms != 0 && !expired_is_full(expired));
+    assert(read->expired.time_ms != 0 && !expired_is_full(expired));
     read->done = false;
     int err = expired->last.time_ms == 0 ? begin_walk(store, read) : 0;
     if (err == 0) {

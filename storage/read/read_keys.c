@@ -48,22 +48,22 @@ static void add_check(struct length_checks *checks, struct bytes name)
     checks->lookups_count++;
 }
 
-static void init_part(struct read *part, const struct read *read, enum read_kind kind)
+static void init_helper(struct read *helper, const struct read *read, enum read_kind kind)
 {
-    read_init(part, kind);
-    part->view.hides_by = read->view.hides_by;
-    part->ordinal_end = read->ordinal_end;
+    read_init(helper, kind);
+    helper->view.hides_by = read->view.hides_by;
 }
 
 static int find_lengths(struct store *store, struct read *read, struct length_checks *checks)
 {
-    struct read rows;
-    init_part(&rows, read, READ_ROWS);
-    rows.lookups = checks->lookups;
-    rows.lookups_count = checks->lookups_count;
-    int result = checks->lookups_count > 0 ? read_step_rows(store, &rows) : 0;
-    read->reason = rows.reason;
-    read_deinit(&rows);
+    struct read lookup;
+    init_helper(&lookup, read, READ_ROWS);
+    lookup.rows.ordinal_min = read->namespaces.ordinal_min;
+    lookup.rows.lookups = checks->lookups;
+    lookup.rows.lookups_count = checks->lookups_count;
+    int result = checks->lookups_count > 0 ? read_step_rows(store, &lookup) : 0;
+    read->reason = lookup.reason;
+    read_deinit(&lookup);
     for (uint32_t i = 0; i < checks->lookups_count; i++) {
         struct trimmed *trimmed = &checks->trimmed[i];
         if (result == 0) {
@@ -151,9 +151,9 @@ static int copy_served(struct store *store, struct version_vector *served_out)
 static void take_rows(const struct key_tally *tally, const struct read *page,
                       struct length_checks *checks)
 {
-    struct bytes versions = buffer_bytes(&page->versions);
-    struct bytes all_flags = buffer_bytes(&page->flags);
-    for (struct bytes rows = buffer_bytes(&page->names); rows.length > 0;) {
+    struct bytes versions = buffer_bytes(&page->namespaces.versions);
+    struct bytes all_flags = buffer_bytes(&page->namespaces.flags);
+    for (struct bytes rows = buffer_bytes(&page->namespaces.rows); rows.length > 0;) {
         struct namespace_row row;
         int err = namespace_row_next(&rows, &row);
         assert(err == 0);
@@ -177,11 +177,16 @@ static int list_page(struct store *store, struct read *read, struct length_check
 {
     struct key_round *round = &store->keys->round;
     struct read page;
-    init_part(&page, read, READ_NAMESPACES);
-    page.page_max = STEP_NAMES;
-    page.lists_keys = page.counts_keys = page.tells_versions = true;
+    init_helper(&page, read, READ_NAMESPACES);
+    page.namespaces = (struct read_namespaces){
+        .page_max = STEP_NAMES,
+        .lists_keys = true,
+        .counts_keys = true,
+        .tells_versions = true,
+        .ordinal_min = read->namespaces.ordinal_min,
+    };
     bool has_failed = copy_served(store, &page.upper) ||
-                      buffer_append(&page.after_name, buffer_bytes(&round->names));
+                      buffer_append(&page.namespaces.after_name, buffer_bytes(&round->names));
     int result = has_failed ? ERR_MEMORY : read_step_namespaces(store, &page);
     read->reason = page.reason;
     if (result == 0) {
@@ -190,8 +195,8 @@ static int list_page(struct store *store, struct read *read, struct length_check
     }
     if (result == 0) {
         struct buffer before = round->names;
-        round->names = page.after_name;
-        page.after_name = before;
+        round->names = page.namespaces.after_name;
+        page.namespaces.after_name = before;
         *is_over_out = page.done;
     }
     read_deinit(&page);
@@ -211,10 +216,10 @@ static bool has_subset(const struct key_tally *tally, const struct filter *filte
            (tally->subset && bytes_equal(filter_key(tally->subset), filter_key(filter)));
 }
 
-// read->ordinal is the first round that may answer it. A running round may have another subset.
+// A running round may have another subset.
 static bool has_answer(const struct key_tally *tally, const struct read *read)
 {
-    return tally->rounds_ended >= read->ordinal &&
+    return tally->rounds_ended >= read->namespaces.first_round &&
            (filter_is_every_name(read->filter) ||
             (tally->rounds_ended >= tally->subset_round && has_subset(tally, read->filter)));
 }
@@ -247,8 +252,9 @@ static int step_round(struct store *store, struct read *read)
 {
     struct key_tally *tally = store->keys;
     const struct key_round *round = &tally->round;
-    if (read->ordinal_end < round->ordinal || read->view.hides_by < round->serial) {
-        read->ordinal_end = read->ordinal_end > round->ordinal ? read->ordinal_end : round->ordinal;
+    uint64_t ordinal = read->namespaces.ordinal_min;
+    if (ordinal < round->ordinal || read->view.hides_by < round->serial) {
+        read->namespaces.ordinal_min = ordinal > round->ordinal ? ordinal : round->ordinal;
         return READ_AGAIN;
     }
     struct length_checks *checks = calloc(1, sizeof *checks);
@@ -281,7 +287,7 @@ static int append_answer(const struct key_tally *tally, struct read *read)
         .bytes = wants_all ? 0 : totals->subset_events,
     };
     read->done = true;
-    return namespace_row_append(&read->names, &row);
+    return namespace_row_append(&read->namespaces.rows, &row);
 }
 
 static bool is_too_large(const struct store *store, const struct read *read)
@@ -294,8 +300,8 @@ static bool is_too_large(const struct store *store, const struct read *read)
 static int step_locked(struct store *store, struct read *read)
 {
     struct key_tally *tally = store->keys;
-    if (read->ordinal == 0) {
-        read->ordinal = tally->rounds_begun + 1;
+    if (read->namespaces.first_round == 0) {
+        read->namespaces.first_round = tally->rounds_begun + 1;
     }
     // A round cannot continue with other name numbers, so a listing replaces it.
     bool needs_round = tally->rounds_ended == tally->rounds_begun || is_renumbered(store);
@@ -314,7 +320,8 @@ static int step_locked(struct store *store, struct read *read)
 
 int read_step_keys(struct store *store, struct read *read)
 {
-    assert(read->filter && read->tells_versions);
+    assert(read->kind == READ_NAMESPACES);
+    assert(read->filter && read->namespaces.tells_versions);
     pthread_mutex_lock(&store->keys->step_lock);
     int result = step_locked(store, read);
     pthread_mutex_unlock(&store->keys->step_lock);

@@ -610,10 +610,11 @@ static int backward_run_phase(struct backward *backward)
     return 0;
 }
 
-int read_step_backward(struct store *store, struct read *read, struct event_id bound, size_t count)
+int read_step_backward(struct store *store, struct read *read, struct event_id bound, size_t count,
+                       struct event_id *found_out)
 {
     read->done = false;
-    read->found = (struct event_id){0};
+    *found_out = (struct event_id){0};
     int result = read->state == NULL ? backward_open(store, read, bound, count) : 0;
     struct backward *backward = (struct backward *)read->state;
     if (result == 0) {
@@ -634,7 +635,7 @@ int read_step_backward(struct store *store, struct read *read, struct event_id b
     }
     if (result == 0) {
         read->done = true;
-        read->found = backward->ids_count == count ? backward->ids[0] : (struct event_id){0};
+        *found_out = backward->ids_count == count ? backward->ids[0] : (struct event_id){0};
     }
     read_park(read);
     return result;
@@ -642,11 +643,12 @@ int read_step_backward(struct store *store, struct read *read, struct event_id b
 
 int read_step_last(struct store *store, struct read *read)
 {
+    assert(read->kind == READ_LAST);
     struct event_id end = {.counter = 1};
     for (uint32_t i = 0; i < read->upper.count; i++) {
         uint64_t after = read->upper.entries[i].counter + 1;
         end.counter = after > end.counter ? after : end.counter;
     }
-    assert(read->events_max > 0 && read->events_max <= LAST_EVENTS_MAX);
-    return read_step_backward(store, read, end, read->events_max);
+    assert(read->last.count > 0 && read->last.count <= LAST_EVENTS_MAX);
+    return read_step_backward(store, read, end, read->last.count, &read->last.first);
 }

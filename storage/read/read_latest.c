@@ -462,7 +462,7 @@ static int scan_log(struct latest_step *step)
     if (cache == NULL) {
         return ERR_MEMORY;
     }
-    int result = source_open_read(step->store, read, &step->latest->scanned, &source);
+    int result = source_open_read(step->store, read, &step->latest->scanned, false, &source);
     if (result == 0) {
         result = scan_chunks(step, source, cache);
     }
@@ -574,9 +574,10 @@ static int run_phase(struct latest_step *step)
 
 int read_step_latest(struct store *store, struct read *read)
 {
-    assert(read->latest != NULL && read->filter != NULL);
+    assert(read->kind == READ_LATEST);
+    assert(read->latest.table != NULL && read->filter != NULL);
     assert(read->block == NULL && read->bytes_max > 0);
-    struct latest_step step = {.store = store, .read = read, .latest = read->latest};
+    struct latest_step step = {.store = store, .read = read, .latest = read->latest.table};
     read->done = false;
     int err = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &step.strands);
     if (err) {
@@ -584,7 +585,7 @@ int read_step_latest(struct store *store, struct read *read)
     }
     err = run_phase(&step);
     step_deinit(&step);
-    int result = err == ERR_LIMIT ? latest_wait(read->latest) : err;
+    int result = err == ERR_LIMIT ? latest_wait(read->latest.table) : err;
     if (result == ERR_LIMIT) {
         return reason_set(&read->reason, result, TEXT_LATEST_FULL);
     }

@@ -114,7 +114,7 @@ static int find_next(struct store *store, struct read *read, struct finding *fin
         return 0;
     }
     read->view.told_serial = finding->serial;
-    read->found = finding->id;
+    read->lost_removals.id = finding->id;
     result = find_repeat(store, finding);
     if (result == IS_REPEATED) {
         buffer_clear(finding->data);
@@ -125,8 +125,9 @@ static int find_next(struct store *store, struct read *read, struct finding *fin
 
 int read_step_lost_removals(struct store *store, struct read *read)
 {
-    struct finding finding = {.data = &read->names, .serial = UINT64_MAX};
-    buffer_clear(&read->names);
+    assert(read->kind == READ_LOST_REMOVALS);
+    struct finding finding = {.data = &read->lost_removals.data, .serial = UINT64_MAX};
+    buffer_clear(&read->lost_removals.data);
     read->done = false;
     int err = find_next(store, read, &finding);
     position_deinit(&finding.lost);

@@ -181,7 +181,8 @@ static bool is_empty(struct remaining *remaining, const struct read *read,
 // need not show their successors yet, so only the length tells whether a key exists.
 static bool is_overtaken(struct store *store, const struct read *read)
 {
-    return read->lists_keys && atomic_load(&store->gone->sweeping_serial) > read->view.began_serial;
+    return read->namespaces.lists_keys &&
+           atomic_load(&store->gone->sweeping_serial) > read->view.began_serial;
 }
 
 // Returns the flags of a touched row, or ROW_EMPTY. A trim that came after the request may have
@@ -192,11 +193,11 @@ static int judge_row(struct remaining *remaining, const struct read *read,
 {
     const struct event_id last = checked->row.last;
     remaining->hides_by = read->view.hides_by;
-    if (read->lists_keys && last.actor >= SERIES_ACTOR_MIN) {
+    if (read->namespaces.lists_keys && last.actor >= SERIES_ACTOR_MIN) {
         if (is_visible(remaining, read, last)) {
             return NAMESPACE_AT_MOST | NAMESPACE_HAS_ENTRY;
         }
-        if (read->counts_keys || is_overtaken(remaining->store, read) ||
+        if (read->namespaces.counts_keys || is_overtaken(remaining->store, read) ||
             !version_vector_covers(&read->upper, last)) {
             return NAMESPACE_AT_MOST;
         }
@@ -227,12 +228,12 @@ static void recount_rows(struct remaining *remaining, const struct read *read,
 // Replaces the read's rows with those that have events left, and sets their flags.
 static int apply_removals(struct store *store, struct read *read, const struct sealed_tails *tails)
 {
-    struct checked_page page = {.rows = calloc(read->page_max, sizeof *page.rows)};
+    struct checked_page page = {.rows = calloc(read->namespaces.page_max, sizeof *page.rows)};
     struct remaining remaining = {.store = store};
     struct buffer kept = {0};
     int err = page.rows ? 0 : ERR_MEMORY;
-    for (struct bytes rest = buffer_bytes(&read->names); err == 0 && rest.length > 0;) {
-        assert(page.count < read->page_max);
+    for (struct bytes rest = buffer_bytes(&read->namespaces.rows); err == 0 && rest.length > 0;) {
+        assert(page.count < read->namespaces.page_max);
         err = namespace_row_next(&rest, &page.rows[page.count++].row);
     }
     if (err == 0 && page.count > 0) {
@@ -244,7 +245,7 @@ static int apply_removals(struct store *store, struct read *read, const struct s
         checked->verdict =
             err == 0 && checked->is_touched ? judge_row(&remaining, read, checked) : 0;
     }
-    if (err == 0 && !read->lists_keys) {
+    if (err == 0 && !read->namespaces.lists_keys) {
         recount_rows(&remaining, read, &page);
     }
     for (size_t i = 0; i < page.count; i++) {
@@ -252,37 +253,38 @@ static int apply_removals(struct store *store, struct read *read, const struct s
         const uint8_t flags = (uint8_t)checked->verdict;
         if (err == 0 && checked->verdict != ROW_EMPTY &&
             (namespace_row_append(&kept, &checked->row) ||
-             buffer_append(&read->flags, bytes_of(&flags, sizeof flags)))) {
+             buffer_append(&read->namespaces.flags, bytes_of(&flags, sizeof flags)))) {
             err = ERR_MEMORY;
         }
         version_vector_deinit(&checked->removed);
     }
     remaining_deinit(&remaining);
     free(page.rows);
-    buffer_deinit(&read->names);
-    read->names = kept;
+    buffer_deinit(&read->namespaces.rows);
+    read->namespaces.rows = kept;
     return err;
 }
 
 int read_step_namespaces(struct store *store, struct read *read)
 {
+    assert(read->kind == READ_NAMESPACES);
     bool more = false;
     struct buffer next_name = {0};
     if (indexer_is_broken(store)) {
         return read_fail_without_index(store, read);
     }
-    if (index_ordinal(store->index) < read->ordinal_end) {
+    if (index_ordinal(store->index) < read->namespaces.ordinal_min) {
         return READ_AGAIN; // the index was replaced after this read had waited for it
     }
-    buffer_clear(&read->names);
-    buffer_clear(&read->flags);
+    buffer_clear(&read->namespaces.rows);
+    buffer_clear(&read->namespaces.flags);
     const struct name_range range = {
-        .after = buffer_bytes(&read->after_name),
-        .last = buffer_bytes(&read->last_name),
-        .includes_emptied = read->counts_keys || is_overtaken(store, read),
+        .after = buffer_bytes(&read->namespaces.after_name),
+        .last = buffer_bytes(&read->namespaces.last_name),
+        .includes_emptied = read->namespaces.counts_keys || is_overtaken(store, read),
     };
-    int result = index_names_in_range(store->index, read->filter, range, read->page_max,
-                                      &read->names, &more, &next_name);
+    int result = index_names_in_range(store->index, read->filter, range, read->namespaces.page_max,
+                                      &read->namespaces.rows, &more, &next_name);
     if (result != 0 && result != ERR_MEMORY) {
         store_lose_index(store, result);
     }
@@ -294,12 +296,12 @@ int read_step_namespaces(struct store *store, struct read *read)
         result = apply_removals(store, read, &tails);
     }
     sealed_tails_deinit(&tails);
-    if (result == 0 && read->tells_versions) {
+    if (result == 0 && read->namespaces.tells_versions) {
         result = read_step_rows(store, read);
     }
     if (result == 0) {
-        buffer_clear(&read->after_name);
-        result = buffer_append(&read->after_name, buffer_bytes(&next_name));
+        buffer_clear(&read->namespaces.after_name);
+        result = buffer_append(&read->namespaces.after_name, buffer_bytes(&next_name));
         read->done = !more;
     }
     buffer_deinit(&next_name);

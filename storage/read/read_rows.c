@@ -41,7 +41,9 @@ static bool rows_cover(const struct store *store, const struct row_reader *reade
 // longer listed then has its rows on the disk.
 static int check_coverage(struct store *store, const struct row_reader *reader, struct read *read)
 {
-    if (rows_cover(store, reader, read->ordinal_end)) {
+    uint64_t ordinal =
+        read->kind == READ_ROWS ? read->rows.ordinal_min : read->namespaces.ordinal_min;
+    if (rows_cover(store, reader, ordinal)) {
         return check_passed_chunks(store, &read->reason);
     }
     return indexer_is_broken(store) ? read_fail_without_index(store, read) : READ_AGAIN;
@@ -91,8 +93,8 @@ static int answer_lookups(struct remaining *remaining, struct row_reader *reader
     reader->has_rows = remaining->hides_by > 0 ? has_rows : NULL;
     reader->context = remaining;
     read->view.hides_by = gone_serial(remaining->store->gone);
-    for (uint32_t i = 0; i < read->lookups_count; i++) {
-        struct row_lookup *lookup = &read->lookups[i];
+    for (uint32_t i = 0; i < read->rows.lookups_count; i++) {
+        struct row_lookup *lookup = &read->rows.lookups[i];
         int err = answer_lookup(remaining, reader, lookup, &read->reason);
         if (err) {
             return err;
@@ -104,11 +106,11 @@ static int answer_lookups(struct remaining *remaining, struct row_reader *reader
             must_wait_for_trim(reader, lookup) ? await_slot(remaining->store, lookup->trim_id) : 0;
         if (ordinal > reader->watermark.ordinal) {
             lookup->has_waited = true;
-            read->ordinal_end = ordinal;
+            read->rows.ordinal_min = ordinal;
             return READ_AGAIN;
         }
     }
-    read->ordinal = reader->watermark.ordinal;
+    read->rows.ordinal = reader->watermark.ordinal;
     read->done = true;
     return 0;
 }
@@ -118,14 +120,15 @@ static int answer_versions(struct row_reader *reader, struct read *read)
     const uint8_t zero[sizeof(uint64_t)] = {0};
     struct buffer list = {0};
     int err = 0;
-    buffer_clear(&read->versions);
-    for (struct bytes rest = buffer_bytes(&read->names); err == 0 && rest.length > 0;) {
+    buffer_clear(&read->namespaces.versions);
+    for (struct bytes rest = buffer_bytes(&read->namespaces.rows); err == 0 && rest.length > 0;) {
         struct namespace_row row;
         err = namespace_row_next(&rest, &row);
         assert(err == 0);
-        const struct name_version name = {.name = row.name, .place = read->versions.length};
+        const struct name_version name = {.name = row.name,
+                                          .place = read->namespaces.versions.length};
         if (buffer_append(&list, bytes_of(&name, sizeof name)) ||
-            buffer_append(&read->versions, bytes_of(zero, sizeof zero))) {
+            buffer_append(&read->namespaces.versions, bytes_of(zero, sizeof zero))) {
             err = ERR_MEMORY;
         }
     }
@@ -135,7 +138,7 @@ static int answer_versions(struct row_reader *reader, struct read *read)
         err = row_reader_versions(reader, names, count);
     }
     for (size_t i = 0; err == 0 && i < count; i++) {
-        store_be64(read->versions.data + names[i].place, names[i].version);
+        store_be64(read->namespaces.versions.data + names[i].place, names[i].version);
     }
     buffer_deinit(&list);
     return err;
@@ -146,8 +149,8 @@ static void check_plain_names(struct remaining *remaining, struct read *read,
                               const struct version_vector *indexed)
 {
     const struct version_vector none = {0};
-    for (uint32_t i = 0; i < read->lookups_count; i++) {
-        struct row_lookup *lookup = &read->lookups[i];
+    for (uint32_t i = 0; i < read->rows.lookups_count; i++) {
+        struct row_lookup *lookup = &read->rows.lookups[i];
         if (lookup->tells_plain && lookup->is_known && !lookup->is_found) {
             lookup->is_known =
                 !remaining_lacks_name(remaining, lookup->name, &none, indexed, UINT64_MAX);
@@ -157,6 +160,7 @@ static void check_plain_names(struct remaining *remaining, struct read *read,
 
 int read_step_rows(struct store *store, struct read *read)
 {
+    assert(read->kind == READ_ROWS || read->kind == READ_NAMESPACES);
     struct remaining remaining = {.store = store, .hides_by = read->view.hides_by};
     struct sealed_tails tails = {0};
     struct row_reader reader;

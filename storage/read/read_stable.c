@@ -70,8 +70,9 @@ static int vector_cut(struct store *store, struct read *read, struct event_id *c
 
 int read_step_stable(struct store *store, struct read *read)
 {
+    assert(read->kind == READ_START);
     struct event_id cut;
-    int result = vector_up_to(store, read->position, false, &read->upper, &read->vector);
+    int result = vector_up_to(store, read->start.id, false, &read->upper, &read->vector);
     while (result == 0 && (result = vector_cut(store, read, &cut)) == 0 && !event_id_is_none(cut)) {
         result = vector_up_to(store, cut, true, &read->upper, &read->vector);
     }

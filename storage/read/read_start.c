@@ -97,13 +97,14 @@ static int vector_before_time(struct store *store, uint64_t time_ms,
 
 int read_step_start(struct store *store, struct read *read)
 {
-    switch (read->start) {
+    assert(read->kind == READ_START);
+    switch (read->start.kind) {
     case START_AFTER_ID:
-        return vector_up_to(store, read->position, false, &read->upper, &read->vector);
+        return vector_up_to(store, read->start.id, false, &read->upper, &read->vector);
     case START_FROM_ID:
-        return vector_up_to(store, read->position, true, &read->upper, &read->vector);
+        return vector_up_to(store, read->start.id, true, &read->upper, &read->vector);
     case START_TIME:
-        return vector_before_time(store, read->time_ms, &read->upper, &read->vector);
+        return vector_before_time(store, read->start.time_ms, &read->upper, &read->vector);
     case START_STABLE:
         return read_step_stable(store, read);
     }

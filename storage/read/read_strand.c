@@ -66,7 +66,7 @@ static int hide_removed(struct store *store, struct read *read, struct hiding *h
     uint64_t hidden;
     int err = chunk_hidden(store, read->view.hides_by, header, chunk, &hiding->scratch.plain,
                            &hidden, &read->reason);
-    bool is_for_peer = read->tells_hollow || read->kind == READ_CHUNK;
+    bool is_for_peer = read->kind == READ_CHUNK || read->strand.tells_hollow;
     if (err || hidden == header->gone ||
         (is_for_peer ? IS_PLANTED(PLANTED_SENDER_KEEPS_GONE)
                      : IS_PLANTED(PLANTED_REISSUE_KEEPS_GONE))) {
@@ -83,11 +83,10 @@ static int hide_removed(struct store *store, struct read *read, struct hiding *h
 }
 
 // The holes that this log got from others may need removals that it does not hold yet.
-static int tell_removals(struct store *store, struct read *read)
+static int tell_removals(struct store *store, struct version_vector *removals)
 {
     struct version_vector held = {0};
-    bool has_failed =
-        passage_held(store, &held) || gone_list_causes(store->gone, &held, &read->removals);
+    bool has_failed = passage_held(store, &held) || gone_list_causes(store->gone, &held, removals);
     version_vector_deinit(&held);
     return has_failed ? ERR_MEMORY : 0;
 }
@@ -128,8 +127,8 @@ static int iterators_open(struct store *store, struct strand_read *strand)
 
 static void strand_tell_hollow(struct read *read, const struct chunk_place *place)
 {
-    read->hollow.last = place->record.last;
-    read->hollow.hash = place->record.hash;
+    read->strand.hollow.last = place->record.last;
+    read->strand.hollow.hash = place->record.hash;
 }
 
 // No record covers the position. Counters have gaps, so only the next chunk can tell whether the
@@ -139,7 +138,7 @@ static int strand_check_gap(struct store *store, struct read *read, struct stran
 {
     struct chunk_place next;
     struct chunk_header header;
-    struct event_id at = read->position;
+    struct event_id at = read->strand.position;
     int result = strand_find_from(strand->strands, at.actor, at.counter, &next);
     if (result != 0 || next.record.is_hollow) {
         return result < 0 ? result : STORE_NOT_FOUND;
@@ -158,14 +157,16 @@ static int strand_check_gap(struct store *store, struct read *read, struct stran
 static int strand_begin(struct store *store, struct read *read, struct strand_read *strand)
 {
     struct chunk_place place;
-    if (read->position.counter == 0) {
+    if (read->strand.position.counter == 0) {
         return 0;
     }
-    uint64_t upper = version_vector_get(&read->upper, read->position.actor);
-    bool is_look_up = read->position.counter == upper;
-    int result = strand_find(strand->strands, read->position.actor, read->position.counter, &place);
-    bool is_inside = result == 0 && place.record.last > read->position.counter;
-    if (is_inside && read->tells_hollow && place.record.is_hollow && place.record.last <= upper) {
+    uint64_t upper = version_vector_get(&read->upper, read->strand.position.actor);
+    bool is_look_up = read->strand.position.counter == upper;
+    int result = strand_find(strand->strands, read->strand.position.actor,
+                             read->strand.position.counter, &place);
+    bool is_inside = result == 0 && place.record.last > read->strand.position.counter;
+    if (is_inside && read->strand.tells_hollow && place.record.is_hollow &&
+        place.record.last <= upper) {
         strand_tell_hollow(read, &place);
         return 0;
     }
@@ -174,7 +175,7 @@ static int strand_begin(struct store *store, struct read *read, struct strand_re
         return 0;
     }
     bool is_in_gap =
-        result == STRAND_NONE || (result == 0 && place.record.last < read->position.counter);
+        result == STRAND_NONE || (result == 0 && place.record.last < read->strand.position.counter);
     if (is_in_gap && is_look_up) {
         return strand_check_gap(store, read, strand, result == 0 ? place.record.last : 0);
     }
@@ -199,7 +200,7 @@ static int strand_open(struct store *store, struct read *read)
     if (result == 0) {
         result = strand_begin(store, read, strand);
     }
-    if (result != 0 || read->hollow.last != 0) {
+    if (result != 0 || read->strand.hollow.last != 0) {
         strand_read_free(&strand->base);
         return result;
     }
@@ -209,14 +210,14 @@ static int strand_open(struct store *store, struct read *read)
 
 static bool is_inside_range(const struct read *read, const struct strand_read *strand)
 {
-    return strand->range_first != 0 && strand->last == read->position.counter;
+    return strand->range_first != 0 && strand->last == read->strand.position.counter;
 }
 
 // The record behind the last chunk that was taken. 0, STRAND_NONE, ERR_*.
 static int strand_next_place(struct store *store, const struct read *read,
                              struct strand_read *strand, struct chunk_place *place_out)
 {
-    uint16_t actor = read->position.actor;
+    uint16_t actor = read->strand.position.actor;
     uint64_t from = is_inside_range(read, strand) ? strand->range_first : strand->last + 1;
     int result;
     if (strand->is_placed) {
@@ -250,7 +251,7 @@ static bool may_pass_upper(const struct read *read, const struct chunk_place *pl
 {
     const struct hash128 none = {{0}};
     return place->record.is_empty && place->first <= upper &&
-           (!read->tells_hollow || !hash128_equal(&read->upper_hash, &none));
+           (!read->strand.tells_hollow || !hash128_equal(&read->strand.upper_hash, &none));
 }
 
 // Cuts the empty range that begins at *at to the bound, and joins it with the ranges before it.
@@ -260,9 +261,9 @@ static void strand_fit_range(const struct read *read, struct strand_read *strand
     uint64_t upper = version_vector_get(&read->upper, header->actor);
     size_t length = CHUNK_HEADER_LENGTH + CHUNK_THIN_FIELDS_LENGTH + CHUNK_PLACEHOLDER.length;
     struct empty_range range = empty_range_of(header, bytes_from_offset(&strand->out, *at));
-    if (range.last > upper && read->tells_hollow) {
+    if (range.last > upper && read->strand.tells_hollow) {
         range.last = upper;
-        range.hash = read->upper_hash;
+        range.hash = read->strand.upper_hash;
         range.open = 0;
     }
     for (; strand->ranges_count > 0; strand->ranges_count--) {
@@ -327,13 +328,13 @@ static int strand_take(struct store *store, struct read *read, struct strand_rea
 static int strand_move(struct store *store, struct read *read, struct strand_read *strand)
 {
     struct chunk_place place;
-    uint64_t upper = version_vector_get(&read->upper, read->position.actor);
+    uint64_t upper = version_vector_get(&read->upper, read->strand.position.actor);
     if (strand->last >= upper) {
         return 1;
     }
     int result = strand_next_place(store, read, strand, &place);
     if (result == STRAND_NONE) { // all up to the bound is held
-        return passage_missing(read->position.actor, strand->last, upper, &read->reason);
+        return passage_missing(read->strand.position.actor, strand->last, upper, &read->reason);
     }
     if (result != 0 || (place.record.last > upper && !may_pass_upper(read, &place, upper))) {
         strand->is_placed = false;
@@ -341,13 +342,13 @@ static int strand_move(struct store *store, struct read *read, struct strand_rea
     }
     if (place.record.is_hollow) {
         if (strand->out.length > 0) {
-            if (read->takes_halves) {
+            if (read->strand.takes_halves) {
                 strand_mark_complete(strand);
             }
             strand->is_placed = false; // the block ends here, the next step begins behind it
             return 1;
         }
-        if (read->tells_hollow) {
+        if (read->strand.tells_hollow) {
             strand_tell_hollow(read, &place);
             strand->is_placed = false;
             return 1;
@@ -376,29 +377,30 @@ static int strand_finish(struct read *read, struct strand_read *strand)
     if (strand->last != strand->complete_last) {
         strand->is_placed = false;
     }
-    if (read->position.counter != strand->complete_last) {
+    if (read->strand.position.counter != strand->complete_last) {
         strand->range_first = 0;
     }
-    read->position.counter = strand->complete_last;
+    read->strand.position.counter = strand->complete_last;
     strand->hash = strand->complete_hash;
     return 0;
 }
 
 int read_step_strand(struct store *store, struct read *read)
 {
-    uint64_t upper = version_vector_get(&read->upper, read->position.actor);
+    assert(read->kind == READ_STRAND);
+    uint64_t upper = version_vector_get(&read->upper, read->strand.position.actor);
     assert(read->block == NULL && read->bytes_max > 0);
     read->done = false;
-    read->hollow.last = 0;
-    read->swept_first = 0;
-    version_vector_clear(&read->removals);
-    read->hash = (struct hash128){{0}};
-    if (read->position.counter > upper) {
+    read->strand.hollow.last = 0;
+    read->strand.swept_first = 0;
+    version_vector_clear(&read->strand.removals);
+    read->strand.hash = (struct hash128){{0}};
+    if (read->strand.position.counter > upper) {
         return STORE_NOT_FOUND;
     }
     if (read->state == NULL) {
         int result = strand_open(store, read);
-        if (result != 0 || read->hollow.last != 0) {
+        if (result != 0 || read->strand.hollow.last != 0) {
             return result;
         }
     }
@@ -406,12 +408,12 @@ int read_step_strand(struct store *store, struct read *read)
     buffer_clear(&strand->out);
     strand->chunks_count = 0;
     strand->events = 0;
-    strand->last = read->position.counter;
+    strand->last = read->strand.position.counter;
     strand->hash_last = strand->hash;
     strand->ranges_count = 0;
     strand->has_holes = false;
-    read->hash = strand->hash;
-    read->swept_first = strand->range_first;
+    read->strand.hash = strand->hash;
+    read->strand.swept_first = strand->range_first;
     strand_mark_complete(strand);
     int result = 0;
     for (unsigned chunks = 0;
@@ -426,11 +428,12 @@ int read_step_strand(struct store *store, struct read *read)
         reason_clear(&read->reason);
     }
     bool is_over = result > 0; // what is not complete now is not complete in the next step either
-    if (strand->has_holes && tell_removals(store, read)) {
+    if (strand->has_holes && tell_removals(store, &read->strand.removals)) {
         return ERR_MEMORY;
     }
     result = strand_finish(read, strand);
-    read->done = result == 0 && (read->position.counter >= upper || (is_over && !read->block));
+    read->done =
+        result == 0 && (read->strand.position.counter >= upper || (is_over && !read->block));
     return result;
 }
 
@@ -441,7 +444,7 @@ static int load_for_repair(struct store *store, struct read *read, struct buffer
                            struct chunk_header *header_out)
 {
     struct chunk_place place;
-    struct event_id id = read->position;
+    struct event_id id = read->chunk.id;
     int result = strand_place_of(store, id.actor, id.counter, &place);
     if (result < 0) {
         return result;
@@ -457,14 +460,16 @@ static int load_for_repair(struct store *store, struct read *read, struct buffer
     struct hiding hiding = {0};
     result = hide_removed(store, read, &hiding, chunk, 0, header_out);
     hiding_deinit(&hiding);
-    return result == 0 && header_out->gone != 0 ? tell_removals(store, read) : result;
+    return result == 0 && header_out->gone != 0 ? tell_removals(store, &read->chunk.removals)
+                                                : result;
 }
 
 int read_step_chunk(struct store *store, struct read *read)
 {
+    assert(read->kind == READ_CHUNK);
     struct chunk_header header;
     struct buffer chunk = {0};
-    struct event_id id = read->position;
+    struct event_id id = read->chunk.id;
     assert(read->block == NULL);
     if (id.counter == 0 || id.counter > version_vector_get(&read->upper, id.actor)) {
         return STORE_NOT_FOUND;
@@ -477,7 +482,6 @@ int read_step_chunk(struct store *store, struct read *read)
         block->events = chunk_events(&header);
         block->chunks = 1;
         read->block = block;
-        read->found = id;
     } else if (result == 0) {
         result = ERR_MEMORY;
     }

@@ -61,7 +61,7 @@ static struct hash128 key_of(const struct read *read, struct bytes name, uint64_
     for (uint32_t i = 0; i < start.count; i++) {
         key = hash_pair(key, start.entries[i].actor, start.entries[i].counter, seed);
     }
-    return hash_pair(key, read->events_max, read->bytes_max, seed);
+    return hash_pair(key, read->canonical.events_max, read->bytes_max, seed);
 }
 
 static bool is_held(struct store *store, const struct version_vector *vector)
@@ -76,7 +76,8 @@ static bool is_held(struct store *store, const struct version_vector *vector)
 static bool load_init(struct stream_load *load, struct store *store, struct read *read)
 {
     uint64_t number_min;
-    *load = (struct stream_load){.store = store, .read = read, .has_limit = read->events_max > 0};
+    *load = (struct stream_load){
+        .store = store, .read = read, .has_limit = read->canonical.events_max > 0};
     if (read->state || !read->filter || filter_wants_system(read->filter) ||
         !filter_only_numbers(read->filter, &number_min, &load->number_max) ||
         !filter_only_name(read->filter, &load->name) ||
@@ -90,7 +91,7 @@ static bool load_init(struct stream_load *load, struct store *store, struct read
 
 static bool is_limit_reached(const struct stream_load *load)
 {
-    return load->has_limit && load->read->events_max == 0;
+    return load->has_limit && load->read->canonical.events_max == 0;
 }
 
 static bool is_step_full(const struct stream_load *load)
@@ -177,8 +178,8 @@ static int pass_cached_events(const struct stream_load *load)
         return ERR_MEMORY;
     }
     if (load->has_limit) {
-        assert(cached->events_count <= read->events_max);
-        read->events_max -= cached->events_count;
+        assert(cached->events_count <= read->canonical.events_max);
+        read->canonical.events_max -= cached->events_count;
     }
     read->done = is_limit_reached(load) || version_vector_includes(&read->lower, &upper);
     return version_vector_copy(&read->vector, &read->lower);
@@ -209,10 +210,10 @@ static struct block *join_blocks(const struct block *first, const struct block *
 static int append_from_log(struct store *store, struct read *read)
 {
     struct block *older = read->block;
-    const uint64_t events_max = read->events_max;
+    const uint64_t events_max = read->canonical.events_max;
     read->block = NULL;
     read->bytes_max -= older->length;
-    int err = read_step_canonical(store, read);
+    int err = read_step_canonical(store, read, &read->canonical);
     read->bytes_max += older->length;
     struct block *newer = read->block;
     read->block = err == 0 && newer ? join_blocks(older, newer) : block_ref(older);
@@ -224,7 +225,7 @@ static int append_from_log(struct store *store, struct read *read)
     // The cached events are delivered first, and the next step reports the damage.
     read_park(read);
     reason_clear(&read->reason);
-    read->events_max = events_max;
+    read->canonical.events_max = events_max;
     read->done = false;
     return version_vector_copy(&read->lower, &read->vector);
 }
@@ -245,14 +246,14 @@ static int append_range(struct stream_load *load, uint64_t first, uint64_t last,
         return 0;
     }
     const struct version_vector upper = read->upper;
-    const bool skips_index = read->skips_index;
+    const bool skips_index = read->canonical.skips_index;
     struct version_entry end = {.actor = actor, .counter = last};
     read->upper = (struct version_vector){.entries = &end, .count = 1};
-    read->skips_index = scans;
+    read->canonical.skips_index = scans;
     int err = append_from_log(load->store, read);
     read_park(read);
     read->upper = upper;
-    read->skips_index = skips_index;
+    read->canonical.skips_index = skips_index;
     return err;
 }
 
@@ -390,7 +391,7 @@ static int load_step(struct stream_load *load)
     assert(!read->block);
     read->block = find_events(load);
     if (!read->block) {
-        return read_step_canonical(load->store, read);
+        return read_step_canonical(load->store, read, &read->canonical);
     }
     int err = pass_cached_events(load);
     if (err || read->done || is_step_full(load)) {
@@ -401,13 +402,14 @@ static int load_step(struct stream_load *load)
 
 int read_step_stream(struct store *store, struct read *read)
 {
+    assert(read->kind == READ_CANONICAL);
     struct stream_load load;
     // The cache does not know where slots end.
-    if (read->safe.events_min > 0 || !load_init(&load, store, read)) {
-        return read_step_canonical(store, read);
+    if (read->canonical.safe.events_min > 0 || !load_init(&load, store, read)) {
+        return read_step_canonical(store, read, &read->canonical);
     }
     int err = load_step(&load);
-    if (err == 0 && !read->has_skipped_plain) {
+    if (err == 0 && !read->canonical.has_skipped_plain) {
         cache_step(&load);
     }
     cached_stream_deinit(&load.cached);

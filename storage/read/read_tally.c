@@ -66,12 +66,14 @@ static int append_decoded(struct read *read, struct tally tally, struct bytes bo
                                      .bytes = (uint32_t)event.encoded.length,
                                      .actor = tally.actor,
                                      .name_length = (uint16_t)event.name.length,
-                                     .has_ttl = read->tells_events && event_due_ms(&event, 1) != 0};
-        if (read->tells_events && tally_append(&read->names, &single, event.name)) {
+                                     .has_ttl =
+                                         read->tally.tells_events && event_due_ms(&event, 1) != 0};
+        if (read->tally.tells_events && tally_append(&read->tally.tallies, &single, event.name)) {
             return ERR_MEMORY;
         }
     }
-    return read->tells_events ? 0 : tally_append(&read->names, &tally, bytes_of(NULL, 0));
+    return read->tally.tells_events ? 0
+                                    : tally_append(&read->tally.tallies, &tally, bytes_of(NULL, 0));
 }
 
 static int tally_chunk(struct read *read, struct tallying *tallying,
@@ -89,9 +91,9 @@ static int tally_chunk(struct read *read, struct tallying *tallying,
                           .actor = header->actor};
     bool is_matched = (chunk->is_exact_match && !filter_has_conditions(read->filter)) ||
                       (!is_system && filter_is_everything(read->filter));
-    if (is_matched && chunk->positions == chunk_positions(header) && !read->tells_events) {
+    if (is_matched && chunk->positions == chunk_positions(header) && !read->tally.tells_events) {
         tally.bytes = header->plain_length;
-        return tally_append(&read->names, &tally, bytes_of(NULL, 0));
+        return tally_append(&read->tally.tallies, &tally, bytes_of(NULL, 0));
     }
     struct bytes body;
     int err = chunk_body(header, chunk->chunk, &tallying->scratch, &body);
@@ -133,7 +135,7 @@ static int tally_chunks(struct read *read, struct tallying *tallying)
             return result;
         }
         const struct chunk_header *header = &chunk.header;
-        if (count++ >= read->chunks_max || read->names.length >= read->bytes_max) {
+        if (count++ >= read->tally.chunks_max || read->tally.tallies.length >= read->bytes_max) {
             result = source_verify(tallying->source, &read->reason);
             return result != 0 ? result : pass_up_to(read, header);
         }
@@ -149,8 +151,9 @@ static int tally_chunks(struct read *read, struct tallying *tallying)
 
 int read_step_tally(struct store *store, struct read *read)
 {
-    assert(read->filter && read->chunks_max > 0);
-    buffer_clear(&read->names);
+    assert(read->kind == READ_TALLY);
+    assert(read->filter && read->tally.chunks_max > 0);
+    buffer_clear(&read->tally.tallies);
     read->done = false;
     int err = version_vector_copy(&read->vector, &read->lower);
     if (err == 0 && !read->state) {

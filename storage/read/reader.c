@@ -43,7 +43,8 @@ static int read_step(struct store *store, struct read *read)
     case READ_START:
         return read_step_start(store, read);
     case READ_NAMESPACES:
-        return read->counts_keys ? read_step_keys(store, read) : read_step_namespaces(store, read);
+        return read->namespaces.counts_keys ? read_step_keys(store, read)
+                                            : read_step_namespaces(store, read);
     case READ_STRAND:
         return read_step_strand(store, read);
     case READ_CHUNK:

@@ -40,9 +40,8 @@ static int note_start(struct store *store, struct safe_search *search, struct ev
     return result == ERR_MEMORY ? result : 0;
 }
 
-int safe_search_begin_step(struct store *store, struct read *read)
+int safe_search_begin_step(struct store *store, struct safe_search *search, const struct read *read)
 {
-    struct safe_search *search = &read->safe;
     search->is_reached = false;
     if (search->events_min == 0) {
         return 0;

@@ -9,7 +9,8 @@ struct safe_search;
 struct store;
 
 // Call it before each step. ERR_MEMORY.
-int safe_search_begin_step(struct store *store, struct read *read) MUST_CHECK;
+int safe_search_begin_step(struct store *store, struct safe_search *search,
+                           const struct read *read) MUST_CHECK;
 
 // Notes that the read returns so many events of this chunk.
 void safe_search_note(struct safe_search *search, const struct chunk_header *header,

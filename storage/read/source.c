@@ -358,9 +358,9 @@ int source_open(struct store *store, const struct filter *filter,
 }
 
 int source_open_read(struct store *store, struct read *read, const struct version_vector *lower,
-                     struct chunk_source **source_out)
+                     bool skips_index, struct chunk_source **source_out)
 {
-    if (read->filter == NULL || filter_is_every_name(read->filter) || read->skips_index) {
+    if (read->filter == NULL || filter_is_every_name(read->filter) || skips_index) {
         return source_open(store, NULL, lower, &read->upper, read->view.hides_by, source_out);
     }
     if (waypoint_prepare(read)) {

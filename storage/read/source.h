@@ -38,7 +38,7 @@ int source_open(struct store *store, const struct filter *filter,
 // As source_open, with the read's filter, upper bound and serial. It continues at the read's
 // waypoint, and may return SOURCE_PAUSE, without a source, while it searches for the names.
 int source_open_read(struct store *store, struct read *read, const struct version_vector *lower,
-                     struct chunk_source **source_out) MUST_CHECK;
+                     bool skips_index, struct chunk_source **source_out) MUST_CHECK;
 // Replaces a source after a removal or a sweep. The caller has finished with all chunks whose first
 // counter is below `first_min`, so their hits need not be passed again. A failure leaves the old
 // source, and so does SOURCE_PAUSE, which only a source of source_open_read gives.

@@ -24,16 +24,18 @@ static inline uint64_t chunk_work(const struct chunk_header *header)
     return header->plain_length + (uint64_t)header->count * MATCH_BYTES;
 }
 
-int read_step_canonical(struct store *store, struct read *read) MUST_CHECK;
-// As read_step_canonical, but the load of a numbered stream goes through the cache of streams.
+// A step in canonical order, for a read of any kind: it uses only the head and `part`.
+int read_step_canonical(struct store *store, struct read *read,
+                        struct read_canonical *part) MUST_CHECK;
+// Answers READ_CANONICAL. The load of a numbered stream goes through the cache of streams.
 int read_step_stream(struct store *store, struct read *read) MUST_CHECK;
 int read_step_arrival(struct store *store, struct read *read) MUST_CHECK;
 int read_step_event(struct store *store, struct read *read) MUST_CHECK;
 int read_step_last(struct store *store, struct read *read) MUST_CHECK;
 // A step towards the `count` highest matching ids below `bound`; when read->done, the lowest of
-// them is in read->found, or the none id when there are fewer.
-int read_step_backward(struct store *store, struct read *read, struct event_id bound,
-                       size_t count) MUST_CHECK;
+// them is in *found_out, or the none id when there are fewer.
+int read_step_backward(struct store *store, struct read *read, struct event_id bound, size_t count,
+                       struct event_id *found_out) MUST_CHECK;
 int read_step_latest(struct store *store, struct read *read) MUST_CHECK;
 int read_step_neighbor(struct store *store, struct read *read) MUST_CHECK;
 int read_step_start(struct store *store, struct read *read) MUST_CHECK;

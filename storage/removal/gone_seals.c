@@ -94,7 +94,7 @@ bool store_read_is_stale(const struct store_port *port, const struct read *read,
         return false;
     }
     pthread_rwlock_rdlock(&gone->lock);
-    uint16_t actor = read->position.actor;
+    uint16_t actor = read->kind == READ_STRAND ? read->strand.position.actor : read->chunk.id.actor;
     uint64_t after_seal = version_vector_get(&gone->seals, actor);
     // The bound leaves out the removals of events after a seal.
     bool passes_seal = after_seal != 0 && version_vector_get(&read->upper, actor) >= after_seal;

@@ -54,7 +54,7 @@ TABLE = {
     + removal("gone", "gone_records", "hidden", "sweep", "sweep_state", "ttl_list"),
     "storage/indexer": PART_OF_LOG + ["storage/read/readers.h"] + removal("gone"),
     "storage/read": PART_OF_LOG
-    + ["storage/indexer/indexer.h"]
+    + ["storage/indexer/indexer.h", "storage/read.h"]
     + removal("expired", "gone", "gone_notice", "gone_records", "hidden", "pattern_skip")
     + removal("ttl_list"),
     "storage/removal": PART_OF_LOG

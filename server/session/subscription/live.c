@@ -152,8 +152,8 @@ static void begin_reading(struct subscription *subscription)
     read_deinit(read);
     read_init(read, READ_CANONICAL);
     read->filter = subscription->options.is_everything ? NULL : filter_ref(subscription->filter);
-    read->slices_only = subscription->options.slices_only;
-    read->safe.events_min = subscription->options.safe_point_events;
+    read->canonical.slices_only = subscription->options.slices_only;
+    read->canonical.safe.events_min = subscription->options.safe_point_events;
     subscription->live.ordinal_after_read = service->ordinal + 1;
     if (version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
         subscription_bound_upper(subscription) ||
@@ -163,7 +163,8 @@ static void begin_reading(struct subscription *subscription)
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
         return;
     }
-    read->skips_index = version_vector_distance(&read->lower, &read->upper) <= SCANNED_COUNTERS_MAX;
+    read->canonical.skips_index =
+        version_vector_distance(&read->lower, &read->upper) <= SCANNED_COUNTERS_MAX;
     subscription->live.state = LIVE_READING;
     subscription->reading.state = READING_PAUSED;
     place_ticket_renew(&subscription->reading.ticket);

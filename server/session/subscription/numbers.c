@@ -309,10 +309,9 @@ static int begin_anchor(struct subscription *subscription, struct number_check *
     struct reason reason;
     check->phase = CHECK_ANCHOR;
     read_init(read, READ_NEIGHBOR);
-    read->direction = -1;
-    read->position = series_end(&subscription->cursor);
-    read->position.counter++;
-    read->slices_only = true;
+    read->neighbor.direction = -1;
+    read->neighbor.position = series_end(&subscription->cursor);
+    read->neighbor.position.counter++;
     for (uint32_t i = 0; i < held->count; i++) {
         const struct version_entry *here = &held->entries[i];
         uint64_t counter = version_vector_get(&subscription->cursor, here->actor);
@@ -345,6 +344,7 @@ static int take_anchor(struct subscription *subscription, struct number_check *c
 {
     struct subscription_numbers *numbers = &subscription->numbers;
     const struct read *read = &subscription->read;
+    assert(read->kind == READ_NEIGHBOR);
     if (read->result == 0 && !read->done) {
         return CHECK_READS;
     }
@@ -352,8 +352,9 @@ static int take_anchor(struct subscription *subscription, struct number_check *c
         uint64_t number = slices_last_number(block_bytes(read->block));
         numbers->passed = number > numbers->passed ? number : numbers->passed;
         check->next = numbers->passed + 1;
-        check->is_exact = event_id_compare(read->found, series_end(&subscription->cursor)) == 0;
-        check->previous = read->found;
+        check->is_exact =
+            event_id_compare(read->neighbor.found, series_end(&subscription->cursor)) == 0;
+        check->previous = read->neighbor.found;
     }
     return begin_numbers(subscription, check);
 }

@@ -85,6 +85,11 @@ static bool must_pass_on(const struct subscription *subscription)
            !list_is_empty(&subscription->session->readers_waiting);
 }
 
+static bool has_reached_safe_point(const struct read *read)
+{
+    return read->kind == READ_CANONICAL && read->canonical.safe.is_reached;
+}
+
 void subscription_rewind(struct subscription *subscription)
 {
     struct read *read = &subscription->read;
@@ -95,7 +100,7 @@ void subscription_rewind(struct subscription *subscription)
     }
     if (read->kind == READ_CANONICAL && !subscription->options.is_everything &&
         subscription->state != SUBSCRIPTION_LIVE && subscription->options.limit > 0) {
-        read->events_max = subscription->options.limit - subscription->output.delivered;
+        read->canonical.events_max = subscription->options.limit - subscription->output.delivered;
     }
     block_unref(read->block);
     read->block = NULL;
@@ -179,7 +184,7 @@ static void keep_step(struct subscription *subscription)
         step->block = read->block;
         step->passed = read->vector;
         step->gone_serial = read->view.hides_by;
-        step->is_safe = read->safe.is_reached;
+        step->is_safe = has_reached_safe_point(read);
         read->block = NULL;
         read->vector = passed;
         version_vector_clear(&read->vector);
@@ -188,7 +193,7 @@ static void keep_step(struct subscription *subscription)
         return;
     }
     subscription_pass(subscription, &read->vector);
-    if (read->safe.is_reached) {
+    if (has_reached_safe_point(read)) {
         subscription_reach_safe_point(subscription);
     }
 }
@@ -229,7 +234,8 @@ static void step_completed(struct subscription *subscription)
         wait_for_memory(subscription);
         return;
     }
-    subscription->output.has_skipped_plain |= read->has_skipped_plain;
+    subscription->output.has_skipped_plain |=
+        read->kind == READ_CANONICAL && read->canonical.has_skipped_plain;
     bool is_outdated = subscription->tails_version != subscription->session->service->tails_version;
     if (is_outdated && !subscription->numbers.check) {
         subscription_advance(subscription); // it reads the step again
@@ -407,18 +413,21 @@ int subscription_prepare_replay(struct subscription *subscription)
     int err = subscription_bound_upper(subscription);
     read_deinit(read);
     read_init(read, subscription->latest ? READ_LATEST : READ_CANONICAL);
-    read->slices_only = subscription->options.slices_only;
-    read->safe.events_min = subscription->options.safe_point_events;
     if (subscription->latest) {
         latest_reset(subscription->latest);
-        read->latest = subscription->latest;
+        read->latest.table = subscription->latest;
         read->filter = filter_ref(subscription->filter);
-    } else if (!subscription->options.is_everything) {
+    } else {
+        read->canonical.slices_only = subscription->options.slices_only;
+        read->canonical.safe.events_min = subscription->options.safe_point_events;
+    }
+    if (!subscription->latest && !subscription->options.is_everything) {
         // The store counts what matches. Of everything it would count the system's events too.
         read->filter = filter_ref(subscription->filter);
-        read->events_max = subscription->options.limit > 0
-                               ? subscription->options.limit - subscription->output.delivered
-                               : 0;
+        read->canonical.events_max =
+            subscription->options.limit > 0
+                ? subscription->options.limit - subscription->output.delivered
+                : 0;
     }
     if (err == 0) {
         err = version_vector_copy(&read->lower, &subscription->cursor);

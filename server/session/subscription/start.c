@@ -27,7 +27,7 @@ static void find_last(struct subscription *subscription)
     read_deinit(read);
     read_init(read, READ_LAST);
     read->filter = filter_ref(subscription->filter);
-    read->events_max = subscription->start.last;
+    read->last.count = subscription->start.last;
     if (version_vector_copy(&read->upper, &subscription->upper)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     } else {
@@ -108,11 +108,12 @@ static void find_number(struct subscription *subscription)
 
 static void number_found(struct subscription *subscription)
 {
+    assert(subscription->read.kind == READ_ROWS);
     const struct number_lookup rows = *subscription->start.rows;
     free(subscription->start.rows);
     subscription->start.rows = NULL;
-    subscription->read.lookups = NULL;
-    subscription->read.lookups_count = 0;
+    subscription->read.rows.lookups = NULL;
+    subscription->read.rows.lookups_count = 0;
     struct event_id id = number_lookup_id(&rows);
     if (subscription->read.result < 0) {
         subscription_begin_replay(subscription); // without rows, the filter reads all of the log
@@ -286,10 +287,10 @@ void subscription_started(struct subscription *subscription)
         return;
     }
     if (read->kind == READ_LAST) {
-        if (event_id_is_none(read->found)) {
+        if (event_id_is_none(read->last.first)) {
             subscription_begin_replay(subscription); // fewer than N: all of them
         } else {
-            find(subscription, START_AT_ID, read->found);
+            find(subscription, START_AT_ID, read->last.first);
         }
         return;
     }

@@ -121,7 +121,7 @@ static struct buffer make_backup(struct log_fixture *log, const struct backup_li
         const struct backup_held held = {ends[i].actor, ends[i].last, ends[i].hash};
         ck_assert_int_eq(backup_list_hold(&list, &held), 0);
         read_init(&reads[i], READ_STRAND);
-        reads[i].position.actor = ends[i].actor;
+        reads[i].strand.position.actor = ends[i].actor;
         reads[i].bytes_max = 4 * KIB;
         ck_assert_int_eq(version_vector_set(&reads[i].upper, ends[i].actor, ends[i].last), 0);
     }

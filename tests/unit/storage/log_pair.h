@@ -53,8 +53,8 @@ static inline void remove_counters(struct log_fixture *log, uint64_t first, uint
 static inline void strand_init(struct read *read, uint64_t after, uint64_t upper)
 {
     read_init(read, READ_STRAND);
-    read->position = (struct event_id){.counter = after, .actor = ORIGIN};
-    read->tells_hollow = true;
+    read->strand.position = (struct event_id){.counter = after, .actor = ORIGIN};
+    read->strand.tells_hollow = true;
     ck_assert_int_eq(version_vector_set(&read->upper, ORIGIN, upper), 0);
 }
 
@@ -67,7 +67,7 @@ static inline int send_step(struct log_fixture *from, struct read *read, struct 
     struct append append = {.kind = APPEND_CHUNKS,
                             .bytes = block_bytes(read->block),
                             .is_half = true,
-                            .removals = &read->removals};
+                            .removals = &read->strand.removals};
     int result = fixture_submit(to, &append);
     block_unref(read->block);
     read->block = NULL;
@@ -80,7 +80,7 @@ static inline int send_range(struct log_fixture *from, uint64_t after, uint64_t 
     struct read read;
     strand_init(&read, after, upper);
     int result = send_step(from, &read, to);
-    ck_assert_uint_eq(read.position.counter, upper);
+    ck_assert_uint_eq(read.strand.position.counter, upper);
     read_deinit(&read);
     return result;
 }
@@ -112,7 +112,7 @@ static inline void lose_chunk(struct log_fixture *log, uint64_t first)
 static inline void read_chunk(struct log_fixture *log, uint64_t first, struct read *read)
 {
     read_init(read, READ_CHUNK);
-    read->position = (struct event_id){.counter = first, .actor = ORIGIN};
+    read->chunk.id = (struct event_id){.counter = first, .actor = ORIGIN};
     ck_assert_int_eq(version_vector_set(&read->upper, ORIGIN, head_of(log)), 0);
     fixture_read(log, read);
     ck_assert_int_eq(read->result, 0);
@@ -124,7 +124,7 @@ static inline int repair(struct log_fixture *log, uint64_t first, struct read *r
     struct append append = {.kind = APPEND_REPAIR, .actor = ORIGIN, .first = first};
     if (read) {
         append.bytes = block_bytes(read->block);
-        append.removals = &read->removals;
+        append.removals = &read->chunk.removals;
     }
     int result = fixture_submit(log, &append);
     if (read) {

@@ -207,12 +207,12 @@ int64_t look_up(struct world *world, struct row_lookup *lookups, uint32_t count,
 {
     struct read read;
     read_init(&read, READ_ROWS);
-    read.lookups = lookups;
-    read.lookups_count = count;
-    read.ordinal_end = waits ? store_port_ordinal(world->log.port) : 0;
+    read.rows.lookups = lookups;
+    read.rows.lookups_count = count;
+    read.rows.ordinal_min = waits ? store_port_ordinal(world->log.port) : 0;
     fixture_read(&world->log, &read);
-    ck_assert(read.result < 0 || read.ordinal >= read.ordinal_end);
-    int64_t result = read.result < 0 ? read.result : (int64_t)read.ordinal;
+    ck_assert(read.result < 0 || read.rows.ordinal >= read.rows.ordinal_min);
+    int64_t result = read.result < 0 ? read.result : (int64_t)read.rows.ordinal;
     read_deinit(&read);
     return result;
 }

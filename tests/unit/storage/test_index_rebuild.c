@@ -44,15 +44,15 @@ static unsigned check_page(const char *pattern)
     struct read read;
     read_init(&read, READ_NAMESPACES);
     read.filter = fixture_filter(pattern);
-    read.page_max = NAMESPACES_PAGE_MAX;
-    read.ordinal_end = store_port_ordinal(fixture.port);
+    read.namespaces.page_max = NAMESPACES_PAGE_MAX;
+    read.namespaces.ordinal_min = store_port_ordinal(fixture.port);
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
     fixture_read(&fixture, &read);
     ck_assert(read.result == 0 && read.done);
-    struct bytes flags = buffer_bytes(&read.flags);
+    struct bytes flags = buffer_bytes(&read.namespaces.flags);
     uint64_t listed = 0;
     unsigned too_high = 0;
-    for (struct bytes rows = buffer_bytes(&read.names); rows.length > 0;) {
+    for (struct bytes rows = buffer_bytes(&read.namespaces.rows); rows.length > 0;) {
         struct namespace_row row;
         ck_assert_int_eq(namespace_row_next(&rows, &row), 0);
         uint64_t count = model_count(row.name);

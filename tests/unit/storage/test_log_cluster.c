@@ -354,20 +354,20 @@ static void check_strand(struct log_fixture *fixture, uint16_t actor, size_t byt
     struct read read;
     struct strand_check check = {0};
     read_init(&read, READ_STRAND);
-    read.position.actor = actor;
+    read.strand.position.actor = actor;
     read.bytes_max = bytes_max;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
     while (!read.done) {
         struct hash128 before = check.hash;
         fixture_read(fixture, &read);
         ck_assert_msg(read.result == 0, "%s", read.reason.text);
-        ck_assert(hash128_equal(&read.hash, &before));
+        ck_assert(hash128_equal(&read.strand.hash, &before));
         if (read.block != NULL) {
             check_strand_block(&check, read.block, actor);
             block_unref(read.block);
             read.block = NULL;
         }
-        ck_assert_uint_eq(read.position.counter, check.last);
+        ck_assert_uint_eq(read.strand.position.counter, check.last);
         switch (random_below(&fixture->random, 4)) {
         case 0:
             read_park(&read);
@@ -439,7 +439,7 @@ START_TEST(the_largest_event_is_read_alone)
     produce_one(&fixture, data, SMALL);
     produce_one(&fixture, data, EVENT_DATA_BYTES_CEILING);
     read_init(&read, READ_STRAND);
-    read.position.actor = 1;
+    read.strand.position.actor = 1;
     read.bytes_max = PEER_FRAME_BYTES;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
     for (unsigned i = 1; i <= 2; i++) {
@@ -447,7 +447,7 @@ START_TEST(the_largest_event_is_read_alone)
         ck_assert_int_eq(read.result, 0);
         ck_assert_ptr_nonnull(read.block);
         ck_assert_uint_le(read.block->length, EVENT_BYTES_MAX);
-        ck_assert_uint_eq(read.position.counter, i);
+        ck_assert_uint_eq(read.strand.position.counter, i);
         block_unref(read.block);
         read.block = NULL;
     }
@@ -467,21 +467,21 @@ START_TEST(a_strand_is_read_from_the_end_of_a_chunk_only)
     fixture_produce(&fixture, 10);
     read_init(&read, READ_STRAND);
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
-    read.position = (struct event_id){.counter = 7, .actor = 1};
+    read.strand.position = (struct event_id){.counter = 7, .actor = 1};
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, STORE_NOT_FOUND);
-    read.position.counter = 10;
+    read.strand.position.counter = 10;
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, 0);
     ck_assert_uint_eq(read.block->events, 10);
-    ck_assert_uint_eq(read.position.counter, 20);
+    ck_assert_uint_eq(read.strand.position.counter, 20);
     read_deinit(&read);
     read_init(&read, READ_CHUNK);
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
-    read.position = (struct event_id){.counter = 12, .actor = 1};
+    read.chunk.id = (struct event_id){.counter = 12, .actor = 1};
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, STORE_NOT_FOUND);
-    read.position.counter = 11;
+    read.chunk.id.counter = 11;
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, 0);
     ck_assert_uint_eq(read.block->chunks, 1);
@@ -509,8 +509,8 @@ START_TEST(a_stable_start_cuts_no_produce_in_two)
     for (unsigned i = 0; i < 100; i++) {
         size_t at = random_below(&fixture.random, fixture.events_count);
         read_init(&read, READ_START);
-        read.start = START_STABLE;
-        read.position = fixture.events[at].id;
+        read.start.kind = START_STABLE;
+        read.start.id = fixture.events[at].id;
         ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
         fixture_read(&fixture, &read);
         ck_assert_msg(read.result == 0, "%s", read.reason.text);
@@ -528,10 +528,10 @@ START_TEST(a_stable_start_cuts_no_produce_in_two)
         for (uint32_t j = 0; j < read.vector.count; j++) {
             read_init(&header, READ_STRAND);
             ck_assert_int_eq(version_vector_copy(&header.upper, &read.vector), 0);
-            header.position.actor = read.vector.entries[j].actor;
+            header.strand.position.actor = read.vector.entries[j].actor;
             header.bytes_max = 1 << 20;
             fixture_read(&fixture, &header);
-            ck_assert_uint_eq(header.position.counter, read.vector.entries[j].counter);
+            ck_assert_uint_eq(header.strand.position.counter, read.vector.entries[j].counter);
             read_deinit(&header);
         }
         read_deinit(&read);
@@ -567,8 +567,8 @@ START_TEST(events_of_the_system_are_found_and_shown_to_who_asks_beside_everythin
                                            {.text = bytes_of_text("/$weir/1")}};
     read_init(&read, READ_ARRIVAL);
     ck_assert_int_eq(filter_new(entries, 2, &read.filter, &reason), 0);
-    read.ordinal = 1;
-    read.ordinal_end = store_port_ordinal(fixture.port);
+    read.arrival.ordinal = 1;
+    read.arrival.ordinal_end = store_port_ordinal(fixture.port);
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, 0);

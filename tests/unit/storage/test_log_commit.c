@@ -10,8 +10,8 @@ static struct block *read_chunks(struct log_fixture *fixture)
 {
     struct read read;
     read_init(&read, READ_ARRIVAL);
-    read.ordinal = 1;
-    read.ordinal_end = store_port_ordinal(fixture->port);
+    read.arrival.ordinal = 1;
+    read.arrival.ordinal_end = store_port_ordinal(fixture->port);
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
     read.bytes_max = 64 * MIB;
     fixture_read(fixture, &read);
@@ -282,10 +282,10 @@ static int list_namespaces(struct log_fixture *fixture, struct reason *reason_ou
 {
     struct read read;
     read_init(&read, READ_NAMESPACES);
-    read.page_max = 100;
+    read.namespaces.page_max = 100;
     fixture_read(fixture, &read);
     int result = read.result;
-    ck_assert(result != 0 || read.names.length > 0);
+    ck_assert(result != 0 || read.namespaces.rows.length > 0);
     *reason_out = read.reason;
     read_deinit(&read);
     return result;

@@ -167,11 +167,11 @@ static uint64_t removal_named_to_peers(struct log_fixture *fixture)
 {
     struct read read;
     read_init(&read, READ_STRAND);
-    read.position.actor = 1;
+    read.strand.position.actor = 1;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
     fixture_read(fixture, &read);
     ck_assert_int_eq(read.result, 0);
-    uint64_t counter = version_vector_get(&read.removals, 2);
+    uint64_t counter = version_vector_get(&read.strand.removals, 2);
     read_deinit(&read);
     return counter;
 }

@@ -42,11 +42,11 @@ static struct event_id last_matching(struct log_fixture *fixture, const char *pa
     struct read read;
     read_init(&read, READ_LAST);
     read.filter = fixture_filter(pattern);
-    read.events_max = n;
+    read.last.count = n;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
     fixture_search(fixture, &read);
     ck_assert_int_eq(read.result, expected);
-    struct event_id found = read.found;
+    struct event_id found = read.last.first;
     read_deinit(&read);
     return found;
 }
@@ -57,11 +57,11 @@ static uint64_t indexed_events(struct log_fixture *fixture)
     uint64_t events = 0;
     read_init(&read, READ_NAMESPACES);
     read.filter = fixture_filter("/**");
-    read.page_max = 1000;
+    read.namespaces.page_max = 1000;
     while (!read.done) {
         fixture_read(fixture, &read);
         ck_assert_msg(read.result == 0, "%s", read.reason.text);
-        struct bytes rest = buffer_bytes(&read.names);
+        struct bytes rest = buffer_bytes(&read.namespaces.rows);
         while (rest.length > 0) {
             struct namespace_row row;
             ck_assert_int_eq(namespace_row_next(&rest, &row), 0);
@@ -307,7 +307,7 @@ START_TEST(a_strand_ends_before_damage_and_then_names_it)
     }
     damage(&fixture, fixture.events[12].id, false, &copy);
     read_init(&read, READ_STRAND);
-    read.position.actor = 1;
+    read.strand.position.actor = 1;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, 0);
@@ -530,7 +530,7 @@ START_TEST(a_strand_goes_on_behind_a_hollow_range)
         struct read read;
         uint64_t events = 0;
         read_init(&read, READ_STRAND);
-        read.position.actor = 2;
+        read.strand.position.actor = 2;
         ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
         while (!read.done) {
             fixture_read(&fixture, &read);
@@ -540,10 +540,10 @@ START_TEST(a_strand_goes_on_behind_a_hollow_range)
             read.block = NULL;
         }
         ck_assert_uint_eq(events, fixture.events_count + 1);
-        ck_assert_uint_eq(read.position.counter, last + 12);
+        ck_assert_uint_eq(read.strand.position.counter, last + 12);
         read_deinit(&read);
         read_init(&read, READ_EVENT);
-        read.position = (struct event_id){.counter = last + 3, .actor = 2};
+        read.event.id = (struct event_id){.counter = last + 3, .actor = 2};
         ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
         fixture_read(&fixture, &read);
         ck_assert_int_eq(read.result, STORE_NOT_FOUND);
@@ -692,9 +692,12 @@ static int read_all(struct log_fixture *fixture, enum read_kind kind, uint16_t a
     struct read read;
     int result = 0;
     read_init(&read, kind);
-    read.position.actor = actor;
-    read.ordinal = 1;
-    read.ordinal_end = store_port_ordinal(fixture->port);
+    if (kind == READ_STRAND) {
+        read.strand.position.actor = actor;
+    } else if (kind == READ_ARRIVAL) {
+        read.arrival.ordinal = 1;
+        read.arrival.ordinal_end = store_port_ordinal(fixture->port);
+    }
     read.bytes_max = 2000;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
     while (result == 0 && !read.done) {

@@ -40,8 +40,13 @@ static int go(struct log_fixture *fixture, unsigned way, struct bytes chunk, uin
         break;
     }
     read_init(&read, way == 3 ? READ_STRAND : way == 4 ? READ_CHUNK : READ_START);
-    read.start = START_STABLE;
-    read.position = (struct event_id){.counter = way == 3 ? 6 : way == 4 ? 7 : 50, .actor = 1};
+    if (read.kind == READ_STRAND) {
+        read.strand.position = (struct event_id){.counter = 6, .actor = 1};
+    } else if (read.kind == READ_CHUNK) {
+        read.chunk.id = (struct event_id){.counter = 7, .actor = 1};
+    } else {
+        read.start = (struct read_start){.kind = START_STABLE, .id = {.counter = 50, .actor = 1}};
+    }
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
     do {
         fixture_read(fixture, &read);

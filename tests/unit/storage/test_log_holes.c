@@ -57,7 +57,7 @@ START_TEST(a_hole_is_unexplained_until_its_removal_arrives_also_when_it_is_relay
     ck_assert_uint_eq(version_vector_get(&state->unexplained, ORIGIN), 10);
     strand_init(&read, 0, 20);
     fixture_read(&pair.copy, &read);
-    ck_assert_uint_eq(version_vector_get(&read.removals, ORIGIN), 21);
+    ck_assert_uint_eq(version_vector_get(&read.strand.removals, ORIGIN), 21);
     read_deinit(&read);
     pull(&pair.origin, 21, &pair.copy);
     ck_assert_uint_eq(state->unexplained.count, 0);
@@ -114,10 +114,10 @@ static void send_hole_beside_branch(struct pair *pair)
     remove_counters(&pair->origin, 3, 3);
     strand_init(&read, 0, 10);
     fixture_read(&pair->origin, &read);
-    version_vector_clear(&read.removals);
-    ck_assert_int_eq(version_vector_set(&read.removals, own, 5), 0);
+    version_vector_clear(&read.strand.removals);
+    ck_assert_int_eq(version_vector_set(&read.strand.removals, own, 5), 0);
     struct append append = {
-        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.removals};
+        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.strand.removals};
     ck_assert_int_eq(fixture_submit(&pair->copy, &append), 0);
     read_deinit(&read);
     ck_assert_uint_eq(version_vector_get(&pair->copy.store->gone->state.unexplained, ORIGIN), 10);
@@ -237,8 +237,8 @@ START_TEST(a_read_in_arrival_order_passes_a_lost_range_at_the_head)
     pull(&pair.origin, 10, &pair.copy);
     skip_lost(&pair.copy, (struct done_range){ORIGIN, 11, 20});
     read_init(&read, READ_ARRIVAL);
-    read.ordinal = 1 + (uint64_t)_i;
-    read.ordinal_end = store_port_ordinal(pair.copy.port);
+    read.arrival.ordinal = 1 + (uint64_t)_i;
+    read.arrival.ordinal_end = store_port_ordinal(pair.copy.port);
     ck_assert_int_eq(version_vector_set(&read.lower, ORIGIN, 10 * (uint64_t)_i), 0);
     ck_assert_int_eq(version_vector_set(&read.upper, ORIGIN, 20), 0);
     fixture_read(&pair.copy, &read);
@@ -286,7 +286,7 @@ START_TEST(a_head_inside_an_empty_range_gets_the_rest_of_it)
     pull(&pair.origin, 50, &pair.copy);
     strand_init(&read, 20, 50);
     ck_assert_int_eq(send_step(&pair.copy, &read, &late), 0);
-    ck_assert_uint_eq(read.swept_first, 1);
+    ck_assert_uint_eq(read.strand.swept_first, 1);
     read_deinit(&read);
     expect_chunks(&late, 50, "1-10:10 11-20:10 21-40:0 41-50:10 ");
     fixture_close(&late);
@@ -341,7 +341,7 @@ START_TEST(an_empty_range_is_cut_at_a_seal)
     strand_init(&read, 0, 20);
     fixture_read(&pair.copy, &read);
     ck_assert_ptr_null(read.block);
-    read.upper_hash = seal_hash;
+    read.strand.upper_hash = seal_hash;
     ck_assert_int_eq(send_step(&pair.copy, &read, &late), 0);
     read_deinit(&read);
     ck_assert_uint_eq(head_of(&late), 20);
@@ -371,7 +371,7 @@ START_TEST(empty_ranges_do_not_hide_the_ends_of_produces)
     strand_init(&read, CHUNK_EVENTS_MAX, EVENTS * PRODUCES);
     read.bytes_max = 1;
     fixture_read(&pair.copy, &read);
-    ck_assert_uint_eq(read.position.counter, EVENTS);
+    ck_assert_uint_eq(read.strand.position.counter, EVENTS);
     read_deinit(&read);
     teardown(&pair);
 }
@@ -425,7 +425,7 @@ static int count_events(struct log_fixture *log)
     while (read.result == 0 && !read.done) {
         fixture_read(log, &read);
     }
-    int count = read.result == 0 ? (int)version_vector_get(&read.vector, ORIGIN) - 1 : -1;
+    int count = read.result == 0 ? (int)version_vector_get(&read.counts.events, ORIGIN) - 1 : -1;
     read_deinit(&read);
     return count;
 }
@@ -544,12 +544,12 @@ static unsigned count_lost_removals(struct log_fixture *log)
     while (!read.done) {
         fixture_read(log, &read);
         ck_assert_int_eq(read.result, 0);
-        if (read.names.length > 0) {
+        if (read.lost_removals.data.length > 0) {
             struct removal removal;
-            ck_assert_int_eq(removal_decode(buffer_bytes(&read.names), &removal), 0);
+            ck_assert_int_eq(removal_decode(buffer_bytes(&read.lost_removals.data), &removal), 0);
             ck_assert(position_is_done(&removal.position, (struct event_id){3, ORIGIN}));
             removal_deinit(&removal);
-            ck_assert_uint_eq(read.found.counter, 12);
+            ck_assert_uint_eq(read.lost_removals.id.counter, 12);
             count++;
         }
     }

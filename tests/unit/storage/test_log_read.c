@@ -94,8 +94,8 @@ static void check_canonical(struct log_fixture *fixture, const char *pattern,
     read_init(&read, READ_CANONICAL);
     read.filter = filter != NULL ? filter_ref(filter) : NULL;
     read.bytes_max = 100 + random_below(&fixture->random, 40000);
-    read.slices_only = random_below(&fixture->random, 4) == 0;
-    read.events_max = limit;
+    read.canonical.slices_only = random_below(&fixture->random, 4) == 0;
+    read.canonical.events_max = limit;
     ck_assert_int_eq(version_vector_copy(&read.lower, lower), 0);
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
     struct expectation expectation = {
@@ -193,8 +193,8 @@ START_TEST(arrival_reads_deliver_the_order_of_commits)
         fixture_open(&fixture);
         fill(&fixture, 60);
         read_init(&read, READ_ARRIVAL);
-        read.ordinal = 1;
-        read.ordinal_end = store_port_ordinal(fixture.port);
+        read.arrival.ordinal = 1;
+        read.arrival.ordinal_end = store_port_ordinal(fixture.port);
         ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
         read.bytes_max = 20000;
         set_wanted(&fixture, round);
@@ -213,7 +213,7 @@ START_TEST(arrival_reads_deliver_the_order_of_commits)
             }
         } while (!read.done);
         expect_no_more(&expectation);
-        ck_assert_uint_eq(read.ordinal, read.ordinal_end + 1);
+        ck_assert_uint_eq(read.arrival.ordinal, read.arrival.ordinal_end + 1);
         read_deinit(&read);
         fixture_close(&fixture);
         fixture_deinit(&fixture);
@@ -241,8 +241,8 @@ static void check_neighbor(struct log_fixture *fixture, const char *pattern, siz
     struct single single = {0};
     read_init(&read, READ_NEIGHBOR);
     read.filter = fixture_filter_with(fixture, pattern);
-    read.direction = direction;
-    read.position = fixture->events[at].id;
+    read.neighbor.direction = direction;
+    read.neighbor.position = fixture->events[at].id;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
     struct filter *filter = filter_ref(read.filter);
     fixture_search(fixture, &read);
@@ -269,7 +269,7 @@ static void check_last(struct log_fixture *fixture, const char *pattern, uint64_
     struct read read;
     read_init(&read, READ_LAST);
     read.filter = fixture_filter_with(fixture, pattern);
-    read.events_max = count;
+    read.last.count = count;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
     fixture_search(fixture, &read);
     ck_assert_int_eq(read.result, 0);
@@ -283,7 +283,8 @@ static void check_last(struct log_fixture *fixture, const char *pattern, uint64_
             count--;
         }
     }
-    ck_assert_int_eq(event_id_compare(read.found, count == 0 ? expected : (struct event_id){0}), 0);
+    ck_assert_int_eq(
+        event_id_compare(read.last.first, count == 0 ? expected : (struct event_id){0}), 0);
     read_deinit(&read);
 }
 
@@ -312,7 +313,7 @@ START_TEST(events_neighbors_and_the_last_are_found)
             struct read read;
             struct single single = {0};
             read_init(&read, READ_EVENT);
-            read.position = fixture.events[at].id;
+            read.event.id = fixture.events[at].id;
             ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
             fixture_read(&fixture, &read);
             ck_assert_int_eq(read.result, 0);
@@ -331,8 +332,8 @@ static void show_in_index(struct log_fixture *fixture)
 {
     struct read read;
     read_init(&read, READ_NAMESPACES);
-    read.page_max = 1;
-    read.ordinal_end = store_port_ordinal(fixture->port);
+    read.namespaces.page_max = 1;
+    read.namespaces.ordinal_min = store_port_ordinal(fixture->port);
     fixture_read(fixture, &read);
     for (unsigned i = 0; i < 10 && read.result == ERR_IO; i++) { // the index rested
         while (!store_has_index(fixture->store)) {
@@ -504,9 +505,12 @@ static unsigned search_far(struct log_fixture *fixture, enum read_kind kind, int
     struct read read;
     read_init(&read, kind);
     read.filter = fixture_filter_with(fixture, pattern);
-    read.direction = direction;
-    read.events_max = kind == READ_LAST;
-    read.position = fixture->events[direction > 0 ? 0 : fixture->events_count - 1].id;
+    if (kind == READ_LAST) {
+        read.last.count = 1;
+    } else {
+        read.neighbor.direction = direction;
+        read.neighbor.position = fixture->events[direction > 0 ? 0 : fixture->events_count - 1].id;
+    }
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
     unsigned steps = fixture_search(fixture, &read);
     ck_assert_int_eq(read.result, expected);
@@ -568,15 +572,15 @@ static uint64_t model_entry(const struct log_fixture *fixture, uint16_t actor, s
     return entry;
 }
 
-static void check_start(struct log_fixture *fixture, enum read_start start)
+static void check_start(struct log_fixture *fixture, enum read_start_kind start)
 {
     struct read read;
     const struct model_event *event =
         &fixture->events[random_below(&fixture->random, fixture->events_count)];
     read_init(&read, READ_START);
-    read.start = start;
-    read.position = event->id;
-    read.time_ms = event->timestamp_ms;
+    read.start.kind = start;
+    read.start.id = event->id;
+    read.start.time_ms = event->timestamp_ms;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture->port)), 0);
     fixture_read(fixture, &read);
     ck_assert_int_eq(read.result, 0);
@@ -619,12 +623,12 @@ START_TEST(namespaces_are_exact_for_all_that_is_visible)
     fixture_produce(&fixture, 7);
     read_init(&read, READ_NAMESPACES);
     read.filter = fixture_filter("/**");
-    read.page_max = 7;
+    read.namespaces.page_max = 7;
     uint64_t events = 0;
     do {
         fixture_read(&fixture, &read);
         ck_assert_msg(read.result == 0, "%s", read.reason.text);
-        struct bytes rest = buffer_bytes(&read.names);
+        struct bytes rest = buffer_bytes(&read.namespaces.rows);
         while (rest.length > 0) {
             struct namespace_row row;
             uint64_t expected = 0;
@@ -669,10 +673,10 @@ START_TEST(an_index_that_cannot_be_written_is_built_again)
     fixture_produce(&fixture, 10);
     disk_medium_fail(fixture.index_medium, DISK_FAULT_WRITE, 1, false);
     read_init(&read, READ_NAMESPACES);
-    read.page_max = 100;
+    read.namespaces.page_max = 100;
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, 0);
-    ck_assert_uint_gt(read.names.length, 0);
+    ck_assert_uint_gt(read.namespaces.rows.length, 0);
     ck_assert_uint_eq(warnings, 1);
     read_deinit(&read);
     fixture_close(&fixture);
@@ -690,7 +694,7 @@ START_TEST(without_an_index_nothing_is_held_up_and_nothing_spins)
     disk_medium_fail(fixture.index_medium, DISK_FAULT_WRITE, 1, false);
     disk_medium_fail(fixture.index_medium, DISK_FAULT_EMPTY, 1, false);
     read_init(&read, READ_NAMESPACES);
-    read.page_max = 100;
+    read.namespaces.page_max = 100;
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, ERR_IO);
     fixture_produce(&fixture, 10);
@@ -724,7 +728,7 @@ START_TEST(while_the_index_rests_long_nobody_waits_for_it)
     ck_assert(store_step_index(fixture.store));
     store_lose_index(fixture.store, ERR_IO);
     read_init(&read, READ_NAMESPACES);
-    read.page_max = 100;
+    read.namespaces.page_max = 100;
     store_read(fixture.port, &read);
     while (store_step_read(fixture.store)) {
     }

@@ -136,7 +136,9 @@ static struct delivered finish_read(struct read *read)
             read->block = NULL;
         }
     }
-    latest_free(read->latest);
+    if (read->kind == READ_LATEST) {
+        latest_free(read->latest.table);
+    }
     read_deinit(read);
     return delivered;
 }
@@ -153,10 +155,10 @@ static uint64_t find_last(const char *pattern, uint64_t count)
 {
     struct read read;
     begin_read(&read, READ_LAST, pattern);
-    read.events_max = count;
+    read.last.count = count;
     (void)fixture_search(&fixture, &read);
     ck_assert_int_eq(read.result, 0);
-    uint64_t found = read.found.counter;
+    uint64_t found = read.last.first.counter;
     read_deinit(&read);
     return found;
 }
@@ -386,7 +388,7 @@ START_TEST(events_beyond_the_bound_do_not_make_a_read_of_the_latest_scan_the_log
     }
     show_in_index();
     begin_read(&read, READ_LATEST, "/keys/*");
-    read.latest = latest_new(fixture.store);
+    read.latest.table = latest_new(fixture.store);
     (void)produce_to_keys(_i ? KEYS + 1 : 1);
     show_in_index();
     reads_count = 0;
@@ -410,7 +412,7 @@ START_TEST(a_removed_last_event_does_not_make_a_read_of_the_latest_scan_the_log)
     show_in_index();
     remove_and_sweep(removal_of(_i == 2 ? "/keys/*" : "/keys/9"), _i == 0 ? last : 1, last);
     begin_read(&read, READ_LATEST, "/keys/*");
-    read.latest = latest_new(fixture.store);
+    read.latest.table = latest_new(fixture.store);
     struct delivered delivered = finish_read(&read);
     const uint64_t sums[] = {sum - KEYS, sum - last, 0};
     ck_assert_uint_eq(delivered.sum, sums[_i]);
@@ -467,7 +469,7 @@ START_TEST(scattered_chunks_are_loaded_in_batches_up_to_the_limit)
     counting_ops.get_many = count_get_many;
     struct read read;
     begin_read(&read, READ_CANONICAL, "/hot");
-    read.events_max = LIMIT;
+    read.canonical.events_max = LIMIT;
     ck_assert_uint_eq(finish_read(&read).count, LIMIT);
     ck_assert_uint_le(batches_count + reads_count, LIMIT / 5);
     ck_assert_uint_le(batched_count, LIMIT);

@@ -109,7 +109,7 @@ static void check_latest(struct log_fixture *fixture, const char *pattern,
     struct read read;
     read_init(&read, READ_LATEST);
     read.filter = fixture_filter(pattern);
-    read.latest = latest_new(fixture->store);
+    read.latest.table = latest_new(fixture->store);
     read.bytes_max = 100 + pick_below(fixture, 3000);
     ck_assert_int_eq(version_vector_copy(&read.lower, lower), 0);
     ck_assert_int_eq(version_vector_copy(&read.upper, upper), 0);
@@ -135,7 +135,7 @@ static void check_latest(struct log_fixture *fixture, const char *pattern,
     ck_assert_uint_eq(expected.count, 0);
     ck_assert(version_vector_includes(&read.vector, &read.upper));
     free(expected.events);
-    latest_free(read.latest);
+    latest_free(read.latest.table);
     ck_assert_uint_eq(fixture->store->readers->latest_bytes, 0);
     read_deinit(&read);
 }
@@ -212,7 +212,7 @@ static void crowd_begin(struct log_fixture *fixture, struct read reads[CROWD])
     for (unsigned i = 0; i < CROWD; i++) {
         read_init(&reads[i], READ_LATEST);
         reads[i].filter = fixture_filter("/kind*/*");
-        reads[i].latest = latest_new(fixture->store);
+        reads[i].latest.table = latest_new(fixture->store);
         reads[i].bytes_max = 4000;
         ck_assert_int_eq(version_vector_copy(&reads[i].upper, store_port_vector(fixture->port)), 0);
     }
@@ -221,7 +221,7 @@ static void crowd_begin(struct log_fixture *fixture, struct read reads[CROWD])
 static void crowd_end(struct log_fixture *fixture, struct read reads[CROWD])
 {
     for (unsigned i = 0; i < CROWD; i++) {
-        latest_free(reads[i].latest);
+        latest_free(reads[i].latest.table);
         read_deinit(&reads[i]);
     }
     ck_assert_uint_eq(fixture->store->readers->latest_bytes, 0);
@@ -258,7 +258,7 @@ START_TEST(reads_that_do_not_fit_together_wait_for_each_other)
         waits += reads[i].result == STORE_LATEST_WAITS;
         if (reads[i].done) {
             ck_assert_uint_eq(events[i], CROWD_NAMES);
-            latest_reset(reads[i].latest);
+            latest_reset(reads[i].latest.table);
             finished++;
         }
     }
@@ -282,7 +282,7 @@ START_TEST(a_read_fails_if_its_memory_does_not_become_free)
         ck_assert_int_eq(reads[0].result, 0);
     }
     if (_i == TAIL) {
-        latest_end_reading(reads[0].latest);
+        latest_end_reading(reads[0].latest.table);
     }
     unsigned waits = 0;
     while (reads[1].result >= 0) {

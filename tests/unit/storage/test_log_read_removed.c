@@ -252,9 +252,12 @@ static void check_between(struct log_fixture *fixture, enum read_kind kind,
     read.bytes_max =
         100 + pick_below(fixture, 2 + 40000 * (size_t)filter_is_everything(read.filter));
     read.bytes_max += kind == READ_ARRIVAL ? 1000 : 0;
-    read.slices_only = pick_below(fixture, 4) == 0;
-    read.ordinal = from->ordinal + 1;
-    read.ordinal_end = to->ordinal;
+    bool slices_only = pick_below(fixture, 4) == 0;
+    if (kind == READ_ARRIVAL) {
+        read.arrival = (struct read_arrival){from->ordinal + 1, to->ordinal, slices_only};
+    } else {
+        read.canonical.slices_only = slices_only;
+    }
     ck_assert_int_eq(version_vector_copy(&read.lower, &from->vector), 0);
     ck_assert_int_eq(version_vector_copy(&read.upper, &to->vector), 0);
     check_stream(fixture, &read, disturb_read);
@@ -265,8 +268,9 @@ static void check_everything(struct log_fixture *fixture)
     for (unsigned i = 0; i < 2 * PATTERNS_COUNT; i++) {
         struct read read;
         read_begin(fixture, &read, i % 2 ? READ_ARRIVAL : READ_CANONICAL, PATTERNS[i / 2]);
-        read.ordinal = 1;
-        read.ordinal_end = store_port_ordinal(fixture->port);
+        if (read.kind == READ_ARRIVAL) {
+            read.arrival = (struct read_arrival){1, store_port_ordinal(fixture->port)};
+        }
         check_stream(fixture, &read, NULL);
     }
 }
@@ -275,13 +279,13 @@ static void check_last(struct log_fixture *fixture, const char *pattern, size_t 
 {
     struct read read;
     read_begin(fixture, &read, READ_LAST, pattern);
-    read.events_max = count;
+    read.last.count = count;
     struct expected expected = expected_of(fixture, &read);
     fixture_search(fixture, &read);
     ck_assert_msg(read.result == 0, "%s", read.reason.text);
     struct event_id id =
         count <= expected.count ? expected.events[expected.count - count].id : (struct event_id){0};
-    ck_assert_int_eq(event_id_compare(read.found, id), 0);
+    ck_assert_int_eq(event_id_compare(read.last.first, id), 0);
     free(expected.events);
     read_deinit(&read);
 }
@@ -292,8 +296,6 @@ static void check_single(struct log_fixture *fixture, const char *pattern, struc
 {
     struct read read;
     read_begin(fixture, &read, direction ? READ_NEIGHBOR : READ_EVENT, pattern);
-    read.position = id;
-    read.direction = direction;
     struct expected expected = expected_of(fixture, &read);
     while (expected.at < expected.count &&
            event_id_compare(expected.events[expected.at].id, id) < 0) {
@@ -303,9 +305,11 @@ static void check_single(struct log_fixture *fixture, const char *pattern, struc
         expected.at < expected.count && event_id_compare(expected.events[expected.at].id, id) == 0;
     if (direction == 0) {
         expected.at = is_there ? expected.at : expected.count;
+        read.event.id = id;
         fixture_read(fixture, &read);
     } else {
         expected.at = direction < 0 ? expected.at - 1 : expected.at + is_there;
+        read.neighbor = (struct read_neighbor){.position = id, .direction = direction};
         fixture_search(fixture, &read);
     }
     if (expected.at >= expected.count) {
@@ -397,7 +401,7 @@ static void check_long_reads(struct log_fixture *fixture)
     enum { WANTED = 5000 };
     struct read read;
     read_begin(fixture, &read, READ_LAST, "/kind0/name0");
-    read.events_max = WANTED;
+    read.last.count = WANTED;
     struct expected expected = expected_of(fixture, &read);
     for (unsigned steps = 0; !read.done; steps++) {
         ck_assert_uint_lt(steps, 30);
@@ -405,7 +409,8 @@ static void check_long_reads(struct log_fixture *fixture)
         fixture_read(fixture, &read);
         ck_assert_msg(read.result == 0, "%s", read.reason.text);
     }
-    ck_assert_int_eq(event_id_compare(read.found, expected.events[expected.count - WANTED].id), 0);
+    ck_assert_int_eq(event_id_compare(read.last.first, expected.events[expected.count - WANTED].id),
+                     0);
     free(expected.events);
     read_deinit(&read);
     read_begin(fixture, &read, READ_CANONICAL, "/kind0/name0");
@@ -466,8 +471,8 @@ START_TEST(a_neighbor_that_is_removed_during_the_search_gives_way_to_the_next)
         fixture_produce(&fixture, 1);
     }
     read_begin(&fixture, &read, READ_NEIGHBOR, RARE);
-    read.position = (struct event_id){.counter = COUNTER_MAX, .actor = 1};
-    read.direction = -1;
+    read.neighbor.position = (struct event_id){.counter = COUNTER_MAX, .actor = 1};
+    read.neighbor.direction = -1;
     fixture_read(&fixture, &read);
     ck_assert(!read.done);
     remove_range(&fixture, "**",
@@ -496,8 +501,7 @@ static uint64_t stable_start(struct log_fixture *fixture, uint64_t counter)
 {
     struct read read;
     read_begin(fixture, &read, READ_START, NULL);
-    read.start = START_STABLE;
-    read.position = (struct event_id){.counter = counter, .actor = 1};
+    read.start = (struct read_start){.kind = START_STABLE, .id = {.counter = counter, .actor = 1}};
     fixture_read(fixture, &read);
     ck_assert_int_eq(read.result, 0);
     counter = version_vector_get(&read.vector, 1);
@@ -629,8 +633,8 @@ START_TEST(a_stub_gives_a_version_and_no_namespace)
     struct read read;
     struct row_lookup lookup = {.kind = ROW_VERSION, .name = event.name};
     read_init(&read, READ_ROWS);
-    read.lookups = &lookup;
-    read.lookups_count = 1;
+    read.rows.lookups = &lookup;
+    read.rows.lookups_count = 1;
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, 0);
     ck_assert_uint_eq(lookup.row.number, 2);

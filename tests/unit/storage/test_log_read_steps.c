@@ -220,9 +220,14 @@ START_TEST(a_step_scans_few_chunks)
     fixture.store->index_behind = UINT32_MAX; // READ_LAST would try the index
     struct read read;
     begin_read(&read, kinds[_i], "/**/none");
-    read.events_max = 1;
-    read.ordinal = 1;
-    read.ordinal_end = store_port_ordinal(fixture.port);
+    if (read.kind == READ_LAST) {
+        read.last.count = 1;
+    } else if (read.kind == READ_ARRIVAL) {
+        read.arrival.ordinal = 1;
+        read.arrival.ordinal_end = store_port_ordinal(fixture.port);
+    } else if (read.kind == READ_CANONICAL) {
+        read.canonical.events_max = 1;
+    }
     fixture_read(&fixture, &read);
     ck_assert(read.result == 0 && !read.done);
     unsigned moves_per_chunk = kinds[_i] == READ_ARRIVAL ? 2 : 1; // in the arrivals and the chunks
@@ -298,9 +303,9 @@ START_TEST(the_last_events_of_many_names_need_only_the_newest_window)
     produce_windows(GROUPS, WINDOWS);
     struct read read;
     begin_read(&read, READ_LAST, "/shop/7/**");
-    read.events_max = 10;
+    read.last.count = 10;
     (void)fixture_search(&fixture, &read);
-    ck_assert_uint_eq(read.found.counter / WINDOW, WINDOWS - 1);
+    ck_assert_uint_eq(read.last.first.counter / WINDOW, WINDOWS - 1);
     ck_assert_uint_eq(counts.log_moves, 0);
     ck_assert_uint_lt(counts.postings, GROUPS * WINDOWS / 2);
     read_deinit(&read);

@@ -197,7 +197,7 @@ START_TEST(after_an_accepted_loss_of_the_newest_the_index_goes_on)
     ck_assert_uint_eq(store_port_ordinal(fixture.port), 7);
     fixture_index(&fixture);
     read_init(&read, READ_NAMESPACES);
-    read.page_max = 1000;
+    read.namespaces.page_max = 1000;
     fixture_read(&fixture, &read);
     ck_assert_msg(read.result == 0, "%s", read.reason.text);
     ck_assert(read.done);
@@ -609,23 +609,23 @@ START_TEST(a_strand_ends_before_a_produce_whose_rest_was_given_up)
     struct append lost = {.kind = APPEND_HOLLOW, .actor = 2, .first = place.first, .last = last};
     ck_assert_int_eq(fixture_submit(&fixture, &lost), 0);
     read_init(&read, READ_STRAND);
-    read.position.actor = 2;
+    read.strand.position.actor = 2;
     read.bytes_max = 1;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, 0);
     ck_assert(read.done && read.block == NULL);
-    ck_assert_uint_eq(read.position.counter, 0);
-    read.takes_halves = true; // a backup needs it, and what follows
+    ck_assert_uint_eq(read.strand.position.counter, 0);
+    read.strand.takes_halves = true; // a backup needs it, and what follows
     fixture_read(&fixture, &read);
     ck_assert_int_eq(read.result, 0);
     ck_assert_uint_gt(read.block->chunks, 0);
-    ck_assert_uint_lt(read.position.counter, place.first);
+    ck_assert_uint_lt(read.strand.position.counter, place.first);
     block_unref(read.block);
     read.block = NULL;
     fixture_read(&fixture, &read);
     ck_assert(read.done && read.block == NULL);
-    ck_assert_uint_eq(read.position.counter, last);
+    ck_assert_uint_eq(read.strand.position.counter, last);
     read_deinit(&read);
     fixture_close(&fixture);
     fixture_deinit(&fixture);

@@ -116,7 +116,7 @@ static struct delivered read_one_strand(uint16_t writers, uint16_t events_per_ch
 {
     struct read read;
     begin_read(&read, READ_STRAND, writers, events_per_chunk);
-    read.position.actor = FIRST_WRITER;
+    read.strand.position.actor = FIRST_WRITER;
     return finish_read(&read);
 }
 
@@ -146,8 +146,8 @@ START_TEST(a_read_by_arrival_needs_no_lookup_for_each_chunk)
 {
     struct read read;
     begin_read(&read, READ_ARRIVAL, 3, 1);
-    read.ordinal = 1;
-    read.ordinal_end = store_port_ordinal(fixture.port);
+    read.arrival.ordinal = 1;
+    read.arrival.ordinal_end = store_port_ordinal(fixture.port);
     ck_assert_uint_eq(finish_read(&read).events, 3 * CHUNKS);
     ck_assert_uint_le(lookups_count, 3 * LOOKUPS_PER_READ_MAX);
 }

@@ -409,10 +409,10 @@ START_TEST(a_page_does_not_read_the_removed_names_after_its_last_name)
     (void)append_event("/zone", bytes_of_text("x"));
     fixture_index(&fixture);
     read_init(&read, READ_NAMESPACES);
-    read.page_max = 1;
-    ck_assert_int_eq(buffer_append(&read.last_name, bytes_of_text("/kept")), 0);
+    read.namespaces.page_max = 1;
+    ck_assert_int_eq(buffer_append(&read.namespaces.last_name, bytes_of_text("/kept")), 0);
     fixture_read(&fixture, &read);
-    ck_assert(read.result == 0 && read.names.length > 0);
+    ck_assert(read.result == 0 && read.namespaces.rows.length > 0);
     ck_assert(read.done);
     read_deinit(&read);
     test_end();
@@ -622,11 +622,11 @@ static uint64_t list_beside_folders(unsigned first, unsigned end)
     struct namespace_row row;
     read_init(&read, READ_NAMESPACES);
     read.filter = fixture_filter("/t55/*");
-    read.page_max = 10;
+    read.namespaces.page_max = 10;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
     uint64_t before = reads_count;
     fixture_read(&fixture, &read);
-    struct bytes rows = buffer_bytes(&read.names);
+    struct bytes rows = buffer_bytes(&read.namespaces.rows);
     ck_assert_int_eq(namespace_row_next(&rows, &row), 0);
     ck_assert(bytes_equal(row.name, bytes_of_text("/t55/b")) && rows.length == 0);
     read_deinit(&read);

@@ -36,10 +36,10 @@ static void send_with_other_removal(struct pair *pair)
     struct read read;
     strand_init(&read, head_of(&pair->copy), head_of(&pair->copy) + 10);
     fixture_read(&pair->origin, &read);
-    version_vector_clear(&read.removals);
-    ck_assert_int_eq(version_vector_set(&read.removals, 2, 15), 0);
+    version_vector_clear(&read.strand.removals);
+    ck_assert_int_eq(version_vector_set(&read.strand.removals, 2, 15), 0);
     struct append append = {
-        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.removals};
+        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.strand.removals};
     ck_assert_int_eq(fixture_submit(&pair->copy, &append), 0);
     read_deinit(&read);
 }
@@ -65,7 +65,8 @@ START_TEST(holes_whose_removal_is_lost_are_told_once_also_after_a_restart)
     expect_one_notice(&pair.copy, 10);
     strand_init(&read, 0, 20);
     fixture_read(&pair.copy, &read);
-    ck_assert_uint_eq(version_vector_get(&read.removals, 2), 15); // the next node must doubt too
+    ck_assert_uint_eq(version_vector_get(&read.strand.removals, 2),
+                      15); // the next node must doubt too
     read_deinit(&read);
     teardown(&pair);
 }
@@ -121,9 +122,9 @@ static void send_with_sealed_removal(struct pair *pair)
     struct read read;
     strand_init(&read, head_of(&pair->copy), head_of(&pair->copy) + 10);
     fixture_read(&pair->origin, &read);
-    ck_assert_int_eq(version_vector_set(&read.removals, 2, 5), 0);
+    ck_assert_int_eq(version_vector_set(&read.strand.removals, 2, 5), 0);
     struct append append = {
-        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.removals};
+        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.strand.removals};
     ck_assert_int_eq(fixture_submit(&pair->copy, &append), 0);
     read_deinit(&read);
 }
@@ -292,7 +293,7 @@ START_TEST(holes_that_are_sent_during_the_commit_of_a_repair_name_their_removals
     race_begin(&pair.copy, &read);
     ck_assert_int_eq(repair(&pair.copy, 11, &copy), 0);
     race_end();
-    ck_assert_uint_eq(version_vector_get(&read.removals, ORIGIN), 21);
+    ck_assert_uint_eq(version_vector_get(&read.strand.removals, ORIGIN), 21);
     read_deinit(&read);
     teardown(&pair);
 }

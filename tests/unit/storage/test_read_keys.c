@@ -35,8 +35,8 @@ static void begin_count(struct read *read, const char *pattern)
 {
     read_init(read, READ_NAMESPACES);
     read->filter = fixture_filter(pattern);
-    read->counts_keys = read->tells_versions = true;
-    read->ordinal_end = store_port_ordinal(world.log.port);
+    read->namespaces.counts_keys = read->namespaces.tells_versions = true;
+    read->namespaces.ordinal_min = store_port_ordinal(world.log.port);
 }
 
 // Returns the number of keys, or the read's error.
@@ -45,7 +45,7 @@ static int64_t end_count(struct read *read)
     steps = fixture_search(&world.log, read);
     int64_t result = read->result;
     if (result == 0) {
-        struct bytes rows = buffer_bytes(&read->names);
+        struct bytes rows = buffer_bytes(&read->namespaces.rows);
         struct namespace_row row;
         ck_assert_int_eq(namespace_row_next(&rows, &row), 0);
         result = (int64_t)row.events;

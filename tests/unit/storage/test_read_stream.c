@@ -89,7 +89,7 @@ static void prepare_read(struct world *world, const struct load *load, bool uses
     const struct filter_conditions numbers = {
         .number_min = load->number_min > 0 ? load->number_min : 1, .number_max = load->number_max};
     read_init(read, READ_CANONICAL);
-    read->events_max = load->events_max;
+    read->canonical.events_max = load->events_max;
     read->bytes_max = load->bytes_max > 0 ? load->bytes_max : read->bytes_max;
     gone_view_pin(&read->view, load->as_of_serial);
     ck_assert_int_eq(filter_new_with(names, 2 - uses_cache, &numbers, &read->filter, NULL), 0);

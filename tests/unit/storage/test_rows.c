@@ -344,14 +344,14 @@ START_TEST(a_page_of_namespaces_tells_their_versions)
     fixture_produce(&world.log, 1);
     commit_keyed(&world, 7);
     read_init(&read, READ_NAMESPACES);
-    read.page_max = 10;
-    read.ordinal_end = store_port_ordinal(world.log.port);
-    read.tells_versions = true;
+    read.namespaces.page_max = 10;
+    read.namespaces.ordinal_min = store_port_ordinal(world.log.port);
+    read.namespaces.tells_versions = true;
     fixture_read(&world.log, &read);
     ck_assert_int_eq(read.result, 0);
-    ck_assert_uint_eq(read.versions.length, 16);
-    ck_assert_uint_eq(load_be64(read.versions.data), 7);
-    ck_assert_uint_eq(load_be64(read.versions.data + 8), 0);
+    ck_assert_uint_eq(read.namespaces.versions.length, 16);
+    ck_assert_uint_eq(load_be64(read.namespaces.versions.data), 7);
+    ck_assert_uint_eq(load_be64(read.namespaces.versions.data + 8), 0);
     read_deinit(&read);
     world_deinit(&world);
 }
@@ -658,7 +658,7 @@ START_TEST(a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits)
     struct event_id old = commit_keyed(&world, 1)->row.id;
     struct read read;
     read_init(&read, READ_NAMESPACES);
-    read.counts_keys = read.tells_versions = true;
+    read.namespaces.counts_keys = read.namespaces.tells_versions = true;
     ck_assert_int_eq(filter_new(NULL, 0, &read.filter, &read.reason), 0);
     fixture_read(&world.log, &read);
     ck_assert(read.result == 0 && !read.done);
@@ -674,7 +674,7 @@ START_TEST(a_count_keeps_a_key_whose_entry_is_replaced_while_a_step_waits)
     store_port_refresh(world.log.port);
     ck_assert_ptr_eq(store_port_take_read(world.log.port), &read);
     ck_assert(read.result == 0 && read.done);
-    struct bytes answer = buffer_bytes(&read.names);
+    struct bytes answer = buffer_bytes(&read.namespaces.rows);
     struct namespace_row count;
     ck_assert(namespace_row_next(&answer, &count) == 0 && count.events == 1);
     read_deinit(&read);
@@ -689,8 +689,8 @@ START_TEST(a_page_keeps_a_key_whose_entry_is_replaced_and_swept_while_it_waits)
     world_init(&world, 1, DISK_KIND_MEMORY);
     struct event_id old = commit_keyed(&world, 1)->row.id;
     read_init(&read, READ_NAMESPACES);
-    read.page_max = 10;
-    read.lists_keys = true;
+    read.namespaces.page_max = 10;
+    read.namespaces.lists_keys = true;
     ck_assert_int_eq(version_vector_set(&read.upper, old.actor, old.counter), 0);
     fixture_read(&world.log, &read); // flushes the index
     store_read(world.log.port, &read);
@@ -701,7 +701,7 @@ START_TEST(a_page_keeps_a_key_whose_entry_is_replaced_and_swept_while_it_waits)
     ck_assert(store_step_read(world.log.store));
     store_port_refresh(world.log.port);
     ck_assert_ptr_eq(store_port_take_read(world.log.port), &read);
-    ck_assert(read.result == 0 && read.names.length > 0);
+    ck_assert(read.result == 0 && read.namespaces.rows.length > 0);
     read_deinit(&read);
     world_deinit(&world);
 }

@@ -418,9 +418,9 @@ static uint64_t stubs_after(uint64_t passed_ms)
     struct row_lookup lookup = {.kind = ROW_VERSION, .name = bytes_of_text("/n")};
     struct read read;
     read_init(&read, READ_ROWS);
-    read.lookups = &lookup;
-    read.lookups_count = 1;
-    read.ordinal_end = store_port_ordinal(fixture.port);
+    read.rows.lookups = &lookup;
+    read.rows.lookups_count = 1;
+    read.rows.ordinal_min = store_port_ordinal(fixture.port);
     fixture_read(&fixture, &read);
     read_deinit(&read);
     ck_assert_uint_eq(lookup.row.number, series.prev);
@@ -436,8 +436,8 @@ static bool is_remembered(enum producer_kind kind)
                                 .producer = bytes_of_text("sixteen bytes ok")};
     struct read read;
     read_init(&read, READ_ROWS);
-    read.lookups = &lookup;
-    read.lookups_count = 1;
+    read.rows.lookups = &lookup;
+    read.rows.lookups_count = 1;
     fixture_read(&fixture, &read);
     read_deinit(&read);
     return lookup.is_found;

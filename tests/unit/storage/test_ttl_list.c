@@ -80,8 +80,8 @@ static void find_expired(uint64_t after_ms)
     expired_clear(&expired);
     expired.last = (struct due_entry){0};
     read_init(&read, READ_EXPIRED);
-    read.expired = &expired;
-    read.time_ms = start_ms + after_ms;
+    read.expired.results = &expired;
+    read.expired.time_ms = start_ms + after_ms;
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(fixture.port)), 0);
     while (!read.done) {
         fixture_read(&fixture, &read);

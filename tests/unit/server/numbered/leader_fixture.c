@@ -217,19 +217,19 @@ static void env_probe_keys(void *context, uint64_t ordinal, struct key_probe *pr
 void fixture_answer_read(struct leader_fixture *fixture, unsigned which, int err)
 {
     struct read *read = fixture->reads[which];
-    if (read && fixture->is_index_lazy && read->ordinal_end > fixture->index_ordinal) {
+    if (read && fixture->is_index_lazy && read->rows.ordinal_min > fixture->index_ordinal) {
         fixture->index_ordinal = fixture->ordinal;
     }
     if (!read || fixture->is_answered[which] ||
-        (err == 0 && read->ordinal_end > fixture->index_ordinal)) {
+        (err == 0 && read->rows.ordinal_min > fixture->index_ordinal)) {
         return;
     }
     fixture->is_answered[which] = true;
     read->result = err;
-    read->ordinal = fixture->index_ordinal;
+    read->rows.ordinal = fixture->index_ordinal;
     uint32_t count = indexed_count(fixture);
-    for (uint32_t i = 0; err == 0 && i < read->lookups_count; i++) {
-        look_up(fixture, count, &read->lookups[i]);
+    for (uint32_t i = 0; err == 0 && i < read->rows.lookups_count; i++) {
+        look_up(fixture, count, &read->rows.lookups[i]);
     }
 }
 
@@ -267,11 +267,11 @@ static void env_propose(void *context, struct block *slot)
 static void env_read(void *context, struct read *read)
 {
     struct leader_fixture *fixture = context;
-    unsigned which = read->lookups_count > 0 ? 0 : 1;
+    unsigned which = read->rows.lookups_count > 0 ? 0 : 1;
     ck_assert(read->kind == READ_ROWS && !fixture->reads[which]);
     fixture->reads[which] = read;
     fixture->reads_count++;
-    fixture->lookups_count += read->lookups_count;
+    fixture->lookups_count += read->rows.lookups_count;
 }
 
 static uint64_t env_ordinal(void *context)

@@ -157,7 +157,7 @@ struct remains remains_of(unsigned index, const char *pattern)
     ck_assert_int_eq(store_port_open(cluster.nodes[index].store, ignore_wake, NULL, &port), 0);
     store_port_refresh(port);
     read_init(&read, READ_CANONICAL);
-    read.slices_only = true;
+    read.canonical.slices_only = true;
     ck_assert_int_eq(filter_new(&entry, 1, &read.filter, &read.reason), 0);
     ck_assert_int_eq(version_vector_copy(&read.upper, store_port_vector(port)), 0);
     while (!read.done) {

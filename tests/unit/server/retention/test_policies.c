@@ -315,15 +315,15 @@ static void copy_up_to(struct event_id last)
         ck_assert_int_eq(store_port_open(cluster.nodes[i].store, wake_nobody, NULL, &ports[i]), 0);
     }
     read_init(&read, READ_STRAND);
-    read.position.actor = last.actor;
-    read.position.counter = cluster_held(&cluster, 1, last.actor);
+    read.strand.position.actor = last.actor;
+    read.strand.position.counter = cluster_held(&cluster, 1, last.actor);
     ck_assert_int_eq(version_vector_set(&read.upper, last.actor, last.counter), 0);
     store_read(ports[0], &read);
     cluster_pass_ms(&cluster, 10);
     store_port_refresh(ports[0]);
     ck_assert(store_port_take_read(ports[0]) == &read && read.block);
     struct append append = {
-        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.removals};
+        .kind = APPEND_CHUNKS, .bytes = block_bytes(read.block), .removals = &read.strand.removals};
     store_append(ports[1], &append);
     store_port_flush(ports[1]);
     disk_medium_set_free(to->log_medium, 1 << 30);
