@@ -1,4 +1,4 @@
-// A connection to SQLite or PostgreSQL. It knows no table: callers bring all SQL, also BEGIN and
+// A connection to SQLite or PostgreSQL. It knows no table: callers bring all SQL but BEGIN and
 // COMMIT. Parameters are $1, $2 and so on in both dialects. Arguments need only last for the call.
 //
 // RUN_MISFIT: bad data, a violated constraint, or an error raised by a trigger; also from COMMIT.
@@ -28,15 +28,19 @@ struct database {
     enum { DATABASE_SQLITE, DATABASE_POSTGRES } dialect;
     uint32_t identity; // hash of the real path, or of the host, port, database and schema
 
-    // Runs any number of statements without parameters.
+    // Begins a transaction. In SQLite, it takes the write lock.
+    enum run_outcome (*begin)(struct database *database);
+
+    // Runs any number of statements without parameters, inside a transaction.
     enum run_outcome (*script)(struct database *database, const char *sql);
 
-    // Runs one statement, and waits for its rows. `found` may be NULL.
+    // Runs one statement, and waits for its rows. `found` may be NULL. Outside a transaction, the
+    // statement is a transaction of its own.
     enum run_outcome (*query)(struct database *database, const char *sql,
                               struct database_row parameters, database_row_found *found,
                               void *context);
 
-    // Prepares exactly one statement, which lasts until `disconnect`.
+    // Prepares exactly one statement, inside a transaction. It lasts until `disconnect`.
     enum run_outcome (*prepare)(struct database *database, const char *sql, size_t *statement_out);
 
     // Prepares the fastest way to insert rows with all columns: COPY in PostgreSQL. `table` is a
@@ -50,6 +54,8 @@ struct database {
                               struct database_row parameters, size_t tag);
     enum run_outcome (*flush)(struct database *database);
     size_t refused_tag; // after RUN_MISFIT; SIZE_MAX: unknown
+
+    enum run_outcome (*commit)(struct database *database);
 
     // Abandons the queue and the transaction, if any. On success run->failure is unchanged.
     enum run_outcome (*rollback)(struct database *database);

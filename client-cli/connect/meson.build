@@ -8,6 +8,7 @@ connect_sources = files(
   'outbound.c',
   'outbound_batch.c',
   'outbox.c',
+  'outbox_table.c',
   'parameters.c',
   'position.c',
   'projection.c',
@@ -29,7 +30,7 @@ adapters = {
   'POSTGRES': {
     'library': ['libpq', '>=14'],
     'license': 'PostgreSQL',
-    'sources': files('postgres.c', 'postgres_error.c'),
+    'sources': files('postgres.c', 'postgres_connection.c', 'postgres_copy.c', 'postgres_error.c'),
   },
   'KAFKA': {
     'library': ['rdkafka', '>=1.6'],

@@ -1,7 +1,5 @@
 // Takes the place of each adapter whose library's headers the build did not find.
 
-#include <stdlib.h>
-
 #include "client-cli/connect/postgres.h"
 #include "client-cli/connect/sink.h"
 #include "client-cli/connect/source.h"
@@ -18,14 +16,10 @@ enum run_outcome sqlite_open(struct connect_run *run, struct database **database
 #endif
 
 #ifndef HAVE_POSTGRES
-enum run_outcome postgres_open(struct connect_run *run, struct database **database_out)
+enum run_outcome postgres_open(struct connect_run *run, const char *settings,
+                               struct database **database_out)
 {
     return run_fail(run, RUN_STOP, MISSING_TEXT, "PostgreSQL");
-}
-
-enum run_outcome postgres_await_notification(struct database *database, uint32_t wait_ms)
-{
-    abort(); // postgres_open has not returned a database
 }
 #endif
 

@@ -8,6 +8,8 @@
 // weir_outboxes, so the record names weir's last batch or the one before, unless a side was
 // restored. Batch numbers keep rising after weir is restored. So whichever backup is restored next,
 // it has all the rows that are marked with at most its own number.
+//
+// The table is polled, because transactions that use NOTIFY commit one at a time.
 
 #include <assert.h>
 #include <inttypes.h>
@@ -15,7 +17,9 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+#include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
+#include "client-cli/connect/outbox_table.h"
 #include "client-cli/connect/position.h"
 #include "client-cli/connect/postgres.h"
 #include "client-cli/connect/source.h"
@@ -29,38 +33,9 @@
 // The planner's statistics lag behind a queue. Without these settings, it may read the whole
 // backlog for each batch. A policy could hide rows, or keep them from being retired; with
 // row_security off, it causes an error instead.
-static const char BEGIN_SETUP[] =
-    "SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; LISTEN #;"
-    "SET row_security = off; BEGIN; SELECT pg_advisory_xact_lock(hashtext('weir_outboxes'))";
-
-// IF NOT EXISTS would need the right to create tables at every start.
-static const char CREATE_TABLES[] =
-    "DO $$ BEGIN"
-    " IF to_regclass('weir_outboxes') IS NULL THEN"
-    "  CREATE TABLE weir_outboxes (outbox text PRIMARY KEY, name text NOT NULL,"
-    "   cluster text NOT NULL, batch bigint NOT NULL, token bigint NOT NULL,"
-    "   pruned_batch bigint NOT NULL);"
-    " END IF;"
-    " IF to_regclass('#') IS NULL THEN"
-    "  CREATE TABLE # (id uuid PRIMARY KEY DEFAULT gen_random_uuid(),"
-    "   sequence bigint GENERATED ALWAYS AS IDENTITY, namespace text NOT NULL, type text,"
-    "   data text NOT NULL, attributes jsonb, sent_batch bigint, sent_at timestamptz,"
-    "   CONSTRAINT attributes_are_an_object"
-    "    CHECK (jsonb_typeof(attributes) IN ('object', 'null')));"
-    "  CREATE INDEX ON # (sequence) WHERE sent_batch IS NULL;"
-    "  CREATE INDEX ON # (sent_at) WHERE sent_at IS NOT NULL;"
-    "  CREATE OR REPLACE FUNCTION weir_notify_@() RETURNS trigger LANGUAGE plpgsql"
-    "   AS 'BEGIN NOTIFY #; RETURN NULL; END';"
-    "  CREATE TRIGGER weir_notify AFTER INSERT ON # EXECUTE FUNCTION weir_notify_@();"
-    " END IF;"
-    " IF row_security_active('#') THEN"
-    "  RAISE 'row-level security may hide rows of @: give the role % BYPASSRLS', current_user;"
-    " END IF;"
-    " PERFORM id::uuid, sequence, namespace, type, data, attributes, sent_batch, sent_at"
-    "  FROM # LIMIT 0;"
-    " EXCEPTION WHEN undefined_column OR cannot_coerce THEN"
-    "  RAISE 'the table @ is not an outbox of weir: %. Name a new table with --table', SQLERRM;"
-    " END $$; COMMIT";
+static const char SETTINGS[] =
+    ", set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),"
+    " set_config('jit', 'off', true), set_config('row_security', 'off', true)";
 
 static const char LOCK_RECORD[] = "INSERT INTO weir_outboxes VALUES ('@', $1, $2, 0, 0, 0)"
                                   " ON CONFLICT (outbox) DO UPDATE SET batch = weir_outboxes.batch"
@@ -106,7 +81,10 @@ static const char SELECT_ROWS[] =
     " WHERE outbox = '@' AND name = $1 AND cluster = $2 AND token = $3 ORDER BY sequence";
 
 enum {
-    ROW_BYTES_MAX = 14 * MIB, // of a transaction; a larger row is not even fetched
+    POLL_MS_MIN = 5,
+    POLL_MS_MAX = 250,
+    POLL_SHARE = 10, // the pause before a selection is this fraction of the time without rows
+    PRUNE_INTERVAL_MS = 1000,
     PARAMETERS_MAX = 5,
     NUMBER_SIZE = sizeof "18446744073709551615",
 };
@@ -151,11 +129,13 @@ struct outbox {
     uint64_t token; // of the record
 
     struct answer rows;
-    struct buffer ids;     // of the rows returned since `position`, with commas between them
-    const char *id;        // of the last returned row
-    uint64_t sequence;     // of that row
-    uint64_t end_sequence; // of the last row that waited at the start
-    bool is_empty;         // at the last selection
+    struct buffer ids;      // of the rows returned since `position`, with commas between them
+    const char *id;         // of the last returned row
+    uint64_t sequence;      // of that row
+    uint64_t end_sequence;  // of the last row that waited at the start
+    bool is_empty;          // at the last selection
+    struct instant busy_at; // when rows were last stored
+    struct instant prune_at;
 
     // Of the last returned row.
     char name[NAMESPACE_BYTES_MAX + 1];
@@ -215,42 +195,18 @@ static uint64_t take_number(struct answer *answer)
     return parse_number(take_text(answer), 0, INT64_MAX, &number) ? number : 0;
 }
 
-// Runs one statement, or any number of them if `answer` is NULL.
 static enum run_outcome execute_sql(struct outbox *outbox, const char *statement,
                                     const char *const parameters[PARAMETERS_MAX],
                                     struct answer *answer)
 {
-    const char *table = outbox->run->options->table;
-    char sql[2 * sizeof CREATE_TABLES];
-    size_t used = 0;
-    for (const char *at = statement; *at; at++) {
-        assert(used + strlen(table) + sizeof "\"\"" <= sizeof sql);
-        if (*at == '#' || *at == '@') {
-            used += (size_t)snprintf(sql + used, sizeof sql - used, *at == '#' ? "\"%s\"" : "%s",
-                                     table);
-        } else {
-            sql[used++] = *at;
-        }
-    }
-    sql[used] = '\0';
     struct database_value values[PARAMETERS_MAX];
     struct database_row row = {.values = values};
     for (; row.count < PARAMETERS_MAX && parameters[row.count]; row.count++) {
         values[row.count] =
             (struct database_value){DATABASE_TEXT, bytes_of_text(parameters[row.count])};
     }
-    struct database *database = outbox->database;
-    if (answer) {
-        clear_answer(answer);
-    }
-    enum run_outcome outcome = answer ? database->query(database, sql, row, keep_row, answer)
-                                      : database->script(database, sql);
-    return outcome == RUN_MISFIT ? RUN_STOP : outcome; // skipping a row would not help
-}
-
-static enum run_outcome send_script(struct outbox *outbox, const char *statements)
-{
-    return execute_sql(outbox, statements, PARAMETERS(NULL), NULL);
+    clear_answer(answer);
+    return outbox_table_query(outbox->run, outbox->database, statement, row, keep_row, answer);
 }
 
 static enum run_outcome send_query(struct outbox *outbox, const char *statement,
@@ -297,7 +253,7 @@ static enum run_outcome format_batch(struct connect_run *run, struct outbox_batc
 static enum run_outcome lock_record(struct outbox *outbox, struct outbox_record *record)
 {
     struct connect_run *run = outbox->run;
-    enum run_outcome outcome = send_script(outbox, "BEGIN");
+    enum run_outcome outcome = outbox->database->begin(outbox->database);
     if (outcome == RUN_OK) {
         outcome =
             send_query(outbox, LOCK_RECORD, PARAMETERS(run->options->name, run->node.cluster.id));
@@ -326,7 +282,10 @@ static enum run_outcome commit_batch(struct outbox *outbox, const struct outbox_
     if (outcome == RUN_OK && record->token != batch->token) {
         outcome = send_query(outbox, RETIRE_ROWS, PARAMETERS(NUMBER(batch->number), batch->ids));
     }
-    return outcome != RUN_OK ? outcome : send_script(outbox, "COMMIT");
+    if (outcome == RUN_OK) {
+        outcome = outbox->database->commit(outbox->database);
+    }
+    return outcome == RUN_MISFIT ? RUN_STOP : outcome; // skipping a row would not help
 }
 
 static bool is_in_step(const struct outbox_record *record, const struct outbox_batch *batch)
@@ -490,6 +449,11 @@ static enum run_outcome outbox_resume(struct source *source, const char *positio
     if (outcome != RUN_OK || !is_starting) {
         return outcome;
     }
+    outcome =
+        source->has_resumed ? RUN_OK : outbox_table_drop_trigger(outbox->run, outbox->database);
+    if (outcome != RUN_OK) {
+        return outcome;
+    }
     outcome = send_query(outbox, SELECT_END, PARAMETERS(NULL));
     outbox->end_sequence = outcome == RUN_OK ? take_number(&outbox->answer) : 0;
     return outcome;
@@ -497,21 +461,29 @@ static enum run_outcome outbox_resume(struct source *source, const char *positio
 
 static enum run_outcome prune_rows(struct outbox *outbox)
 {
+    outbox->prune_at = clock_after_ms(PRUNE_INTERVAL_MS);
     return send_query(outbox, PRUNE_ROWS, PARAMETERS(NUMBER(outbox->run->options->keep_sent_ms)));
+}
+
+static uint32_t poll_pause_ms(const struct outbox *outbox, uint32_t wait_ms)
+{
+    int64_t ms = (clock_now().ns - outbox->busy_at.ns) / duration_ms(POLL_SHARE).ns;
+    ms = ms < POLL_MS_MIN ? POLL_MS_MIN : ms > POLL_MS_MAX ? POLL_MS_MAX : ms;
+    return ms < wait_ms ? (uint32_t)ms : wait_ms;
 }
 
 static enum run_outcome select_rows(struct outbox *outbox, uint32_t wait_ms)
 {
     struct connect_run *run = outbox->run;
     enum run_outcome outcome =
-        postgres_await_notification(outbox->database, outbox->is_empty ? wait_ms : 0);
+        outbox->is_empty ? run_pause(run, poll_pause_ms(outbox, wait_ms)) : RUN_OK;
     if (outcome != RUN_OK) {
         return outcome;
     }
     outcome =
         execute_sql(outbox, SELECT_ROWS,
                     PARAMETERS(run->options->name, run->node.cluster.id, NUMBER(outbox->token),
-                               NUMBER(RUN_BATCH_BYTES), NUMBER(ROW_BYTES_MAX)),
+                               NUMBER(RUN_BATCH_BYTES), NUMBER(OUTBOX_ROW_BYTES_MAX)),
                     &outbox->rows);
     if (outcome != RUN_OK) {
         return outcome;
@@ -519,7 +491,7 @@ static enum run_outcome select_rows(struct outbox *outbox, uint32_t wait_ms)
     outbox->is_empty = has_more(&outbox->rows) && outbox->rows.texts.data[0] == '\0';
     if (outbox->is_empty) {
         clear_answer(&outbox->rows);
-        return prune_rows(outbox);
+        return instant_reached(outbox->prune_at, clock_now()) ? prune_rows(outbox) : RUN_OK;
     }
     return has_more(&outbox->rows) ? RUN_OK : settle_position(outbox);
 }
@@ -577,7 +549,7 @@ static enum run_outcome take_row(struct outbox *outbox, struct weir_draft *draft
         buffer_append(&outbox->ids, bytes_of_text(outbox->id)) != 0) {
         return run_check_node(run, ERR_MEMORY);
     }
-    if (size > ROW_BYTES_MAX) {
+    if (size > OUTBOX_ROW_BYTES_MAX) {
         return run_fail(run, RUN_MISFIT, "it has %" PRIu64 " bytes, more than a transaction holds",
                         size);
     }
@@ -656,6 +628,7 @@ static enum run_outcome outbox_stored(struct source *source)
     outbox->position = outbox->proposed;
     outbox->proposed = NULL;
     buffer_clear(&outbox->ids);
+    outbox->busy_at = clock_now();
     enum run_outcome outcome = settle_position(outbox);
     return outcome != RUN_OK ? outcome : prune_rows(outbox);
 }
@@ -692,12 +665,9 @@ enum run_outcome outbox_source_open(struct connect_run *run, struct source **sou
         .stored = outbox_stored,
         .disconnect = outbox_close,
     };
-    enum run_outcome outcome = postgres_open(run, &outbox->database);
+    enum run_outcome outcome = postgres_open(run, SETTINGS, &outbox->database);
     if (outcome == RUN_OK) {
-        outcome = send_script(outbox, BEGIN_SETUP);
-    }
-    if (outcome == RUN_OK) {
-        outcome = send_script(outbox, CREATE_TABLES);
+        outcome = outbox_table_create(run, outbox->database);
     }
     if (outcome != RUN_OK) {
         outbox_close(&outbox->source);

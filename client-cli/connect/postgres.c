@@ -1,30 +1,34 @@
 // libpq runs without blocking, so every wait is a poll that a signal ends. Queued statements travel
 // in a pipeline, and inserted rows in a COPY: the server works while further ones are formatted.
 // Answers are read while sending, since otherwise both sides could wait with full buffers.
+//
+// A pooler lends its session to other clients between transactions. So settings are local to each
+// transaction. Statements are prepared at their first use in it, and are deallocated by the message
+// that ends it. If this process dies before that, the pooler closes the session.
 #include "client-cli/connect/postgres.h"
 
 #include <assert.h>
-#include <errno.h>
-#include <libpq-fe.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/socket.h>
+#include <sys/random.h>
 
+#include "client-cli/common/clock.h"
 #include "client-cli/common/library.h"
+#include "client-cli/connect/postgres_connection.h"
+#include "client-cli/connect/postgres_copy.h"
 #include "client-cli/connect/postgres_error.h"
 #include "proto/base/hash.h"
+#include "proto/text/json_writer.h"
 
 // clang-format off
 #define FUNCTIONS(X)                                                                               \
-    X(PQclear) X(PQconnectPoll) X(PQconnectStartParams) X(PQconninfo) X(PQconninfoFree)            \
-    X(PQconninfoParse) X(PQconsumeInput) X(PQenterPipelineMode) X(PQerrorMessage)                  \
-    X(PQexitPipelineMode) X(PQfinish) X(PQflush) X(PQfreemem) X(PQftype) X(PQgetResult)            \
-    X(PQgetisnull) X(PQgetvalue) X(PQhost) X(PQisBusy) X(PQnfields) X(PQnotifies) X(PQntuples)     \
-    X(PQpipelineSync) X(PQport) X(PQputCopyData) X(PQputCopyEnd) X(PQresultErrorField)             \
-    X(PQresultStatus) X(PQsendPrepare) X(PQsendQuery) X(PQsendQueryParams) X(PQsendQueryPrepared)  \
-    X(PQsetErrorVerbosity) X(PQsetNoticeProcessor) X(PQsetnonblocking) X(PQsocket) X(PQstatus)     \
-    X(PQtransactionStatus) X(PQunescapeBytea)
+    X(PQbackendPID) X(PQclear) X(PQconsumeInput) X(PQenterPipelineMode) X(PQexitPipelineMode)      \
+    X(PQfinish) X(PQflush) X(PQfreemem) X(PQftype) X(PQgetResult) X(PQgetisnull) X(PQgetvalue)     \
+    X(PQhost) X(PQisBusy) X(PQnfields) X(PQntuples) X(PQpipelineSync) X(PQport) X(PQputCopyData)   \
+    X(PQputCopyEnd) X(PQresultErrorField) X(PQresultStatus) X(PQsendPrepare) X(PQsendQuery)        \
+    X(PQsendQueryParams) X(PQsendQueryPrepared) X(PQtransactionStatus) X(PQunescapeBytea)
 // clang-format on
 
 static struct {
@@ -38,8 +42,38 @@ enum {
     PIPELINE_BYTES = 1024 * 1024,
     COPY_PIECE_BYTES = 64 * 1024,
     PARAMETERS_MAX = 2048,
-    STATEMENT_NAME_SIZE = 32,
+    STATEMENT_NAME_SIZE = 48,
     BYTEA_OID = 17,
+};
+
+#define BEGIN_SQL "BEGIN ISOLATION LEVEL READ COMMITTED"
+
+static_assert(RUN_SILENCE_MS == 30000, "the keepalives below add up to this time");
+
+// The lock timeout turns a silent wait into a reported outage. The user's own timeout stays, as
+// does any durable kind of commit.
+#define SETTINGS_FORMAT                                                                            \
+    "SELECT set_config('client_min_messages', 'error', true),"                                     \
+    " set_config('standard_conforming_strings', 'on', true),"                                      \
+    " set_config('idle_in_transaction_session_timeout', '%" PRIu32 "', true),"                     \
+    " set_config('tcp_keepalives_idle', '15', true),"                                              \
+    " set_config('tcp_keepalives_interval', '5', true),"                                           \
+    " set_config('tcp_keepalives_count', '3', true),"                                              \
+    " set_config('tcp_user_timeout', '%" PRIu32 "', true),"                                        \
+    " CASE current_setting('lock_timeout')"                                                        \
+    "  WHEN '0' THEN set_config('lock_timeout', '10s', true) END,"                                 \
+    " CASE current_setting('synchronous_commit')"                                                  \
+    "  WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END%s%s"
+
+// PgBouncer would pass a name from the login on to clients that have none. A direct connection,
+// which has the process id that was announced, keeps its name between transactions.
+#define NAME_FORMAT ", set_config('application_name', 'weir', pg_backend_pid() <> %d)"
+
+struct postgres_statement {
+    char name[STATEMENT_NAME_SIZE];
+    char *sql;
+    bool is_copy;     // it is never prepared
+    bool is_prepared; // or will be, unless the pipeline fails before that
 };
 
 struct postgres {
@@ -47,13 +81,24 @@ struct postgres {
     struct connect_run *run;
     PGconn *connection;
     enum run_outcome broken; // the failure after which the connection is unusable
-    bool is_notified;
-    struct buffer is_copy; // a byte for each prepared statement
+
+    char *begin_sql; // BEGIN_SQL, a semicolon and the settings
+    bool is_in_transaction;
+    uint32_t idle_ms_max;       // of a transaction
+    struct instant answered_at; // the last command
+
+    struct postgres_statement *statements;
+    size_t statements_count;
+    uint64_t nonce;        // makes their names unique
+    bool keeps_statements; // no other client can see them, so they outlast a transaction
 
     enum { QUEUE_EMPTY, QUEUE_PIPELINE, QUEUE_COPY } queue;
     struct buffer unsent_rows; // of the COPY
     struct {
-        size_t tags[PIPELINE_STATEMENTS_MAX];
+        struct pipeline_entry {
+            size_t tag;
+            size_t prepares; // the statement that it only prepares, or SIZE_MAX
+        } entries[PIPELINE_STATEMENTS_MAX + 1];
         size_t count;
         size_t bytes;
     } pipeline;
@@ -80,27 +125,17 @@ static enum run_outcome fail_memory(struct postgres *postgres)
     return run_fail(postgres->run, RUN_NO_MEMORY, "out of memory");
 }
 
-// Reports libpq's message, which has a line for each address that it tried, as one line.
-static enum run_outcome fail_connection(struct postgres *postgres, enum run_outcome outcome)
+static enum run_outcome fail_connection(struct postgres *postgres)
 {
-    struct connect_run *run = postgres->run;
-    const char *separator = ":";
-    postgres->broken = run_fail(run, outcome, "PostgreSQL");
-    for (const char *line = api.PQerrorMessage(postgres->connection); *line;) {
-        size_t length = strcspn(line, "\n");
-        if (*line != '\t' && strncmp(line, "LOCATION:", strlen("LOCATION:")) != 0) {
-            run_fail(run, outcome, "%s%s %.*s", run->failure, separator, (int)length, line);
-            separator = ";";
-        }
-        line += length + strspn(line + length, "\n");
-    }
-    return outcome;
+    postgres->broken = run_fail(postgres->run, RUN_OUTAGE, "PostgreSQL");
+    postgres_append_error(postgres->run, postgres->connection);
+    return RUN_OUTAGE;
 }
 
 // For the functions of libpq that return 1 on success.
 static enum run_outcome check_call(struct postgres *postgres, int result)
 {
-    return result == 1 ? RUN_OK : fail_connection(postgres, RUN_OUTAGE);
+    return result == 1 ? RUN_OK : fail_connection(postgres);
 }
 
 static const char *error_field(const PGresult *result, int field)
@@ -122,7 +157,7 @@ static enum run_outcome check_result(struct postgres *postgres, const PGresult *
     }
     const char *state = error_field(result, PG_DIAG_SQLSTATE);
     if (!*state) {
-        return fail_connection(postgres, RUN_OUTAGE);
+        return fail_connection(postgres);
     }
     const char *detail = error_field(result, PG_DIAG_MESSAGE_DETAIL);
     const char *hint = strcmp(state, "42P18") == 0 ? "Give it a type, as in CAST(:data.x AS text)."
@@ -136,41 +171,14 @@ static enum run_outcome check_result(struct postgres *postgres, const PGresult *
 
 // --- Waiting ---
 
-static enum run_outcome poll_socket(struct postgres *postgres, short events, int wait_ms,
-                                    bool *is_ready_out)
-{
-    struct pollfd fds[] = {
-        {.fd = api.PQsocket(postgres->connection), .events = events},
-        {.fd = postgres->run->cli->wake_fd, .events = POLLIN},
-    };
-    if (fds[0].fd < 0) {
-        return fail_connection(postgres, RUN_OUTAGE);
-    }
-    int count;
-    do {
-        count = poll(fds, 2, wait_ms);
-    } while (count < 0 && errno == EINTR);
-    if (count < 0 || fds[1].revents) {
-        postgres->broken = run_fail(postgres->run, RUN_OUTAGE, "waiting for PostgreSQL: %s",
-                                    strerror(count < 0 ? errno : EINTR));
-        return postgres->broken;
-    }
-    *is_ready_out = count > 0;
-    return RUN_OK;
-}
-
-// Waits for the socket, and reads from it. There is no time limit, since a user's statement may
-// take long. TCP's keepalives end a dead connection.
 static enum run_outcome await_socket(struct postgres *postgres, short events)
 {
-    bool is_ready = false;
-    enum run_outcome outcome = poll_socket(postgres, events, RUN_SILENCE_MS, &is_ready);
-    if (!outcome && !is_ready) {
-        run_say(postgres->run, "PostgreSQL has not answered for %d s; still waiting",
-                RUN_SILENCE_MS / 1000);
-        outcome = poll_socket(postgres, events, -1, &is_ready);
+    enum run_outcome outcome = postgres_await(postgres->run, postgres->connection, events);
+    if (outcome) {
+        postgres->broken = outcome;
+        return outcome;
     }
-    return outcome ? outcome : check_call(postgres, api.PQconsumeInput(postgres->connection));
+    return check_call(postgres, api.PQconsumeInput(postgres->connection));
 }
 
 static enum run_outcome send_buffered(struct postgres *postgres)
@@ -197,29 +205,6 @@ static PGresult *next_result(struct postgres *postgres)
         }
     }
     return api.PQgetResult(postgres->connection);
-}
-
-static void collect_notifications(struct postgres *postgres)
-{
-    for (PGnotify *each; (each = api.PQnotifies(postgres->connection));) {
-        postgres->is_notified = true;
-        api.PQfreemem(each);
-    }
-}
-
-enum run_outcome postgres_await_notification(struct database *database, uint32_t wait_ms)
-{
-    struct postgres *postgres = postgres_of(database);
-    assert(postgres->queue == QUEUE_EMPTY && wait_ms <= INT32_MAX);
-    bool is_ready = false;
-    enum run_outcome outcome =
-        poll_socket(postgres, POLLIN, postgres->is_notified ? 0 : (int)wait_ms, &is_ready);
-    if (is_ready) {
-        outcome = check_call(postgres, api.PQconsumeInput(postgres->connection));
-        collect_notifications(postgres);
-    }
-    postgres->is_notified = false;
-    return outcome;
 }
 
 // --- Single statements ---
@@ -277,8 +262,26 @@ static enum run_outcome finish_command(struct postgres *postgres, enum run_outco
             outcome = deliver_rows(postgres, result, found, context);
         }
     }
-    collect_notifications(postgres); // they would pile up in a process that never idles
-    return postgres->broken ? postgres->broken : outcome;
+    if (postgres->broken) {
+        return postgres->broken;
+    }
+    postgres->answered_at = clock_now();
+    return outcome;
+}
+
+// Reads the answer to PQpipelineSync, and keeps an earlier failure.
+static enum run_outcome finish_pipeline(struct postgres *postgres, enum run_outcome outcome)
+{
+    PGresult *result = next_result(postgres);
+    bool is_synced = api.PQresultStatus(result) == PGRES_PIPELINE_SYNC;
+    api.PQclear(result);
+    if (postgres->broken) {
+        return postgres->broken;
+    }
+    if (!is_synced || !api.PQexitPipelineMode(postgres->connection)) {
+        return fail_connection(postgres);
+    }
+    return outcome;
 }
 
 // Also counts the bytes of the values. libpq would silently cut a text at its first NUL.
@@ -331,11 +334,45 @@ static struct postgres *begin_command(struct database *database)
     return postgres;
 }
 
+static enum run_outcome execute_script(struct postgres *postgres, const char *sql)
+{
+    int sent = api.PQsendQuery(postgres->connection, sql);
+    return finish_command(postgres, check_call(postgres, sent), NULL, NULL);
+}
+
 static enum run_outcome postgres_script(struct database *database, const char *sql)
 {
     struct postgres *postgres = begin_command(database);
-    int sent = api.PQsendQuery(postgres->connection, sql);
-    return finish_command(postgres, check_call(postgres, sent), NULL, NULL);
+    assert(postgres->is_in_transaction);
+    return execute_script(postgres, sql);
+}
+
+// The statement takes the first parameters that were bound.
+static bool send_query(struct postgres *postgres, const char *sql, size_t parameters_count)
+{
+    return api.PQsendQueryParams(postgres->connection, sql, (int)parameters_count, NULL,
+                                 postgres->bound.values, postgres->bound.lengths,
+                                 postgres->bound.formats, 0);
+}
+
+// The whole transaction is sent at once, so it does not idle while the rows are on their way.
+static enum run_outcome query_alone(struct postgres *postgres, const char *sql,
+                                    size_t parameters_count, database_row_found *found,
+                                    void *context)
+{
+    const char *settings = postgres->begin_sql + strlen(BEGIN_SQL ";");
+    bool is_sent = api.PQenterPipelineMode(postgres->connection) &&
+                   send_query(postgres, BEGIN_SQL, 0) && send_query(postgres, settings, 0) &&
+                   send_query(postgres, sql, parameters_count) &&
+                   send_query(postgres, "COMMIT", 0) && api.PQpipelineSync(postgres->connection);
+    enum run_outcome outcome = check_call(postgres, is_sent);
+    outcome = finish_command(postgres, outcome, NULL, NULL);
+    outcome = finish_command(postgres, outcome, NULL, NULL);
+    outcome = finish_command(postgres, outcome, found, context);
+    outcome = finish_command(postgres, outcome, NULL, NULL);
+    outcome = finish_pipeline(postgres, outcome);
+    enum run_outcome rolled_back = postgres->database.rollback(&postgres->database);
+    return rolled_back ? rolled_back : outcome;
 }
 
 static enum run_outcome postgres_query(struct database *database, const char *sql,
@@ -351,45 +388,80 @@ static enum run_outcome postgres_query(struct database *database, const char *sq
     if (outcome) {
         return outcome;
     }
-    int sent = api.PQsendQueryParams(postgres->connection, sql, (int)parameters.count, NULL,
-                                     postgres->bound.values, postgres->bound.lengths,
-                                     postgres->bound.formats, 0);
-    return finish_command(postgres, check_call(postgres, sent), found, context);
+    if (!postgres->is_in_transaction) {
+        return query_alone(postgres, sql, parameters.count, found, context);
+    }
+    outcome = check_call(postgres, send_query(postgres, sql, parameters.count));
+    return finish_command(postgres, outcome, found, context);
 }
 
-static const char *name_statement(size_t statement, char name[STATEMENT_NAME_SIZE])
+// --- Prepared statements ---
+
+// A pooler that tracks statements shares those with the same text, whose parameters may have the
+// types of a table that no longer exists. So the text includes the name.
+static struct postgres_statement *add_statement(struct postgres *postgres, const char *sql)
 {
-    snprintf(name, STATEMENT_NAME_SIZE, "weir%zu", statement);
-    return name;
+    size_t count = postgres->statements_count;
+    struct postgres_statement *all = reallocarray(postgres->statements, count + 1, sizeof *all);
+    if (!all) {
+        return NULL;
+    }
+    postgres->statements = all;
+    struct postgres_statement *statement = &all[count];
+    *statement = (struct postgres_statement){0};
+    snprintf(statement->name, sizeof statement->name, "weir_%016" PRIx64 "_%zu", postgres->nonce,
+             count);
+    if (asprintf(&statement->sql, "/* %s */ %s", statement->name, sql) < 0) {
+        return NULL;
+    }
+    postgres->statements_count++;
+    return statement;
+}
+
+static enum run_outcome send_prepare(struct postgres *postgres,
+                                     const struct postgres_statement *statement)
+{
+    int sent = api.PQsendPrepare(postgres->connection, statement->name, statement->sql, 0, NULL);
+    return check_call(postgres, sent);
+}
+
+static enum run_outcome note_private(void *context, struct database_row row)
+{
+    (void)row;
+    ((struct postgres *)context)->keeps_statements = true;
+    return RUN_OK;
+}
+
+// A pooler announces a process id of its own. If it tracks statements, as PgBouncer can since 1.21,
+// the session has them under other names, and DEALLOCATE would fail.
+static enum run_outcome check_privacy(struct postgres *postgres, const char *prepared_name)
+{
+    char sql[256];
+    snprintf(sql, sizeof sql,
+             "SELECT 1 WHERE pg_backend_pid() = %d"
+             " OR NOT EXISTS (SELECT FROM pg_prepared_statements WHERE name = '%s')",
+             api.PQbackendPID(postgres->connection), prepared_name);
+    return postgres_query(&postgres->database, sql, (struct database_row){0}, note_private,
+                          postgres);
 }
 
 static enum run_outcome postgres_prepare(struct database *database, const char *sql,
                                          size_t *statement_out)
 {
     struct postgres *postgres = begin_command(database);
-    size_t statement = postgres->is_copy.length;
-    if (buffer_append(&postgres->is_copy, bytes_of(&(uint8_t){false}, 1))) {
+    assert(postgres->is_in_transaction);
+    struct postgres_statement *statement = add_statement(postgres, sql);
+    if (!statement) {
         return fail_memory(postgres);
     }
-    char name[STATEMENT_NAME_SIZE];
-    int sent =
-        api.PQsendPrepare(postgres->connection, name_statement(statement, name), sql, 0, NULL);
-    enum run_outcome outcome = finish_command(postgres, check_call(postgres, sent), NULL, NULL);
+    enum run_outcome outcome =
+        finish_command(postgres, send_prepare(postgres, statement), NULL, NULL);
     if (outcome) {
         return outcome == RUN_MISFIT ? RUN_STOP : outcome; // no event has caused this error
     }
-    *statement_out = statement;
-    return RUN_OK;
-}
-
-static enum run_outcome send_prepared(struct postgres *postgres, size_t statement,
-                                      size_t parameters_count)
-{
-    char name[STATEMENT_NAME_SIZE];
-    int sent = api.PQsendQueryPrepared(postgres->connection, name_statement(statement, name),
-                                       (int)parameters_count, postgres->bound.values,
-                                       postgres->bound.lengths, postgres->bound.formats, 0);
-    return check_call(postgres, sent);
+    statement->is_prepared = true;
+    *statement_out = postgres->statements_count - 1;
+    return postgres->keeps_statements ? RUN_OK : check_privacy(postgres, statement->name);
 }
 
 // --- COPY ---
@@ -400,16 +472,20 @@ static enum run_outcome postgres_prepare_insert(struct database *database, const
     char sql[256];
     int length = snprintf(sql, sizeof sql, "COPY %s FROM STDIN", table);
     assert(columns_count > 0 && (size_t)length < sizeof sql);
-    enum run_outcome outcome = postgres_prepare(database, sql, statement_out);
-    if (!outcome) {
-        postgres_of(database)->is_copy.data[*statement_out] = true;
+    struct postgres *postgres = begin_command(database);
+    struct postgres_statement *statement = add_statement(postgres, sql);
+    if (!statement) {
+        return fail_memory(postgres);
     }
-    return outcome;
+    statement->is_copy = true;
+    *statement_out = postgres->statements_count - 1;
+    return RUN_OK;
 }
 
 static enum run_outcome copy_begin(struct postgres *postgres, size_t statement)
 {
-    PGresult *result = send_prepared(postgres, statement, 0) ? NULL : next_result(postgres);
+    int sent = api.PQsendQuery(postgres->connection, postgres->statements[statement].sql);
+    PGresult *result = check_call(postgres, sent) ? NULL : next_result(postgres);
     if (postgres->broken) {
         return postgres->broken;
     }
@@ -423,42 +499,16 @@ static enum run_outcome copy_begin(struct postgres *postgres, size_t statement)
     return outcome;
 }
 
-// Writes COPY's text format: at most three bytes, and two more for each byte of the value.
-static uint8_t *copy_format(uint8_t *out, struct database_value value)
-{
-    static const uint8_t escapes[256] = {['\\'] = '\\', ['\t'] = 't', ['\n'] = 'n', ['\r'] = 'r'};
-    static const uint8_t digits[] = "0123456789abcdef";
-    if (value.kind == DATABASE_NULL) {
-        return mempcpy(out, "\\N", 2);
-    }
-    if (value.kind == DATABASE_BLOB) {
-        out = mempcpy(out, "\\\\x", 3);
-    }
-    for (size_t i = 0; i < value.bytes.length; i++) {
-        uint8_t byte = value.bytes.data[i];
-        if (value.kind == DATABASE_BLOB) {
-            *out++ = digits[byte >> 4];
-            *out++ = digits[byte & 15];
-        } else if (escapes[byte]) {
-            *out++ = '\\';
-            *out++ = escapes[byte];
-        } else {
-            *out++ = byte;
-        }
-    }
-    return out;
-}
-
 static enum run_outcome copy_send(struct postgres *postgres)
 {
     struct buffer *rows = &postgres->unsent_rows;
     int sent = api.PQputCopyData(postgres->connection, (const char *)rows->data, (int)rows->length);
     buffer_clear(rows);
-    return sent == 1 ? send_buffered(postgres) : fail_connection(postgres, RUN_OUTAGE);
+    return sent == 1 ? send_buffered(postgres) : fail_connection(postgres);
 }
 
 static enum run_outcome copy_add(struct postgres *postgres, size_t statement,
-                                 struct database_row row, size_t bytes)
+                                 struct database_row row)
 {
     assert(postgres->queue != QUEUE_PIPELINE && row.count > 0);
     if (postgres->queue == QUEUE_EMPTY) {
@@ -468,15 +518,9 @@ static enum run_outcome copy_add(struct postgres *postgres, size_t statement,
         }
     }
     struct buffer *rows = &postgres->unsent_rows;
-    if (buffer_reserve(rows, 2 * bytes + 4 * row.count)) {
+    if (postgres_copy_append(rows, row)) {
         return fail_memory(postgres);
     }
-    uint8_t *out = rows->data + rows->length;
-    for (size_t i = 0; i < row.count; i++) {
-        out = copy_format(out, row.values[i]);
-        *out++ = i + 1 < row.count ? '\t' : '\n';
-    }
-    rows->length = (size_t)(out - rows->data);
     return rows->length < COPY_PIECE_BYTES ? RUN_OK : copy_send(postgres);
 }
 
@@ -501,20 +545,35 @@ static enum run_outcome pipeline_end(struct postgres *postgres)
     for (size_t i = 0; i < postgres->pipeline.count; i++) {
         bool has_failed = outcome != RUN_OK;
         outcome = finish_command(postgres, outcome, NULL, NULL);
-        if (outcome && !has_failed) {
-            postgres->database.refused_tag = postgres->pipeline.tags[i];
+        const struct pipeline_entry *entry = &postgres->pipeline.entries[i];
+        if (outcome && entry->prepares != SIZE_MAX) {
+            postgres->statements[entry->prepares].is_prepared = false;
+            outcome = outcome == RUN_MISFIT && !has_failed ? RUN_STOP : outcome;
+        } else if (outcome && !has_failed) {
+            postgres->database.refused_tag = entry->tag;
         }
     }
-    PGresult *result = next_result(postgres);
-    bool is_synced = api.PQresultStatus(result) == PGRES_PIPELINE_SYNC;
-    api.PQclear(result);
-    if (postgres->broken) {
-        return postgres->broken;
+    return finish_pipeline(postgres, outcome);
+}
+
+static enum run_outcome pipeline_send(struct postgres *postgres, size_t index,
+                                      size_t parameters_count, size_t tag)
+{
+    struct postgres_statement *statement = &postgres->statements[index];
+    if (!statement->is_prepared) {
+        if (send_prepare(postgres, statement)) {
+            return postgres->broken;
+        }
+        statement->is_prepared = true;
+        postgres->pipeline.entries[postgres->pipeline.count++] =
+            (struct pipeline_entry){.tag = SIZE_MAX, .prepares = index};
     }
-    if (!is_synced || !api.PQexitPipelineMode(postgres->connection)) {
-        return fail_connection(postgres, RUN_OUTAGE);
-    }
-    return outcome;
+    postgres->pipeline.entries[postgres->pipeline.count++] =
+        (struct pipeline_entry){.tag = tag, .prepares = SIZE_MAX};
+    int sent = api.PQsendQueryPrepared(postgres->connection, statement->name, (int)parameters_count,
+                                       postgres->bound.values, postgres->bound.lengths,
+                                       postgres->bound.formats, 0);
+    return check_call(postgres, sent);
 }
 
 static enum run_outcome pipeline_add(struct postgres *postgres, size_t statement,
@@ -523,21 +582,20 @@ static enum run_outcome pipeline_add(struct postgres *postgres, size_t statement
     assert(postgres->queue != QUEUE_COPY);
     if (postgres->queue == QUEUE_EMPTY) {
         if (!api.PQenterPipelineMode(postgres->connection)) {
-            return fail_connection(postgres, RUN_OUTAGE);
+            return fail_connection(postgres);
         }
         postgres->queue = QUEUE_PIPELINE;
         postgres->pipeline.count = postgres->pipeline.bytes = 0;
     }
     enum run_outcome outcome = bind_row(postgres, row, bytes);
     if (!outcome) {
-        outcome = send_prepared(postgres, statement, row.count);
+        outcome = pipeline_send(postgres, statement, row.count, tag);
     }
     if (outcome) {
         return outcome;
     }
-    postgres->pipeline.tags[postgres->pipeline.count++] = tag;
     postgres->pipeline.bytes += bytes + row.count * sizeof(uint32_t);
-    bool is_full = postgres->pipeline.count == PIPELINE_STATEMENTS_MAX ||
+    bool is_full = postgres->pipeline.count >= PIPELINE_STATEMENTS_MAX ||
                    postgres->pipeline.bytes >= PIPELINE_BYTES;
     return is_full ? pipeline_end(postgres) : RUN_OK;
 }
@@ -548,27 +606,81 @@ static enum run_outcome postgres_queue(struct database *database, size_t stateme
                                        struct database_row parameters, size_t tag)
 {
     struct postgres *postgres = postgres_of(database);
-    assert(statement < postgres->is_copy.length);
+    assert(statement < postgres->statements_count && postgres->is_in_transaction);
     size_t bytes = 0;
     enum run_outcome outcome = check_row(postgres, parameters, &bytes);
     database->refused_tag = outcome ? tag : SIZE_MAX;
     if (outcome) {
         return outcome;
     }
-    return postgres->is_copy.data[statement]
-               ? copy_add(postgres, statement, parameters, bytes)
+    return postgres->statements[statement].is_copy
+               ? copy_add(postgres, statement, parameters)
                : pipeline_add(postgres, statement, parameters, bytes, tag);
 }
 
-static enum run_outcome postgres_flush(struct database *database)
+static enum run_outcome end_queue(struct postgres *postgres)
 {
-    struct postgres *postgres = postgres_of(database);
     if (postgres->broken || postgres->queue == QUEUE_EMPTY) {
         return postgres->broken;
     }
     return postgres->queue == QUEUE_COPY ? copy_end(postgres) : pipeline_end(postgres);
 }
 
+static bool has_idled(const struct postgres *postgres, uint32_t ms)
+{
+    return postgres->is_in_transaction &&
+           instant_reached(instant_add(postgres->answered_at, duration_ms(ms)), clock_now());
+}
+
+static enum run_outcome postgres_flush(struct database *database)
+{
+    struct postgres *postgres = postgres_of(database);
+    enum run_outcome outcome = end_queue(postgres);
+    return !outcome && has_idled(postgres, RUN_RECHECK_MS) ? execute_script(postgres, "") : outcome;
+}
+
+// --- Transactions ---
+
+static enum run_outcome postgres_begin(struct database *database)
+{
+    struct postgres *postgres = begin_command(database);
+    assert(!postgres->is_in_transaction);
+    postgres->is_in_transaction = true;
+    postgres->answered_at = clock_now();
+    return execute_script(postgres, postgres->begin_sql);
+}
+
+// Deallocates the statements between `before` and `after`. All of it is one message, so a pooler
+// cannot take the session away in between.
+static enum run_outcome end_transaction(struct postgres *postgres, const char *before,
+                                        const char *after)
+{
+    __attribute__((cleanup(buffer_deinit))) struct buffer sql = {0};
+    struct json_writer to = {.out = &sql};
+    json_write(&to, before);
+    for (size_t i = 0; !postgres->keeps_statements && i < postgres->statements_count; i++) {
+        struct postgres_statement *statement = &postgres->statements[i];
+        if (statement->is_prepared) {
+            json_write_format(&to, "DEALLOCATE %s;", statement->name);
+            statement->is_prepared = false;
+        }
+    }
+    if (to.err || buffer_append(&sql, bytes_of(after, strlen(after) + 1))) {
+        return postgres->broken = fail_memory(postgres);
+    }
+    enum run_outcome outcome = execute_script(postgres, (const char *)sql.data);
+    postgres->is_in_transaction = api.PQtransactionStatus(postgres->connection) != PQTRANS_IDLE;
+    return outcome;
+}
+
+static enum run_outcome postgres_commit(struct database *database)
+{
+    struct postgres *postgres = begin_command(database);
+    assert(postgres->is_in_transaction);
+    return end_transaction(postgres, "", "COMMIT");
+}
+
+// A failed transaction refuses DEALLOCATE, so that follows the ROLLBACK.
 static enum run_outcome postgres_rollback(struct database *database)
 {
     struct postgres *postgres = postgres_of(database);
@@ -576,10 +688,10 @@ static enum run_outcome postgres_rollback(struct database *database)
     char failure[RUN_FAILURE_SIZE];
     memcpy(failure, postgres->run->failure, sizeof failure);
 
-    postgres_flush(database); // the errors of abandoned statements do not matter
+    end_queue(postgres); // the errors of abandoned statements do not matter
     enum run_outcome outcome = postgres->broken;
     if (!outcome && api.PQtransactionStatus(postgres->connection) != PQTRANS_IDLE) {
-        outcome = postgres_script(database, "ROLLBACK");
+        outcome = end_transaction(postgres, "ROLLBACK;", "");
     }
     if (!outcome) {
         memcpy(postgres->run->failure, failure, sizeof failure);
@@ -589,100 +701,6 @@ static enum run_outcome postgres_rollback(struct database *database)
 }
 
 // --- Connecting ---
-
-// libpq's errors would quote a malformed URL, or take a part of its password for the host.
-static bool is_valid_url(const char *url)
-{
-    const char *rest = url + strcspn(url, "/");
-    rest += strspn(rest, "/");
-    rest += strcspn(rest, "@/");
-    if (*rest && memchr(rest + 1, '@', strcspn(rest + 1, "?"))) {
-        return false;
-    }
-    PQconninfoOption *options = api.PQconninfoParse(url, NULL);
-    bool is_valid = options != NULL;
-    api.PQconninfoFree(options);
-    return is_valid;
-}
-
-// libpq applies connect_timeout only when it blocks.
-static int connect_timeout_ms(PGconn *connection)
-{
-    long seconds = 0;
-    PQconninfoOption *options = api.PQconninfo(connection);
-    for (const PQconninfoOption *each = options; each && each->keyword; each++) {
-        if (each->val && strcmp(each->keyword, "connect_timeout") == 0) {
-            seconds = strtol(each->val, NULL, 10);
-        }
-    }
-    api.PQconninfoFree(options);
-    return seconds > 0 && seconds < INT32_MAX / 1000 ? (int)seconds * 1000 : RUN_SILENCE_MS;
-}
-
-static enum run_outcome await_login(struct postgres *postgres)
-{
-    PGconn *connection = postgres->connection;
-    int timeout_ms = connect_timeout_ms(connection);
-    PostgresPollingStatusType status = PGRES_POLLING_WRITING;
-    for (; status != PGRES_POLLING_OK; status = api.PQconnectPoll(connection)) {
-        if (status == PGRES_POLLING_FAILED || api.PQstatus(connection) == CONNECTION_BAD) {
-            return fail_connection(postgres,
-                                   postgres_classify_refusal(api.PQerrorMessage(connection)));
-        }
-        bool is_ready = false;
-        short events = status == PGRES_POLLING_READING ? POLLIN : POLLOUT;
-        enum run_outcome outcome = poll_socket(postgres, events, timeout_ms, &is_ready);
-        if (outcome) {
-            return outcome;
-        }
-        if (is_ready) {
-            continue;
-        }
-        if (api.PQstatus(connection) != CONNECTION_STARTED) {
-            return run_fail(postgres->run, RUN_OUTAGE, "PostgreSQL at %s did not answer in %d s",
-                            api.PQhost(connection), timeout_ms / 1000);
-        }
-        shutdown(api.PQsocket(connection), SHUT_RDWR); // makes libpq try the next address
-    }
-    return check_call(postgres, api.PQsetnonblocking(connection, 1) == 0);
-}
-
-static void ignore_notice(void *context, const char *message)
-{
-    (void)context;
-    (void)message;
-}
-
-static_assert(RUN_SILENCE_MS == 30000, "the settings below add up to this time");
-
-static enum run_outcome connect_to_server(struct postgres *postgres)
-{
-    // The URL overrides the settings before it.
-    const char *const settings[][2] = {
-        {"fallback_application_name", "weir"},
-        {"target_session_attrs", "read-write"},
-        {"keepalives_idle", "15"},
-        {"keepalives_interval", "5"},
-        {"keepalives_count", "3"},
-        {"tcp_user_timeout", "30000"},
-        {"dbname", postgres->run->options->url},
-        {"client_encoding", "UTF8"},
-    };
-    enum { COUNT = sizeof settings / sizeof *settings };
-    const char *keys[COUNT + 1] = {0};
-    const char *values[COUNT + 1] = {0};
-    for (size_t i = 0; i < COUNT; i++) {
-        keys[i] = settings[i][0];
-        values[i] = settings[i][1];
-    }
-    postgres->connection = api.PQconnectStartParams(keys, values, true);
-    if (!postgres->connection) {
-        return fail_memory(postgres);
-    }
-    api.PQsetNoticeProcessor(postgres->connection, ignore_notice, NULL);
-    api.PQsetErrorVerbosity(postgres->connection, PQERRORS_VERBOSE);
-    return await_login(postgres);
-}
 
 static enum run_outcome hash_identity(void *context, struct database_row row)
 {
@@ -696,50 +714,58 @@ static enum run_outcome hash_identity(void *context, struct database_row row)
     return RUN_OK;
 }
 
-// The lock timeout turns a silent wait into a reported outage. The user's own timeout stays, as
-// does any durable kind of commit.
-static enum run_outcome set_up_session(struct database *database)
-{
-    enum run_outcome outcome =
-        postgres_script(database, "SET client_min_messages = error;"
-                                  "SET standard_conforming_strings = on;"
-                                  "SET default_transaction_isolation = 'read committed';"
-                                  "SET idle_in_transaction_session_timeout = '30s';"
-                                  "SET tcp_keepalives_idle = 15;"
-                                  "SET tcp_keepalives_interval = 5;"
-                                  "SET tcp_keepalives_count = 3;"
-                                  "SET tcp_user_timeout = '30s';"
-                                  "SELECT set_config('lock_timeout', '10s', false)"
-                                  " WHERE current_setting('lock_timeout') = '0';"
-                                  "SELECT set_config('synchronous_commit', 'on', false)"
-                                  " WHERE current_setting('synchronous_commit') = 'off'");
-    if (outcome) {
-        return outcome;
-    }
-    return postgres_query(database, "SELECT current_database(), current_schema()",
-                          (struct database_row){0}, hash_identity, database);
-}
-
 static void postgres_close(struct database *database)
 {
     struct postgres *postgres = postgres_of(database);
+    if (has_idled(postgres, postgres->idle_ms_max)) {
+        run_note_timeout(postgres->run); // the server may have ended the transaction for that
+    }
+    if (postgres->is_in_transaction && postgres->queue == QUEUE_EMPTY) {
+        char failure[RUN_FAILURE_SIZE];
+        memcpy(failure, postgres->run->failure, sizeof failure);
+        postgres_rollback(database); // or a pooler would have to replace its session
+        memcpy(postgres->run->failure, failure, sizeof failure);
+    }
     api.PQfinish(postgres->connection);
-    buffer_deinit(&postgres->is_copy);
+    for (size_t i = 0; i < postgres->statements_count; i++) {
+        free(postgres->statements[i].sql);
+    }
+    free(postgres->statements);
+    free(postgres->begin_sql);
     buffer_deinit(&postgres->unsent_rows);
     buffer_deinit(&postgres->bound.storage);
     free(postgres);
 }
 
-enum run_outcome postgres_open(struct connect_run *run, struct database **database_out)
+static enum run_outcome connect_to_server(struct postgres *postgres, const char *settings)
+{
+    if (getrandom(&postgres->nonce, sizeof postgres->nonce, 0) != sizeof postgres->nonce) {
+        return run_fail(postgres->run, RUN_OUTAGE, "the system has no random numbers");
+    }
+    enum run_outcome outcome = postgres_login(postgres->run, &postgres->connection);
+    if (outcome) {
+        return outcome;
+    }
+    char name[2 * sizeof NAME_FORMAT] = "";
+    if (!postgres_has_application_name(postgres->connection)) {
+        snprintf(name, sizeof name, NAME_FORMAT, api.PQbackendPID(postgres->connection));
+    }
+    postgres->idle_ms_max = run_timeout_ms(postgres->run, RUN_SILENCE_MS);
+    if (asprintf(&postgres->begin_sql, BEGIN_SQL ";" SETTINGS_FORMAT, postgres->idle_ms_max,
+                 postgres->idle_ms_max, name, settings) < 0) {
+        postgres->begin_sql = NULL;
+        return fail_memory(postgres);
+    }
+    return postgres_query(&postgres->database, "SELECT current_database(), current_schema()",
+                          (struct database_row){0}, hash_identity, postgres);
+}
+
+enum run_outcome postgres_open(struct connect_run *run, const char *settings,
+                               struct database **database_out)
 {
     struct reason reason = {0};
     if (library_load("libpq.so.5", "libpq5", symbols, &reason)) {
         return run_fail(run, RUN_STOP, "%s", reason.text);
-    }
-    if (!is_valid_url(run->options->url)) {
-        return run_fail(run, RUN_STOP,
-                        "the URL of PostgreSQL is not valid; check its parameters, and write "
-                        "@, / and %% in a name or password as %%40, %%2F and %%25");
     }
     struct postgres *postgres = calloc(1, sizeof *postgres);
     if (!postgres) {
@@ -748,19 +774,18 @@ enum run_outcome postgres_open(struct connect_run *run, struct database **databa
     postgres->run = run;
     postgres->database = (struct database){
         .dialect = DATABASE_POSTGRES,
+        .begin = postgres_begin,
         .script = postgres_script,
         .query = postgres_query,
         .prepare = postgres_prepare,
         .prepare_insert = postgres_prepare_insert,
         .queue = postgres_queue,
         .flush = postgres_flush,
+        .commit = postgres_commit,
         .rollback = postgres_rollback,
         .disconnect = postgres_close,
     };
-    enum run_outcome outcome = connect_to_server(postgres);
-    if (!outcome) {
-        outcome = set_up_session(&postgres->database);
-    }
+    enum run_outcome outcome = connect_to_server(postgres, settings);
     if (outcome) {
         postgres_close(&postgres->database);
         return outcome;

@@ -3,13 +3,15 @@
 
 #include "client-cli/connect/database.h"
 
-// Connects to run->options->url, and keeps `run`. The session uses UTF-8, TCP keepalives and
-// durable commits, and prints no notices. The server ends it if it idles in a transaction for
-// RUN_SILENCE_MS, or if this machine is dead for so long. A process that freezes while it sends a
-// batch keeps its locks, which its standby reports. A signal ends every wait for the server.
-enum run_outcome postgres_open(struct connect_run *run, struct database **database_out) MUST_CHECK;
-
-// After LISTEN, returns RUN_OK when the time is over or there are notifications, and discards them.
-// Those that arrived during earlier statements count too.
-enum run_outcome postgres_await_notification(struct database *database,
-                                             uint32_t wait_ms) MUST_CHECK;
+// Connects to run->options->url, and keeps `run`. The connection uses UTF-8, and prints no notices.
+// A signal ends every wait for the server.
+//
+// A pooler may give each transaction another session, so callers must leave nothing in it: no SET
+// without LOCAL, no LISTEN, and only advisory locks of the transaction. `settings` is "", or
+// further calls of set_config for the start of each transaction, each after a comma.
+//
+// Transactions are READ COMMITTED and durable. The server ends a transaction that idles for
+// RUN_SILENCE_MS, so call `flush` while waiting for something else. A process that freezes while it
+// sends a batch keeps its locks, which its standby reports.
+enum run_outcome postgres_open(struct connect_run *run, const char *settings,
+                               struct database **database_out) MUST_CHECK;

@@ -49,9 +49,25 @@ enum run_outcome postgres_classify_error(const char *state, const char *function
 enum run_outcome postgres_classify_refusal(const char *message)
 {
     static const char *const lasting[] = {
-        ":  22023: ",   ":  28000: ",      ":  28P01: ",    ":  3D000: ",       ":  42501: ",
-        ":  42704: ",   "no password",     "certificate ",  "SSL was required", " value: \"",
-        "invalid port", "invalid integer", "of service \"", "service file",     "private key ",
+        ":  22023: ",
+        ":  28000: ",
+        ":  28P01: ",
+        ":  3D000: ",
+        ":  42501: ",
+        ":  42704: ",
+        "no password",
+        "certificate ",
+        "SSL was required",
+        " value: \"",
+        "invalid port",
+        "invalid integer",
+        "of service \"",
+        "service file",
+        "private key ",
+        // PgBouncer has one code for all its refusals.
+        "authentication failed",
+        "no such database",
+        "no such user",
     };
     for (size_t i = 0; i < sizeof lasting / sizeof *lasting; i++) {
         if (strstr(message, lasting[i])) {

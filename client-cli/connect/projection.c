@@ -27,8 +27,7 @@ enum {
 };
 
 struct dialect {
-    const char *begin;
-    const char *begin_alone;   // also excludes other projections that create tables
+    const char *exclude;       // other projections that create tables; NULL: `begin` does that
     const char *find_table;    // returns the word that follows DROP
     const char *find_referrer; // NULL: DROP itself refuses a table that a foreign key refers to
     const char *id_type;
@@ -38,8 +37,6 @@ struct dialect {
 };
 
 static const struct dialect sqlite_dialect = {
-    .begin = "BEGIN IMMEDIATE",
-    .begin_alone = "BEGIN IMMEDIATE",
     .find_table = "SELECT type FROM sqlite_master WHERE type IN ('table', 'view') "
                   "AND name = trim($1, '\"`[]') COLLATE NOCASE",
     .find_referrer = "SELECT m.name FROM sqlite_master m, pragma_foreign_key_list(m.name) k "
@@ -53,9 +50,7 @@ static const struct dialect sqlite_dialect = {
 };
 
 static const struct dialect postgres_dialect = {
-    .begin = "BEGIN ISOLATION LEVEL READ COMMITTED",
-    .begin_alone = "BEGIN ISOLATION LEVEL READ COMMITTED; "
-                   "SELECT pg_advisory_xact_lock(hashtext('weir_positions'))",
+    .exclude = "SELECT pg_advisory_xact_lock(hashtext('weir_positions'))",
     .find_table = "SELECT CASE relkind WHEN 'v' THEN 'VIEW' WHEN 'm' THEN 'MATERIALIZED VIEW' "
                   "ELSE 'TABLE' END FROM pg_class WHERE oid = to_regclass($1)",
     .id_type = "text COLLATE \"C\"",
@@ -481,8 +476,11 @@ static enum run_outcome begin_batch(struct projection *projection, const struct 
     if (batch->continues && batch->stays_open) {
         return RUN_OK;
     }
-    const char *begin = batch->starts_over ? dialect->begin_alone : dialect->begin;
-    enum run_outcome outcome = batch->continues ? RUN_OK : execute_script(projection, "%s", begin);
+    struct database *database = projection->database;
+    enum run_outcome outcome = batch->continues ? RUN_OK : database->begin(database);
+    if (outcome == RUN_OK && batch->starts_over && dialect->exclude) {
+        outcome = database->script(database, dialect->exclude);
+    }
     if (outcome == RUN_OK && batch->starts_over) {
         outcome = create_own_tables(projection);
     }
@@ -582,7 +580,7 @@ static enum run_outcome projection_write(struct sink *sink, struct sink_batch *b
         batch->refused = database->refused_tag;
     }
     if (outcome == RUN_OK && !batch->stays_open) {
-        outcome = database->script(database, "COMMIT");
+        outcome = database->commit(database);
     }
     if (outcome == RUN_MISFIT && batch->count == 0 && !batch->continues) {
         return RUN_STOP; // the setup has violated a deferred constraint
@@ -634,7 +632,7 @@ enum run_outcome projection_sink_open(struct connect_run *run, struct sink **sin
     enum run_outcome outcome = read_definition(projection, is_sqlite);
     if (outcome == RUN_OK) {
         outcome = is_sqlite ? sqlite_open(run, &projection->database)
-                            : postgres_open(run, &projection->database);
+                            : postgres_open(run, "", &projection->database);
     }
     if (outcome != RUN_OK) {
         projection_close(&projection->sink);

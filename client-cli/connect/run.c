@@ -22,6 +22,8 @@
 
 enum {
     ONCE_OUTAGES_MAX = 5,
+    DOUBLINGS_MAX = 5,
+    DOUBLINGS_LAST_MS = 3600 * 1000,
     MOVE_INTERVAL_MS = RUN_RECHECK_MS - 1000, // an idle wait may add a second
     LAST_MOVE_SECONDS = 2,
 };
@@ -42,7 +44,9 @@ struct run_state {
     struct run_bookmark bookmark;
     struct run_bookmark saved; // has no cursor if there was no bookmark
     struct attempts attempts;
-    uint32_t outages; // since the connector last worked
+    uint32_t outages;   // since the connector last worked
+    unsigned doublings; // of all timeouts
+    struct instant doublings_end_at;
     struct unit_status unit;
     struct run_counts counts;
     struct skip_series skipping;
@@ -85,6 +89,26 @@ enum run_outcome run_pause(struct connect_run *run, uint32_t ms)
 {
     bool is_over = clock_sleep_until(clock_after_ms(ms), run->cli->wake_fd);
     return run_check_node(run, is_over ? 0 : WEIR_WOKEN);
+}
+
+static unsigned count_doublings(const struct run_state *state)
+{
+    return instant_reached(state->doublings_end_at, clock_now()) ? 0 : state->doublings;
+}
+
+uint32_t run_timeout_ms(const struct connect_run *run, uint32_t usual_ms)
+{
+    assert(usual_ms <= RUN_TIMEOUT_MS_MAX);
+    uint32_t ms = usual_ms << count_doublings(run->state);
+    return ms < RUN_TIMEOUT_MS_MAX ? ms : RUN_TIMEOUT_MS_MAX;
+}
+
+void run_note_timeout(struct connect_run *run)
+{
+    struct run_state *state = run->state;
+    unsigned doublings = count_doublings(state);
+    state->doublings = doublings < DOUBLINGS_MAX ? doublings + 1 : DOUBLINGS_MAX;
+    state->doublings_end_at = clock_after_ms(DOUBLINGS_LAST_MS);
 }
 
 enum run_outcome run_check_node(struct connect_run *run, int result)
@@ -347,7 +371,7 @@ enum run_outcome run_advance(struct connect_run *run, const char *cursor)
     if (!bookmark->is_behind || !instant_reached(bookmark->due, clock_now())) {
         return RUN_OK;
     }
-    bookmark->due = instant_add(clock_now(), duration_ms(MOVE_INTERVAL_MS));
+    bookmark->due = clock_after_ms(MOVE_INTERVAL_MS);
     return move_bookmark(run);
 }
 

@@ -14,6 +14,7 @@ enum {
     RUN_BATCH_BYTES = 4 * 1024 * 1024, // the event that reaches this size ends its batch
     RUN_SILENCE_MS = 30000,            // a connection that is dead for so long is an outage
     RUN_RECHECK_MS = 5000,             // how often an idle or standby process reads the position
+    RUN_TIMEOUT_MS_MAX = 240000,
     RUN_FAILURE_SIZE = 1024,
 };
 
@@ -51,6 +52,12 @@ void run_say(struct connect_run *run, const char *format, ...) PRINTF_LIKE(2, 3)
 
 // RUN_OK after the time, or RUN_OUTAGE at a signal.
 enum run_outcome run_pause(struct connect_run *run, uint32_t ms) MUST_CHECK;
+
+// The time to wait for an answer. It doubles with each run_note_timeout, up to RUN_TIMEOUT_MS_MAX,
+// so that a slow server is not given up at the same step for ever. After an hour without a timeout,
+// it is `usual_ms` again.
+uint32_t run_timeout_ms(const struct connect_run *run, uint32_t usual_ms);
+void run_note_timeout(struct connect_run *run);
 
 // --- For loops ---
 

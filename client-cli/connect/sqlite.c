@@ -284,6 +284,16 @@ static enum run_outcome sqlite_flush(struct database *database)
     return RUN_OK;
 }
 
+static enum run_outcome sqlite_begin(struct database *database)
+{
+    return sqlite_script(database, "BEGIN IMMEDIATE");
+}
+
+static enum run_outcome sqlite_commit(struct database *database)
+{
+    return sqlite_script(database, "COMMIT");
+}
+
 static enum run_outcome sqlite_rollback(struct database *database)
 {
     bool has_ended = api.sqlite3_get_autocommit(sqlite_of(database)->handle);
@@ -355,12 +365,14 @@ enum run_outcome sqlite_open(struct connect_run *run, struct database **database
     sqlite->path = run->options->url + strlen("sqlite:");
     sqlite->database = (struct database){
         .dialect = DATABASE_SQLITE,
+        .begin = sqlite_begin,
         .script = sqlite_script,
         .query = sqlite_query,
         .prepare = sqlite_prepare,
         .prepare_insert = sqlite_prepare_insert,
         .queue = sqlite_queue,
         .flush = sqlite_flush,
+        .commit = sqlite_commit,
         .rollback = sqlite_rollback,
         .disconnect = sqlite_close,
     };

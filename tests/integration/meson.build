@@ -98,6 +98,7 @@ integration_tests = {
     'connect_amqp': 900,
     'connect_inbound': 600,
     'connect_outbound': 400,
+    'connect_pooler': 400,
     'connect_postgres': 600,
     'connect_projection': 180,
     'connect_usage': 180,

@@ -245,13 +245,21 @@ LIBRARIES = {
     "argp.h": (("server/config/", "server/main.c", "client-cli/"), None),
     "sys/socket.h": (
         ("proto/tls/tls.c", "server/net/", "client/", "examples/", "client-cli/connect/amqp.c")
-        + ("client-cli/connect/postgres.c",)  # gives up an address that libpq is trying
+        + ("client-cli/connect/postgres_connection.c",)  # gives up a server that is silent
         + ("client-cli/serve/",)
         + ("client-cli/common/unit_status.c",),  # a datagram to systemd
         None,
     ),
-    "netinet/": (("server/net/", "client/", "client-cli/connect/amqp.c"), None),
-    "netdb.h": (("server/net/", "client/", "examples/", "client-cli/serve/listener.c"), None),
+    "netinet/": (
+        ("server/net/", "client/", "client-cli/connect/amqp.c")
+        + ("client-cli/connect/postgres_connection.c",),
+        None,
+    ),
+    "netdb.h": (
+        ("server/net/", "client/", "examples/", "client-cli/serve/listener.c")
+        + ("client-cli/connect/postgres_connection.c",),
+        None,
+    ),
     "sys/epoll.h": (
         ("server/net/greeter.c", "client-cli/bench/bench_loop.c", "client-cli/common/wakes.c"),
         3,

@@ -3,6 +3,7 @@
 
 import contextlib
 import functools
+import json
 import os
 import random
 import signal
@@ -18,6 +19,19 @@ SKIPPED = 8
 POSITION = "/.links/connect/shop"
 CONTINUE = ("--on-restore", "continue")
 SERVERS = contextlib.ExitStack()
+OUTBOX_OF_1_1_0 = """
+CREATE TABLE weir_outbox (id uuid PRIMARY KEY DEFAULT gen_random_uuid(),
+    sequence bigint GENERATED ALWAYS AS IDENTITY, namespace text NOT NULL, type text,
+    data text NOT NULL, attributes jsonb, sent_batch bigint, sent_at timestamptz,
+    CONSTRAINT attributes_are_an_object CHECK (jsonb_typeof(attributes) IN ('object', 'null')));
+CREATE INDEX ON weir_outbox (sequence) WHERE sent_batch IS NULL;
+CREATE INDEX ON weir_outbox (sent_at) WHERE sent_at IS NOT NULL;
+"""
+TRIGGER_OF_1_1_0 = """
+CREATE FUNCTION weir_notify_weir_outbox() RETURNS trigger LANGUAGE plpgsql
+    AS 'BEGIN NOTIFY "weir_outbox"; RETURN NULL; END';
+CREATE TRIGGER weir_notify AFTER INSERT ON weir_outbox EXECUTE FUNCTION weir_notify_weir_outbox();
+"""
 
 
 @functools.cache
@@ -33,8 +47,10 @@ def expect_said(result: Result, *phrases: str) -> None:
 class Shop:
     """A node, and a database with an empty outbox. The data of its rows counts from 1."""
 
-    def __init__(self, folder: str, node: Member | None = None) -> None:
+    def __init__(self, folder: str, node: Member | None = None, is_old: bool = False) -> None:
         self.url = postgres().create_database()
+        if is_old:
+            self.sql(OUTBOX_OF_1_1_0 + TRIGGER_OF_1_1_0)
         self.folder = folder
         self.node = node or start(folder, "node")
         self.arguments = ("connect", "shop", "--from", self.url)
@@ -132,6 +148,80 @@ def any_attribute_value_becomes_text_and_only_objects_can_be_inserted(folder: st
 
 
 @slow_test
+def a_new_outbox_takes_only_rows_that_weir_takes(folder: str) -> None:
+    shop = Shop(folder)
+
+    def is_taken(table: str = "weir_outbox", **row: object) -> bool:
+        text = json.dumps({"namespace": "/a", "data": "", **row})
+        columns = "namespace, type, data, attributes"
+        return bool(
+            shop.sql(f"""DO $$ BEGIN
+                INSERT INTO {table} ({columns})
+                    SELECT {columns} FROM jsonb_populate_record(NULL::{table}, '{text}');
+                CREATE TEMP TABLE taken ();
+                EXCEPTION WHEN check_violation THEN END $$;
+                SELECT 1 WHERE to_regclass('taken') IS NOT NULL""")
+        )
+
+    rows = [  # one at each limit, and then those beyond it
+        [{"namespace": each} for each in ("é" * 512, "é" * 512 + "a", "")],
+        [{"namespace": each} for each in ("/a/$/.links/", "/$weir/a", POSITION)],
+        [{"namespace": each} for each in ("/ \xa0€", "/a\n", "/\x7f", "/\x9f")],
+        [{"data": "x" * size} for size in (1 << 20, (1 << 20) + 1)],
+        [{"attributes": {key: "1"}} for key in ("p$", "p", "$ttl", "")],
+        [{"attributes": {key: "1"}} for key in ("k" * 255, "k" * 256, "😀" * 64, "\n" * 256)],
+        [{"attributes": {"a": [[1, 2]] * count, "b": None}} for count in (63, 64)],
+        [{"type": "t", "attributes": dict.fromkeys(range(count), 1)} for count in (62, 63)],
+        [{"attributes": {"a": "x" * size}} for size in (64900, 65536)],
+        [{"attributes": {"k" * 255: ["x" * size] * 63}} for size in (750, 790)],
+        [{"type": "x" * size} for size in (65000, 65536)],
+    ]
+    for group in rows:
+        expected = [True] + [False] * (len(group) - 1)
+        expect([is_taken(**row) for row in group] == expected, "wrong checks", str(group)[:300])
+    expect_said(shop.once(), f"{len(rows)} stored")
+
+    arguments = ("connect", "other", "--from", shop.url, "--table", "other", "--into", "/shop")
+    once(shop.node, *arguments)
+    names = ("", "/$a", "a" * 1018, "a" * 1019)
+    expect_equal([is_taken("other", namespace=each) for each in names], [True, True, True, False])
+    expect_said(once(shop.node, *arguments), "3 stored")
+
+
+@slow_test
+def the_trigger_of_1_1_0_goes_as_far_as_rights_and_locks_allow(folder: str) -> None:
+    shop = Shop(folder)
+    remains = """SELECT 'trigger' FROM pg_trigger WHERE tgname = 'weir_notify';
+                 SELECT 'function' FROM pg_proc WHERE proname LIKE 'weir%'"""
+
+    def notifies() -> bool:
+        shop.count += 1
+        insert = f"INSERT INTO weir_outbox (namespace, data) VALUES ('/orders', {shop.count})"
+        return "notification" in str(shop.sql(f"LISTEN weir_outbox; {insert}"))
+
+    expect_equal((shop.sql(remains), notifies()), ([], False))
+    shop.sql(f"""{TRIGGER_OF_1_1_0} CREATE ROLE guest LOGIN PASSWORD 'secret';
+                 GRANT ALL ON weir_outbox, weir_outboxes TO guest""")
+    as_guest = (*shop.arguments[:-1], shop.url.replace("weir@", "guest@"))
+    result = once(shop.node, *as_guest, env={"PGPASSWORD": "secret"})
+    expect_said(result, "DROP FUNCTION weir_notify_weir_outbox() CASCADE", "1 stored")
+    expect(notifies(), "a role without rights has changed the trigger")
+
+    session = postgres().session(shop.url)
+    session.popen.stdin.write(b"BEGIN; LOCK weir_outbox IN ROW EXCLUSIVE MODE; SELECT 'held';\n")
+    session.stdout.wait_line("held", WAIT_SECONDS)
+    expect("trigger" not in shop.once().stderr, "it has warned of a trigger that does nothing")
+    expect_equal((shop.sql(remains), notifies()), ([["trigger"], ["function"]], False))
+    session.kill()
+    wait_until(lambda: shop.once() and not shop.sql(remains), "the drop", WAIT_SECONDS)
+    shop.expect_each_once()
+
+    shop.sql(TRIGGER_OF_1_1_0.replace("BEGIN", "BEGIN PERFORM ''the user has changed it'';"))
+    shop.once()
+    expect(notifies(), "the user's own trigger was removed")
+
+
+@slow_test
 def row_security_neither_hides_nor_repeats_rows(folder: str) -> None:
     shop = Shop(folder)
     shop.sql("""CREATE ROLE limited LOGIN PASSWORD 'secret';
@@ -170,16 +260,12 @@ def a_transaction_that_commits_late_is_not_missed(folder: str) -> None:
     connector = shop.follow()
     session = postgres().session(shop.url)
     insert = b"INSERT INTO weir_outbox (namespace, data) VALUES ('/orders', 'late') RETURNING data;"
-    os.write(session.popen.stdin.fileno(), b"LISTEN weir_outbox;\nBEGIN;\n" + insert + b"\n")
+    os.write(session.popen.stdin.fileno(), b"BEGIN;\n" + insert + b"\n")
     session.stdout.wait_line("late", WAIT_SECONDS)
     shop.insert(1)
     wait_for(shop.node, "/orders", ["1"])
     os.write(session.popen.stdin.fileno(), b"COMMIT;\n")
-    session.stdout.wait_line('notification "weir_outbox"', WAIT_SECONDS)
     wait_for(shop.node, "/orders", ["1", "late"])
-    shop.sql("DROP TRIGGER weir_notify ON weir_outbox")  # polling finds the next row
-    shop.insert(1)
-    wait_for(shop.node, "/orders", ["1", "late", "2"])
     listed = shop.node.weir("followers", status=None).stdout
     expect("shop" in listed, "it is not among the followers", listed)
     connector.stop()
@@ -242,7 +328,7 @@ def a_second_process_stands_by_and_does_not_mistake_the_first_for_a_restore(fold
 
 @slow_test
 def a_refused_row_is_named_and_waits_until_it_is_corrected(folder: str) -> None:
-    shop = Shop(folder)
+    shop = Shop(folder, is_old=True)
     shop.insert(100)
     misfit = shop.insert_row("'/orders', repeat('x', 2000000), NULL")
     shop.count += 1
@@ -258,7 +344,7 @@ def a_refused_row_is_named_and_waits_until_it_is_corrected(folder: str) -> None:
 
 @slow_test
 def only_the_refused_rows_are_skipped(folder: str) -> None:
-    shop = Shop(folder)
+    shop = Shop(folder, is_old=True)
     names = ("''", "'/$weir/a'", f"'{POSITION}'", "E'/a\\x1b'", "repeat('é', 3000)")
     attributes = ('{"p": "1"}', '{"$ttl": "1"}', '{"": "1"}',
                   f'{{"a": {[1] * 64}}}', f'{{"a": "{"x" * 70000}"}}')  # fmt: skip
@@ -394,7 +480,7 @@ def no_row_is_skipped_while_the_node_is_full(folder: str) -> None:
 
 @slow_test
 def old_positions_are_trimmed(folder: str) -> None:
-    shop = Shop(folder)
+    shop = Shop(folder, is_old=True)
     shop.sql("INSERT INTO weir_outbox (namespace, data) SELECT '', generate_series(1, 100)")
     shop.once("--on-misfit", "skip", status=SKIPPED)  # stores a position for each row
     wait_until(lambda: len(data(shop.node, POSITION)) == 10, "the trim", WAIT_SECONDS)
