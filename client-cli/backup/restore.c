@@ -22,7 +22,7 @@
 
 struct options {
     const char *location;
-    char *data_dir;
+    const char *data_dir;
     bool joins;
     const char *until;   // as it was given; NULL: the last point
     bool is_until_exact; // it has milliseconds, like the times of points that weir prints
@@ -34,12 +34,6 @@ static void set_location(void *input, const char *text, struct option_parser *pa
 {
     struct options *options = input;
     options->location = text;
-}
-
-static void set_data_dir(void *input, const char *text, struct option_parser *parser)
-{
-    struct options *options = input;
-    options->data_dir = (char *)text; // a part of argv
 }
 
 static void set_until(void *input, const char *text, struct option_parser *parser)
@@ -63,7 +57,7 @@ static void check_options(void *input, struct option_parser *parser)
 
 static const struct option_row rows[] = {
     {"data-dir", 0, "DIR", NULL, "The new data directory; it must be empty or missing",
-     .set = set_data_dir, .complete = COMPLETE_DIRECTORY, .is_usual = true},
+     AS_TEXT(struct options, data_dir), .complete = COMPLETE_DIRECTORY, .is_usual = true},
     {"join", 0, NULL, NULL,
      "Make a new member of the backup's cluster; without this, the node begins a new cluster",
      AS_FLAG(struct options, joins), .is_usual = true},
@@ -131,7 +125,7 @@ static int start_server(const struct options *options, pid_t *pid_out, int *inpu
     char receive[] = "--receive-backup";
     char join[] = "--join";
     char name[] = SERVER;
-    char *words[] = {name, receive, options->data_dir, options->joins ? join : NULL, NULL};
+    char *words[] = {name, receive, (char *)options->data_dir, options->joins ? join : NULL, NULL};
     posix_spawn_file_actions_t actions;
     posix_spawnattr_t attributes;
     sigset_t signals;
@@ -389,7 +383,7 @@ static int restore_objects(const struct cli *cli, const struct options *options)
     return status;
 }
 
-int restore_backup(const struct cli *cli, char *path, char *data_dir)
+int restore_backup(const struct cli *cli, char *path, const char *data_dir)
 {
     return restore_files(cli, &(struct options){.location = path, .data_dir = data_dir});
 }

@@ -28,7 +28,7 @@ enum {
 
 struct options {
     const char *location;
-    char *data_dir; // of a new node; NULL: into a cluster
+    const char *data_dir; // of a new node; NULL: into a cluster
     bool is_forced;
     bool renumbers;
     bool includes_removed;
@@ -58,12 +58,6 @@ static void set_location(void *input, const char *text, struct option_parser *pa
     options->location = text;
 }
 
-static void set_data_dir(void *input, const char *text, struct option_parser *parser)
-{
-    struct options *options = input;
-    options->data_dir = (char *)text; // a part of argv
-}
-
 static void check_options(void *input, struct option_parser *parser)
 {
     struct options *options = input;
@@ -76,7 +70,7 @@ static const struct option_row rows[] = {
     {"data-dir", 0, "DIR", NULL,
      "Make the data directory of a new node. Events keep their ids and times there. DIR must be "
      "empty or missing. Numbered events are refused: restore a backup instead",
-     .set = set_data_dir, .complete = COMPLETE_DIRECTORY, .is_usual = true},
+     AS_TEXT(struct options, data_dir), .complete = COMPLETE_DIRECTORY, .is_usual = true},
     {"force", 0, NULL, NULL,
      "Import although a member cannot be reached, or the token may not read all namespaces. Events "
      "that are there but cannot be seen are stored again. Also import an archive in which files "
@@ -412,7 +406,7 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
     return status;
 }
 
-static int import_to_directory(const struct cli *cli, struct import *import, char *data_dir)
+static int import_to_directory(const struct cli *cli, struct import *import, const char *data_dir)
 {
     int status = open_source(import);
     if (status == 0 && import->archive && strcmp(import->cluster, import->archive->owner) != 0) {

@@ -245,7 +245,7 @@ static int make_directory(const char *data_dir, char path[PATH_MAX], struct reas
 }
 
 int import_data(const struct cli *cli, struct line_source *source, const char *cluster,
-                char *data_dir)
+                const char *data_dir)
 {
     char path[PATH_MAX];
     struct uuid uuid;

@@ -8,4 +8,4 @@
 // Reads the lines behind the first one, which named this cluster. The exit status, after saying
 // what is wrong.
 int import_data(const struct cli *cli, struct line_source *source, const char *cluster,
-                char *data_dir);
+                const char *data_dir);
