@@ -492,6 +492,22 @@ static bool is_wanted(const struct log_fixture *log, const struct model_event *e
            (!glob || glob_matches(glob, bytes_of_text(event->name)));
 }
 
+// Returns the index of the event in the model. The search widens from `start` in both directions.
+static size_t find_near(const struct log_fixture *log, struct event_id id, size_t start)
+{
+    for (size_t step = 0; step < log->events_count; step++) {
+        if (start + step < log->events_count &&
+            event_id_compare(log->events[start + step].id, id) == 0) {
+            return start + step;
+        }
+        if (step <= start && event_id_compare(log->events[start - step].id, id) == 0) {
+            return start - step;
+        }
+    }
+    ck_abort_msg("a live event was never committed");
+    return 0;
+}
+
 static void check_order(const struct stream *stream, const struct log_fixture *log)
 {
     size_t replayed = stream->is_caught_up ? stream->caught_up_at : 0;
@@ -502,21 +518,20 @@ static void check_order(const struct stream *stream, const struct log_fixture *l
     }
     // A live event follows all that may be its causes: those that were committed earlier and have
     // a lower id. The model is in the order of commits.
-    size_t *places = calloc(stream->count + 1, sizeof *places);
+    struct {
+        size_t at;      // in the model
+        size_t highest; // of this event and the earlier live ones
+    } *places = calloc(stream->count + 1, sizeof *places);
     size_t at = 0;
     size_t highest = 0;
     for (size_t i = replayed; stream->is_caught_up && i < stream->count; i++) {
         const struct event_id id = stream->events[i].id;
-        for (size_t tried = 0; event_id_compare(log->events[at].id, id) != 0; tried++) {
-            at = (at + 1) % log->events_count;
-            if (tried == log->events_count) {
-                ck_abort_msg("a live event was never committed");
-            }
-        }
-        places[i] = at;
+        at = find_near(log, id, at);
         highest = at > highest ? at : highest;
-        for (size_t k = replayed; at < highest && k < i; k++) {
-            if (places[k] > at && event_id_compare(stream->events[k].id, id) > 0) {
+        places[i].at = at;
+        places[i].highest = highest;
+        for (size_t k = i; k > replayed && places[k - 1].highest > at; k--) {
+            if (places[k - 1].at > at && event_id_compare(stream->events[k - 1].id, id) > 0) {
                 ck_abort_msg("a live event comes after a later one with a higher id");
             }
         }
