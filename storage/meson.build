@@ -108,6 +108,7 @@ storage_sources = files(
   'read/read_latest.c',
   'read/read_lost_removals.c',
   'read/read_namespaces.c',
+  'read/read_park.c',
   'read/read_rows.c',
   'read/read_stable.c',
   'read/read_start.c',

@@ -129,18 +129,6 @@ static void look_ahead(struct cluster *cluster)
     scan_step(cluster);
 }
 
-static void end_looking_ahead(struct member_scan *scan, int err)
-{
-    if (err == 0) {
-        scan->ahead_ordinal =
-            scan->read.done ? scan->read.arrival.ordinal_end : scan->read.arrival.ordinal - 1;
-    } else if (err == ERR_CORRUPT) {
-        scan->ahead_ordinal = scan->read.arrival.ordinal;
-    }
-    scan->is_looking_ahead = false;
-    read_deinit(&scan->read);
-}
-
 void cluster_news_read(struct cluster *cluster)
 {
     assert(cluster->scan.read.kind == READ_ARRIVAL);
@@ -153,14 +141,19 @@ void cluster_news_read(struct cluster *cluster)
     }
     block_unref(scan->read.block);
     scan->read.block = NULL;
+    uint64_t passed =
+        scan->read.done ? scan->read.arrival.ordinal_end : scan->read.arrival.ordinal - 1;
     if (scan->is_looking_ahead) {
-        end_looking_ahead(scan, err);
+        if (err == 0 || err == ERR_CORRUPT) {
+            scan->ahead_ordinal = err ? scan->read.arrival.ordinal : passed;
+        }
+        scan->is_looking_ahead = false;
+        read_deinit(&scan->read);
         return;
     }
     err = err ? err : version_vector_merge(&scan->seen, &scan->read.vector);
     if (err == 0) {
-        scan->ordinal =
-            scan->read.done ? scan->read.arrival.ordinal_end : scan->read.arrival.ordinal - 1;
+        scan->ordinal = passed;
     }
     if (err || scan->read.done || cluster->is_over) {
         // After an error it is begun again, with the next news.

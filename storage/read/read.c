@@ -1,4 +1,4 @@
-// Begins, parks and frees a read, whatever its kind.
+// Begins and frees a read, whatever its kind.
 
 #include "storage/read.h"
 
@@ -15,19 +15,6 @@ void read_init(struct read *read, enum read_kind kind)
     memset(read, 0, sizeof *read); // an initialiser need only zero the union's first member
     read->kind = kind;
     read->bytes_max = BLOCK_BYTES_MAX;
-}
-
-void read_park(struct read *read)
-{
-    struct read_state *state = read->state;
-    if (state != NULL) {
-        read->state = NULL;
-        state->free(state);
-    }
-    if (read->done) {
-        waypoint_free(read->waypoint);
-        read->waypoint = NULL;
-    }
 }
 
 static void deinit_part(struct read *read)
