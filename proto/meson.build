@@ -126,6 +126,10 @@ endif
 os_library = static_library('weir-os', files('os/file_owner.c'), dependencies: [base])
 os = declare_dependency(link_with: os_library, dependencies: [base])
 
+fyaml = dependency('libfyaml')
+yaml_library = static_library('weir-yaml', files('yaml/yaml_size.c'), dependencies: [base, fyaml])
+yaml = declare_dependency(link_with: yaml_library, dependencies: [base, fyaml])
+
 # For people and programs that speak no msgpack: the command line and HTTP.
 text_library = static_library(
   'weir-text',

@@ -1,5 +1,4 @@
 ev = compiler.find_library('ev', has_headers: 'ev.h')
-fyaml = dependency('libfyaml')
 systemd = dependency('libsystemd')
 
 config_library = static_library(
@@ -17,7 +16,7 @@ config_library = static_library(
     'config/disk_budget.c',
     'config/memory_budget.c',
   ),
-  dependencies: [base, fyaml],
+  dependencies: [base, yaml],
 )
 config = declare_dependency(link_with: config_library, dependencies: [base])
 

@@ -68,5 +68,5 @@ connect_library = static_library(
   connect_sources,
   c_args: adapter_flags,
   link_with: cli_library,
-  dependencies: [adapter_headers, dependency('dl'), fyaml, libcrypto, libweir_static, os, text, threads],
+  dependencies: [adapter_headers, dependency('dl'), libcrypto, libweir_static, os, text, threads, yaml],
 )

@@ -12,6 +12,7 @@
 #include "client-cli/common/whole_file.h"
 #include "proto/base/hash.h"
 #include "proto/base/utf8.h"
+#include "proto/yaml/yaml_size.h"
 
 enum { FILE_BYTES_MAX = 1 << 20 };
 
@@ -286,6 +287,9 @@ static int read_source(struct reader *reader)
 {
     struct projection_file *file = reader->file;
     int err = check_characters(reader, buffer_bytes(&file->source));
+    if (err == 0) {
+        err = yaml_size_check(buffer_bytes(&file->source), &reader->line, reader->reason);
+    }
     if (err != 0) {
         return err;
     }

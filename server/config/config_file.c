@@ -1,6 +1,6 @@
-// The configuration file: YAML, read by libfyaml, which is included here and nowhere else. The
-// document is walked once; every error names file, line and column. A list must be a list, and a
-// key that is not known is an error; quotes mean nothing.
+// The configuration file: YAML, read by libfyaml. The document is walked once; every error names
+// file, line and column. A list must be a list, and a key that is not known is an error; quotes
+// mean nothing.
 #include <errno.h>
 #include <libfyaml.h>
 #include <stdlib.h>
@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "proto/base/utf8.h"
+#include "proto/yaml/yaml_size.h"
 #include "server/config/config.h"
 
 enum { FILE_BYTES_MAX = 1 << 20 };
@@ -253,6 +254,12 @@ static int parse_documents(struct reader *reader, struct fy_parser *parser, stru
 
 static int parse_text(struct reader *reader, const char *text, size_t length)
 {
+    int line = 1;
+    struct reason why = {0};
+    int err = yaml_size_check(bytes_of(text, length), &line, &why);
+    if (err != 0) {
+        return reason_set(reader->reason, err, "%s:%d: %s", reader->path, line, why.text);
+    }
     struct fy_diag_cfg diag_config;
     fy_diag_cfg_default(&diag_config);
     diag_config.fp = NULL;
@@ -263,9 +270,9 @@ static int parse_text(struct reader *reader, const char *text, size_t length)
     fy_diag_set_collect_errors(diag, true);
     struct fy_parse_cfg parse_config = {.flags = FYPCF_DEFAULT_PARSE | FYPCF_QUIET, .diag = diag};
     struct fy_parser *parser = fy_parser_create(&parse_config);
-    int err = parser == NULL || fy_parser_set_string(parser, text, length) != 0
-                  ? reason_set(reader->reason, ERR_MEMORY, "%s: out of memory", reader->path)
-                  : parse_documents(reader, parser, diag);
+    err = parser == NULL || fy_parser_set_string(parser, text, length) != 0
+              ? reason_set(reader->reason, ERR_MEMORY, "%s: out of memory", reader->path)
+              : parse_documents(reader, parser, diag);
     fy_parser_destroy(parser);
     fy_diag_destroy(diag);
     return err;

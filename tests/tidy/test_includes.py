@@ -43,6 +43,7 @@ TABLE = {
     "proto/text": MODEL,
     "proto/tls": BASE,
     "proto/os": [],
+    "proto/yaml": BASE,
     "storage": MODEL
     + ["storage/causal/view.h", "storage/causal/delivery_map.h"]
     + ["storage/disk/", "storage/index/index.h", "storage/commit/lifetime.h"]
@@ -64,7 +65,7 @@ TABLE = {
     + ["storage/disk/disk.h", "storage/store.h", "storage/row_lookup.h"]
     + ["storage/numbered_names.h"],
     "replication": MODEL,
-    "server/config": BASE,
+    "server/config": BASE + ["proto/yaml/"],
     "server/log": BASE + OS + ["server/session/node_env.h"],  # it implements the seam's log
     "server/durable/core": MODEL,
     "server/delivery": MODEL + ["storage/store.h"],
@@ -157,6 +158,7 @@ TABLE = {
     "client-cli/connect": FOLLOWER
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"]  # positions are cursors
     + ["proto/model/namespace.h"]  # whether data is UTF-8
+    + ["proto/yaml/"]  # the file of a projection
     + ["proto/model/attribute_match.h"]  # the longest name of an attribute
     + ["proto/model/parked_event.h", "proto/model/retry_backoff.h"]  # webhooks
     + ["client-cli/subscriptions/"],  # webhooks
@@ -214,7 +216,7 @@ SERVER_ROOT_FILES = {
 LIBRARIES = {
     "rocksdb/": (("storage/disk/disk_rocksdb_state.h",), 1),
     "msgpack": (("proto/",), 2),
-    "libfyaml.h": (("server/config/", "client-cli/connect/projection_file.c"), 2),
+    "libfyaml.h": (("proto/yaml/", "server/config/", "client-cli/connect/projection_file.c"), 3),
     "sqlite3.h": (("client-cli/connect/sqlite.c",), 1),
     "libpq-fe.h": (("client-cli/connect/postgres",), 1),
     "librdkafka/": (("client-cli/connect/kafka",), 1),

@@ -111,6 +111,18 @@ START_TEST(what_is_no_yaml_is_named_with_its_place)
 }
 END_TEST
 
+START_TEST(nested_aliases_are_bounded)
+{
+    check_file("a: &a [x, x, x, x, x, x, x, x]\n"
+               "b: &b [*a, *a, *a, *a, *a, *a, *a, *a]\n"
+               "c: &c [*b, *b, *b, *b, *b, *b, *b, *b]\n"
+               "d: &d [*c, *c, *c, *c, *c, *c, *c, *c]\n"
+               "e: &e [*d, *d, *d, *d, *d, *d, *d, *d]\n",
+               "weir.yaml:5: the file has over 32768 values or 4 MiB of text, counting each alias "
+               "as a copy: use fewer aliases or values");
+}
+END_TEST
+
 START_TEST(what_stands_behind_the_document_is_named_with_its_line)
 {
     check_file("port: 1\n---\nport: 2\n",
@@ -221,6 +233,7 @@ int main(void)
     suite_add(suite, what_browsers_never_send_is_no_origin);
     suite_add(suite, a_value_out_of_range_is_named_with_its_place);
     suite_add(suite, what_is_no_yaml_is_named_with_its_place);
+    suite_add(suite, nested_aliases_are_bounded);
     suite_add(suite, what_stands_behind_the_document_is_named_with_its_line);
     suite_add(suite, another_encoding_is_named_with_its_line);
     suite_add(suite, a_file_of_comments_says_nothing);
