@@ -4,14 +4,19 @@
 
 #include <assert.h>
 #include <ctype.h>
+#include <errno.h>
+#include <float.h>
+#include <stdio.h>
+#include <stdlib.h>
 
 #include "client-cli/common/views.h"
+#include "proto/base/edit_distance.h"
 #include "proto/model/namespace.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json_scan.h"
 #include "proto/text/json_writer.h"
 
-enum { INDEX_DIGITS_MAX = 9 };
+enum { INDEX_DIGITS_MAX = 9, NUMBER_SIZE = 64 };
 
 static const struct {
     const char *name;
@@ -272,11 +277,11 @@ static bool has_name(struct filling *filling, struct bytes quoted, struct bytes 
     return is_equal;
 }
 
-// Returns a member or an element, or JSON's null. The last of equal keys wins, as in most parsers.
+// Returns a member or an element, or no data. The last of equal keys wins, as in most parsers.
 static struct bytes find_item(struct filling *filling, struct bytes json, struct bytes step)
 {
-    struct bytes found = bytes_of_text("null");
-    if (json.data[0] != '{' && json.data[0] != '[') {
+    struct bytes found = {0};
+    if (!json.data || (json.data[0] != '{' && json.data[0] != '[')) {
         return found;
     }
     struct json_items items = json_items_begin(json);
@@ -290,18 +295,71 @@ static struct bytes find_item(struct filling *filling, struct bytes json, struct
     return found;
 }
 
-static struct database_value path_value(struct filling *filling, struct bytes path)
+// Copies the digits before the exponent, without zeros at either end. Returns their number.
+static int copy_significant_digits(const char *number, char out[NUMBER_SIZE])
+{
+    int count = 0;
+    for (const char *at = number; *at && *at != 'e' && *at != 'E'; at++) {
+        if (isdigit((uint8_t)*at) && (count > 0 || *at != '0')) {
+            out[count++] = *at;
+        }
+    }
+    while (count > 0 && out[count - 1] == '0') {
+        count--;
+    }
+    out[count] = '\0';
+    return count;
+}
+
+// Whether a JSON number is an integer of 64 bits, or a fraction that a double gives back unchanged.
+static bool fits_sqlite(struct bytes number)
+{
+    bool has_exponent =
+        memchr(number.data, 'e', number.length) || memchr(number.data, 'E', number.length);
+    if (number.length <= DBL_DIG && !has_exponent) {
+        return true;
+    }
+    if (number.length >= NUMBER_SIZE) {
+        return false;
+    }
+    char text[NUMBER_SIZE] = "";
+    memcpy(text, number.data, number.length);
+    if (!has_exponent && !strchr(text, '.')) {
+        errno = 0;
+        (void)strtoll(text, NULL, 10);
+        return errno == 0;
+    }
+    char given[NUMBER_SIZE];
+    char kept[NUMBER_SIZE];
+    int count = copy_significant_digits(text, given);
+    if (count == 0 || count > DBL_DECIMAL_DIG) {
+        return count == 0;
+    }
+    snprintf(text, sizeof text, "%.*e", count - 1, strtod(text, NULL));
+    copy_significant_digits(text, kept);
+    return strcmp(given, kept) == 0;
+}
+
+static bool check_json(struct filling *filling)
 {
     struct bytes rest = bytes_from(filling->event->data);
-    if (!filling->json.data &&
-        (!utf8_is_valid(rest) || !json_take_value(&rest, &filling->json) || rest.length > 0)) {
+    return filling->json.data ||
+           (utf8_is_valid(rest) && json_take_value(&rest, &filling->json) && rest.length == 0);
+}
+
+static struct database_value path_value(struct filling *filling, const struct parameter *parameter)
+{
+    if (filling->event->data.length == 0) {
+        return null_value;
+    }
+    if (!check_json(filling)) {
         return refuse_event(filling, "the data is not JSON, which :data.KEY needs");
     }
     struct bytes json = filling->json;
-    for (struct bytes step; take_step(&path, &step);) {
+    for (struct bytes path = parameter->path, step; take_step(&path, &step);) {
         json = find_item(filling, json, step);
     }
-    if (filling->texts.err != 0) {
+    if (filling->texts.err != 0 || !json.data) {
         return null_value;
     }
     switch (json.data[0]) {
@@ -319,7 +377,10 @@ static struct database_value path_value(struct filling *filling, struct bytes pa
                    ? refuse_event(filling, "a string in the data has half of a surrogate pair")
                    : written_text;
     default:
-        return (struct database_value){.kind = DATABASE_NUMBER, .bytes = json};
+        // Columns for numbers and arithmetic convert such a text, and other columns keep it.
+        return parameter->keeps_digits && !fits_sqlite(json)
+                   ? text_value(json)
+                   : (struct database_value){.kind = DATABASE_NUMBER, .bytes = json};
     }
 }
 
@@ -347,12 +408,15 @@ static struct database_value value_of(struct filling *filling, const struct para
     case PARAMETER_NAMESPACE_PART:
         return part_value(bytes_from(event->name), index_of(first_step(parameter->path)));
     case PARAMETER_DATA:
+        if (parameter->is_json && data.length == 0) {
+            return null_value;
+        }
         return utf8_is_valid(data)
                    ? text_value(data)
                    : refuse_event(filling,
                                   "the data is not UTF-8, which :data needs; :bytes takes any");
     case PARAMETER_DATA_PATH:
-        return path_value(filling, parameter->path);
+        return path_value(filling, parameter);
     case PARAMETER_BYTES:
         return blob_value(data);
     case PARAMETER_ATTRIBUTES:
@@ -404,4 +468,71 @@ int parameter_values_fill(struct parameter_values *values, const struct paramete
     }
     *row_out = (struct database_row){.values = list, .count = count};
     return 0;
+}
+
+// --- Absent values ---
+
+static bool copy_in_lower_case(struct bytes key, char out[PARAMETER_KEY_SIZE])
+{
+    if (key.length >= PARAMETER_KEY_SIZE) {
+        return false;
+    }
+    for (size_t i = 0; i < key.length; i++) {
+        out[i] = (char)tolower(key.data[i]);
+    }
+    out[key.length] = '\0';
+    return true;
+}
+
+// Allows one wrong letter or a swap in a short key, and two wrong letters in a longer one.
+static void keep_if_similar(struct bytes key, struct bytes wanted, char out[PARAMETER_KEY_SIZE])
+{
+    char a[PARAMETER_KEY_SIZE];
+    char b[PARAMETER_KEY_SIZE];
+    if (!copy_in_lower_case(key, a) || !copy_in_lower_case(wanted, b)) {
+        return;
+    }
+    bool has_same_letters = strspn(a, b) == key.length && strspn(b, a) == wanted.length;
+    unsigned distance_max = wanted.length < 2 ? 0 : wanted.length < 5 && !has_same_letters ? 1 : 2;
+    if (edit_distance(a, b) <= distance_max) {
+        snprintf(out, PARAMETER_KEY_SIZE, "%.*s", (int)key.length, (const char *)key.data);
+    }
+}
+
+static bool has_path(struct filling *filling, struct bytes path, char similar[PARAMETER_KEY_SIZE])
+{
+    if (filling->event->data.length == 0 || !check_json(filling)) {
+        return false;
+    }
+    struct bytes json = filling->json;
+    for (struct bytes step; json.data && take_step(&path, &step);) {
+        struct bytes parent = json;
+        json = find_item(filling, parent, step);
+        if (similar && !json.data && parent.data[0] == '{') {
+            struct json_items items = json_items_begin(parent);
+            for (struct bytes name, value; json_items_next(&items, &name, &value);) {
+                keep_if_similar(bytes_of(name.data + 1, name.length - 2), step, similar);
+            }
+        }
+    }
+    return json.data != NULL;
+}
+
+bool parameter_is_present(const struct parameter *parameter, const struct weir_event *event,
+                          char similar_out[PARAMETER_KEY_SIZE])
+{
+    assert(parameter->path.length > 0);
+    struct filling filling = {.event = event};
+    if (parameter->kind == PARAMETER_DATA_PATH) {
+        return has_path(&filling, parameter->path, similar_out);
+    }
+    if (value_of(&filling, parameter).kind != DATABASE_NULL) {
+        return true;
+    }
+    struct weir_attribute attribute;
+    for (size_t position = 0; similar_out && parameter->kind == PARAMETER_ATTRIBUTE &&
+                              weir_event_attribute(event, &position, &attribute) == 0;) {
+        keep_if_similar(bytes_from(attribute.key), first_step(parameter->path), similar_out);
+    }
+    return false;
 }

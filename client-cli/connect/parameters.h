@@ -22,9 +22,15 @@ enum parameter_kind {
     PARAMETER_DATA_IF_BINARY,
 };
 
+enum { PARAMETER_KEY_SIZE = 40 };
+
 struct parameter {
     enum parameter_kind kind;
     struct bytes path; // as written after the name: .items.0."unit price"
+    // These two depend on the SQL around the parameter.
+    bool keeps_digits;             // a number that SQLite would round is passed as text
+    bool is_json;                  // the SQL parses :data as JSON, so empty data is NULL
+    struct parameter_usage *usage; // set by absent_parameters_attach
 };
 
 // Removes a parameter with its colon from the front of *rest, into which its path then points.
@@ -34,6 +40,11 @@ int parameter_take(const char **rest, struct parameter *parameter_out,
 
 // Returns the value of the attribute `type`. Its data is NULL if the event has no type.
 struct bytes parameter_type_of(const struct weir_event *event);
+
+// Returns whether the event has a value at the parameter's path, be it JSON's null. If it lacks a
+// key and has a similar one in its place, that goes to `similar_out`, which may be NULL.
+bool parameter_is_present(const struct parameter *parameter, const struct weir_event *event,
+                          char similar_out[PARAMETER_KEY_SIZE]);
 
 // Memory that is reused from event to event. Zero-initialised is valid.
 struct parameter_values {

@@ -115,6 +115,15 @@ size_t statement_name_length(const struct statement_text *text)
     return 0;
 }
 
+enum { GROUPS_MAX = 32 }; // deeper parentheses share the last entry
+
+// A pair of parentheses, or the whole statement.
+struct group {
+    size_t first;     // the index of its first parameter
+    bool is_compared; // it follows a comparison, or has the arguments of min or max
+    bool is_query;    // its parameters are not operands of a comparison around it
+};
+
 struct scan {
     struct statement_text *text;
     struct reason *reason;
@@ -131,6 +140,13 @@ struct scan {
     struct buffer parameters;
     struct bytes created;
     uint64_t hash;
+
+    const char *previous[2]; // the last tokens that were not blank, newest first
+    struct group groups[GROUPS_MAX];
+    size_t depth;
+    size_t operand;   // the parameters from this index on are in the operand that has just ended
+    bool is_compared; // the next operand
+    bool is_in_range; // between BETWEEN and its AND
 };
 
 // Moves the state over the next token, which is not blank.
@@ -189,6 +205,71 @@ static const char *find_fault(const struct scan *scan)
     return NULL;
 }
 
+static size_t count_parameters(const struct scan *scan)
+{
+    return scan->parameters.length / sizeof(struct parameter);
+}
+
+static struct group *open_group(struct scan *scan)
+{
+    return &scan->groups[scan->depth < GROUPS_MAX ? scan->depth : GROUPS_MAX - 1];
+}
+
+// Leaves out <> and the arrows of JSON.
+static bool compares_size(const char *token, const char *previous)
+{
+    return (*token == '<' && token[1] != '>') ||
+           (*token == '>' && !(previous + 1 == token && strchr("<->", *previous))) ||
+           is_keyword(token, "BETWEEN");
+}
+
+// For SQLite, any text is greater than any number. So a parameter whose size is compared must stay
+// a number, even if that rounds it. Takes each token that is not blank, before it is consumed.
+static void follow_comparisons(struct scan *scan, const char *token)
+{
+    struct parameter *parameters = (void *)scan->parameters.data;
+    size_t count = count_parameters(scan);
+    size_t operand = count;
+    if (compares_size(token, scan->previous[0])) {
+        for (size_t i = scan->operand; i < count; i++) {
+            parameters[i].keeps_digits = false;
+        }
+        scan->is_compared = true;
+        scan->is_in_range |= is_letter(*token);
+    } else if (*token == '(') {
+        bool is_compared = scan->is_compared || open_group(scan)->is_compared ||
+                           is_keyword(scan->previous[0], "MIN MAX");
+        scan->depth++;
+        *open_group(scan) = (struct group){.first = count, .is_compared = is_compared};
+    } else if (*token == ')' && scan->depth > 0) {
+        operand = open_group(scan)->is_query ? count : open_group(scan)->first;
+        scan->depth--;
+        scan->is_compared = false;
+    } else if (*token == ',' || is_keyword(token, "AND OR WHEN THEN ELSE END SELECT FROM WHERE "
+                                                  "SET ON RETURNING")) {
+        scan->is_compared = scan->is_in_range && is_keyword(token, "AND");
+        scan->is_in_range &= !scan->is_compared;
+        if (is_keyword(token, "SELECT")) {
+            *open_group(scan) = (struct group){.is_query = true};
+        }
+    } else if (is_keyword(token, "NOT")) {
+        operand = scan->operand;
+    }
+    scan->operand = operand;
+}
+
+// Whether the parameter that has just been taken is cast to JSON, or given to a function for JSON.
+static bool is_parsed_as_json(const struct scan *scan)
+{
+    const char *next = scan->text->rest + strspn(scan->text->rest, " \t\r\n");
+    if (begins_with(next, "::") || is_keyword(next, "AS")) {
+        return is_keyword(next + 2 + strspn(next + 2, " \t\r\n"), "JSON JSONB");
+    }
+    return begins_with(next, "->") ||
+           (*scan->previous[0] == '(' && begins_with(scan->previous[1], "json") &&
+            !is_keyword(scan->previous[1], "JSON_ARRAY JSON_QUOTE JSON_VALID"));
+}
+
 static int take_parameter(struct scan *scan)
 {
     struct parameter parameter;
@@ -196,9 +277,12 @@ static int take_parameter(struct scan *scan)
     if (err != 0) {
         return err;
     }
+    parameter.keeps_digits =
+        scan->text->is_sqlite && !scan->is_compared && !open_group(scan)->is_compared;
+    parameter.is_json = is_parsed_as_json(scan);
     struct json_writer sql = {.out = &scan->sql};
     sql.err = buffer_append(&scan->parameters, bytes_of(&parameter, sizeof parameter));
-    json_write_format(&sql, " $%zu ", scan->parameters.length / sizeof parameter);
+    json_write_format(&sql, " $%zu ", count_parameters(scan));
     return sql.err;
 }
 
@@ -215,6 +299,7 @@ static int take_token(struct scan *scan)
         isspace((uint8_t)*token) || begins_with(token, "--") || begins_with(token, "/*");
     if (!is_blank) {
         advance_state(scan);
+        follow_comparisons(scan, token);
     }
     int err;
     if (*token == ':' && is_letter(token[1])) {
@@ -225,6 +310,8 @@ static int take_token(struct scan *scan)
     }
     if (!is_blank) {
         scan->hash = hash64_keyed(bytes_of(token, (size_t)(text->rest - token)), scan->hash);
+        scan->previous[1] = scan->previous[0];
+        scan->previous[0] = token;
     }
     return err;
 }
@@ -232,7 +319,7 @@ static int take_token(struct scan *scan)
 int statement_take(struct statement_text *text, struct statement *statement_out,
                    struct reason *reason)
 {
-    struct scan scan = {.text = text, .reason = reason};
+    struct scan scan = {.text = text, .reason = reason, .previous = {"", ""}};
     int result = 0;
     while (result == 0 && *text->rest) {
         if (*text->rest != ';' || scan.state == SCAN_BODY) {
@@ -255,7 +342,7 @@ int statement_take(struct statement_text *text, struct statement *statement_out,
     *statement_out = (struct statement){
         .sql = (char *)scan.sql.data,
         .parameters = (void *)scan.parameters.data,
-        .parameters_count = scan.parameters.length / sizeof(struct parameter),
+        .parameters_count = count_parameters(&scan),
         .created = scan.created,
         .hash = scan.hash,
     };

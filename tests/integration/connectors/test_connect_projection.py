@@ -295,7 +295,7 @@ events:
     shop = Shop(folder, text)
     misfits = {
         "not JSON": {"data": '{"n":2} x'},
-        "is not JSON": {"data": ""},
+        "is not JSON": {"data": " "},
         "not UTF-8": {"data_base64": "/w=="},
         "surrogate": {"data": '{"n":"\\ud800"}'},
         "NOT NULL": {"data": "{}"},
