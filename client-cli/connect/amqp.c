@@ -141,6 +141,32 @@ static amqp_bytes_t view_text(const char *text)
     return view(weir_text(text));
 }
 
+struct routing_key {
+    char text[SHORT_TEXT_MAX];
+    size_t length; // above the size of `text` if the key does not fit
+};
+
+// A dotted key has one word for each part of the namespace, so dots within a part are escaped.
+static struct routing_key routing_key_of(const struct amqp_sink *self, struct weir_bytes name)
+{
+    const bool is_dotted = self->run->options->has_dotted_keys;
+    const char *text = (const char *)name.data;
+    struct routing_key key = {0};
+    for (size_t i = is_dotted && name.length > 0 && text[0] == '/'; i < name.length; i++) {
+        const char *escape = text[i] == '/'   ? "."
+                             : text[i] == '.' ? "%2E"
+                             : text[i] == '%' ? "%25"
+                                              : NULL;
+        const struct bytes piece =
+            is_dotted && escape ? bytes_of_text(escape) : bytes_of(text + i, 1);
+        if (key.length + piece.length <= sizeof key.text) {
+            memcpy(key.text + key.length, piece.data, piece.length);
+        }
+        key.length += piece.length;
+    }
+    return key;
+}
+
 // --- Failures ---
 
 static enum run_outcome check_status(struct amqp_sink *self, int status)
@@ -373,11 +399,14 @@ static void take_returned(struct amqp_sink *self, const amqp_basic_properties_t 
         weir_id_format(round->events[i].id, id);
         if (!has_id || bytes_equal(bytes_of_text(id), bytes_of(properties->message_id.bytes,
                                                                properties->message_id.len))) {
+            const struct routing_key key = routing_key_of(self, round->events[i].name);
             round->refused = i;
-            round->refusal = run_fail(self->run, has_id ? RUN_MISFIT : RUN_OUTAGE,
-                                      "RabbitMQ cannot route it: bind a queue to the exchange %s, "
-                                      "with the namespace as the key",
-                                      self->address.exchange);
+            round->refusal = run_fail(
+                self->run, has_id ? RUN_MISFIT : RUN_OUTAGE,
+                "RabbitMQ cannot route it: bind a queue to the exchange %s, with a key that "
+                "matches %.*s%s",
+                self->address.exchange, (int)key.length, key.text,
+                self->run->options->has_dotted_keys ? "" : ", or use --routing-key dotted");
         }
     }
 }
@@ -524,10 +553,11 @@ static void message_init(struct message *message, const struct weir_event *event
 
 static enum run_outcome check_limits(struct amqp_sink *self, const struct weir_event *event)
 {
-    if (event->name.length > SHORT_TEXT_MAX) {
+    const size_t key_length = routing_key_of(self, event->name).length;
+    if (key_length > SHORT_TEXT_MAX) {
         return run_fail(self->run, RUN_MISFIT,
-                        "its namespace has %zu bytes, and a routing key at most %d",
-                        event->name.length, SHORT_TEXT_MAX);
+                        "its namespace gives a routing key of %zu bytes, and RabbitMQ takes %d",
+                        key_length, SHORT_TEXT_MAX);
     }
     struct message message;
     message_init(&message, event, self->run->node.cluster.id);
@@ -551,9 +581,11 @@ static enum run_outcome send_frame(struct amqp_sink *self, const amqp_frame_t *f
 
 static enum run_outcome publish(struct amqp_sink *self, const struct weir_event *event)
 {
+    struct routing_key key = routing_key_of(self, event->name);
+    assert(key.length <= sizeof key.text);
     amqp_basic_publish_t method = {
         .exchange = view_text(self->address.exchange),
-        .routing_key = view(event->name),
+        .routing_key = {.len = key.length, .bytes = key.text},
         .mandatory = true,
     };
     amqp_frame_t frame = {

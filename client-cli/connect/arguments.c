@@ -229,6 +229,7 @@ static const struct scope {
     {"on-misfit", FOR_POSITION},
     {"on-restore", FOR_POSITION},
     {"remote-ca", FOR(CONNECTOR_TO_AMQP) | FOR_WEBHOOK},
+    {"routing-key", FOR(CONNECTOR_TO_AMQP)},
     {"kafka-config", FOR_KAFKA},
     {"key-in-namespace", FOR(CONNECTOR_FROM_KAFKA)},
     {"table", FOR(CONNECTOR_OUTBOX)},
@@ -324,9 +325,11 @@ static void set_group_key(void *input, const char *text, struct option_parser *p
 }
 
 static const struct option_group kafka_group = {"Kafka"};
+static const struct option_group rabbitmq_group = {"RabbitMQ"};
 static const struct option_group outbox_group = {"An outbox in PostgreSQL"};
 static const struct option_group webhook_group = {"A webhook, which uses the subscription NAME"};
 static const struct option_choice beginning_or_end[] = {{"beginning", false}, {"end", true}, {0}};
+static const struct option_choice key_forms[] = {{"namespace", false}, {"dotted", true}, {0}};
 
 static const struct option_row connect_rows[] = {
     {"to", 0, "URL", NULL,
@@ -355,6 +358,10 @@ static const struct option_row connect_rows[] = {
     {"key-in-namespace", 0, NULL, &kafka_group,
      "Store each record in PREFIX/KEY, with %XX for all but letters, digits, - and _",
      AS_FLAG(struct connect_arguments, options.appends_key)},
+    {"routing-key", 0, "FORM", &rabbitmq_group,
+     "namespace, as in /mail/7, or dotted, as in mail.7, which a binding such as mail.* selects. "
+     "A dotted key has %2E for a dot of the namespace, and %25 for % (default: namespace)",
+     AS_CHOICE(struct connect_arguments, options.has_dotted_keys, key_forms)},
     {"table", 0, "TABLE", &outbox_group, "The table; created if absent (default: weir_outbox)",
      AS_TEXT(struct connect_arguments, options.table), .set = check_table},
     {"keep-sent", 0, "DURATION", &outbox_group,

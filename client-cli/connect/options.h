@@ -23,6 +23,7 @@ struct connect_options {
     uint64_t keep_sent_ms;    // of an outbox
     const char *into;         // the prefix of new events' namespaces; may be empty
     bool appends_key;         // --key-in-namespace
+    bool has_dotted_keys;     // --routing-key dotted
     const char *kafka_config; // a file of librdkafka's properties
     const char *remote_ca;    // a file of authorities, for RabbitMQ and webhooks
 

@@ -101,6 +101,28 @@ def a_message_has_the_events_data_namespace_and_attributes(folder: str) -> None:
 
 
 @slow_test
+def a_dotted_key_has_a_word_for_each_part_of_the_namespace(folder: str) -> None:
+    node, arguments = Server(folder), declared("dotted", "mail.*")
+    keys = {
+        "/mail/7": "mail.7",
+        "/mail/ada@example.org": "mail.ada@example%2Eorg",
+        "/mail/a%2Eb": "mail.a%252Eb",
+        "/mail/" + "x" * 250: "mail." + "x" * 250,
+    }
+    for name in keys:
+        node.produce(name, "x")
+    expect_said(node, arguments, FAILED, "matches /mail/7", "--routing-key dotted")
+    arguments += ("--routing-key", "dotted")
+    once(node, *arguments)
+    arrived = [(m.headers["weir-namespace"], m.key) for m in rabbit().take("dotted")]
+    expect_equal(arrived, list(keys.items()))
+    node.produce("/mail/7/8", "x")
+    node.produce("/mail/" + "x" * 248 + ".", "x")
+    skipping = (*arguments, "--on-misfit", "skip")
+    expect_said(node, skipping, SKIPPED, "matches mail.7.8", "of 256 bytes", "2 skipped")
+
+
+@slow_test
 def waits_for_the_exchange_and_for_a_route(folder: str) -> None:
     node = Server(folder)
     node.produce("/mail/a", "one", "two")

@@ -57,7 +57,7 @@ def the_same_projection_and_an_outbox_work_in_postgresql(folder: str) -> None:
 @slow_test
 def an_event_travels_through_rabbitmq(folder: str) -> None:
     with RabbitMQ() as broker:
-        broker.declare("mail", "letters")
+        broker.declare("mail", "letters", "mail.*")
         places = {"//rabbit": f"//127.0.0.1:{broker.port}"}
         with manual_section("RabbitMQ", Server(folder), places) as section:
             section.run_examples()
