@@ -22,6 +22,7 @@ enum {
     FIRST_WAIT_MS = 500,
     LONGEST_WAIT_MS = 8000,
     RETRY_PAUSE_MS = 200, // lets a change of leader pass
+    SCRAM_FIXED_VERSION = 0x02060100,
 };
 
 // --- Failures ---
@@ -47,6 +48,23 @@ static void note_error(rd_kafka_t *client, int err, const char *text, void *cont
     }
 }
 
+// Older versions of librdkafka repeat a nonce. Kafka 4 refuses that with the same words as a wrong
+// password, so the message must name both causes.
+static enum run_outcome explain_refused_login(struct kafka *kafka)
+{
+    if (strstr(kafka->trouble, "invalid credentials with SASL mechanism SCRAM") &&
+        kafka->api.rd_kafka_version() < SCRAM_FIXED_VERSION) {
+        return run_fail(kafka->run, RUN_STOP,
+                        "cannot log in to Kafka: with SCRAM, Kafka 4 refuses librdkafka before "
+                        "2.6.1 even if the password is right, and this system has %s. Install a "
+                        "newer librdkafka, or use another mechanism. With an older Kafka, check "
+                        "--kafka-config (%s)",
+                        kafka->api.rd_kafka_version_str(), kafka->trouble);
+    }
+    return run_fail(kafka->run, RUN_STOP, "cannot log in to Kafka: %s; check --kafka-config",
+                    kafka->trouble);
+}
+
 enum run_outcome kafka_check_health(struct kafka *kafka)
 {
     kafka->api.rd_kafka_poll(kafka->client, 0);
@@ -54,8 +72,7 @@ enum run_outcome kafka_check_health(struct kafka *kafka)
         return run_fail(kafka->run, RUN_OUTAGE, "interrupted");
     }
     if (kafka->health == RUN_STOP) {
-        return run_fail(kafka->run, RUN_STOP, "cannot log in to Kafka: %s; check --kafka-config",
-                        kafka->trouble);
+        return explain_refused_login(kafka);
     }
     if (kafka->health == RUN_OUTAGE) {
         return run_fail(kafka->run, RUN_OUTAGE, "cannot reach Kafka: %s",

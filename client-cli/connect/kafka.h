@@ -46,7 +46,9 @@
     X(rd_kafka_topic_new)                                                                          \
     X(rd_kafka_topic_partition_list_add)                                                           \
     X(rd_kafka_topic_partition_list_destroy)                                                       \
-    X(rd_kafka_topic_partition_list_new)
+    X(rd_kafka_topic_partition_list_new)                                                           \
+    X(rd_kafka_version)                                                                            \
+    X(rd_kafka_version_str)
 
 #define KAFKA_ATTRIBUTE_SOURCE "kafka-source"
 #define KAFKA_ATTRIBUTE_NULL "kafka-null"

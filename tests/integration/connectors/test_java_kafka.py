@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import functools
 import pathlib
 import shutil
@@ -244,6 +245,23 @@ def logins_come_from_the_file_and_stay_secret(folder: str) -> None:
         file.write_text(f"{login}sasl.username=weir\nacks=0\n{line}", encoding="utf-8")
         expect("sesame" not in says(words, node, *arguments, status=status), "it shows the secret")
     says("/TOPIC", node, *to("a/b"), status=FAILED)
+
+
+@test
+def a_scram_login_works_or_names_the_old_library(folder: str) -> None:
+    node, topic = Server(folder), kafka().create_topic()
+    file = pathlib.Path(folder, "kafka.properties")
+    login = "security.protocol=sasl_plaintext\nsasl.username=weir\nsasl.mechanism="
+    url = f"kafka://127.0.0.1:{kafka().login_port}/{topic}"
+    arguments = *to(topic)[:-1], url, "--kafka-config", str(file)
+    file.write_text(f"{login}SCRAM-SHA-256\nsasl.password=sesame", encoding="utf-8")
+    if ctypes.CDLL("librdkafka.so.1").rd_kafka_version() < 0x02060100:
+        says("Kafka 4 refuses librdkafka before 2.6.1", node, *arguments, status=FAILED)
+    else:
+        once(node, *arguments)
+    file.write_text(f"{login}PLAIN\nsasl.password=wrong", encoding="utf-8")
+    said = says("cannot log in", node, *arguments, status=FAILED)
+    expect("2.6.1" not in said, "it blames the library for a wrong password", said)
 
 
 @test

@@ -28,6 +28,7 @@ SMALL_BROKER = {
     "broker.heartbeat.interval.ms": 500,
 }
 LOGIN = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_weir="sesame";'
+SCRAM_LOGIN = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
 SECONDS = 180
 
 
@@ -104,7 +105,8 @@ class Kafka:
             "listener.security.protocol.map": (
                 "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"
             ),
-            "sasl.enabled.mechanisms": "PLAIN",
+            "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256",
+            "listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config": SCRAM_LOGIN,
             "listener.name.sasl_plaintext.plain.sasl.jaas.config": LOGIN,
             "log.dirs": self.data,
             "log.retention.ms": -1,

@@ -50,7 +50,9 @@ public final class Broker {
   /** Takes a file of properties, the address and, at first, "format". Ends with its input. */
   public static void main(String[] arguments) throws Exception {
     if (arguments.length > 2) {
-      String[] format = {"format", "-c", arguments[0], "--cluster-id=" + Uuid.randomUuid()};
+      String id = "--cluster-id=" + Uuid.randomUuid();
+      String user = "SCRAM-SHA-256=[name=weir,password=sesame]";
+      String[] format = {"format", "-c", arguments[0], id, "--add-scram", user};
       kafka.tools.StorageTool.execute(format, System.err);
     }
     new Thread(() -> kafka.Kafka.main(new String[] {arguments[0]})).start();
