@@ -335,6 +335,7 @@ int result_view_gone(const struct gone_notice *notice, struct buffer *text,
         .first_number = notice->numbers.first,
         .last_number = notice->numbers.last,
         .is_uncertain = notice->flags & GONE_MAYBE,
+        .is_erased = notice->flags & GONE_ERASED,
     };
     return 0;
 }

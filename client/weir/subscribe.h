@@ -93,6 +93,7 @@ struct weir_gone {
     bool is_lost;            // they were given up with `weir cluster lost`
     bool has_others;         // other names or patterns lost events too
     bool is_uncertain;       // the node does not know whether the subscription has lost any of them
+    bool is_erased;          // `weir rm` removed all of them; false from nodes up to 1.1.0
     // With `number_min`: the numbers that are gone, or with `is_partial` some of them. The first is
     // 0 if the node does not know it. Both are 0 for other subscriptions, and from older nodes.
     uint64_t first_number;

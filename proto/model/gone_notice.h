@@ -10,6 +10,7 @@ enum gone_flag {
     GONE_LOST = 1 << 1,    // given up with `weir cluster lost`
     GONE_SEVERAL = 1 << 2, // other names or patterns lost events too
     GONE_MAYBE = 1 << 3,   // the node cannot tell whether the reader has lost an event
+    GONE_ERASED = 1 << 4,  // `weir rm` removed all of them, apart from positions in LINK_FOLDER
 };
 
 struct gone_notice {

@@ -79,8 +79,10 @@ int kept_notice_merge(struct kept_notice *kept, const struct gone_notice *other)
         return kept_notice_set(kept, other);
     }
     // The merged notice is certain if either part is, and then has the names of that part.
-    uint32_t maybe = kept->notice.flags & other->flags & GONE_MAYBE;
-    uint32_t flags = ((kept->notice.flags | other->flags) & ~(uint32_t)GONE_MAYBE) | maybe;
+    uint32_t shared = kept->notice.flags & other->flags;
+    uint32_t maybe = shared & GONE_MAYBE;
+    uint32_t flags =
+        ((kept->notice.flags | other->flags) & ~(uint32_t)(GONE_MAYBE | GONE_ERASED)) | shared;
     struct bytes names =
         (kept->notice.flags & GONE_MAYBE) > maybe ? other->names : kept->notice.names;
     if (!bytes_equal(kept->notice.names, other->names)) {

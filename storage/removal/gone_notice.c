@@ -174,9 +174,11 @@ static int search_add(struct search *search, const struct loss *loss)
     if (err) {
         return err;
     }
-    // `weir rm` takes all that the report of its name includes, so that report must be exact.
+    // `weir rm` takes all that the report of its name includes, so that report must be exact. And
+    // GONE_ERASED promises that no other loss hides among the rest.
     struct bytes name;
-    bool is_enough = search->found_count >= MERGED_MAX && (search->report->flags & GONE_SEVERAL) &&
+    bool is_enough = search->found_count >= MERGED_MAX &&
+                     (search->report->flags & (GONE_SEVERAL | GONE_ERASED)) == GONE_SEVERAL &&
                      !(search->filter && filter_only_name(search->filter, &name));
     return search->is_due && is_enough ? SEARCH_OVER : 0;
 }
@@ -322,7 +324,7 @@ static int search_removal(void *context, const struct pending_removal *found)
         .removal = found->id,
         .position = &removal->position,
         .names = removal->names.text,
-        .flags = is_partly ? GONE_PARTLY : 0,
+        .flags = (is_partly ? GONE_PARTLY : 0) | (removal->is_erasure ? GONE_ERASED : 0),
         .covers_filter = removal->due_ms == 0 && removal->trimmed.length == 0 &&
                          names_cover(search->filter, found),
     };

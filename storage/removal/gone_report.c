@@ -29,8 +29,15 @@ static int report_add_names(struct gone_report *report, const struct loss *loss)
     bool had_positions = link_folder_has(report->names.data, report->names.length);
     bool has_positions = link_folder_has(loss->names.data, loss->names.length);
     bool widens = are_other && had_positions && has_positions;
+    bool had_others = !is_first && (!had_positions || (report->flags & GONE_SEVERAL));
+    bool was_erased = report->flags & GONE_ERASED;
+    bool is_erased =
+        has_positions ? was_erased : (loss->flags & GONE_ERASED) && (was_erased || !had_others);
     report->flags |=
         loss->flags | (are_other ? GONE_PARTLY : 0) | (are_other && !widens ? GONE_SEVERAL : 0);
+    if (!is_erased) {
+        report->flags &= ~(uint32_t)GONE_ERASED;
+    }
     if (!was_maybe || !is_maybe) {
         report->flags &= ~(uint32_t)GONE_MAYBE;
     }

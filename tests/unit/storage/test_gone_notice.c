@@ -40,6 +40,14 @@ static void remove_range(const char *names, uint64_t first, uint64_t last)
     removal_deinit(&removal);
 }
 
+static void erase(const char *name, uint64_t counter)
+{
+    struct removal removal = {.names = {bytes_of_text(name), true}, .is_erasure = true};
+    ck_assert_int_eq(position_add(&removal.position, 1, counter, counter), 0);
+    fixture_remove(&fixture, &removal);
+    removal_deinit(&removal);
+}
+
 // Moves the records of all removals as the sweep does, but leaves the chunks alone.
 static void settle_records(void)
 {
@@ -118,6 +126,28 @@ START_TEST(pending_and_settled_removals_are_told_to_the_filters_that_they_overla
     check_reports();
     fixture.store->gone->state.serial += 5000; // the search now goes by name
     check_reports();
+    end();
+}
+END_TEST
+
+START_TEST(a_notice_says_erased_only_if_no_other_loss_is_among_them)
+{
+    begin();
+    remove_range("/.links/site", 1, 1);
+    for (uint64_t i = 2; i < 90; i++) {
+        char name[32];
+        snprintf(name, sizeof name, "/kind0/name%d", (int)i);
+        erase(name, i);
+    }
+    ck_assert_str_ne(report(NULL, 0, 100, 0), "");
+    ck_assert(step.gone.flags & GONE_ERASED);
+    remove_range("/kind1/name1", 91, 91);
+    erase("/kind1/name2", 92);
+    settle_records();
+    ck_assert_str_ne(report(NULL, 0, 100, 0), "");
+    ck_assert(!(step.gone.flags & GONE_ERASED));
+    ck_assert_str_ne(report("/kind0/*", 0, 100, 0), "");
+    ck_assert(step.gone.flags & GONE_ERASED);
     end();
 }
 END_TEST
@@ -672,6 +702,7 @@ int main(void)
 {
     Suite *suite = suite_create("gone_notice");
     suite_add(suite, pending_and_settled_removals_are_told_to_the_filters_that_they_overlap);
+    suite_add(suite, a_notice_says_erased_only_if_no_other_loss_is_among_them);
     suite_add(suite, a_removal_beyond_the_bound_is_told_by_a_later_read);
     suite_add(suite, a_notice_that_is_cut_short_includes_all_removals);
     suite_add(suite, a_notice_of_one_name_includes_no_removal_of_other_names);
