@@ -62,7 +62,8 @@ static void check_table(void *input, const char *text, struct option_parser *par
                       TABLE_BYTES_MAX);
     }
     if (strcmp(text, "weir_positions") == 0 || strcmp(text, "weir_progress") == 0 ||
-        strcmp(text, "weir_tables") == 0 || strcmp(text, "weir_outboxes") == 0) {
+        strcmp(text, "weir_tables") == 0 || strcmp(text, "weir_outboxes") == 0 ||
+        strcmp(text, "weir_definitions") == 0) {
         option_refuse(parser, "--table: %s is one of weir's own tables", text);
     }
 }
@@ -80,6 +81,10 @@ static const struct option_row shared_rows[] = {
     {"order", 0, "ORDER", NULL,
      "arrival, or stable: the same sequence on every node (default: arrival)",
      AS_CHOICE(struct connect_arguments, options.order, order_choices)},
+    {"accept-changes", 0, NULL, NULL,
+     "Go on from the stored position although the patterns, the order or a projection's file have "
+     "changed. The changes apply only to later events",
+     AS_FLAG(struct connect_arguments, options.accepts_changes)},
     {"on-misfit", 0, "ACTION", &trouble_group,
      "If an event is refused: wait, or skip (after a line on standard error) (default: wait)",
      AS_CHOICE(struct connect_arguments, options.skips_misfits, wait_or_skip)},
@@ -156,9 +161,12 @@ static const struct option_row project_rows[] = {
     {"table", 0, "TABLE", NULL, "The ready-made table, without FILE (default: weir_events)",
      AS_TEXT(struct connect_arguments, options.table), .set = check_table, .is_usual = true},
     {"rebuild", 0, NULL, NULL,
-     "Drop the tables, and fill them again. Nothing is dropped if events have been removed, "
-     "unless --on-gone says continue",
+     "Fill the tables anew, in one transaction. Nothing changes if it fails, or if a policy has "
+     "removed events, unless --on-gone says continue",
      AS_FLAG(struct connect_arguments, options.starts_over), .is_usual = true},
+    {"yes", 'y', NULL, NULL,
+     "Do not ask before a rebuild removes grants, indexes, views or rows that others have added",
+     AS_FLAG(struct connect_arguments, options.is_sure)},
     {0},
 };
 
@@ -173,7 +181,8 @@ const struct syntax project_syntax = {
                    "once. FILE has SQL for each event type. Without it, each event becomes a row.",
     .notes =
         "FILE is YAML with four keys. `namespaces' lists patterns. `tables' lists the tables that "
-        "--rebuild drops, last first. `setup' is the SQL that creates them. `events' maps values "
+        "--rebuild clears, last first. `setup' is the SQL that creates them; leave it out if they "
+        "exist. `events' maps values "
         "of the attribute `type' to a statement or a list of statements; '*' takes all other "
         "events, and [] ignores a type.\n\n"
         "A statement's parameters are :id and :parent (25 digits), :time (RFC 3339), :time_ms, "
@@ -186,7 +195,8 @@ const struct syntax project_syntax = {
         "keeps their spelling.\n\n"
         "The ready-made table has the columns id, namespace, number, time, type, parent, "
         "attributes and data. Data that is not UTF-8, or has a NUL, is in the column bytes "
-        "instead. weir keeps its state in weir_positions, weir_progress and weir_tables.",
+        "instead. weir keeps its state in weir_positions, weir_progress, weir_tables and "
+        "weir_definitions.",
     .examples = {"weir project balances.yaml --to postgresql:///shop",
                  "weir project -n '/orders/**' --to sqlite:shop.db --once",
                  "weir project balances.yaml --to sqlite:shop.db --rebuild"},
@@ -223,6 +233,7 @@ static const struct scope {
 } scopes[] = {
     {"namespace", FOR_OUTBOUND, FOR_OUTBOUND},
     {"order", FOR_OUTBOUND},
+    {"accept-changes", FOR_OUTBOUND},
     {"start", FOR_OUTBOUND | FOR_KAFKA},
     {"into", FOR_INBOUND, FOR(CONNECTOR_FROM_KAFKA)},
     {"reset", FOR_POSITION},

@@ -7,9 +7,23 @@
 
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/connect/arguments.h"
+#include "client-cli/connect/projection_file.h"
 #include "client-cli/connect/sink.h"
 #include "client-cli/connect/source.h"
 #include "client-cli/connect/webhook.h"
+
+// The file is read only here, so that a deployment never changes a running process.
+static int run_projection(const struct cli *cli, struct connect_options *options)
+{
+    __attribute__((cleanup(buffer_deinit))) struct buffer text = {0};
+    int error = options->file ? projection_file_load(options->file, &text) : 0;
+    if (error != 0) {
+        cli_say("%s: cannot read %s: %s", options->name, options->file, strerror(error));
+        return STATUS_FAILURE;
+    }
+    options->file_text = buffer_bytes(&text);
+    return outbound_main(cli, options, projection_sink_open);
+}
 
 static int run_connector(const struct command *command, struct cli *cli, int argc, char **argv)
 {
@@ -22,7 +36,7 @@ static int run_connector(const struct command *command, struct cli *cli, int arg
 
     switch (arguments.kind) {
     case CONNECTOR_PROJECTION:
-        return outbound_main(cli, options, projection_sink_open);
+        return run_projection(cli, &arguments.options);
     case CONNECTOR_TO_KAFKA:
         return outbound_main(cli, options, kafka_sink_open);
     case CONNECTOR_TO_AMQP:

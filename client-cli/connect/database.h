@@ -57,6 +57,10 @@ struct database {
 
     enum run_outcome (*commit)(struct database *database);
 
+    // Fails as a commit would for deferred constraints, but leaves the transaction open. NULL in
+    // PostgreSQL, which has SET CONSTRAINTS.
+    enum run_outcome (*check_deferred)(struct database *database);
+
     // Abandons the queue and the transaction, if any. On success run->failure is unchanged.
     enum run_outcome (*rollback)(struct database *database);
 

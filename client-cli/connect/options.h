@@ -14,11 +14,14 @@ struct connect_options {
     bool is_once;
     bool starts_over;   // --rebuild or --reset
     bool starts_at_end; // --start end
+    bool accepts_changes;
+    bool is_sure; // --yes
     bool skips_misfits;
     bool continues_after_gone;
     bool continues_after_restore;
 
     const char *file;         // of a projection
+    struct bytes file_text;   // as it was at the start
     const char *table;        // the ready-made table or the outbox: [a-z_][a-z0-9_]{0,47}
     uint64_t keep_sent_ms;    // of an outbox
     const char *into;         // the prefix of new events' namespaces; may be empty

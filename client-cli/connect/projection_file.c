@@ -213,7 +213,6 @@ static int check_sections(struct reader *reader)
     const struct projection_file *file = reader->file;
     const char *missing = file->patterns.count == 0 ? "namespaces"
                           : file->tables_count == 0 ? "tables"
-                          : file->setup.count == 0  ? "setup"
                           : file->events.count == 0 ? "events"
                                                     : NULL;
     if (missing) {
@@ -230,7 +229,7 @@ static int check_sections(struct reader *reader)
         // A table that survived a rebuild would get every event twice.
         if (statement->created.length > 0 && !lists_table(file, statement->created)) {
             return reason_set(reader->reason, ERR_INVALID,
-                              "add '%.*s' to 'tables', so that --rebuild can drop it",
+                              "add '%.*s' to 'tables', so that --rebuild can clear it",
                               (int)statement->created.length,
                               (const char *)statement->created.data);
         }
@@ -312,17 +311,22 @@ static int read_source(struct reader *reader)
     return err != 0 ? err : check_sections(reader);
 }
 
+int projection_file_load(const char *path, struct buffer *text)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int error = fd >= 0 && read_whole(fd, FILE_BYTES_MAX, text) ? 0 : errno;
+    if (fd >= 0) {
+        close(fd);
+    }
+    return error;
+}
+
 enum run_outcome projection_file_read(struct projection_file *file, struct connect_run *run,
                                       bool is_sqlite)
 {
     const char *path = run->options->file;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    int error = fd >= 0 && read_whole(fd, FILE_BYTES_MAX, &file->source) ? 0 : errno;
-    if (fd >= 0) {
-        close(fd);
-    }
-    if (error != 0) {
-        return run_fail(run, RUN_STOP, "cannot read %s: %s", path, strerror(error));
+    if (buffer_append(&file->source, run->options->file_text) != 0) {
+        return run_fail(run, RUN_NO_MEMORY, "out of memory");
     }
     struct reason reason = {0};
     struct reader reader = {.file = file, .is_sqlite = is_sqlite, .line = 1, .reason = &reason};

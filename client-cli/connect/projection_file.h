@@ -34,7 +34,10 @@ struct projection_file {
     struct fy_document *document;
 };
 
-// Reads run->options->file. RUN_STOP names the line of a mistake. Deinit it after a failure too.
+// Appends the file's bytes to `text`. Returns 0 or an errno.
+int projection_file_load(const char *path, struct buffer *text) MUST_CHECK;
+
+// Parses options->file_text. RUN_STOP names the line of a mistake. Deinit it after a failure too.
 enum run_outcome projection_file_read(struct projection_file *file, struct connect_run *run,
                                       bool is_sqlite) MUST_CHECK;
 

@@ -297,6 +297,32 @@ enum run_outcome run_save_bookmark(struct connect_run *run)
     return run_check_node(run, result);
 }
 
+void run_saved_patterns(const struct connect_run *run, struct patterns *patterns_out)
+{
+    const struct run_bookmark *saved = &run->state->saved;
+    *patterns_out = (struct patterns){.count = saved->patterns_count};
+    for (size_t i = 0; i < saved->patterns_count; i++) {
+        patterns_out->texts[i] = saved->patterns[i];
+    }
+}
+
+enum run_outcome run_hold_bookmark(struct connect_run *run, uint32_t owner,
+                                   const struct patterns *patterns, bool *is_new_out)
+{
+    enum run_outcome outcome = run_save_bookmark(run);
+    if (outcome != RUN_OK) {
+        return outcome;
+    }
+    struct patterns saved;
+    run_saved_patterns(run, &saved);
+    *is_new_out = saved.count == 0; // or it has another owner
+    if (*is_new_out) {
+        return run_claim_bookmark(run, owner, patterns, "@");
+    }
+    run->state->bookmark.was_written = true; // so that the same cursor is not written again
+    return run_claim_bookmark(run, owner, &saved, run->state->saved.cursor);
+}
+
 void run_restore_bookmark(struct connect_run *run)
 {
     const struct run_state *state = run->state;
@@ -329,7 +355,7 @@ static void note_skips(struct connect_run *run, struct run_counts counts)
         state->skipping.count = 0;
     }
     // A new start also clears the count.
-    if (state->counts.misfits > 0 || run->options->starts_over) {
+    if (!run->is_rebuilding && (state->counts.misfits > 0 || run->options->starts_over)) {
         reporter_set_skips(state->attempts.reporter, state->counts.misfits, &state->skipping);
     }
 }
@@ -337,7 +363,9 @@ static void note_skips(struct connect_run *run, struct run_counts counts)
 void run_note_stored(struct connect_run *run, struct run_counts counts)
 {
     struct run_state *state = run->state;
-    end_trouble(run);
+    if (!run->is_rebuilding) {
+        end_trouble(run);
+    }
     if (run->has_rival) {
         run->has_rival = false;
         cli_remark(run->cli, "%s: taking over", run->options->name);
@@ -350,11 +378,21 @@ void run_note_stored(struct connect_run *run, struct run_counts counts)
     progress_update(&state->progress, state->attempt_events, clock_now());
 }
 
+void run_forget_rebuild(struct connect_run *run)
+{
+    run->is_rebuilding = false;
+    run->state->counts = (struct run_counts){0};
+    run->state->skipping.count = 0;
+}
+
 enum run_outcome run_advance(struct connect_run *run, const char *cursor)
 {
     struct run_state *state = run->state;
     struct run_bookmark *bookmark = &state->bookmark;
     assert(bookmark->cursor);
+    if (run->is_rebuilding) {
+        return RUN_OK;
+    }
     end_trouble(run);
     state->has_worked = true;
     bool has_caught_up =
@@ -515,6 +553,7 @@ int run_open(struct connect_run *run, const struct cli *cli, const struct connec
                  .wake_fd = cli->wake_fd,
                  .avoids_cut_off = true},
         .starts_over = options->starts_over,
+        .accepts_changes = options->accepts_changes,
     };
     if (link_end_check_files(&run->node) != 0) {
         cli_say("%s: %s", options->name, run->node.failure);

@@ -36,6 +36,9 @@ struct connect_run {
     struct first_end first_end; // the loop begins and ends it, and the first attempt takes it
     bool has_rival;             // from RUN_CONFLICT until run_note_stored
     bool starts_over;           // --rebuild or --reset has yet to be stored; the loop clears it
+    bool accepts_changes;       // likewise for --accept-changes
+    bool is_rebuilding;         // the loop's batches are not yet durable
+    bool is_confirmed;          // the user has agreed to what the rebuild removes
     char failure[RUN_FAILURE_SIZE];
     struct run_state *state; // private: bookmark, reporter, progress, backoff and counts
 };
@@ -92,16 +95,28 @@ enum run_outcome run_claim_bookmark(struct connect_run *run, uint32_t owner,
 enum run_outcome run_save_bookmark(struct connect_run *run) MUST_CHECK;
 void run_restore_bookmark(struct connect_run *run);
 
+// The patterns of the saved bookmark, until the next save. There are none if it did not exist.
+void run_saved_patterns(const struct connect_run *run, struct patterns *patterns_out);
+
+// Saves and claims the bookmark, but leaves it as it is. If it does not exist, it is created at the
+// beginning, with these patterns.
+enum run_outcome run_hold_bookmark(struct connect_run *run, uint32_t owner,
+                                   const struct patterns *patterns, bool *is_new_out) MUST_CHECK;
+
+// Ends a rebuild that was rolled back, and takes back its counts.
+void run_forget_rebuild(struct connect_run *run);
+
 struct run_counts {
     uint64_t stored;
     uint64_t ignored; // other types, and echoes
     uint64_t misfits; // skipped
 };
 
-// Adds a durable batch to the progress, and ends the failure, the backoff and the standby. A
+// Adds a batch to the progress. If it is durable, this ends the failure, backoff and standby. A
 // skipped event is a batch of its own, and `failure` says why it was refused.
 void run_note_stored(struct connect_run *run, struct run_counts counts);
 
 // Call it after each batch and each idle wait. Ends the failure. The bookmark follows the cursor
 // within RUN_RECHECK_MS if it has changed, and at the end of the run. NULL keeps the last cursor.
+// During a rebuild it does nothing.
 enum run_outcome run_advance(struct connect_run *run, const char *cursor) MUST_CHECK;

@@ -12,7 +12,8 @@ struct sink_batch {
     size_t count; // 0: only the position moves
     const struct connect_position *previous;
     const struct connect_position *next;
-    bool starts_over; // a first run or a rebuild, without events: set the tables up
+    bool starts_over;     // a first run or a rebuild, without events: set the tables up
+    bool accepts_changes; // without events: `next` has a new definition
 
     // Only for a sink with `load`, whose transaction may span several batches.
     bool continues;  // the previous batch has left the transaction open
@@ -35,6 +36,10 @@ struct sink {
     // Replaces *position with the stored one. NULL: the loop keeps the position in weir.
     enum run_outcome (*load)(struct sink *sink, struct connect_position *position);
 
+    // Only with `load`. Begins the transaction of a rebuild or of accepted changes, and keeps other
+    // processes from moving the position. A busy one would otherwise win every race.
+    enum run_outcome (*lock)(struct sink *sink);
+
     // Optional. Checks that the destination still has what the stored receipt (or NULL) says. It
     // precedes the first write, unless that starts over. Sets *is_outdated_out if the user has
     // accepted a loss, so that the loop stores a new receipt.
@@ -45,6 +50,10 @@ struct sink {
     // may have arrived despite a failure. The loop adds the event's id to a misfit's reason.
     // RUN_MISFIT and RUN_CONFLICT also undo the earlier batches of an open transaction.
     enum run_outcome (*write)(struct sink *sink, struct sink_batch *batch);
+
+    // Only with `load`. While run->is_rebuilding, `write` commits nothing, and this commits all.
+    // After RUN_MISFIT the rebuild goes on only if misfits are skipped.
+    enum run_outcome (*commit_rebuild)(struct sink *sink);
 
     // Optional. Called about once a second without events, for heartbeats.
     enum run_outcome (*idle)(struct sink *sink);

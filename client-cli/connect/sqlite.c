@@ -26,6 +26,7 @@
     X(sqlite3_column_count)                                                                        \
     X(sqlite3_column_type)                                                                         \
     X(sqlite3_db_filename)                                                                         \
+    X(sqlite3_db_status)                                                                           \
     X(sqlite3_errmsg)                                                                              \
     X(sqlite3_exec)                                                                                \
     X(sqlite3_file_control)                                                                        \
@@ -294,6 +295,17 @@ static enum run_outcome sqlite_commit(struct database *database)
     return sqlite_script(database, "COMMIT");
 }
 
+static enum run_outcome sqlite_check_deferred(struct database *database)
+{
+    struct sqlite *sqlite = sqlite_of(database);
+    int violations = 0;
+    int highest = 0;
+    api.sqlite3_db_status(sqlite->handle, SQLITE_DBSTATUS_DEFERRED_FKS, &violations, &highest, 0);
+    return violations == 0 ? RUN_OK
+                           : run_fail(sqlite->run, RUN_MISFIT, "%s: FOREIGN KEY constraint failed",
+                                      sqlite->path);
+}
+
 static enum run_outcome sqlite_rollback(struct database *database)
 {
     bool has_ended = api.sqlite3_get_autocommit(sqlite_of(database)->handle);
@@ -373,6 +385,7 @@ enum run_outcome sqlite_open(struct connect_run *run, struct database **database
         .queue = sqlite_queue,
         .flush = sqlite_flush,
         .commit = sqlite_commit,
+        .check_deferred = sqlite_check_deferred,
         .rollback = sqlite_rollback,
         .disconnect = sqlite_close,
     };

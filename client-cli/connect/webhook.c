@@ -21,6 +21,7 @@
 #include "client-cli/connect/loss_marker.h"
 #include "client-cli/connect/outage_report.h"
 #include "client-cli/connect/webhook_message.h"
+#include "client-cli/connect/webhook_patterns.h"
 #include "client-cli/follow/attempts.h"
 #include "client-cli/subscriptions/backlog.h"
 #include "client-cli/subscriptions/definition_found.h"
@@ -422,9 +423,12 @@ static int check_definition(struct webhook *webhook)
         .order = webhook->definition.order,
     };
     const char *changed_option = definition_difference(&selection, actual);
+    if (changed_option && webhook->options->accepts_changes) {
+        return webhook_patterns_change(webhook->cli, webhook->member.weir, webhook->options);
+    }
     if (changed_option) {
-        cli_say("subscription \"%s\" already exists with a different %s: choose another name, or "
-                "start over with `weir subscriptions delete %s'",
+        cli_say("subscription \"%s\" already exists with a different %s: choose another name, go "
+                "on with --accept-changes, or start over with `weir subscriptions delete %s'",
                 name, changed_option, name);
         return STATUS_FAILURE;
     }

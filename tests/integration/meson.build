@@ -104,6 +104,7 @@ integration_tests = {
     'connect_usage': 180,
     'connect_webhook': 300,
     'connectors_page': 300,
+    'projection_life': 400,
     'safe_points': 300,
   },
   'deploy': {

@@ -76,6 +76,21 @@ def expect_said(node: Server, arguments: tuple[str, ...], status: int, *words: s
 
 
 @slow_test
+def accepted_patterns_apply_from_the_position(folder: str) -> None:
+    node = link_tools.start(folder, "node")
+    wider = (*declared("patterns"), "-n", "/post/*")
+    node.produce("/post/1", "earlier")
+    node.produce("/mail/1", "one")
+    once(node, *wider[:-2])
+    node.produce("/post/1", "two")
+    expect_said(node, wider, FAILED, "--accept-changes")
+    said = expect_said(node, (*wider, "--accept-changes"), 0, "earlier events of /post/* are left")
+    expect("exchange" not in said, "a false warning", said)
+    expect_said(node, wider, 0, "0 stored")
+    expect_equal(texts(rabbit().take("patterns")), ["one", "two"])
+
+
+@slow_test
 def a_message_has_the_events_data_namespace_and_attributes(folder: str) -> None:
     node, arguments = Server(folder), declared("fields")
     (parent,) = node.produce("/other", "not sent")

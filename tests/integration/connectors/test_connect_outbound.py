@@ -130,7 +130,7 @@ def a_misfit_is_named_and_skipped_only_on_request(folder: str) -> None:
 
 
 @test
-def removed_events_stop_it_and_prevent_a_rebuild(folder: str) -> None:
+def removed_events_stop_it_unless_it_fills_the_tables_anew(folder: str) -> None:
     node = Server(folder)
     projection = projected(folder, node)
     node.produce("/b", "other")
@@ -138,9 +138,7 @@ def removed_events_stop_it_and_prevent_a_rebuild(folder: str) -> None:
     projection.once()  # it has missed nothing
     node.produce("/a/2", "two")
     projection.once()
-    projection.once("--rebuild", status=GONE, says="the tables stay")
     expect_equal((projection.rows(), projection.lag()), (["one", "two"], 0))
-    Projection(folder, node, "late.db").once("--name", "late", status=GONE)
 
     node.produce("/a/3", "three")
     node.weir("rm", "-n", "/a/3", "--yes")
@@ -148,6 +146,16 @@ def removed_events_stop_it_and_prevent_a_rebuild(folder: str) -> None:
         projection.once(status=GONE, says="--on-gone continue")
     projection.once("--on-gone", "continue", says="gone; going on")
     projection.once()
+    projection.once("--rebuild", says="has erased")
+    expect_equal((projection.rows(), projection.lag()), (["two"], 0))
+
+    node.produce("/a/4", "brief", options=("--ttl", "1s"))
+    projection.once("--on-gone", "continue")
+    rows = projection.rows()
+    wait_until(lambda: not node.events("-n", "/a/4"), "the expiry", WAIT_SECONDS)
+    projection.once("--rebuild", status=GONE, says="the tables stay")
+    expect_equal((projection.rows(), projection.lag()), (rows, 0))
+    Projection(folder, node, "late.db").once("--name", "late", status=GONE)
     projection.once("--rebuild", "--on-gone", "continue")
     expect_equal(projection.rows(), ["two"])
 

@@ -144,6 +144,7 @@ def the_units_pass_on_secrets_and_never_start_over(folder: str) -> None:
     files = {"token": token, "to": f"sqlite:{database}"}
     expect_equal(run_unit(node, "project", "-n /orders/**", **files), 0)
     expect_equal(run_unit(node, "project", "-n /orders/** --rebuild", **files), USAGE)
+    expect_equal(run_unit(node, "project", "-n /orders/** --accept-changes", **files), USAGE)
     with Webhook() as receiver:
         files = {"token": token, "to": receiver.url, "secret": receiver.secret}
         expect_equal(run_unit(node, "connect", "-n /orders/**", **files), 0)

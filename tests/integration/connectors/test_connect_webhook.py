@@ -204,6 +204,24 @@ def mistakes_stop_it_before_any_request(folder: str) -> None:
 
 
 @test
+def accepted_patterns_apply_from_the_position(folder: str) -> None:
+    node = Server(folder)
+    produce(node, 2, 2)
+    with Webhook() as hook:
+        once(node, *command(hook, "--attempts", "7", pattern="/in/0"))
+        waiting = produce(node, 2, 2)
+        token = {"WEIR_TOKEN": node.weir("access", "add", "crm", "--consume", "/in/**").lines[0]}
+        node.weir("access", "on")
+        once(node, *command(hook, "--accept-changes", pattern="/**"), env=token, status=1)
+        said = once(node, *command(hook, "--accept-changes"), env=token).stderr
+        expect("earlier events of /in/** are left out" in said, "no warning", said)
+        once(node, *command(hook), env=token)
+        expect_equal(sorted(request.event["id"] for request in hook.requests[1:]), waiting)
+    [shown] = node.weir("subscriptions", "show", "crm", "-o", "json", env=token).json_lines()
+    expect_equal((shown["patterns"], shown["attempts"]), (["/in/**"], 7))
+
+
+@test
 def removed_events_stop_it_unless_it_had_finished_them(folder: str) -> None:
     node = Server(folder)
     with Webhook() as hook:

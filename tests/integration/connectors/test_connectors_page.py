@@ -11,7 +11,7 @@ from harness.pages import examples_in, read_page
 from harness.postgres_server import Postgres
 from harness.rabbitmq_server import RabbitMQ
 from harness.webhook_server import Webhook
-from harness.weir_test import Server, expect_equal, main, slow_test, test
+from harness.weir_test import Server, expect, expect_equal, main, slow_test, test
 
 
 @test
@@ -34,6 +34,19 @@ def try_projection(folder: str, client: str, places: dict[str, str]) -> None:
             section.run(f"{section.command('balances.yaml')} {option}")
             expect_equal(section.run(f'{client} "{query}"'), "1", "the progress")
             expect_equal(section.run(section.command("FROM balances")), "", "the table")
+    with manual_section("Changing the file", node, places, "projections.md") as section:
+        section.run_examples()
+    with manual_section("Erasing a customer", node, places, "projections.md") as section:
+        section.run_examples(end=2)
+        project = section.command("balances.yaml")
+        section.run(project)
+        expect_equal(section.run(f'{client} "SELECT name FROM balances"'), "Ada Lovelace")
+        section.run_examples(start=2)
+        for file in Path(folder).glob("shop.db*"):
+            expect(b"Lovelace" not in file.read_bytes(), "the name is still in", file)
+        expect_equal(node.events("-n", "/accounts/8"), [])
+        expect("has erased" in section.run(f"{project} --rebuild 2>&1"), "no notice")
+        expect_equal(section.run(f'{client} "SELECT * FROM balances"'), "", "the table")
 
 
 @test
@@ -45,7 +58,7 @@ def a_projection_fills_sqlite(folder: str) -> None:
 def the_same_projection_and_an_outbox_work_in_postgresql(folder: str) -> None:
     with Postgres() as postgres:
         url, psql = postgres.create_database(), f"{postgres.program('psql')} -X"
-        client = f"{psql} {url} -Atc"
+        client = f"{psql} {url} -Atqc"
         try_projection(folder, client, {"sqlite:shop.db": url, "sqlite3 shop.db": client})
         Path(folder, "outbox").mkdir()
         places = {"postgresql://db/shop": url, "psql": psql}

@@ -1,0 +1,190 @@
+// Each query takes a table as $1. The descriptions are stored in weir_definitions, so their wording
+// must stay the same.
+#include "client-cli/connect/projection_catalog.h"
+
+#include <strings.h>
+
+// A query that is NULL has no rows.
+struct catalog {
+    const char *table;
+    const char *referrer; // $2 is the projection's name in SQLite, and its tables in PostgreSQL
+    const char *columns;
+    const char *objects;
+    const char *views;
+    const char *restarts;
+    const char *slow_keys;
+};
+
+#define BARE_NAME "trim($1, '\"`[]')"
+
+static const struct catalog sqlite_catalog = {
+    .table = "SELECT type FROM sqlite_master WHERE type IN ('table', 'view') "
+             "AND name = " BARE_NAME " COLLATE NOCASE",
+    .referrer = "SELECT m.name FROM sqlite_master m, pragma_foreign_key_list(m.name) k "
+                "WHERE m.type = 'table' AND lower(k.[table]) = lower(" BARE_NAME ") "
+                "AND lower(m.name) NOT IN "
+                "(SELECT trim(table_name, '`[]') FROM weir_tables WHERE name = $2)",
+    .columns = "SELECT trim('the column ' || m.name || '.' || c.name || ' ' || lower(c.type)) "
+               "FROM (SELECT name FROM sqlite_master WHERE type = 'table' "
+               "AND name = " BARE_NAME " COLLATE NOCASE) m, pragma_table_xinfo(m.name) c "
+               "ORDER BY c.cid",
+    .objects = "SELECT 'the ' || type || ' ' || name FROM sqlite_master "
+               "WHERE type IN ('index', 'trigger') AND sql IS NOT NULL "
+               "AND tbl_name = " BARE_NAME " COLLATE NOCASE",
+    .restarts = "SELECT 'DELETE FROM sqlite_sequence WHERE name = ' || quote(name) "
+                "FROM sqlite_master WHERE name = " BARE_NAME " COLLATE NOCASE "
+                "AND EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'sqlite_sequence')",
+};
+
+#define GRANTEE "CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END"
+
+static const struct catalog postgres_catalog = {
+    .table = "SELECT CASE relkind WHEN 'v' THEN 'VIEW' WHEN 'm' THEN 'MATERIALIZED VIEW' "
+             "ELSE 'TABLE' END FROM pg_class WHERE oid = to_regclass($1)",
+    .referrer = "SELECT conrelid::regclass FROM pg_constraint WHERE confrelid = to_regclass($1) "
+                "AND conparentid = 0 AND NOT EXISTS (SELECT FROM "
+                "unnest(string_to_array($2, chr(10))) own "
+                "WHERE to_regclass(nullif(own, '')) = conrelid)",
+    .columns = "SELECT format('the column %s.%I %s', relname, attname, "
+               "format_type(atttypid, atttypmod)) FROM pg_attribute JOIN pg_class c "
+               "ON c.oid = attrelid WHERE attrelid = to_regclass($1) AND relkind IN ('r', 'p') "
+               "AND attnum > 0 AND NOT attisdropped ORDER BY attnum",
+    .objects =
+        "WITH t AS (SELECT oid AS id, relname AS name, relacl, relowner, relrowsecurity "
+        "FROM pg_class WHERE oid = to_regclass($1)) "
+        "SELECT format('the grant of %s on %s to %s', privilege_type, name, " GRANTEE ") "
+        "FROM t, aclexplode(relacl) WHERE grantee <> relowner "
+        "UNION SELECT format('the grant of %s on %s.%I to %s', privilege_type, name, "
+        "attname, " GRANTEE ") FROM t JOIN pg_attribute ON attrelid = id AND NOT attisdropped, "
+        "aclexplode(attacl) "
+        "UNION SELECT format('the ownership of %s by %s', name, relowner::regrole) FROM t "
+        "WHERE pg_get_userbyid(relowner) <> current_user "
+        "UNION SELECT format('the index %I', c.relname) FROM t JOIN pg_index ON indrelid = id "
+        "JOIN pg_class c ON c.oid = indexrelid "
+        "UNION SELECT format('the constraint %I of %s', conname, name) FROM t "
+        "JOIN pg_constraint ON conrelid = id AND contype IN ('c', 'f') "
+        "UNION SELECT format('the trigger %I of %s', tgname, name) FROM t "
+        "JOIN pg_trigger ON tgrelid = id AND NOT tgisinternal "
+        "UNION SELECT format('the rule %I of %s', rulename, name) FROM t "
+        "JOIN pg_rewrite ON ev_class = id AND rulename <> '_RETURN' "
+        "UNION SELECT format('the row security of %s', name) FROM t WHERE relrowsecurity "
+        "UNION SELECT format('the policy %I of %s', polname, name) FROM t "
+        "JOIN pg_policy ON polrelid = id "
+        "UNION SELECT format('the partition %s', inhrelid::regclass) FROM t "
+        "JOIN pg_inherits ON inhparent = id "
+        "UNION SELECT format('the place of %s in the publication %I', name, pubname) FROM t "
+        "JOIN pg_publication_rel ON prrelid = id JOIN pg_publication p ON p.oid = prpubid "
+        "ORDER BY 1",
+    .views = "WITH RECURSIVE v(id, depth) AS (SELECT to_regclass($1)::oid, 0 "
+             "UNION SELECT ev_class, depth + 1 FROM v JOIN pg_depend ON refobjid = id "
+             "AND refclassid = 'pg_class'::regclass AND classid = 'pg_rewrite'::regclass "
+             "JOIN pg_rewrite r ON r.oid = objid AND ev_class <> id AND rulename = '_RETURN' "
+             "WHERE depth < 100) "
+             "SELECT CASE relkind WHEN 'm' THEN 'materialized view ' ELSE 'view ' END "
+             "|| id::regclass FROM v JOIN pg_class ON oid = id WHERE depth > 0 "
+             "GROUP BY id, relkind ORDER BY max(depth) DESC",
+    .restarts = "SELECT format('ALTER SEQUENCE %s RESTART', objid::regclass) FROM pg_depend "
+                "JOIN pg_class ON oid = objid AND relkind = 'S' WHERE refobjid = to_regclass($1) "
+                "AND classid = 'pg_class'::regclass AND refclassid = classid",
+    .slow_keys = "SELECT format('%I of %s', conname, conrelid::regclass) FROM pg_constraint "
+                 "WHERE confrelid = to_regclass($1) AND pg_relation_size(conrelid) > 1 << 20 "
+                 "AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = conrelid "
+                 "AND indkey[0] = ANY (conkey))",
+};
+
+static const struct catalog *catalog_of(const struct projection *projection)
+{
+    return projection_is_sqlite(projection) ? &sqlite_catalog : &postgres_catalog;
+}
+
+static enum run_outcome list_for(struct projection *projection, const char *sql, const char *table,
+                                 struct buffer *lines)
+{
+    return sql ? projection_query_lines(projection, sql, TEXTS(table), lines) : RUN_OK;
+}
+
+static enum run_outcome list_all(struct projection *projection, const char *sql,
+                                 struct buffer *lines)
+{
+    enum run_outcome outcome = RUN_OK;
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
+        outcome = list_for(projection, sql, projection->file.tables[i], lines);
+    }
+    return outcome;
+}
+
+enum run_outcome catalog_find_table(struct projection *projection, const char *table,
+                                    char kind_out[WORD_SIZE])
+{
+    kind_out[0] = '\0';
+    return projection_query_word(projection, catalog_of(projection)->table, TEXTS(table), kind_out);
+}
+
+bool catalog_has_own_rows(const char *kind)
+{
+    return strcasecmp(kind, "table") == 0;
+}
+
+enum run_outcome catalog_list_tables(struct projection *projection, struct buffer *lines)
+{
+    enum run_outcome outcome = RUN_OK;
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
+        outcome = lines_add(projection->run, lines, "%s", projection->file.tables[i]);
+    }
+    return outcome;
+}
+
+enum run_outcome catalog_find_referrer(struct projection *projection, const char *table,
+                                       char name_out[WORD_SIZE])
+{
+    LINES tables = {0};
+    name_out[0] = '\0';
+    enum run_outcome outcome = catalog_list_tables(projection, &tables);
+    if (outcome != RUN_OK) {
+        return outcome;
+    }
+    const char *own =
+        projection_is_sqlite(projection) ? projection->options->name : lines_text(&tables);
+    return projection_query_word(projection, catalog_of(projection)->referrer, TEXTS(table, own),
+                                 name_out);
+}
+
+enum run_outcome catalog_list_columns(struct projection *projection, struct buffer *lines)
+{
+    return list_all(projection, catalog_of(projection)->columns, lines);
+}
+
+enum run_outcome catalog_list_objects(struct projection *projection, struct buffer *lines)
+{
+    LINES views = {0};
+    enum run_outcome outcome = list_all(projection, catalog_of(projection)->objects, lines);
+    if (outcome == RUN_OK) {
+        outcome = list_all(projection, catalog_of(projection)->views, &views);
+    }
+    struct bytes view;
+    for (struct bytes rest = buffer_bytes(&views); outcome == RUN_OK && lines_take(&rest, &view);) {
+        if (!lines_have(lines, "the ", view)) {
+            outcome = lines_add(projection->run, lines, "the %.*s", (int)view.length,
+                                (const char *)view.data);
+        }
+    }
+    return outcome;
+}
+
+enum run_outcome catalog_list_views(struct projection *projection, const char *table,
+                                    struct buffer *lines)
+{
+    return list_for(projection, catalog_of(projection)->views, table, lines);
+}
+
+enum run_outcome catalog_list_restarts(struct projection *projection, const char *table,
+                                       struct buffer *lines)
+{
+    return list_for(projection, catalog_of(projection)->restarts, table, lines);
+}
+
+enum run_outcome catalog_list_slow_keys(struct projection *projection, const char *table,
+                                        struct buffer *lines)
+{
+    return list_for(projection, catalog_of(projection)->slow_keys, table, lines);
+}

@@ -1,0 +1,39 @@
+// Asks the catalog of SQLite or PostgreSQL about a projection's tables, which are spelled as in
+// SQL.
+#pragma once
+
+#include "client-cli/connect/projection_state.h"
+
+// Sets the word that follows DROP, or an empty text if there is no such table or view.
+enum run_outcome catalog_find_table(struct projection *projection, const char *table,
+                                    char kind_out[WORD_SIZE]);
+
+// Whether a table of this kind has rows that DELETE removes.
+bool catalog_has_own_rows(const char *kind);
+
+// Sets the name of a table that is not the projection's, and has a foreign key to this one.
+enum run_outcome catalog_find_referrer(struct projection *projection, const char *table,
+                                       char name_out[WORD_SIZE]);
+
+// The remaining functions append lines.
+
+// The names in `tables`.
+enum run_outcome catalog_list_tables(struct projection *projection, struct buffer *lines);
+
+// Describes the columns of all tables.
+enum run_outcome catalog_list_columns(struct projection *projection, struct buffer *lines);
+
+// Describes all else that is lost with the tables: grants, indexes, triggers, views and so on.
+enum run_outcome catalog_list_objects(struct projection *projection, struct buffer *lines);
+
+// The views that prevent a DROP of the table, as "view NAME", in an order for dropping them.
+enum run_outcome catalog_list_views(struct projection *projection, const char *table,
+                                    struct buffer *lines);
+
+// Statements that restart the table's sequences.
+enum run_outcome catalog_list_restarts(struct projection *projection, const char *table,
+                                       struct buffer *lines);
+
+// The foreign keys to the table that lack an index, so that each deleted row costs a scan.
+enum run_outcome catalog_list_slow_keys(struct projection *projection, const char *table,
+                                        struct buffer *lines);

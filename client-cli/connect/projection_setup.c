@@ -1,0 +1,124 @@
+// Judges statements by their keywords. A keyword inside a quote or a comment only makes the answer
+// more cautious.
+#include "client-cli/connect/projection_setup.h"
+
+#include <ctype.h>
+#include <strings.h>
+
+static size_t word_length(const char *at)
+{
+    size_t length = 0;
+    while (isalnum((uint8_t)at[length]) || at[length] == '_') {
+        length++;
+    }
+    return length;
+}
+
+static const char *skip_blanks(const char *at)
+{
+    for (;;) {
+        at += strspn(at, " \t\r\n");
+        const char *end = strncmp(at, "--", 2) == 0   ? strchr(at, '\n')
+                          : strncmp(at, "/*", 2) == 0 ? strstr(at + 2, "*/")
+                                                      : NULL;
+        if (!end) {
+            return at;
+        }
+        at = end + (*end == '*' ? 2 : 1);
+    }
+}
+
+// The keywords are separated by spaces.
+static bool is_keyword(const char *at, const char *keywords)
+{
+    size_t length = word_length(at);
+    for (const char *each = keywords; *each; each += strspn(each, " ")) {
+        size_t each_length = strcspn(each, " ");
+        if (each_length == length && strncasecmp(at, each, length) == 0) {
+            return true;
+        }
+        each += each_length;
+    }
+    return false;
+}
+
+static bool mentions_keyword(const struct projection_step *step, const char *keywords)
+{
+    for (const char *at = step->statement.sql; *at; at += word_length(at) ? word_length(at) : 1) {
+        if (is_keyword(at, keywords)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool begins_with(const struct projection_step *step, const char *keywords)
+{
+    return is_keyword(skip_blanks(step->statement.sql), keywords);
+}
+
+static bool creates_kind(const struct projection_step *step, const char *kinds)
+{
+    if (!begins_with(step, "CREATE")) {
+        return false;
+    }
+    const char *at = skip_blanks(step->statement.sql);
+    while (is_keyword(at, "CREATE OR REPLACE UNIQUE RECURSIVE")) {
+        at = skip_blanks(at + word_length(at));
+    }
+    return is_keyword(at, kinds);
+}
+
+// CREATE TABLE AS, a materialized view or a virtual table.
+static bool creates_rows(const struct projection_step *step)
+{
+    return step->statement.created.length > 0 && !creates_kind(step, "VIEW") &&
+           (creates_kind(step, "VIRTUAL MATERIALIZED") || mentions_keyword(step, "SELECT") ||
+            (mentions_keyword(step, "AS") && !mentions_keyword(step, "GENERATED")));
+}
+
+bool setup_step_is_seed(const struct projection_step *step)
+{
+    return begins_with(step, "INSERT UPDATE DELETE REPLACE WITH");
+}
+
+bool setup_step_is_table(const struct projection_step *step)
+{
+    return creates_kind(step, "TABLE INDEX") && !creates_rows(step);
+}
+
+bool setup_is_repeatable(const struct projection_steps *setup)
+{
+    bool has_seeds = false;
+    for (size_t i = 0; i < setup->count; i++) {
+        const struct projection_step *step = &setup->list[i];
+        if (setup_step_is_seed(step)) {
+            has_seeds = true;
+            continue;
+        }
+        // A seed must meet the same triggers and columns as at first.
+        bool is_late = has_seeds &&
+                       (mentions_keyword(step, "TRIGGER RULE") || begins_with(step, "ALTER DROP"));
+        if (is_late || creates_rows(step) ||
+            !begins_with(step, "CREATE ALTER DROP GRANT REVOKE COMMENT ANALYZE")) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool setup_is_plain(const struct projection_steps *setup)
+{
+    for (size_t i = 0; i < setup->count; i++) {
+        const struct projection_step *step = &setup->list[i];
+        bool is_plain =
+            setup_step_is_table(step)
+                ? !mentions_keyword(step, "SERIAL BIGSERIAL SMALLSERIAL SERIAL2 SERIAL4 "
+                                          "SERIAL8 TABLESPACE")
+                : creates_kind(step, "VIEW") || begins_with(step, "GRANT REVOKE COMMENT");
+        if (!is_plain) {
+            return false;
+        }
+    }
+    return true;
+}

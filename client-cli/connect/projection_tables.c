@@ -1,0 +1,466 @@
+// A rebuild deletes the rows and keeps the tables, unless `setup` must run again. DELETE is the
+// only way in PostgreSQL that blocks no reader, and leaves older snapshots their rows: TRUNCATE and
+// DROP do neither. It also keeps the grants, indexes and views.
+//
+// If the tables must be replaced, the rebuild compares the catalog before and after `setup`, and
+// asks before it loses anything that an earlier `setup` did not make. In PostgreSQL it then takes
+// that trial back if shadows can stand in, and replaces the tables only at its end.
+//
+// weir_tables records which projection fills a table, since a rebuild may clear only its own.
+#include "client-cli/connect/projection_tables.h"
+
+#include "client-cli/common/confirm.h"
+#include "client-cli/connect/projection_catalog.h"
+#include "client-cli/connect/projection_record.h"
+#include "client-cli/connect/projection_setup.h"
+#include "client-cli/connect/projection_shadow.h"
+
+enum { DELETE_PASSES_MAX = 8 };
+
+// A table as weir_tables spells it.
+#define TABLE_NAME "lower(replace($1, '\"', ''))"
+
+struct table {
+    const char *name;
+    char kind[WORD_SIZE]; // empty if it does not exist
+    bool is_own;
+};
+
+// --- Checking ---
+
+// Fails for the table of another projection.
+static enum run_outcome find_table(struct projection *projection, size_t index, struct table *table)
+{
+    *table = (struct table){.name = projection->file.tables[index]};
+    char has_owners[WORD_SIZE];
+    char owner[WORD_SIZE] = "";
+    enum run_outcome outcome = catalog_find_table(projection, table->name, table->kind);
+    if (outcome == RUN_OK) {
+        outcome = catalog_find_table(projection, "weir_tables", has_owners);
+    }
+    if (outcome == RUN_OK && has_owners[0]) {
+        outcome = projection_query_word(
+            projection, "SELECT name FROM weir_tables WHERE table_name = " TABLE_NAME,
+            TEXTS(table->name), owner);
+    }
+    table->is_own = strcmp(owner, projection->options->name) == 0;
+    if (outcome == RUN_OK && owner[0] && !table->is_own) {
+        return run_fail(projection->run, RUN_STOP,
+                        "the table %s belongs to the projection %s: use --name %s or another "
+                        "table; if that projection has ended for good, delete its rows in "
+                        "weir_tables",
+                        table->name, owner, owner);
+    }
+    return outcome;
+}
+
+static enum run_outcome find_rows(struct projection *projection, const struct table *table,
+                                  bool *has_rows_out)
+{
+    LINES sql = {0};
+    char found[WORD_SIZE] = "";
+    enum run_outcome outcome =
+        lines_add(projection->run, &sql, "SELECT 1 FROM %s LIMIT 1", table->name);
+    if (outcome == RUN_OK && catalog_has_own_rows(table->kind)) {
+        outcome = projection_query_word(projection, lines_text(&sql), TEXTS(NULL), found);
+    }
+    *has_rows_out = found[0] != '\0';
+    return outcome;
+}
+
+static enum run_outcome fail_missing(struct projection *projection, const struct table *table)
+{
+    return run_fail(projection->run, RUN_STOP,
+                    "the table %s does not exist: create it first, or %s", table->name,
+                    projection_has_setup(projection) ? "use --rebuild instead"
+                                                     : "add 'setup' to the file");
+}
+
+// Checks that `setup` may create the table.
+static enum run_outcome check_replaceable(struct projection *projection, const struct table *table)
+{
+    const char *name = projection->options->name;
+    if (table->kind[0] && !table->is_own) {
+        return run_fail(projection->run, RUN_STOP,
+                        "the table %s exists, and the projection %s did not create it: use "
+                        "another table, or drop it yourself%s",
+                        table->name, name,
+                        projection->options->file ? ". To fill it as it is, remove 'setup'" : "");
+    }
+    if (table->kind[0] && !projection->run->starts_over) {
+        return run_fail(projection->run, RUN_STOP,
+                        "the table %s exists, but weir_positions has no position for %s: use "
+                        "another table, or --rebuild to fill it again",
+                        table->name, name);
+    }
+    return RUN_OK;
+}
+
+// Checks a table that a migration tool has made.
+static enum run_outcome check_fillable(struct projection *projection, const struct table *table)
+{
+    if (!table->kind[0]) {
+        return fail_missing(projection, table);
+    }
+    bool has_rows = false;
+    enum run_outcome outcome =
+        projection->run->starts_over ? RUN_OK : find_rows(projection, table, &has_rows);
+    if (outcome == RUN_OK && has_rows) {
+        return run_fail(projection->run, RUN_STOP,
+                        "the table %s has rows, but weir_positions has no position for %s: use "
+                        "another table, or --rebuild to delete them and fill it again",
+                        table->name, projection->options->name);
+    }
+    return outcome;
+}
+
+enum run_outcome projection_tables_check(struct projection *projection)
+{
+    enum run_outcome outcome = RUN_OK;
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
+        struct table table;
+        outcome = find_table(projection, i, &table);
+        if (outcome == RUN_OK) {
+            outcome = projection_has_setup(projection) ? check_replaceable(projection, &table)
+                                                       : check_fillable(projection, &table);
+        }
+    }
+    return outcome;
+}
+
+// ON DELETE would carry the deletion into the other table, also from SQLite's DROP.
+static enum run_outcome check_referrers(struct projection *projection, const char *table)
+{
+    char referrer[WORD_SIZE];
+    enum run_outcome outcome = catalog_find_referrer(projection, table, referrer);
+    if (outcome == RUN_OK && referrer[0]) {
+        return run_fail(projection->run, RUN_STOP,
+                        "cannot rebuild %s, because %s has a foreign key to it: remove that key",
+                        table, referrer);
+    }
+    return outcome;
+}
+
+// No lock is held while the user thinks.
+static enum run_outcome ask_about_losses(struct projection *projection, const struct buffer *lost,
+                                         const char *advice)
+{
+    struct connect_run *run = projection->run;
+    if (lost->length == 0 || run->is_confirmed) {
+        return RUN_OK;
+    }
+    enum run_outcome outcome = projection->database->rollback(projection->database);
+    if (outcome != RUN_OK) {
+        return outcome;
+    }
+    struct bytes line;
+    for (struct bytes rest = buffer_bytes(lost); lines_take(&rest, &line);) {
+        run_say(run, "the rebuild removes %.*s", (int)line.length, (const char *)line.data);
+    }
+    if (!projection->options->is_sure && !confirm_can_ask()) {
+        return run_fail(run, RUN_STOP, "nothing was changed: add --yes to go on%s", advice);
+    }
+    if (confirm(run->cli, "Continue?", projection->options->is_sure) != 0) {
+        return run_fail(run, RUN_STOP, "nothing was changed%s", advice);
+    }
+    run->is_confirmed = true;
+    return run_fail(run, RUN_CONFLICT, "the rebuild begins again");
+}
+
+static enum run_outcome claim_tables(struct projection *projection)
+{
+    const char *name = projection->options->name;
+    enum run_outcome outcome = projection_query_word(
+        projection, "DELETE FROM weir_tables WHERE name = $1", TEXTS(name), NULL);
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
+        outcome = projection_query_word(projection,
+                                        "INSERT INTO weir_tables VALUES (" TABLE_NAME
+                                        ", $2) ON CONFLICT DO NOTHING",
+                                        TEXTS(projection->file.tables[i], name), NULL);
+    }
+    return outcome;
+}
+
+static enum run_outcome run_setup(struct projection *projection, bool wants_only_seeds)
+{
+    enum run_outcome outcome = RUN_OK;
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.setup.count; i++) {
+        const struct projection_step *step = &projection->file.setup.list[i];
+        if (!wants_only_seeds || setup_step_is_seed(step)) {
+            outcome = projection_locate_failure(
+                projection, step, projection_execute(projection, "%s", step->statement.sql));
+        }
+    }
+    return outcome;
+}
+
+// --- Replacing the tables ---
+
+static enum run_outcome drop_table(struct projection *projection, size_t index)
+{
+    LINES views = {0};
+    struct table table;
+    enum run_outcome outcome = find_table(projection, index, &table);
+    if (outcome != RUN_OK || !table.kind[0] ||
+        (outcome = check_referrers(projection, table.name)) != RUN_OK ||
+        (outcome = catalog_list_views(projection, table.name, &views)) != RUN_OK ||
+        (outcome = projection_execute_lines(projection, "DROP ", &views)) != RUN_OK) {
+        return outcome;
+    }
+    return projection_execute(projection, "DROP %s %s", table.kind, table.name);
+}
+
+static enum run_outcome create_tables(struct projection *projection)
+{
+    enum run_outcome outcome = projection->ready_setup
+                                   ? projection_execute(projection, "%s", projection->ready_setup)
+                                   : run_setup(projection, false);
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
+        const char *table = projection->file.tables[i];
+        char kind[WORD_SIZE];
+        outcome = catalog_find_table(projection, table, kind);
+        if (outcome == RUN_OK && !kind[0]) {
+            return run_fail(projection->run, RUN_STOP,
+                            "'setup' does not create the table %s: remove it from 'tables'", table);
+        }
+    }
+    return outcome == RUN_OK ? claim_tables(projection) : outcome;
+}
+
+static enum run_outcome list_parts(struct projection *projection, struct buffer *lines)
+{
+    enum run_outcome outcome = catalog_list_columns(projection, lines);
+    return outcome == RUN_OK ? catalog_list_objects(projection, lines) : outcome;
+}
+
+static enum run_outcome check_losses(struct projection *projection, const struct buffer *before)
+{
+    LINES after = {0};
+    LINES lost = {0};
+    enum run_outcome outcome = list_parts(projection, &after);
+    struct bytes line;
+    for (struct bytes rest = buffer_bytes(before); outcome == RUN_OK && lines_take(&rest, &line);) {
+        if (!lines_have(&after, "", line) && !record_has_made(projection, line)) {
+            outcome = lines_add(projection->run, &lost, "%.*s", (int)line.length,
+                                (const char *)line.data);
+        }
+    }
+    const char *advice = projection->ready_setup ? "" : ". To keep these, add them to 'setup'";
+    return outcome == RUN_OK ? ask_about_losses(projection, &lost, advice) : outcome;
+}
+
+static enum run_outcome replace_tables(struct projection *projection)
+{
+    LINES before = {0};
+    enum run_outcome outcome = projection_tables_check(projection);
+    if (outcome == RUN_OK) {
+        outcome = list_parts(projection, &before);
+    }
+    for (size_t i = projection->file.tables_count; outcome == RUN_OK && i > 0; i--) {
+        outcome = drop_table(projection, i - 1);
+    }
+    if (outcome != RUN_OK || (outcome = create_tables(projection)) != RUN_OK ||
+        (outcome = check_losses(projection, &before)) != RUN_OK) {
+        return outcome;
+    }
+    return record_store(projection, RECORD_CREATED);
+}
+
+static enum run_outcome begin_replacing(struct projection *projection, bool has_tables)
+{
+    projection->tables = TABLES_CREATED;
+    if (!projection->run->is_rebuilding || projection_is_sqlite(projection)) {
+        return replace_tables(projection);
+    }
+    bool are_all = false;
+    enum run_outcome outcome = projection_execute(projection, "SAVEPOINT weir_trial");
+    if (outcome != RUN_OK || (outcome = replace_tables(projection)) != RUN_OK ||
+        (outcome = shadows_plan(projection, &are_all)) != RUN_OK) {
+        return outcome;
+    }
+    bool can_wait = has_tables && are_all && setup_is_plain(&projection->file.setup);
+    if (has_tables) {
+        run_say(projection->run,
+                "'setup' must run, so the tables are replaced. Their readers wait %s, and a "
+                "REPEATABLE READ transaction that began before its end finds them empty",
+                can_wait ? "for the last step of the rebuild" : "for the whole rebuild");
+    }
+    outcome = projection_execute(projection, "%sRELEASE weir_trial",
+                                 can_wait ? "ROLLBACK TO weir_trial; " : "");
+    if (outcome != RUN_OK) {
+        return outcome;
+    }
+    projection->tables = can_wait ? TABLES_REPLACED_AT_END : TABLES_CREATED;
+    return can_wait ? shadows_run_setup(projection) : shadows_copy_tables(projection);
+}
+
+// --- Keeping the tables ---
+
+// Lists the tables that have rows, last first. `strange` gets those of other writers, or is NULL.
+static enum run_outcome list_filled(struct projection *projection, struct buffer *filled,
+                                    struct buffer *strange)
+{
+    enum run_outcome outcome = RUN_OK;
+    for (size_t i = projection->file.tables_count; outcome == RUN_OK && i > 0; i--) {
+        struct table table;
+        bool has_rows = false;
+        if ((outcome = find_table(projection, i - 1, &table)) == RUN_OK) {
+            outcome = find_rows(projection, &table, &has_rows);
+        }
+        if (outcome == RUN_OK && has_rows) {
+            outcome = lines_add(projection->run, filled, "%s", table.name);
+        }
+        if (outcome == RUN_OK && has_rows && strange && !table.is_own) {
+            outcome = lines_add(projection->run, strange,
+                                "the rows of %s, which this projection did not write", table.name);
+        }
+    }
+    return outcome;
+}
+
+// Foreign keys among the tables are checked only when all are empty.
+static enum run_outcome delete_rows(struct projection *projection, const struct buffer *filled)
+{
+    bool is_sqlite = projection_is_sqlite(projection);
+    LINES sql = {0};
+    enum run_outcome outcome = RUN_OK;
+    struct bytes name;
+    for (struct bytes rest = buffer_bytes(filled); outcome == RUN_OK && lines_take(&rest, &name);) {
+        outcome = is_sqlite ? lines_add(projection->run, &sql, "DELETE FROM %.*s;",
+                                        (int)name.length, (const char *)name.data)
+                            : lines_add(projection->run, &sql, "%sweir_%zu AS (DELETE FROM %.*s)",
+                                        sql.length > 0 ? ", " : "", sql.length, (int)name.length,
+                                        (const char *)name.data);
+    }
+    if (outcome != RUN_OK) {
+        return outcome;
+    }
+    return is_sqlite ? projection_execute(projection,
+                                          "PRAGMA defer_foreign_keys = ON; %s "
+                                          "PRAGMA defer_foreign_keys = OFF",
+                                          lines_text(&sql))
+                     : projection_execute(projection, "WITH %s SELECT", lines_text(&sql));
+}
+
+// A trigger may fill one table while another is emptied.
+static enum run_outcome delete_all_rows(struct projection *projection)
+{
+    for (int pass = 0;; pass++) {
+        LINES filled = {0};
+        enum run_outcome outcome = list_filled(projection, &filled, NULL);
+        if (outcome != RUN_OK || filled.length == 0) {
+            return outcome;
+        }
+        if (pass == DELETE_PASSES_MAX) {
+            return run_fail(projection->run, RUN_STOP,
+                            "%.*s still has rows after DELETE: stop its other writers, and check "
+                            "its triggers and policies",
+                            (int)strcspn(lines_text(&filled), "\n"), lines_text(&filled));
+        }
+        if ((outcome = delete_rows(projection, &filled)) != RUN_OK) {
+            return outcome;
+        }
+    }
+}
+
+static enum run_outcome empty_tables(struct projection *projection)
+{
+    LINES restarts = {0};
+    LINES slow_keys = {0};
+    enum run_outcome outcome = RUN_OK;
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
+        const char *table = projection->file.tables[i];
+        if ((outcome = check_referrers(projection, table)) == RUN_OK) {
+            outcome = catalog_list_slow_keys(projection, table, &slow_keys);
+        }
+        if (outcome == RUN_OK && projection_has_setup(projection)) {
+            outcome = catalog_list_restarts(projection, table, &restarts);
+        }
+    }
+    struct bytes key;
+    for (struct bytes rest = buffer_bytes(&slow_keys); lines_take(&rest, &key);) {
+        run_say(projection->run,
+                "the foreign key %.*s has no index, so deleting the old rows is slow",
+                (int)key.length, (const char *)key.data);
+    }
+    if (outcome != RUN_OK || (outcome = delete_all_rows(projection)) != RUN_OK ||
+        (outcome = projection_execute_lines(projection, "", &restarts)) != RUN_OK) {
+        return outcome;
+    }
+    return run_setup(projection, true);
+}
+
+static enum run_outcome begin_keeping(struct projection *projection)
+{
+    LINES filled = {0};
+    LINES strange = {0};
+    projection->tables = TABLES_EMPTIED;
+    enum run_outcome outcome = projection_tables_check(projection);
+    if (outcome != RUN_OK || (outcome = list_filled(projection, &filled, &strange)) != RUN_OK ||
+        (outcome = ask_about_losses(projection, &strange, "")) != RUN_OK ||
+        (outcome = claim_tables(projection)) != RUN_OK ||
+        (outcome = record_store(projection, RECORD_KEPT)) != RUN_OK ||
+        !projection->run->is_rebuilding) {
+        return outcome;
+    }
+    bool are_all;
+    if ((outcome = empty_tables(projection)) != RUN_OK ||
+        (outcome = shadows_plan(projection, &are_all)) != RUN_OK) {
+        return outcome;
+    }
+    return shadows_copy_tables(projection);
+}
+
+// --- Transactions ---
+
+enum run_outcome projection_tables_start(struct projection *projection, bool is_same_file)
+{
+    size_t count = 0; // of the tables that exist
+    enum run_outcome outcome = record_load(projection);
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
+        struct table table;
+        outcome = find_table(projection, i, &table);
+        count += table.kind[0] != '\0';
+    }
+    bool are_current = is_same_file;
+    if (outcome == RUN_OK && projection->record.length > 0) {
+        outcome = record_check_tables(projection, &are_current);
+    }
+    if (outcome != RUN_OK) {
+        return outcome;
+    }
+    bool can_keep = count == projection->file.tables_count &&
+                    (are_current || projection->run->accepts_changes) &&
+                    setup_is_repeatable(&projection->file.setup);
+    return can_keep || !projection_has_setup(projection) ? begin_keeping(projection)
+                                                         : begin_replacing(projection, count > 0);
+}
+
+enum run_outcome projection_tables_finish(struct projection *projection)
+{
+    // A table with pending checks cannot be renamed or dropped.
+    enum run_outcome outcome = projection->shadows_count > 0
+                                   ? projection_execute(projection, "SET CONSTRAINTS ALL IMMEDIATE")
+                                   : RUN_OK;
+    if (outcome == RUN_OK && projection->tables == TABLES_REPLACED_AT_END &&
+        (outcome = shadows_rename(projection)) == RUN_OK) {
+        outcome = replace_tables(projection);
+    }
+    return outcome == RUN_OK ? shadows_finish(projection) : outcome;
+}
+
+enum run_outcome projection_tables_accept(struct projection *projection)
+{
+    enum run_outcome outcome = record_load(projection);
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
+        struct table table;
+        outcome = find_table(projection, i, &table);
+        if (outcome == RUN_OK && !table.kind[0]) {
+            return fail_missing(projection, &table);
+        }
+    }
+    if (outcome != RUN_OK || (outcome = claim_tables(projection)) != RUN_OK) {
+        return outcome;
+    }
+    return record_store(projection, RECORD_KEPT);
+}

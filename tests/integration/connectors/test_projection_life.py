@@ -1,0 +1,520 @@
+#!/usr/bin/env python3
+"""Rebuilds, changes, erasures and restores of a projection, in SQLite and PostgreSQL."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import json
+import os
+import pathlib
+import sqlite3
+import threading
+from collections.abc import Callable, Iterator
+
+from harness import link_tools
+from harness.connectors import WAIT_SECONDS, Connector, once
+from harness.postgres_server import Postgres
+from harness.terminal import answer_on_terminal
+from harness.weir_test import expect, expect_equal, main, slow_test, test, wait_until
+
+FAILED, SKIPPED, GONE = 1, 8, 12
+TABLE = "CREATE TABLE balances (account text PRIMARY KEY, cents bigint NOT NULL)"
+SETUP = f"setup: |\n  {TABLE};\n"
+FILE = f"""\
+namespaces: ['/accounts/*']
+tables: [balances]
+{SETUP}events:
+  Moved: >
+    INSERT INTO balances (account, cents) VALUES (:namespace.2, :data.cents)
+    ON CONFLICT (account) DO UPDATE SET cents = balances.cents + excluded.cents
+"""
+WITH_NAMES = FILE.replace("NOT NULL)", "NOT NULL, name text)") + (
+    "  Named: UPDATE balances SET name = :data WHERE account = :namespace.2\n"
+    "  Erased: DELETE FROM balances WHERE account = :namespace.2\n"
+)
+TOTAL = "SELECT sum(cents) FROM balances"
+servers = contextlib.ExitStack()
+
+
+@functools.cache
+def postgres() -> Postgres:
+    server = servers.enter_context(Postgres({"fsync": "off"}))
+    server.sql(server.url("postgres"), "CREATE ROLE reader LOGIN PASSWORD 'secret'")
+    return server
+
+
+class Shop:
+    """A node, a projection's file and a database in SQLite."""
+
+    # A statement that does not end.
+    GATE = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c) SELECT max(n) FROM c"
+    SERIAL = "integer PRIMARY KEY AUTOINCREMENT"
+
+    def __init__(self, folder: str) -> None:
+        self.node = link_tools.start(folder, "node")
+        self.file = pathlib.Path(folder, "shop.yaml")
+        self.path = os.path.join(folder, "shop.db")
+        self.url = f"sqlite:{self.path}"
+        self.write(FILE)
+
+    def write(self, text: str) -> None:
+        self.file.write_text(text, encoding="utf-8")
+
+    def sql(self, text: str) -> list[list[str]]:
+        with contextlib.closing(sqlite3.connect(self.path, WAIT_SECONDS)) as database, database:
+            rows = [row for part in text.split(";\n") for row in database.execute(part)]
+        return [["" if value is None else str(value) for value in row] for row in rows]
+
+    def rows(self) -> list[str]:
+        return [" ".join(row).strip() for row in self.sql("SELECT * FROM balances ORDER BY 1")]
+
+    def state(self) -> object:
+        """All that a failed rebuild must leave as it is."""
+        shown = self.node.weir("subscriptions", "show", "process.shop", "-o", "json").json_lines()
+        tables = ("balances", "weir_positions", "weir_progress", "weir_tables", "weir_definitions")
+        rows = [sorted(self.sql(f"SELECT * FROM {table}")) for table in tables]
+        return rows, shown[0]["patterns"], shown[0]["lag_events"]
+
+    def emit(self, kind: str, *events: tuple[str, object]) -> list[str]:
+        lines = (
+            {"namespace": f"/accounts/{account}", "data": data, "attributes": {"type": kind}}
+            for account, data in events
+        )
+        text = "\n".join(map(json.dumps, lines))
+        return self.node.weir("produce", "--json", "-", stdin=text).lines
+
+    def move(self, **amounts: int | None) -> list[str]:
+        return self.emit("Moved", *((name, {"cents": n}) for name, n in amounts.items()))
+
+    def arguments(self, *options: str) -> tuple[str, ...]:
+        return ("project", str(self.file), "--to", self.url, *options)
+
+    def project(self, *options: str, status: int = 0, says: tuple[str, ...] = ()) -> str:
+        said = once(self.node, *self.arguments(*options), status=status).stderr
+        for words in says:
+            expect(words in said, f"it did not say {words!r}", said)
+        return said
+
+    def follow(self, *options: str) -> Connector:
+        return Connector(self.node, *self.arguments(*options))
+
+    def wait_for(self, ids: list[str]) -> None:
+        sql = f"SELECT 1 FROM weir_progress WHERE id >= '{ids[-1]}' AND actor = '{ids[-1][20:]}'"
+        wait_until(lambda: self.sql(sql), "the write is in the tables", WAIT_SECONDS)
+
+    @contextlib.contextmanager
+    def gate(self) -> Iterator[None]:
+        yield
+
+    def grant(self) -> None:
+        """SQLite has no roles."""
+
+    @contextlib.contextmanager
+    def watching(self, expected: str) -> Iterator[None]:
+        """Another connection reads the total all the time."""
+        seen: set[str] = set()
+        has_ended = threading.Event()
+
+        def watch() -> None:
+            try:
+                while not has_ended.wait(0.005):
+                    seen.add(self.sql(TOTAL)[0][0])
+            except sqlite3.Error as error:
+                seen.add(str(error))
+
+        thread = threading.Thread(target=watch)
+        thread.start()
+        try:
+            wait_until(lambda: seen, "the first reading", WAIT_SECONDS)
+            yield
+        finally:
+            has_ended.set()
+            thread.join()
+        expect_equal(seen, {expected}, "the totals that the reader saw")
+
+
+class PostgresShop(Shop):
+    GATE = "SELECT pg_advisory_xact_lock_shared(1)"
+    SERIAL = "serial PRIMARY KEY"
+
+    def __init__(self, folder: str) -> None:
+        url = postgres().create_database()
+        super().__init__(folder)
+        self.url = url
+        self.reader_url = url.replace("weir@", "reader:secret@")
+
+    def sql(self, text: str) -> list[list[str]]:
+        return postgres().sql(self.url, f"SET lock_timeout = '20s'; {text}")
+
+    @contextlib.contextmanager
+    def session(self, url: str, first: str) -> Iterator[Callable[[str], str]]:
+        """Yields a function that runs more statements, and returns the last line of output."""
+        psql = postgres().session(url)
+
+        def run(text: str) -> str:
+            count = psql.stdout.text().count("done\n")
+            psql.popen.stdin.write(f"{text};\n\\echo done\n".encode())
+            wait_until(lambda: psql.stdout.text().count("done\n") > count, text, WAIT_SECONDS)
+            return str(psql.stdout.text().splitlines()[-2])
+
+        run(first)
+        yield run
+        psql.kill()
+
+    @contextlib.contextmanager
+    def gate(self) -> Iterator[None]:
+        with self.session(self.url, "SELECT 1 FROM pg_advisory_lock(1)"):
+            yield
+
+    def grant(self) -> None:
+        self.sql("GRANT SELECT ON balances TO reader")
+
+    @contextlib.contextmanager
+    def watching(self, expected: str) -> Iterator[None]:
+        psql = postgres().session(self.reader_url)
+        psql.popen.stdin.write(f"{TOTAL} \\watch 0.005\n".encode())
+        psql.stdout.wait_line(expected, WAIT_SECONDS)
+        yield
+        expect(psql.is_running() and not psql.stderr.text(), "a failed read", psql.stderr.text())
+        psql.kill()
+        expect_equal(set(psql.stdout.text().split("\n")[:-1]), {expected}, "the reader's totals")
+
+
+def in_both(check: Callable[[Shop], None]) -> None:
+    """Registers the check as a quick test with SQLite, and a slow one with PostgreSQL."""
+    for register, kind, name in (test, Shop, "sqlite"), (slow_test, PostgresShop, "postgresql"):
+
+        def run(folder: str, kind: type[Shop] = kind) -> None:
+            check(kind(folder))
+
+        run.__name__ = f"{check.__name__}_in_{name}"
+        register(run)
+
+
+def deploy(shop: Shop) -> None:
+    """The total is 100 from here on, and only the whole history adds up to it."""
+    shop.move(ann=60)
+    shop.emit("Moved", *((f"n{i // 2 % 9}", {"cents": 1 - i % 2 * 2}) for i in range(4000)))
+    shop.move(bob=40)
+    shop.project()
+    shop.grant()
+    shop.sql("CREATE INDEX rich ON balances (cents);\nCREATE VIEW total AS " + TOTAL)
+
+
+@in_both
+def a_year_of_a_projection(shop: Shop) -> None:
+    def named() -> list[str]:
+        return [row for row in shop.rows() if not row.startswith("n")]
+
+    deploy(shop)
+    backup = shop.path + ".weir-backup"
+    with shop.watching("100"):
+        follower = shop.follow()
+        shop.emit("Named", ("ann", "Ann"))
+        shop.wait_for(shop.move(ann=-5, eve=5))
+
+        # A new column and two new types. The running process keeps the file that it has read.
+        shop.write(WITH_NAMES)
+        shop.node.restart()
+        wait_until(shop.node.may_produce, "the node", WAIT_SECONDS)
+        shop.wait_for(shop.move(eve=-5, ann=5))
+        shop.sql("ALTER TABLE balances ADD COLUMN name text")
+        shop.project("--accept-changes", says=("lack", "type Named"))
+        shop.emit("Named", ("eve", "Eve"))
+        follower.expect_exit(FAILED, "have changed")
+        follower = shop.follow()
+        shop.wait_for(shop.emit("Named", ("bob", "Bob")))
+        expect_equal(named(), ["ann 60", "bob 40 Bob", "eve 0 Eve"])
+
+        # An erasure, and a rebuild beside the running process.
+        shop.wait_for(shop.emit("Erased", ("eve", "")))
+        shop.node.weir("rm", "-n", "/accounts/eve", "--yes")
+        expect_equal(named(), ["ann 60", "bob 40 Bob"])
+        shop.project("--rebuild", says=("has erased",))
+        shop.wait_for(shop.move(ann=-1, bob=1))
+        expect_equal(named(), ["ann 59 Ann", "bob 41 Bob"])
+        follower.stop()
+
+        # A rebuild that fails at the last events.
+        shop.write(WITH_NAMES.replace(":data.cents", "nullif(CAST(:data.cents AS bigint), 40)"))
+        shop.project("--rebuild", status=FAILED, says=("/accounts/bob was refused",))
+        shop.write(WITH_NAMES)
+
+        # A restore loses a transfer.
+        shop.node.weir("backup", backup)
+        shop.move(ann=-9, bob=9)
+        shop.project()
+        link_tools.restore(shop.node, backup)
+        shop.project(status=FAILED, says=("Use --rebuild", "counts an event twice"))
+        follower = shop.follow("--rebuild")
+        follower.wait_said("the tables are rebuilt")
+        expect_equal(named(), ["ann 59 Ann", "bob 41 Bob"])
+        shop.wait_for(shop.move(ann=-9, bob=9))
+        follower.stop()
+    expect_equal(named(), ["ann 50 Ann", "bob 50 Bob"])
+    expect_equal(shop.sql("SELECT * FROM total;\nDROP INDEX rich"), [["100"]])
+
+
+@in_both
+def an_interrupted_rebuild_changes_nothing(shop: Shop) -> None:
+    deploy(shop)
+    shop.sql("DROP VIEW total;\nDROP INDEX rich")
+    shop.emit("Refused", ("ann", ""))
+    shop.emit("Gate", ("ann", ""))
+    shop.project()
+    before = shop.state()
+    held = FILE.replace("/*", "/**") + "  Refused: INSERT INTO balances VALUES ('x', NULL)\n"
+    held += f"  Gate: {shop.GATE}\n"
+    for text in held, held.replace("NOT NULL)", "NOT NULL CHECK (cents < 999))"):
+        shop.write(text)
+        shop.project("--rebuild", "--yes", status=FAILED, says=("stay as they are", "0 stored"))
+        for end in Connector.stop, Connector.kill:
+            with shop.gate():
+                rebuild = shop.follow("--rebuild", "--yes", "--on-misfit", "skip")
+                rebuild.wait_said("; skipped")
+                expect_equal(shop.state(), before, "during the rebuild")
+                end(rebuild)
+            expect_equal(shop.state(), before)
+    shop.write(FILE)
+    shop.project(says=("0 stored",))
+    expect_equal(shop.node.weir("followers", "-o", "json").json_lines()[0]["skipped"], 0)
+
+
+@in_both
+def a_rebuild_skips_only_the_refused_events(shop: Shop) -> None:
+    shop.write(
+        FILE.replace("[balances]", "[balances, notes]").replace(
+            "events:",
+            "  CREATE TABLE notes (account text REFERENCES balances INITIALLY DEFERRED)\n"
+            "events:\n  Noted: INSERT INTO notes VALUES (:namespace.2)",
+        ).replace("INITIALLY", "DEFERRABLE INITIALLY")
+    )  # fmt: skip
+    shop.emit("Moved", *[("ann", {"cents": 1})] * 2500)
+    refused = shop.move(ann=1, bob=None, eve=2)[1], shop.emit("Noted", ("x", ""), ("ann", ""))[0]
+    shop.emit("Moved", *[("ann", {"cents": 1})] * 2500)
+    for _ in range(2):
+        shop.project("--rebuild", "--on-misfit", "skip", status=SKIPPED, says=refused)
+        expect_equal(shop.rows(), ["ann 5001", "eve 2"])
+        expect_equal(shop.sql("SELECT * FROM notes"), [["ann"]])
+    expect_equal(shop.node.weir("followers", "-o", "json").json_lines()[0]["skipped"], 2)
+
+
+@in_both
+def a_new_setup_asks_before_it_removes_what_others_added(shop: Shop) -> None:
+    own_index = "  CREATE INDEX own ON balances (cents, account);\nevents:"
+    shop.write(FILE.replace("events:", own_index))
+    deploy(shop)
+    shop.sql("ALTER TABLE balances ADD COLUMN note text")
+    before = shop.state()
+    shop.write(WITH_NAMES)
+    lost = ["the index rich", "the column balances.note"]
+    if isinstance(shop, PostgresShop):
+        lost += ["the view total", "the grant of SELECT on balances to reader"]
+    said = shop.project("--rebuild", status=FAILED, says=(*lost, "--yes"))
+    expect_equal(said.count("removes"), len(lost), said)
+    arguments = shop.arguments("--rebuild", "--once")
+    expect_equal(answer_on_terminal(shop.node.client_env(), b"n\n", arguments)[0], FAILED)
+    expect_equal(shop.state(), before)
+    expect_equal(answer_on_terminal(shop.node.client_env(), b"y\n", arguments)[0], 0)
+    expect_equal(shop.sql(f"{TOTAL} WHERE name IS NULL"), [["100"]])
+
+    shop.sql("CREATE INDEX own ON balances (cents, account)")
+    shop.write(FILE.replace("events:", own_index))  # the setup now makes that index
+    shop.project("--rebuild")
+    expect_equal(shop.sql(TOTAL), [["100"]])
+
+
+@in_both
+def kept_tables_get_their_seeds_and_first_ids_again(shop: Shop) -> None:
+    shop.write(f"""\
+namespaces: /accounts/*
+tables: [balances, entries]
+setup: |
+  {TABLE};
+  CREATE TABLE entries (id {shop.SERIAL}, account text REFERENCES balances);
+  INSERT INTO balances VALUES ('bank', 7)
+events:
+  Moved:
+    - UPDATE balances SET cents = cents + :data.cents
+    - INSERT INTO entries (account) VALUES ('bank')
+""")
+    shop.emit("Moved", *[("ann", {"cents": 1})] * 5000)
+    shop.project()
+    shop.sql("CREATE INDEX added ON entries (account)")
+    shop.project("--rebuild")
+    expect_equal(shop.rows(), ["bank 5007"])
+    expect_equal(
+        shop.sql("SELECT min(id), max(id) FROM entries;\nDROP INDEX added"), [["1", "5000"]]
+    )
+
+
+@in_both
+def tables_of_version_1_1_0_are_kept_too(shop: Shop) -> None:
+    deploy(shop)
+    shop.sql("DROP TABLE weir_definitions")
+    shop.project("--rebuild")
+    shop.sql("DROP TABLE weir_definitions")
+    shop.project()
+    shop.write(FILE.replace(":data.cents", "2 * :data.cents"))
+    shop.project("--rebuild")
+    expect_equal(shop.sql("SELECT * FROM total;\nDROP INDEX rich"), [["200"]])
+
+
+@in_both
+def a_migration_tool_may_make_the_tables(shop: Shop) -> None:
+    shop.write(FILE.replace(SETUP, ""))
+    shop.move(ann=5)
+    shop.project(status=FAILED, says=("balances does not exist",))
+    shop.sql(f"{TABLE};\nINSERT INTO balances VALUES ('old', 1)")
+    shop.project(status=FAILED, says=("balances has rows",))
+    shop.project("--rebuild", status=FAILED, says=("the rows of balances", "--yes"))
+    expect_equal((shop.rows(), shop.node.weir("followers", "-o", "json").lines), (["old 1"], []))
+    shop.project("--rebuild", "--yes")
+    shop.sql("CREATE INDEX added ON balances (cents);\nUPDATE balances SET cents = 0")
+    shop.project("--rebuild")
+    expect_equal(shop.rows(), ["ann 5"])
+
+    shop.sql("CREATE TABLE notes (account text REFERENCES balances ON DELETE CASCADE)")
+    shop.project("--rebuild", status=FAILED, says=("notes has a foreign key",))
+    shop.sql("DELETE FROM weir_positions;\nDELETE FROM weir_tables;\nDELETE FROM balances")
+    shop.project()
+    expect_equal(shop.sql("SELECT * FROM balances;\nDROP INDEX added"), [["ann", "5"]])
+
+
+@in_both
+def accepted_changes_apply_to_later_events_and_are_named(shop: Shop) -> None:
+    shop.move(ann=5)
+    shop.node.produce("/cards/bob", '{"cents":1}', options=("--attr", "type=Moved"))
+    shop.project()
+    before = shop.state()
+    changed = WITH_NAMES.replace(":data.cents", "10 * :data.cents").replace("*']", "*', /cards/*]")
+    shop.write(changed)
+    shop.project(status=FAILED, says=("--accept-changes",))
+    shop.project("--accept-changes", status=FAILED, says=("alter the tables first",))
+    expect_equal(shop.state(), before)
+    shop.sql("ALTER TABLE balances ADD COLUMN name text")
+    shop.node.produce("/cards/bob", '{"cents":2}', options=("--attr", "type=Moved"))
+    lacks = (
+        "keep what the old statements made of earlier events of the type Moved",
+        "lack what the new statements would make of earlier events of the type Named",
+        "'setup' has changed",
+        "earlier events of /cards/* are left out",
+    )
+    shop.project("--accept-changes", says=lacks)
+    expect("accepted" not in shop.project("--accept-changes"), "it accepted the same file twice")
+    expect_equal(shop.rows(), ["ann 5", "bob 20"])
+    shown = shop.node.weir("subscriptions", "show", "process.shop", "-o", "json").json_lines()
+    expect_equal(sorted(shown[0]["patterns"]), ["/accounts/*", "/cards/*"])
+
+
+@test
+def erasures_pass_but_hide_no_other_loss(folder: str) -> None:
+    shop = Shop(folder)
+    shop.move(ann=1, **{f"c{i}": 5 for i in range(70)})  # a notice merges 64 losses
+    for i in range(70):
+        shop.node.weir("rm", "-n", f"/accounts/c{i}", "--yes")
+    for options in (), ("--rebuild",):
+        shop.project(*options, says=("has erased",))
+        expect_equal(shop.rows(), ["ann 1"])
+    shop.move(bob=2)
+    shop.move(bob=3)
+    shop.project()
+    shop.node.weir("retention", "set", "/accounts/*", "--last", "1", "--yes")
+    wait_until(lambda: len(shop.node.events("-n", "/accounts/bob")) == 1, "a removal", WAIT_SECONDS)
+    shop.project("--rebuild", status=GONE, says=("the tables stay",))
+    expect_equal(shop.rows(), ["ann 1", "bob 5"])
+    shop.url += ".new"
+    shop.project("--name", "new", status=GONE)
+
+
+@test
+def a_rollback_in_a_statement_ends_a_rebuild(folder: str) -> None:
+    shop = Shop(folder)
+    shop.write(FILE.replace("INSERT", "INSERT OR ROLLBACK"))
+    shop.move(ann=1, bob=None)
+    shop.project("--on-misfit", "skip", status=SKIPPED)
+    shop.project("--on-misfit", "skip", "--rebuild", status=FAILED, says=("write ABORT",))
+    expect_equal(shop.rows(), ["ann 1"])
+
+
+@slow_test
+def an_older_snapshot_keeps_its_rows(folder: str) -> None:
+    shop = PostgresShop(folder)
+    deploy(shop)
+    shop.write(FILE.replace(":data.cents", "2 * :data.cents"))
+    begin = "BEGIN ISOLATION LEVEL REPEATABLE READ"
+    with (
+        shop.session(shop.reader_url, f"{begin}; SELECT 1") as untouched,
+        shop.session(shop.reader_url, f"{begin}; {TOTAL}") as locking,
+    ):
+        shop.project("--rebuild")
+        for run in untouched, locking:
+            expect_equal((run(TOTAL), run(f"COMMIT; {TOTAL}")), ("100", "200"))
+
+
+@slow_test
+def an_erasure_during_a_rebuild_brings_no_rows_back(folder: str) -> None:
+    shop = PostgresShop(folder)
+    shop.write(WITH_NAMES + f"  Gate: {shop.GATE}\n")
+    shop.move(ann=1, eve=2)
+    shop.emit("Gate", ("ann", ""))
+    for _ in range(24):  # more than the projection reads ahead
+        shop.emit("Filler", ("ann", os.urandom(400_000).hex()))
+    shop.emit("Erased", ("eve", ""))
+    shop.project()
+    with shop.gate():
+        rebuild = shop.follow("--rebuild", "--once")
+        waiting = "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
+        wait_until(lambda: shop.sql(waiting), "the gate", WAIT_SECONDS)
+        shop.node.weir("rm", "-n", "/accounts/eve", "--yes")
+    rebuild.expect_exit(0)
+    expect_equal(shop.rows(), ["ann 1"])
+
+
+@slow_test
+def a_busy_process_holds_up_neither_a_change_nor_a_rebuild(folder: str) -> None:
+    shop = PostgresShop(folder)
+    busy = FILE + "  Slow: SELECT pg_sleep(0.001)\n"
+    shop.move(ann=1)
+    for option in "--accept-changes", "--rebuild":
+        shop.write(busy)
+        shop.project("--accept-changes")
+        ids = [shop.emit("Slow", *[("ann", "")] * 1000)[-1] for _ in range(20)]
+        follower = shop.follow()
+        sleeping = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+        wait_until(functools.partial(shop.sql, sleeping), "the backlog", WAIT_SECONDS)
+        shop.write(FILE)
+        expect("standing by" not in shop.project(option), "it has lost a race")
+        follower.expect_exit(FAILED, "have changed")
+        shop.wait_for(ids)
+        expect_equal(shop.rows(), ["ann 1"])
+
+
+@slow_test
+def no_row_piles_up_versions_and_no_statement_misses_a_table(folder: str) -> None:
+    """Each update would walk through all earlier versions of the row."""
+    shop = PostgresShop(folder)
+    shop.emit("Moved", *[("ann", {"cents": 1})] * 12000)
+    shop.emit("Measured", ("ann", ""))
+    text = FILE.replace("[balances]", "[balances, sizes]").replace(
+        "events:",
+        "  CREATE TABLE sizes (account text REFERENCES balances, cents bigint, bytes bigint)\n"
+        "events:\n  Measured: INSERT INTO sizes SELECT account, cents, pg_relation_size('balances')"
+        " FROM balances",
+    )
+    for changed in text, text, text.replace("bytes bigint", "bytes numeric"):
+        shop.write(changed)
+        shop.project("--rebuild")
+        [[cents, size]] = shop.sql("SELECT cents, bytes FROM sizes")
+        expect(cents == "12000" and int(size) < 12000 * 40, "the versions piled up", cents, size)
+    shop.sql("CREATE VIEW seen AS TABLE balances")
+    for source in "public.balances", "seen":
+        shop.write(changed.replace(" FROM balances", f" FROM {source}"))
+        shop.project("--rebuild")
+        expect_equal(shop.sql("SELECT cents FROM sizes"), [["12000"]])
+
+
+if __name__ == "__main__":
+    with servers:
+        main()
