@@ -13,12 +13,27 @@
 
 static_assert(4 * LAST_ID_ALLOWANCE_PER_MS <= COUNTERS_PER_MS_MAX, "most counters are for events");
 
+// A skip raises the clock only in memory, until the next commit. So each start repeats the raise.
+static uint64_t raise_clock_again(struct store *store, const struct version_vector *overtaken)
+{
+    uint64_t highest = 0;
+    for (uint32_t i = 0; i < overtaken->count; i++) {
+        uint64_t counter = overtaken->entries[i].counter;
+        if (counter > highest && counter <= store_clock(store) + COUNTER_JUMP_MAX) {
+            highest = counter;
+        }
+    }
+    store_clock_raise(store, highest);
+    return highest;
+}
+
 void missing_causes_init(struct missing_causes *causes, struct store *store, struct instant now)
 {
     struct relayed_events *kept = store_relayed_events(store);
     *causes = (struct missing_causes){
         .has_relayed = kept->awaited.count > 0,
         .has_overtaken = kept->overtaken.count > 0,
+        .skipped = raise_clock_again(store, &kept->overtaken),
         .relayed = kept->awaited,
         .overtaken = kept->overtaken,
         .allowance = LAST_ID_ALLOWANCE_AT_START,

@@ -250,6 +250,21 @@ START_TEST(skipped_event_stays_a_cause_after_a_restart_without_a_second_wait)
 }
 END_TEST
 
+// The produce that has waited may be a numbered one, which fails without a leader.
+START_TEST(new_ids_follow_a_skipped_event_after_a_restart_although_nothing_was_stored)
+{
+    const struct event_id relayed = {FAR, PEER};
+    const struct instant arrived = fixture.service->now;
+    missing_causes_note_relayed(fixture.service, relayed);
+    node_pass_ms(&fixture, CLUSTER_TIMEOUT_MS_DEFAULT);
+    (void)missing_causes_await(fixture.service, CAUSE_RELAYED, relayed, arrived);
+    assert_skipped(0, 1);
+    restart();
+    ck_assert_uint_gt(stored(&writer, produce(&writer, 0, 0)), FAR);
+    ck_assert_uint_eq(atomic_load(&fixture.node->causes.skipped), FAR); // the leader is told this
+}
+END_TEST
+
 START_TEST(stopping_node_refuses_a_waiting_produce_and_those_after_it)
 {
     uint64_t first = produce(&writer, 1, PEER);
@@ -279,6 +294,8 @@ int main(void)
     tcase_add_test(test_case, relayed_event_that_never_comes_delays_the_node_once);
     tcase_add_test(test_case, produce_waits_for_an_event_that_was_relayed_before_a_restart);
     tcase_add_test(test_case, skipped_event_stays_a_cause_after_a_restart_without_a_second_wait);
+    tcase_add_test(test_case,
+                   new_ids_follow_a_skipped_event_after_a_restart_although_nothing_was_stored);
     tcase_add_test(test_case, stopping_node_refuses_a_waiting_produce_and_those_after_it);
     suite_add_tcase(suite, test_case);
     return check_main(suite);
