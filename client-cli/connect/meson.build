@@ -1,4 +1,5 @@
 connect_sources = files(
+  'absent_parameters.c',
   'arguments.c',
   'commands.c',
   'inbound.c',

@@ -522,17 +522,20 @@ bool parameter_is_present(const struct parameter *parameter, const struct weir_e
                           char similar_out[PARAMETER_KEY_SIZE])
 {
     assert(parameter->path.length > 0);
-    struct filling filling = {.event = event};
     if (parameter->kind == PARAMETER_DATA_PATH) {
-        return has_path(&filling, parameter->path, similar_out);
+        return has_path(&(struct filling){.event = event}, parameter->path, similar_out);
     }
-    if (value_of(&filling, parameter).kind != DATABASE_NULL) {
+    struct bytes key = first_step(parameter->path);
+    if (parameter->kind == PARAMETER_NAMESPACE_PART) {
+        return part_value(bytes_from(event->name), index_of(key)).kind != DATABASE_NULL;
+    }
+    if (attribute_value(event, key).kind != DATABASE_NULL) {
         return true;
     }
     struct weir_attribute attribute;
-    for (size_t position = 0; similar_out && parameter->kind == PARAMETER_ATTRIBUTE &&
-                              weir_event_attribute(event, &position, &attribute) == 0;) {
-        keep_if_similar(bytes_from(attribute.key), first_step(parameter->path), similar_out);
+    for (size_t position = 0;
+         similar_out && weir_event_attribute(event, &position, &attribute) == 0;) {
+        keep_if_similar(bytes_from(attribute.key), key, similar_out);
     }
     return false;
 }

@@ -14,6 +14,7 @@
 #include <strings.h>
 
 #include "client-cli/common/pattern_hint.h"
+#include "client-cli/connect/absent_parameters.h"
 #include "client-cli/connect/postgres.h"
 #include "client-cli/connect/projection_catalog.h"
 #include "client-cli/connect/projection_record.h"
@@ -496,6 +497,7 @@ static enum run_outcome queue_event(struct projection *projection, struct sink_b
     enum run_outcome outcome = RUN_OK;
     for (size_t i = 0; outcome == RUN_OK && i < steps.count; i++) {
         const struct projection_step *step = &steps.list[i];
+        absent_parameters_note(&step->statement, &batch->events[index]);
         outcome = queue_statement(projection, step->prepared, step->statement.parameters,
                                   step->statement.parameters_count, batch, index);
     }
@@ -513,6 +515,7 @@ static enum run_outcome projection_write(struct sink *sink, struct sink_batch *b
     if (outcome == RUN_OK) {
         outcome = database->flush(database);
     }
+    absent_parameters_end_batch(&projection->file, projection->run, batch);
     if (outcome == RUN_MISFIT && batch->refused == SIZE_MAX) {
         batch->refused = database->refused_tag;
     }
@@ -547,9 +550,12 @@ static enum run_outcome projection_commit_rebuild(struct sink *sink)
 static enum run_outcome projection_idle(struct sink *sink)
 {
     struct projection *projection = (struct projection *)sink;
-    // A flush keeps PostgreSQL from ending the transaction as idle.
-    return projection->run->is_rebuilding ? projection->database->flush(projection->database)
-                                          : RUN_OK;
+    if (projection->run->is_rebuilding) {
+        // A flush keeps PostgreSQL from ending the transaction as idle.
+        return projection->database->flush(projection->database);
+    }
+    absent_parameters_report(&projection->file, projection->run);
+    return RUN_OK;
 }
 
 // --- Opening ---
@@ -557,6 +563,9 @@ static enum run_outcome projection_idle(struct sink *sink)
 static void projection_close(struct sink *sink)
 {
     struct projection *projection = (struct projection *)sink;
+    if (projection->database && projection->options->is_once) {
+        absent_parameters_report(&projection->file, projection->run);
+    }
     if (projection->database) {
         projection->database->disconnect(projection->database);
     }
@@ -602,6 +611,9 @@ enum run_outcome projection_sink_open(struct connect_run *run, struct sink **sin
     projection->options = run->options;
     projection->dialect = is_sqlite ? &sqlite_dialect : &postgres_dialect;
     enum run_outcome outcome = read_definition(projection, is_sqlite);
+    if (outcome == RUN_OK) {
+        outcome = absent_parameters_attach(&projection->file, run);
+    }
     if (outcome == RUN_OK) {
         outcome = is_sqlite ? sqlite_open(run, &projection->database)
                             : postgres_open(run, "", &projection->database);

@@ -590,6 +590,7 @@ int run_close(struct connect_run *run)
     cli_remark(run->cli, "%s: %" PRIu64 " stored, %" PRIu64 " ignored, %" PRIu64 " skipped",
                run->options->name, state->counts.stored, state->counts.ignored,
                state->counts.misfits);
+    free(run->absent_parameters);
     free(state);
     run->state = NULL;
     return status;

@@ -40,6 +40,7 @@ struct connect_run {
     bool is_rebuilding;         // the loop's batches are not yet durable
     bool is_confirmed;          // the user has agreed to what the rebuild removes
     char failure[RUN_FAILURE_SIZE];
+    struct absent_parameters *absent_parameters; // of a projection; run_close frees it
     struct run_state *state; // private: bookmark, reporter, progress, backoff and counts
 };
 
