@@ -2,6 +2,7 @@ connect_sources = files(
   'absent_parameters.c',
   'arguments.c',
   'commands.c',
+  'deferred_position.c',
   'inbound.c',
   'loss_marker.c',
   'missing.c',

@@ -16,6 +16,7 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
+#include "client-cli/connect/deferred_position.h"
 #include "client-cli/connect/outbound_start.h"
 #include "proto/base/hash.h"
 #include "proto/model/resume_cursor.h"
@@ -71,6 +72,7 @@ static enum run_outcome take_loss(struct outbound *out, const struct weir_gone *
 static void take_mark(struct reading *reading, const struct weir_mark *mark)
 {
     if (mark->kind == WEIR_MARK_CAUGHT_UP) {
+        reading->has_caught_up = true;
         reading->recheck_at = clock_now();
     } else if (mark->kind == WEIR_MARK_SAFE) {
         reading->awaits_safe_point = false;
@@ -317,6 +319,9 @@ static enum run_outcome handle_idle(struct outbound *out, const char *cursor)
     }
     if (reading->needs_position || needs_refresh(out, cursor)) {
         outcome = write_batch(out, cursor);
+    } else if (out->position.has_marker && !out->run->has_rival &&
+               (reading->has_caught_up || reading->has_ended)) {
+        outcome = outbound_store_position(out, out->position.cursor); // there may be space again
     }
     return outcome == RUN_OK ? recheck_position(out, cursor) : outcome;
 }
@@ -343,6 +348,11 @@ static enum run_outcome attempt_outbound(struct outbound *out)
         if (outcome == RUN_OK && out->reading.has_all_safe_points &&
             !outbound_is_near_misfit(out) && !out->reading.has_ended) {
             outcome = outbound_read_from_position(out);
+        }
+        if (outcome == RUN_OK && !out->reading.has_ended &&
+            deferred_position_needs_connection(run)) {
+            outcome = run_reconnect(run);
+            outcome = outcome == RUN_OK ? outbound_read_from_position(out) : outcome;
         }
         if (outcome == RUN_OK && out->reading.has_ended && run->is_rebuilding) {
             outcome = outbound_finish_rebuild(out);

@@ -4,6 +4,7 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/gone_notices.h"
+#include "client-cli/connect/deferred_position.h"
 #include "client-cli/follow/link_scan.h"
 
 enum { SAFE_POINTS_PER_BATCH = 4 };
@@ -22,8 +23,9 @@ enum run_outcome outbound_claim_bookmark(struct outbound *out, const char *curso
 
 enum run_outcome outbound_load_position(struct outbound *out, struct connect_position *position)
 {
-    return outbound_is_projection(out) ? out->sink->load(out->sink, position)
-                                       : connect_position_load(out->run, position);
+    return outbound_is_projection(out)
+               ? out->sink->load(out->sink, position)
+               : deferred_position_load(out->run, out->sink, out->definition, position);
 }
 
 enum run_outcome outbound_store_batch(struct outbound *out, struct sink_batch *batch,
@@ -50,7 +52,7 @@ enum run_outcome outbound_store_batch(struct outbound *out, struct sink_batch *b
         outcome = run_check_node(out->run, next.receipt ? 0 : ERR_MEMORY);
     }
     if (outcome == RUN_OK && !outbound_is_projection(out)) {
-        outcome = connect_position_store(out->run, &next, NULL, 0, NULL);
+        outcome = deferred_position_store(out->run, out->sink, &out->position, &next);
     }
     if (outcome != RUN_OK) {
         connect_position_deinit(&next);
@@ -74,7 +76,7 @@ static enum run_outcome compare_position(struct outbound *out, const struct conn
         return run_fail(out->run, RUN_OUTAGE, "the position has gone back, as after a restore");
     }
     if (found->version > known->version ||
-        (found->cursor && strcmp(found->cursor, known->cursor) != 0)) {
+        (found->cursor && !deferred_position_matches(found, known->cursor))) {
         return run_fail(out->run, RUN_CONFLICT, "another process has moved the position");
     }
     return found->cursor ? RUN_OK : outbound_store_position(out, known->cursor);

@@ -9,6 +9,7 @@ enum { OUTBOUND_REFRESH_MS = 60000 }; // of a position that no event moves
 // The state of one subscription.
 struct reading {
     bool has_ended;
+    bool has_caught_up;
     bool awaits_safe_point;
     bool has_all_safe_points; // which is slower
     bool needs_position;      // even without events

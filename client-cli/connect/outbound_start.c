@@ -401,8 +401,8 @@ enum run_outcome outbound_start(struct outbound *out)
         outcome = find_goal(out);
     }
     if (outcome == RUN_OK) {
-        outcome = out->run->starts_over || out->position.version == 0 ? start_afresh(out)
-                                                                      : resume_position(out);
+        bool is_first_run = out->position.version == 0 && !out->position.is_deferred;
+        outcome = out->run->starts_over || is_first_run ? start_afresh(out) : resume_position(out);
     }
     if (outcome != RUN_OK) {
         return outcome;

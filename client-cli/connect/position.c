@@ -135,6 +135,7 @@ static enum run_outcome explain_refusal(struct connect_run *run, const struct we
 {
     const char *name = run->options->name;
     const char *why = error_text_without_numbers(answer->text);
+    run->has_met_full_disk |= answer->err == WEIR_ERR_FULL;
     bool is_unfit = answer->err == WEIR_ERR_INVALID || answer->err == WEIR_ERR_LIMIT;
     bool is_denied = answer->err == WEIR_ERR_DENIED && answer->has_failed_part;
     if (blames_events && is_denied && run->options->skips_misfits) {

@@ -14,7 +14,9 @@ struct connect_position {
     char *applied;
     // Owned UTF-8: a resume cursor, or a source's own text. NULL with a version: it was removed.
     char *cursor;
-    char *receipt; // owned UTF-8: what a broker has confirmed, in its sink's words; may be NULL
+    char *receipt;    // owned UTF-8: what a broker has confirmed, in its sink's words; may be NULL
+    bool is_deferred; // the cursor is that of the marker in deferred_position.h
+    bool has_marker;  // that marker exists, even if it is void
 };
 
 void connect_position_deinit(struct connect_position *position);

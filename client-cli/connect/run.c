@@ -418,6 +418,8 @@ enum run_outcome run_advance(struct connect_run *run, const char *cursor)
 static enum run_outcome open_node(struct connect_run *run)
 {
     char *cluster = run->state->cluster;
+    run->has_met_full_disk = false;
+    run->opened_at = clock_now();
     int result = link_end_open(&run->node);
     if (result == 0) {
         const struct patterns *patterns = &run->options->patterns;
@@ -435,6 +437,13 @@ static enum run_outcome open_node(struct connect_run *run)
     }
     memcpy(cluster, run->node.cluster.id, WEIR_UUID_TEXT_SIZE);
     return RUN_OK;
+}
+
+enum run_outcome run_reconnect(struct connect_run *run)
+{
+    assert(run->node.weir);
+    link_end_close(&run->node);
+    return open_node(run);
 }
 
 static enum run_outcome close_node(struct connect_run *run, enum run_outcome outcome)

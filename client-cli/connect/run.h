@@ -39,6 +39,9 @@ struct connect_run {
     bool accepts_changes;       // likewise for --accept-changes
     bool is_rebuilding;         // the loop's batches are not yet durable
     bool is_confirmed;          // the user has agreed to what the rebuild removes
+    bool has_met_full_disk;     // so this connection takes no further produce
+    bool has_announced_marker;  // of a deferred position
+    struct instant opened_at;   // of `node`
     char failure[RUN_FAILURE_SIZE];
     struct absent_parameters *absent_parameters; // of a projection; run_close frees it
     struct run_state *state; // private: bookmark, reporter, progress, backoff and counts
@@ -71,6 +74,9 @@ int run_open(struct connect_run *run, const struct cli *cli,
 
 // Pauses, connects `node`, and waits out its outages. Returns false when the run has ended.
 bool run_begin_attempt(struct connect_run *run);
+
+// Replaces the connection to weir within an attempt. Its subscription ends.
+enum run_outcome run_reconnect(struct connect_run *run) MUST_CHECK;
 
 // Prints and reports a failure. Another attempt follows after an outage, conflict or misfit. RUN_OK
 // means that --once has caught up.

@@ -93,7 +93,7 @@ static bool has_patterns_of(const struct weir_definition *a, const struct weir_d
 }
 
 // A position passes all events of the subscription's patterns, so an archive must have each.
-static bool is_own(const struct bookmark *bookmark, const struct weir_definition *found)
+bool bookmark_is_own(const struct bookmark *bookmark, const struct weir_definition *found)
 {
     struct key key;
     const struct weir_definition own = define(bookmark, &key);
@@ -132,7 +132,7 @@ static int read_own(const struct bookmark *bookmark, struct weir *weir,
 {
     *row_out = NULL;
     int outcome = bookmark->name ? bookmark_read(bookmark->name, weir, row_out, reason) : 0;
-    if (!*row_out || is_own(bookmark, (*row_out)->definition)) {
+    if (!*row_out || bookmark_is_own(bookmark, (*row_out)->definition)) {
         return outcome;
     }
     *row_out = NULL;

@@ -34,6 +34,9 @@ struct bookmark {
 // Decodes the owner of a subscription, as far as a link must know it.
 struct bookmark_owner bookmark_link_owner(const struct weir_definition *definition);
 
+// Whether the subscription has this bookmark's owner.
+bool bookmark_is_own(const struct bookmark *bookmark, const struct weir_definition *found);
+
 // These functions wait for a limited time. They return 0, WEIR_WOKEN, or an error with a reason.
 
 // The row is valid until the next request. NULL: the subscription does not exist.

@@ -96,6 +96,7 @@ integration_tests = {
   },
   'connectors': {
     'connect_amqp': 900,
+    'connect_full_node': 600,
     'connect_inbound': 600,
     'connect_outbound': 400,
     'connect_pooler': 400,

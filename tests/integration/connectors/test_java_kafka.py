@@ -14,6 +14,7 @@ from harness import link_tools
 from harness.certificates import Authority
 from harness.connectors import WAIT_SECONDS, Connector, manual_section, once
 from harness.kafka_server import Kafka, Record
+from harness.small_disk import fill_with_file, small_disk
 from harness.weir_test import Process, Server, expect, expect_equal, free_port, main, test
 from harness.weir_test import wait_until
 
@@ -320,6 +321,20 @@ def a_policy_removes_only_events_that_were_sent(folder: str) -> None:
     wait_until(lambda: link_tools.data(node, "/out/a") == ["two"], "the removal", WAIT_SECONDS)
     once(node, *to(topic))
     expect_equal(sent(topic), ["one", "two"])
+
+
+@test
+def a_full_node_drains(folder: str) -> None:
+    with small_disk(folder, 64) as disk:
+        node, topic = Server(disk), kafka().create_topic()
+        once(node, *to(topic))
+        node.produce("/out/a", "one", "two")
+        node.weir("retention", "set", "/out/**", "--done-by", "process.out", "--yes")
+        fill_with_file(node, disk)
+        once(node, *to(topic))
+        wait_until(lambda: not link_tools.data(node, "/out/a"), "the removal", WAIT_SECONDS)
+        says("0 stored", node, *to(topic))
+        expect_equal(sent(topic), ["one", "two"])
 
 
 @test
