@@ -298,6 +298,8 @@ static bool is_of_this_cluster(const struct connect_run *run, const struct outbo
     return strcmp(record->cluster, run->node.cluster.id) == 0;
 }
 
+#define REBUILD_ADVICE ". Then rebuild the projections that had them, or they count twice"
+
 static enum run_outcome refuse_restore(struct connect_run *run, const struct outbox_record *record,
                                        const struct outbox_batch *batch)
 {
@@ -305,7 +307,7 @@ static enum run_outcome refuse_restore(struct connect_run *run, const struct out
         return run_fail(run, RUN_STOP,
                         "the outbox %s feeds another cluster (%s). If this cluster was restored to "
                         "replace it, --on-restore continue takes the outbox over, and sends the "
-                        "missing rows again",
+                        "missing rows again" REBUILD_ADVICE,
                         run->options->table, record->cluster);
     }
     bool is_weir_behind = record->batch > batch->number;
@@ -314,7 +316,7 @@ static enum run_outcome refuse_restore(struct connect_run *run, const struct out
         "weir's last batch (%" PRIu64 ") is not that of the outbox %s (%" PRIu64
         "): %s was restored or replaced. --on-restore continue %s",
         batch->number, run->options->table, record->batch, is_weir_behind ? "weir" : "the database",
-        is_weir_behind ? "sends the missing rows again"
+        is_weir_behind ? "sends the missing rows again" REBUILD_ADVICE
                        : "goes on, but rows that waited at the backup may arrive twice");
 }
 
