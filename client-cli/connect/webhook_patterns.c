@@ -99,7 +99,7 @@ static int replace_subscription(struct weir *weir, const struct connect_options 
 int webhook_patterns_change(const struct cli *cli, struct weir *weir,
                             const struct connect_options *options)
 {
-    __attribute__((cleanup(old_subscription_deinit))) struct old_subscription old = {0};
+    struct old_subscription old = {0};
     const struct weir_subscription_row *row = NULL;
     struct reason reason = {0};
     int result = try_patterns(cli, &options->patterns, &reason);
@@ -109,14 +109,12 @@ int webhook_patterns_change(const struct cli *cli, struct weir *weir,
     if (result == 0 && row && (result = copy_subscription(row, &old, &reason)) == 0) {
         result = replace_subscription(weir, options, &old, &reason);
     }
-    if (result == WEIR_WOKEN) {
-        return cli_status_of_signal(cli);
-    }
-    if (result != 0) {
+    if (result == 0) {
+        pattern_changes_say(options->name, old.settings.patterns, old.settings.patterns_count,
+                            &options->patterns);
+    } else if (result != WEIR_WOKEN) {
         cli_say("cannot change the subscription \"%s\": %s", options->name, reason.text);
-        return cli_status(result);
     }
-    pattern_changes_say(options->name, old.settings.patterns, old.settings.patterns_count,
-                        &options->patterns);
-    return 0;
+    old_subscription_deinit(&old);
+    return result == WEIR_WOKEN ? cli_status_of_signal(cli) : result == 0 ? 0 : cli_status(result);
 }
