@@ -18,15 +18,14 @@
 
 enum {
     NAME_SIZE = 272,      // two quoted identifiers
-    PAUSE_PER_EFFORT = 5, // compactions take at most a sixth of the time
+    PAUSE_PER_EFFORT = 4, // a table's compactions take at most a fifth of the time
 };
 
 enum place { REAL, SHADOW, SPARE, PLACES_COUNT };
 
 struct shadow {
     char names[PLACES_COUNT][NAME_SIZE];
-    bool has_keys; // all tables with foreign keys are truncated together
-    bool is_chosen;
+    bool has_keys; // foreign keys, from or to it
     struct instant due;
 };
 
@@ -63,10 +62,20 @@ static const char LIST_KEYS[] =
     "SELECT format('%s ADD CONSTRAINT %I %s', $2::text, conname, pg_get_constraintdef(oid)) "
     "FROM pg_constraint WHERE conrelid = to_regclass($1) AND contype = 'f'";
 
+// TRUNCATE refuses a table that a foreign key refers to. The same rows return, so its keys need no
+// new check.
+#define KEYS_OF_SHADOW                                                                             \
+    "FROM pg_constraint WHERE contype = 'f' AND to_regclass($1) IN (conrelid, confrelid)"
+static const char DROP_KEYS[] =
+    "SELECT format('%s DROP CONSTRAINT %I', conrelid::regclass, conname) " KEYS_OF_SHADOW;
+static const char ADD_KEYS[] =
+    "SELECT format('%s ADD CONSTRAINT %I %s %s', conrelid::regclass, conname, "
+    "pg_get_constraintdef(oid), CASE WHEN convalidated THEN 'NOT VALID' END) " KEYS_OF_SHADOW;
+
 // TRUNCATE resets these counts.
 static const char HAS_OLD_VERSIONS[] =
     "SELECT 1 WHERE pg_stat_get_xact_tuples_updated(to_regclass($1)) "
-    "+ pg_stat_get_xact_tuples_deleted(to_regclass($1)) >= 2000 "
+    "+ pg_stat_get_xact_tuples_deleted(to_regclass($1)) >= 500 "
     "OR NOT current_setting('track_counts')::boolean";
 
 // --- Planning ---
@@ -159,14 +168,7 @@ void shadows_forget(struct projection *projection)
     projection->shadows_count = 0;
 }
 
-// --- Statements about the chosen shadows ---
-
-static void choose_all(struct projection *projection)
-{
-    for (size_t i = 0; i < projection->shadows_count; i++) {
-        projection->shadows[i].is_chosen = true;
-    }
-}
+// --- Statements about all shadows ---
 
 // One statement does it all, so that the order of foreign keys does not matter.
 static enum run_outcome copy_rows(struct projection *projection, enum place from, enum place to)
@@ -176,12 +178,12 @@ static enum run_outcome copy_rows(struct projection *projection, enum place from
     for (size_t i = 0; outcome == RUN_OK && i < projection->shadows_count; i++) {
         const struct shadow *shadow = &projection->shadows[i];
         const char *comma = parts.length > 0 ? ", " : "";
-        if (shadow->is_chosen && from == REAL) {
+        if (from == REAL) {
             outcome = lines_add(projection->run, &parts,
                                 "%sd%zu AS (DELETE FROM %s RETURNING *), "
                                 "i%zu AS (INSERT INTO %s TABLE d%zu)",
                                 comma, i, shadow->names[from], i, shadow->names[to], i);
-        } else if (shadow->is_chosen) {
+        } else {
             outcome = lines_add(projection->run, &parts, "%si%zu AS (INSERT INTO %s TABLE %s)",
                                 comma, i, shadow->names[to], shadow->names[from]);
         }
@@ -191,19 +193,16 @@ static enum run_outcome copy_rows(struct projection *projection, enum place from
                : outcome;
 }
 
-static enum run_outcome apply_verb(struct projection *projection, const char *verb,
-                                   enum place place)
+static enum run_outcome drop_all(struct projection *projection, enum place place)
 {
     LINES names = {0};
     enum run_outcome outcome = RUN_OK;
     for (size_t i = 0; outcome == RUN_OK && i < projection->shadows_count; i++) {
-        if (projection->shadows[i].is_chosen) {
-            outcome = lines_add(projection->run, &names, "%s%s", names.length > 0 ? ", " : "",
-                                projection->shadows[i].names[place]);
-        }
+        outcome = lines_add(projection->run, &names, "%s%s", names.length > 0 ? ", " : "",
+                            projection->shadows[i].names[place]);
     }
     return outcome == RUN_OK && names.length > 0
-               ? projection_execute(projection, "%s %s", verb, lines_text(&names))
+               ? projection_execute(projection, "DROP TABLE %s", lines_text(&names))
                : outcome;
 }
 
@@ -237,7 +236,6 @@ enum run_outcome shadows_copy_tables(struct projection *projection)
         (outcome = create_like(projection, SHADOW, SPARE, "")) != RUN_OK) {
         return outcome;
     }
-    choose_all(projection);
     return copy_rows(projection, REAL, SHADOW);
 }
 
@@ -262,26 +260,30 @@ enum run_outcome shadows_run_setup(struct projection *projection)
     return outcome == RUN_OK ? create_like(projection, SHADOW, SPARE, "") : outcome;
 }
 
-static enum run_outcome compact_group(struct projection *projection, const struct shadow *first)
+static enum run_outcome compact_table(struct projection *projection, struct shadow *shadow)
 {
-    for (size_t i = 0; i < projection->shadows_count; i++) {
-        struct shadow *shadow = &projection->shadows[i];
-        shadow->is_chosen = shadow == first || (shadow->has_keys && first->has_keys);
-    }
+    const char *name = shadow->names[SHADOW];
+    const char *spare = shadow->names[SPARE];
+    LINES drops = {0};
+    LINES adds = {0};
     struct instant begin = clock_now();
-    enum run_outcome outcome = copy_rows(projection, SHADOW, SPARE);
-    if (outcome != RUN_OK || (outcome = apply_verb(projection, "TRUNCATE", SHADOW)) != RUN_OK ||
-        (outcome = copy_rows(projection, SPARE, SHADOW)) != RUN_OK) {
+    enum run_outcome outcome = RUN_OK;
+    if (shadow->has_keys &&
+        (outcome = projection_query_lines(projection, DROP_KEYS, TEXTS(name), &drops)) == RUN_OK) {
+        outcome = projection_query_lines(projection, ADD_KEYS, TEXTS(name), &adds);
+    }
+    if (outcome != RUN_OK ||
+        (outcome = projection_execute_lines(projection, "ALTER TABLE ", &drops)) != RUN_OK) {
         return outcome;
     }
-    outcome = apply_verb(projection, "TRUNCATE", SPARE);
-    struct instant due = clock_now();
-    due.ns += PAUSE_PER_EFFORT * (due.ns - begin.ns);
-    for (size_t i = 0; i < projection->shadows_count; i++) {
-        if (projection->shadows[i].is_chosen) {
-            projection->shadows[i].due = due;
-        }
+    outcome = projection_execute(
+        projection, "INSERT INTO %s TABLE %s; TRUNCATE %s; INSERT INTO %s TABLE %s; TRUNCATE %s",
+        spare, name, name, name, spare, spare);
+    if (outcome == RUN_OK) {
+        outcome = projection_execute_lines(projection, "ALTER TABLE ", &adds);
     }
+    shadow->due = clock_now();
+    shadow->due.ns += PAUSE_PER_EFFORT * (shadow->due.ns - begin.ns);
     return outcome;
 }
 
@@ -289,14 +291,14 @@ enum run_outcome shadows_compact(struct projection *projection)
 {
     enum run_outcome outcome = RUN_OK;
     for (size_t i = 0; outcome == RUN_OK && i < projection->shadows_count; i++) {
-        const struct shadow *shadow = &projection->shadows[i];
+        struct shadow *shadow = &projection->shadows[i];
         char is_needed[WORD_SIZE] = "";
         if (instant_reached(shadow->due, clock_now())) {
             outcome = projection_query_word(projection, HAS_OLD_VERSIONS,
                                             TEXTS(shadow->names[SHADOW]), is_needed);
         }
         if (outcome == RUN_OK && is_needed[0]) {
-            outcome = compact_group(projection, shadow);
+            outcome = compact_table(projection, shadow);
         }
     }
     return outcome;
@@ -316,12 +318,11 @@ enum run_outcome shadows_rename(struct projection *projection)
 
 enum run_outcome shadows_finish(struct projection *projection)
 {
-    choose_all(projection);
     enum run_outcome outcome = copy_rows(projection, SHADOW, REAL);
-    if (outcome != RUN_OK || (outcome = apply_verb(projection, "DROP TABLE", SHADOW)) != RUN_OK) {
+    if (outcome != RUN_OK || (outcome = drop_all(projection, SHADOW)) != RUN_OK) {
         return outcome;
     }
-    outcome = apply_verb(projection, "DROP TABLE", SPARE);
+    outcome = drop_all(projection, SPARE);
     shadows_forget(projection);
     return outcome;
 }

@@ -105,6 +105,22 @@ def connectors_and_their_copies_leave_nothing_in_the_session(folder: str) -> Non
 
 
 @slow_test
+def rebuilds_leave_nothing_in_the_session(folder: str) -> None:
+    shop = Shop(folder)
+    command = shop.project("small")
+    shop.deposit("small", *[1] * 2500, -9999, 1)
+    file = pathlib.Path(command[1])
+    for bound in "0", "0", "-1":  # the tables are created, kept and replaced
+        file.write_text(PROJECTION.format(name="small").replace(">= 0", f">= {bound}"))
+        once(shop.node, *command, "--rebuild", status=1)
+        shop.expect_clean_session()
+        once(shop.node, *command, "--rebuild", "--on-misfit", "skip", status=8)
+        shop.expect_clean_session()
+        expect_equal(shop.sql("SELECT cents FROM small"), [["2501"]])
+        expect_equal(shop.sql("SELECT relname FROM pg_class WHERE relpersistence = 't'"), [])
+
+
+@slow_test
 def refused_events_and_commits_leave_nothing_in_the_session(folder: str) -> None:
     shop = Shop(folder)
     table = ("project", "-n", "/small/*", "--to", shop.url)

@@ -508,6 +508,8 @@ def no_row_piles_up_versions_and_no_statement_misses_a_table(folder: str) -> Non
         shop.project("--rebuild")
         [[cents, size]] = shop.sql("SELECT cents, bytes FROM sizes")
         expect(cents == "12000" and int(size) < 12000 * 40, "the versions piled up", cents, size)
+    shop.write(changed.replace("SELECT account,", "SELECT 'nobody',"))
+    shop.project("--rebuild", status=FAILED, says=("/accounts/ann was refused", "foreign key"))
     shop.sql("CREATE VIEW seen AS TABLE balances")
     for source in "public.balances", "seen":
         shop.write(changed.replace(" FROM balances", f" FROM {source}"))
