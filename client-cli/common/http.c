@@ -166,7 +166,8 @@ int http_exchange_start(struct http_exchange *exchange, struct http_client *clie
         assert(place < HTTP_EXCHANGES_MAX);
     }
     client->started[place] = exchange;
-    *exchange = (struct http_exchange){.client = client, .handle = client->easy_init()};
+    *exchange = (struct http_exchange){
+        .client = client, .handle = client->easy_init(), .has_empty_body = body.length == 0};
     bool is_ready = exchange->handle != NULL;
     for (size_t at = 0; is_ready && at < headers.length;) {
         const char *line = (const char *)headers.data + at;
@@ -198,6 +199,14 @@ static bool has_met_only_dead_connections(const struct http_exchange *exchange, 
     return code == CURLE_SEND_ERROR && new_count == 0;
 }
 
+static bool has_sent_anything(const struct http_exchange *exchange)
+{
+    long head_bytes = 0;
+    (void)exchange->client->easy_getinfo(exchange->handle, CURLINFO_REQUEST_SIZE, &head_bytes);
+    return exchange->has_empty_body ? head_bytes > 0
+                                    : number_of(exchange, CURLINFO_SIZE_UPLOAD_T) > 0;
+}
+
 static void set_result(struct http_exchange *exchange, CURLcode code)
 {
     if (exchange->result != HTTP_RUNNING) {
@@ -215,7 +224,7 @@ static void set_result(struct http_exchange *exchange, CURLcode code)
     bool is_unconnected = code == CURLE_COULDNT_CONNECT || code == CURLE_COULDNT_RESOLVE_HOST ||
                           code == CURLE_SSL_CONNECT_ERROR || is_untrusted ||
                           has_met_only_dead_connections(exchange, code);
-    exchange->has_sent_body = !is_unconnected && number_of(exchange, CURLINFO_SIZE_UPLOAD_T) > 0;
+    exchange->has_sent_body = !is_unconnected && has_sent_anything(exchange);
     exchange->has_invalid_url = code == CURLE_URL_MALFORMAT;
 }
 

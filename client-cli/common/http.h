@@ -36,7 +36,7 @@ struct http_exchange {
     struct buffer body;
     char region[HTTP_REGION_SIZE]; // the header x-amz-bucket-region
     int64_t retry_after_s;         // the header Retry-After, from now; 0 or less: none
-    bool has_sent_body;            // or a part of it, so the server may have seen the request
+    bool has_sent_body;            // or a part, or the head of an empty one: the server may act
     bool has_invalid_url;
 
     // Private.
@@ -45,6 +45,7 @@ struct http_exchange {
     void *headers;
     int64_t moved_bytes;
     bool is_paused;
+    bool has_empty_body;
 };
 
 // ERR_UNSUPPORTED with a reason if libcurl is missing; ERR_MEMORY.
