@@ -173,14 +173,26 @@ static void on_attached(struct group_member *member, const struct weir_attached 
     member->losses.is_lost = false;
 }
 
-static void leave_place(struct group_member *member, uint64_t place)
+// False: the place was released before.
+static bool leave_place(struct group_member *member, uint64_t place)
 {
+    const size_t count = member->places_count;
     for (size_t i = 0; i < member->places_count; i++) {
         if (member->places[i] == place) {
             member->places[i] = member->places[--member->places_count];
         }
     }
     member->has_ended = member->places_count == 0;
+    return member->places_count < count;
+}
+
+void group_member_release(struct group_member *member, uint64_t place)
+{
+    assert(member->places_count > 1);
+    (void)!weir_finish(member->weir, place);
+    group_member_unread(member, place, (struct weir_id){0});
+    (void)!weir_detach(member->weir, place);
+    leave_place(member, place);
 }
 
 static int end_status(const struct group_member *member, const struct weir_end *end)
@@ -232,7 +244,9 @@ static bool may_stand_by(const struct group_member *member, const struct weir_en
 static bool on_end(struct group_member *member, uint64_t place, const struct weir_end *end,
                    int *status_out)
 {
-    leave_place(member, place);
+    if (!leave_place(member, place)) {
+        return false;
+    }
     bool is_full = end->reason == WEIR_END_ERROR && end->err == WEIR_ERR_BUSY;
     if (is_full && !member->has_ended) {
         if (!member->is_full) {

@@ -51,6 +51,8 @@ int group_member_open(struct group_member *member, const struct cli *cli, int si
 // A subscription that can have events outside the definition's filter is refused. The definition's
 // attributes must stay valid.
 int group_member_attach(struct group_member *member, const struct weir_attach_options *options);
+// Gives up one of several places. Call it after acknowledging the place's last event.
+void group_member_release(struct group_member *member, uint64_t place);
 void group_member_close(struct group_member *member);
 
 // Call it for each event. If the event is outside the consumer's filter, it gives the event back,
