@@ -55,6 +55,7 @@ nav:
       - Signed programs: signed-programs.md
       - Projections: projections.md
       - Connectors: connectors.md
+      - Webhooks: webhooks.md
       - Recipes: recipes.md
       - Integrations: integrations.md
       - Redis clients: redis.md

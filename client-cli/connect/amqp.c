@@ -90,6 +90,7 @@ struct address {
 // The messages that are in flight together.
 struct round {
     const struct weir_event *events;
+    size_t first; // their index in the batch
     size_t count;
     uint64_t first_tag;
     size_t answered; // all before this index have an answer
@@ -109,6 +110,7 @@ struct amqp_sink {
     struct instant deadline; // for the broker's next answer
     size_t round_size;
     struct round round;
+    char message_ids[EVENTS_MAX][MESSAGE_ID_SIZE]; // of the batch
     struct {
         struct weir_id ids[EVENTS_MAX];
         size_t next;
@@ -117,7 +119,6 @@ struct amqp_sink {
 };
 
 struct message {
-    char id[WEIR_ID_TEXT_SIZE];
     char parent[WEIR_ID_TEXT_SIZE];
     char time[TIMESTAMP_TEXT_LENGTH + 1];
     char number[sizeof "18446744073709551615"];
@@ -395,8 +396,7 @@ static void take_returned(struct amqp_sink *self, const amqp_basic_properties_t 
     struct round *round = &self->round;
     const bool has_id = properties->_flags & AMQP_BASIC_MESSAGE_ID_FLAG;
     for (size_t i = 0; i < round->refused; i++) {
-        char id[WEIR_ID_TEXT_SIZE];
-        weir_id_format(round->events[i].id, id);
+        const char *id = self->message_ids[round->first + i];
         if (!has_id || bytes_equal(bytes_of_text(id), bytes_of(properties->message_id.bytes,
                                                                properties->message_id.len))) {
             const struct routing_key key = routing_key_of(self, round->events[i].name);
@@ -517,10 +517,9 @@ static bool is_reserved(struct weir_bytes name)
            (key.length >= strlen("weir-") && memcmp(key.data, "weir-", strlen("weir-")) == 0);
 }
 
-static void message_init(struct message *message, const struct weir_event *event,
+static void message_init(struct message *message, const struct weir_event *event, const char *id,
                          const char *cluster)
 {
-    weir_id_format(event->id, message->id);
     timestamp_format(event->timestamp_ms, message->time);
     message->frame_bytes = PROPERTIES_OVERHEAD;
     message->properties = (amqp_basic_properties_t){
@@ -528,10 +527,10 @@ static void message_init(struct message *message, const struct weir_event *event
                   AMQP_BASIC_MESSAGE_ID_FLAG | AMQP_BASIC_TIMESTAMP_FLAG,
         .headers = {.entries = message->headers},
         .delivery_mode = AMQP_DELIVERY_PERSISTENT,
-        .message_id = view_text(message->id),
+        .message_id = view_text(id),
         .timestamp = event->timestamp_ms / 1000,
     };
-    add_text(message, "weir-id", weir_text(message->id));
+    add_text(message, "weir-id", weir_text(id));
     add_text(message, "weir-cluster", weir_text(cluster));
     add_text(message, "weir-namespace", event->name);
     add_text(message, "weir-time", weir_text(message->time));
@@ -551,7 +550,8 @@ static void message_init(struct message *message, const struct weir_event *event
     }
 }
 
-static enum run_outcome check_limits(struct amqp_sink *self, const struct weir_event *event)
+static enum run_outcome check_limits(struct amqp_sink *self, const struct weir_event *event,
+                                     const char *id)
 {
     const size_t key_length = routing_key_of(self, event->name).length;
     if (key_length > SHORT_TEXT_MAX) {
@@ -560,7 +560,7 @@ static enum run_outcome check_limits(struct amqp_sink *self, const struct weir_e
                         key_length, SHORT_TEXT_MAX);
     }
     struct message message;
-    message_init(&message, event, self->run->node.cluster.id);
+    message_init(&message, event, id, self->run->node.cluster.id);
     if (message.frame_bytes > (size_t)api.amqp_get_frame_max(self->connection)) {
         return run_fail(self->run, RUN_MISFIT,
                         "its attributes are too large: raise RabbitMQ's frame_max to %zu",
@@ -579,7 +579,8 @@ static enum run_outcome send_frame(struct amqp_sink *self, const amqp_frame_t *f
     return check_status(self, api.amqp_send_frame(self->connection, frame));
 }
 
-static enum run_outcome publish(struct amqp_sink *self, const struct weir_event *event)
+static enum run_outcome publish(struct amqp_sink *self, const struct weir_event *event,
+                                const char *id)
 {
     struct routing_key key = routing_key_of(self, event->name);
     assert(key.length <= sizeof key.text);
@@ -596,7 +597,7 @@ static enum run_outcome publish(struct amqp_sink *self, const struct weir_event 
     }
 
     struct message message;
-    message_init(&message, event, self->run->node.cluster.id);
+    message_init(&message, event, id, self->run->node.cluster.id);
     frame.frame_type = AMQP_FRAME_HEADER;
     frame.payload.properties.class_id = AMQP_BASIC_CLASS;
     frame.payload.properties.body_size = event->data.length;
@@ -622,16 +623,19 @@ static void set_cork(struct amqp_sink *self, int is_on)
 
 // RUN_OK: each message has its answer in self->round, or the broker has closed the channel.
 static enum run_outcome send_round(struct amqp_sink *self, const struct weir_event *events,
-                                   size_t count)
+                                   size_t first, size_t count)
 {
     assert(count > 0 && count <= EVENTS_MAX);
     enum run_outcome outcome = self->has_channel ? RUN_OK : reopen_channel(self);
-    self->round = (struct round){
-        .events = events, .count = count, .first_tag = self->next_tag, .refused = count};
+    self->round = (struct round){.events = events + first,
+                                 .first = first,
+                                 .count = count,
+                                 .first_tag = self->next_tag,
+                                 .refused = count};
     self->next_tag += count;
     set_cork(self, true);
     for (size_t i = 0; outcome == RUN_OK && self->has_channel && i < count; i++) {
-        outcome = publish(self, &events[i]);
+        outcome = publish(self, &events[first + i], self->message_ids[first + i]);
     }
     set_cork(self, false);
     while (outcome == RUN_OK && self->has_channel && self->round.answered < count) {
@@ -646,7 +650,7 @@ static enum run_outcome send_batch(struct amqp_sink *self, struct sink_batch *ba
     const struct round *round = &self->round;
     while (*done < batch->count) {
         const size_t count = MIN(self->round_size, batch->count - *done);
-        const enum run_outcome outcome = send_round(self, batch->events + *done, count);
+        const enum run_outcome outcome = send_round(self, batch->events, *done, count);
         if (outcome != RUN_OK) {
             return outcome;
         }
@@ -682,7 +686,8 @@ static enum run_outcome sink_write(struct sink *sink, struct sink_batch *batch)
     struct amqp_sink *self = (struct amqp_sink *)sink;
     assert(batch->count <= EVENTS_MAX);
     for (size_t i = 0; i < batch->count; i++) {
-        if (check_limits(self, &batch->events[i]) != RUN_OK) {
+        message_id_format(batch->ids, &batch->events[i], self->message_ids[i]);
+        if (check_limits(self, &batch->events[i], self->message_ids[i]) != RUN_OK) {
             batch->refused = i;
             return RUN_MISFIT;
         }

@@ -246,6 +246,9 @@ static const struct scope {
     {"table", FOR(CONNECTOR_OUTBOX)},
     {"keep-sent", FOR(CONNECTOR_OUTBOX)},
     {"secret-file", FOR_WEBHOOK, FOR_WEBHOOK},
+    {"message-ids", FOR_OUTBOUND},
+    {"extra-headers", FOR_WEBHOOK},
+    {"body", FOR_WEBHOOK},
     {"jobs", FOR_WEBHOOK},
     {"timeout", FOR_WEBHOOK},
     {"group-key", FOR_WEBHOOK},
@@ -341,6 +344,9 @@ static const struct option_group outbox_group = {"An outbox in PostgreSQL"};
 static const struct option_group webhook_group = {"A webhook, which uses the subscription NAME"};
 static const struct option_choice beginning_or_end[] = {{"beginning", false}, {"end", true}, {0}};
 static const struct option_choice key_forms[] = {{"namespace", false}, {"dotted", true}, {0}};
+static const struct option_choice json_or_raw[] = {{"json", false}, {"raw", true}, {0}};
+static const struct option_choice unique_or_plain[] = {
+    {"unique", CONNECT_IDS_UNIQUE}, {"plain", CONNECT_IDS_PLAIN}, {0}};
 
 static const struct option_row connect_rows[] = {
     {"to", 0, "URL", NULL,
@@ -361,6 +367,10 @@ static const struct option_row connect_rows[] = {
      "Replace the position, and accept changed options. Events may be copied again, or with "
      "--start end be left out",
      AS_FLAG(struct connect_arguments, options.starts_over)},
+    {"message-ids", 0, "FORM", NULL,
+     "unique: the ids of messages differ between clusters. plain: they are the events' ids "
+     "(default: unique, but plain for a position or subscription of version 1.1.0)",
+     AS_CHOICE(struct connect_arguments, options.message_ids, unique_or_plain)},
     {"remote-ca", 0, "FILE", NULL, "Trust these authorities for amqps:// or https://",
      AS_TEXT(struct connect_arguments, options.remote_ca), .complete = COMPLETE_FILE},
     {"kafka-config", 0, "FILE", &kafka_group,
@@ -382,6 +392,14 @@ static const struct option_row connect_rows[] = {
      "Sign a webhook's requests with this key; whsec_BASE64",
      AS_TEXT(struct connect_arguments, options.webhook.secret_file), .complete = COMPLETE_FILE,
      .is_usual = true},
+    {"extra-headers", 0, "FILE", &webhook_group,
+     "Add these headers, such as Authorization: one NAME: VALUE in each line. The file is read "
+     "again for each request",
+     AS_TEXT(struct connect_arguments, options.webhook.headers_file), .complete = COMPLETE_FILE},
+    {"body", 0, "FORM", &webhook_group,
+     "json: the whole event. raw: only its data, with the headers weir-event-id and "
+     "weir-namespace (default: json)",
+     AS_CHOICE(struct connect_arguments, options.webhook.has_raw_body, json_or_raw)},
     {"jobs", 'j', "N", &webhook_group, "Send up to N requests at a time; at most 16 (default: 8)",
      AS_NUMBER(struct connect_arguments, options.webhook.jobs, 1, JOBS_MAX)},
     {"timeout", 0, "DURATION", &webhook_group, "A request fails after this time (default: 30s)",

@@ -68,7 +68,8 @@ enum run_outcome deferred_position_load(struct connect_run *run, const struct si
         return outcome;
     }
     // The first run may have found the node full already.
-    struct connect_position base = {.definition = definition, .owner = sink->owner};
+    struct connect_position base = {
+        .definition = definition, .owner = sink->owner, .has_unique_ids = true};
     memcpy(base.cluster, run->node.cluster.id, sizeof base.cluster);
     base = position->cursor ? *position : base;
     char name[MARKER_SIZE];

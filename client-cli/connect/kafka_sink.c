@@ -146,11 +146,12 @@ static void add_header(struct kafka *kafka, rd_kafka_headers_t *headers, const c
     kafka->api.rd_kafka_header_add(headers, name, -1, value, -1);
 }
 
-static rd_kafka_headers_t *make_headers(struct kafka *kafka, const struct weir_event *event)
+static rd_kafka_headers_t *make_headers(struct kafka *kafka, const struct weir_event *event,
+                                        const struct message_ids *ids)
 {
     rd_kafka_headers_t *headers = kafka->api.rd_kafka_headers_new(HEADERS_USUAL);
-    char text[WEIR_ID_TEXT_SIZE];
-    weir_id_format(event->id, text);
+    char text[MESSAGE_ID_SIZE];
+    message_id_format(ids, event, text);
     add_header(kafka, headers, "weir-id", text);
     add_header(kafka, headers, KAFKA_HEADER_CLUSTER, kafka->run->node.cluster.id);
     kafka->api.rd_kafka_header_add(headers, "weir-namespace", -1, event->name.data,
@@ -185,14 +186,15 @@ static bool has_attribute(const struct weir_event *event, const char *name, cons
            bytes_equal(bytes_from(found.value), bytes_of_text(value));
 }
 
-static enum run_outcome send_event(struct kafka_sink *self, const struct weir_event *event)
+static enum run_outcome send_event(struct kafka_sink *self, const struct weir_event *event,
+                                   const struct message_ids *ids)
 {
     struct kafka *kafka = &self->kafka;
     int32_t partition = kafka->api.rd_kafka_msg_partitioner_murmur2(
         kafka->topic, event->name.data, event->name.length, kafka->partitions_count, NULL, NULL);
     bool is_null = event->data.length == 0 && has_attribute(event, KAFKA_ATTRIBUTE_NULL, "true");
     void *value = is_null ? NULL : (void *)event->data.data;
-    rd_kafka_headers_t *headers = make_headers(kafka, event);
+    rd_kafka_headers_t *headers = make_headers(kafka, event, ids);
     rd_kafka_resp_err_t err = kafka->api.rd_kafka_producev(
         kafka->client, RD_KAFKA_V_RKT(kafka->topic), RD_KAFKA_V_PARTITION(partition),
         RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY),
@@ -221,7 +223,7 @@ static enum run_outcome send_batch(struct kafka_sink *self, struct sink_batch *b
             batch->ignored++;
             continue;
         }
-        enum run_outcome outcome = send_event(self, &batch->events[i]);
+        enum run_outcome outcome = send_event(self, &batch->events[i], batch->ids);
         if (outcome != RUN_OK) {
             return outcome;
         }

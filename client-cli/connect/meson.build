@@ -5,6 +5,7 @@ connect_sources = files(
   'deferred_position.c',
   'inbound.c',
   'loss_marker.c',
+  'message_id.c',
   'missing.c',
   'outage_report.c',
   'outbound.c',
@@ -28,8 +29,12 @@ connect_sources = files(
   'statement.c',
   'url.c',
   'webhook.c',
+  'webhook_headers.c',
+  'webhook_ids.c',
   'webhook_message.c',
+  'webhook_pace.c',
   'webhook_patterns.c',
+  'webhook_queue.c',
 )
 
 # An adapter is built if its library's headers exist. The library is loaded on first use.

@@ -5,6 +5,8 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/subscriptions/definition_options.h"
 
+enum connect_ids { CONNECT_IDS_AS_CREATED, CONNECT_IDS_UNIQUE, CONNECT_IDS_PLAIN };
+
 struct connect_options {
     const char *name;      // follows LINK_NAME_RULE
     const char *url;       // of --to or --from; may contain secrets
@@ -19,6 +21,7 @@ struct connect_options {
     bool skips_misfits;
     bool continues_after_gone;
     bool continues_after_restore;
+    uint32_t message_ids; // an enum connect_ids
 
     const char *file;         // of a projection
     struct bytes file_text;   // as it was at the start
@@ -32,8 +35,18 @@ struct connect_options {
 
     struct {
         const char *secret_file;
+        const char *headers_file;
+        bool has_raw_body;
         uint64_t jobs;
         uint64_t timeout_ms;
         struct definition_options definition; // with the patterns, order and start from above
     } webhook;
 };
+
+// `by_default` is false for a connector that version 1.1.0 has created.
+static inline bool connect_ids_are_unique(const struct connect_options *options, bool by_default)
+{
+    return options->message_ids == CONNECT_IDS_AS_CREATED
+               ? by_default
+               : options->message_ids == CONNECT_IDS_UNIQUE;
+}

@@ -28,6 +28,26 @@ enum run_outcome outbound_load_position(struct outbound *out, struct connect_pos
                : deferred_position_load(out->run, out->sink, out->definition, position);
 }
 
+// Preparing a broker's ids takes no request, because the connection knows the restores.
+static enum run_outcome write_with_ids(struct outbound *out, struct sink_batch *batch)
+{
+    struct connect_run *run = out->run;
+    __attribute__((cleanup(message_ids_deinit))) struct message_ids ids = {0};
+    if (!outbound_is_projection(out) && batch->count > 0 &&
+        connect_ids_are_unique(run->options, batch->next->has_unique_ids)) {
+        struct reason reason = {0};
+        int err = message_ids_init(&ids, &run->node.cluster, &reason);
+        if (err) {
+            return err == ERR_MEMORY ? run_check_node(run, err)
+                                     : run_fail(run, RUN_OUTAGE, "%s", reason.text);
+        }
+    }
+    batch->ids = &ids;
+    enum run_outcome outcome = out->sink->write(out->sink, batch);
+    batch->ids = NULL;
+    return outcome;
+}
+
 enum run_outcome outbound_store_batch(struct outbound *out, struct sink_batch *batch,
                                       const char *cursor)
 {
@@ -35,6 +55,7 @@ enum run_outcome outbound_store_batch(struct outbound *out, struct sink_batch *b
         .version = out->position.version + 1,
         .definition = out->definition,
         .owner = outbound_bookmark_owner(out),
+        .has_unique_ids = !out->position.cursor || out->position.has_unique_ids,
         .cursor = strdup(cursor),
     };
     if (!next.cursor) {
@@ -44,7 +65,7 @@ enum run_outcome outbound_store_batch(struct outbound *out, struct sink_batch *b
     batch->previous = &out->position;
     batch->next = &next;
     batch->refused = SIZE_MAX;
-    enum run_outcome outcome = out->sink->write(out->sink, batch);
+    enum run_outcome outcome = write_with_ids(out, batch);
     batch->next = NULL;
     bool blames_event = outcome == RUN_MISFIT && (batch->count > 0 || batch->continues);
     if (outcome == RUN_OK && batch->receipt.length > 0) {

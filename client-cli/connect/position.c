@@ -66,6 +66,9 @@ static int read_member(void *context, struct bytes name, struct bytes value)
         }
         memcpy(position->cluster, value.data, value.length);
     }
+    if (bytes_equal(name, bytes_of_text("ids"))) {
+        position->has_unique_ids = bytes_equal(value, bytes_of_text("unique"));
+    }
     if (bytes_equal(name, bytes_of_text("cursor"))) {
         return replace_text(&position->cursor, value);
     }
@@ -123,6 +126,9 @@ static int format_position(const struct connect_position *position, struct buffe
                       position->definition, position->owner);
     json_write_field(&to, ",\"cluster\":", bytes_of_text(position->cluster));
     json_write_field(&to, ",\"cursor\":", bytes_of_text(position->cursor));
+    if (position->has_unique_ids) {
+        json_write(&to, ",\"ids\":\"unique\"");
+    }
     if (position->receipt) {
         json_write_field(&to, ",\"receipt\":", bytes_of_text(position->receipt));
     }

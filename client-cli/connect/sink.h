@@ -4,12 +4,14 @@
 // any other failure. Sinks never retry a batch.
 #pragma once
 
+#include "client-cli/connect/message_id.h"
 #include "client-cli/connect/position.h"
 
 // Everything in it is valid until `write` returns.
 struct sink_batch {
     const struct weir_event *events;
-    size_t count; // 0: only the position moves
+    size_t count;                  // 0: only the position moves
+    const struct message_ids *ids; // for a broker
     const struct connect_position *previous;
     const struct connect_position *next;
     bool starts_over;     // a first run or a rebuild, without events: set the tables up

@@ -2,7 +2,8 @@
 //
 // Each job has its own place in the group, with one event in flight. So the group delivers the
 // events of a key one at a time, and repeats a failed event before the next. During an outage the
-// events stay here and in flight, because a nack would use an attempt.
+// events stay here and in flight, because a nack would use an attempt. The worker takes a spare
+// place for each event that the receiver has put off, so that other keys go on.
 
 #include "client-cli/connect/webhook.h"
 
@@ -20,9 +21,11 @@
 #include "client-cli/common/unit_status.h"
 #include "client-cli/connect/loss_marker.h"
 #include "client-cli/connect/outage_report.h"
-#include "client-cli/connect/webhook_message.h"
+#include "client-cli/connect/webhook_ids.h"
 #include "client-cli/connect/webhook_patterns.h"
+#include "client-cli/connect/webhook_queue.h"
 #include "client-cli/follow/attempts.h"
+#include "client-cli/follow/bookmark.h"
 #include "client-cli/subscriptions/backlog.h"
 #include "client-cli/subscriptions/definition_found.h"
 #include "client-cli/subscriptions/group_member.h"
@@ -33,42 +36,25 @@ enum {
     ACK_WAIT_DEFAULT_MS = 30000,
     FIRST_EXTENSION_MS = 100, // an extended event stays ours if a node restarts
     EXTENSIONS_PER_ACK_WAIT = 3,
-    RETRY_AFTER_S_MAX = 3600,
+    PLACE_RETRY_MS = 5000, // after the group has refused a place
     ONCE_OUTAGES_MAX = 5,
     STUCK_AFTER_MS = 5000,  // shorter outages are not reported to the cluster
     STOP_TIMEOUT_MS = 5000, // for the requests that run when the connector ends
     BUSY_CHECK_MS = 2000,
     IDLE_AFTER_MS = 10,
     POLL_MS_MAX = 1000,
-    FAILURE_SIZE = 200,
 };
 
 // For a subscription that was created without a retry delay.
 static const struct retry_backoff DEFAULT_BACKOFF = {.delay_ms = 1000};
 
-// An event, from its arrival until it is acknowledged or refused.
-struct delivery {
-    struct list_node node;
-    uint64_t place;
-    struct weir_id id;
-    uint32_t attempt;
-    uint64_t gone_count; // of the webhook, at its arrival
-    struct webhook_message message;
-    bool is_running;
-    struct http_exchange exchange;
-    struct {
-        uint32_t count;        // of requests; 0: it has met no outage
-        uint32_t count_in_row; // since the last success of any delivery
-        struct instant retry_at;
-        struct instant stuck_at;
-        char reason[FAILURE_SIZE];
-    } outage;
-};
-
 struct webhook {
     const struct cli *cli;
     const struct connect_options *options;
     struct buffer key;
+    struct webhook_headers headers;
+    struct message_ids ids;
+    bool knows_subscription; // its kind of ids, and its group key
     struct http_client *http;
 
     struct group_member member;
@@ -77,18 +63,18 @@ struct webhook {
     uint32_t ack_wait_ms;
     bool has_backoff;
     bool has_all_places;
-    uint32_t node_outages; // in a row
+    struct instant grow_at; // no spare place is taken earlier
+    uint32_t node_outages;  // in a row
     struct instant extend_at;
     struct backlog backlog;
     struct instant check_at; // of the backlog, even if there are deliveries
     struct instant idle_at;  // shortly after the end of the last delivery
 
-    struct list_node deliveries; // in the order of arrival
-    size_t running_count;
-    uint64_t gone_count;      // notices of removed events
-    struct instant resume_at; // from Retry-After: no request starts earlier
+    struct webhook_queue queue;
+    struct webhook_pace pace;
+    uint64_t gone_count; // notices of removed events
 
-    char outage[FAILURE_SIZE]; // as printed last; "": none
+    char outage[WEBHOOK_FAILURE_SIZE]; // as printed last; "": none
     struct outage_report report;
     struct unit_status unit;
     struct progress progress;
@@ -137,21 +123,15 @@ static void tell_group(struct webhook *webhook, struct acknowledgement what)
 
 // --- Deliveries --------------------------------------------------------------------------------
 
-static struct delivery *delivery_of(struct list_node *link)
-{
-    return container_of(link, struct delivery, node);
-}
-
-static void end_request(struct webhook *webhook, struct delivery *delivery)
+static void end_request(struct delivery *delivery)
 {
     http_exchange_end(&delivery->exchange);
-    webhook->running_count -= delivery->is_running;
     delivery->is_running = false;
 }
 
 static void remove_delivery(struct webhook *webhook, struct delivery *delivery)
 {
-    end_request(webhook, delivery);
+    end_request(delivery);
     list_remove(&delivery->node);
     webhook->idle_at = clock_after_ms(IDLE_AFTER_MS);
     webhook_message_deinit(&delivery->message);
@@ -160,7 +140,7 @@ static void remove_delivery(struct webhook *webhook, struct delivery *delivery)
 
 static void remove_deliveries(struct webhook *webhook)
 {
-    LIST_FOR_EACH(&webhook->deliveries, link)
+    LIST_FOR_EACH(&webhook->queue.deliveries, link)
     {
         remove_delivery(webhook, delivery_of(link));
     }
@@ -171,7 +151,7 @@ static void remove_deliveries(struct webhook *webhook)
 static void make_room(struct webhook *webhook, uint64_t place)
 {
     struct delivery *previous = NULL;
-    LIST_FOR_EACH(&webhook->deliveries, link)
+    LIST_FOR_EACH(&webhook->queue.deliveries, link)
     {
         if (delivery_of(link)->place != place) {
             continue;
@@ -193,14 +173,13 @@ static void on_event(struct webhook *webhook, uint64_t place, const struct weir_
         tell_group(webhook, (struct acknowledgement){ACK_ONE, place, event->id});
         return;
     }
-    if (event->attempt > 1) {
-        webhook->extend_at = clock_now(); // or the node assumes that we wait for more events
-    }
     webhook->extend_at = instant_earlier(webhook->extend_at, clock_after_ms(FIRST_EXTENSION_MS));
-    LIST_FOR_EACH(&webhook->deliveries, link)
+    LIST_FOR_EACH(&webhook->queue.deliveries, link)
     {
         if (weir_id_compare(delivery_of(link)->id, event->id) == 0) {
             delivery_of(link)->place = place;
+            delivery_of(link)->attempt = event->attempt;
+            delivery_of(link)->arrived_at = clock_now();
             return;
         }
     }
@@ -213,10 +192,13 @@ static void on_event(struct webhook *webhook, uint64_t place, const struct weir_
     *delivery = (struct delivery){.place = place,
                                   .id = event->id,
                                   .attempt = event->attempt,
+                                  .arrived_at = clock_now(),
+                                  .key = webhook_queue_key(&webhook->queue, event),
                                   .gone_count = webhook->gone_count};
     list_init(&delivery->node);
-    list_append(&webhook->deliveries, &delivery->node);
-    int err = webhook_message_init(&delivery->message, event);
+    list_append(&webhook->queue.deliveries, &delivery->node);
+    int err = webhook_message_init(&delivery->message, event, &webhook->ids,
+                                   webhook->options->webhook.has_raw_body);
     if (err) {
         end_with_error(webhook, err, err_text(err));
     }
@@ -225,14 +207,20 @@ static void on_event(struct webhook *webhook, uint64_t place, const struct weir_
 static void start_request(struct webhook *webhook, struct delivery *delivery)
 {
     const struct webhook_message *message = &delivery->message;
+    struct reason reason;
+    if (webhook_headers_refresh(&webhook->headers, &reason) != 0) {
+        progress_clear(&webhook->progress);
+        cli_say("%s. Going on with the previous headers", reason.text);
+    }
     struct buffer headers = {0};
-    if (webhook_message_sign(message, buffer_bytes(&webhook->key), time(NULL), &headers) != 0 ||
+    if (webhook_message_sign(message, &webhook->headers, buffer_bytes(&webhook->key), time(NULL),
+                             &headers) != 0 ||
         http_exchange_start(&delivery->exchange, webhook->http, "POST", webhook->options->url,
                             buffer_bytes(&headers), buffer_bytes(&message->body)) != 0) {
         end_with_error(webhook, ERR_MEMORY, err_text(ERR_MEMORY));
     } else {
         delivery->is_running = true;
-        webhook->running_count++;
+        webhook_pace_start(&webhook->pace, &delivery->tries, clock_now());
     }
     buffer_deinit(&headers);
 }
@@ -241,114 +229,151 @@ static void start_request(struct webhook *webhook, struct delivery *delivery)
 static struct instant start_requests(struct webhook *webhook)
 {
     const struct instant now = clock_now();
-    if (!instant_reached(webhook->resume_at, now)) {
-        return webhook->resume_at;
+    if (!instant_reached(webhook->pace.resume_at, now)) {
+        return webhook->pace.resume_at;
     }
-    struct instant next = INSTANT_NEVER;
-    LIST_FOR_EACH(&webhook->deliveries, link)
+    struct instant due = INSTANT_NEVER;
+    struct delivery *delivery;
+    while (!is_ending(webhook) && (delivery = webhook_queue_choose(&webhook->queue, now, &due))) {
+        start_request(webhook, delivery);
+    }
+    return due;
+}
+
+// Returns whether it has asked for a place.
+static bool take_spare_place(struct webhook *webhook)
+{
+    const size_t spare_count = webhook_queue_count(&webhook->queue).spare_places;
+    if (spare_count == 0 || webhook->member.places_count >= webhook->queue.jobs + spare_count ||
+        !webhook->has_all_places || is_ending(webhook) ||
+        !instant_reached(webhook->grow_at, clock_now())) {
+        return false;
+    }
+    int status = group_member_attach(&webhook->member, &webhook->attach);
+    if (status != 0) {
+        begin_ending(webhook, status);
+    }
+    return true;
+}
+
+// Also gives up its place if that is one too many, so that other workers can have it.
+static void finish_delivery(struct webhook *webhook, struct delivery *delivery)
+{
+    const uint64_t place = delivery->place;
+    remove_delivery(webhook, delivery);
+    if (webhook->member.places_count <= webhook->queue.jobs || is_ending(webhook)) {
+        return;
+    }
+    LIST_FOR_EACH(&webhook->queue.deliveries, link)
     {
-        struct delivery *delivery = delivery_of(link);
-        if (is_ending(webhook) || webhook->running_count == webhook->options->webhook.jobs) {
-            break;
-        }
-        // A removed event no longer holds back its key, but its successor must not overtake it.
-        if (delivery->gone_count != delivery_of(webhook->deliveries.next)->gone_count) {
-            break;
-        }
-        if (!instant_reached(delivery->outage.retry_at, now)) {
-            next = instant_earlier(next, delivery->outage.retry_at);
-        } else if (!delivery->is_running) {
-            start_request(webhook, delivery);
+        if (delivery_of(link)->place == place) {
+            return;
         }
     }
-    return next;
+    if (webhook->member.places_count >
+        webhook->queue.jobs + webhook_queue_count(&webhook->queue).spare_places) {
+        group_member_release(&webhook->member, place);
+    }
 }
 
 static void keep_in_flight(struct webhook *webhook)
 {
-    if (!instant_reached(webhook->extend_at, clock_now())) {
+    const struct instant now = clock_now();
+    if (!instant_reached(webhook->extend_at, now)) {
         return;
     }
-    LIST_FOR_EACH(&webhook->deliveries, link)
+    webhook->extend_at = clock_after_ms(webhook->ack_wait_ms / EXTENSIONS_PER_ACK_WAIT + 1);
+    LIST_FOR_EACH(&webhook->queue.deliveries, link)
     {
         const struct delivery *delivery = delivery_of(link);
+        const struct instant from = delivery_extends_from(delivery, webhook->ack_wait_ms);
+        if (!instant_reached(from, now)) {
+            webhook->extend_at = instant_earlier(webhook->extend_at, from);
+            continue;
+        }
         tell_group(webhook, (struct acknowledgement){ACK_WORKING, delivery->place, delivery->id});
     }
-    webhook->extend_at = clock_after_ms(webhook->ack_wait_ms / EXTENSIONS_PER_ACK_WAIT + 1);
 }
 
 // --- Answers -----------------------------------------------------------------------------------
 
-// A final status counts, even if the rest of the answer is missing.
-static bool has_status(const struct http_exchange *exchange)
+// Keeps --once going while other events may still succeed.
+static void note_progress(struct webhook *webhook)
 {
-    return exchange->status >= 200;
-}
-
-static void describe_failure(const struct http_exchange *exchange, char out[FAILURE_SIZE])
-{
-    if (has_status(exchange)) {
-        snprintf(out, FAILURE_SIZE, "HTTP status %ld%s", exchange->status,
-                 exchange->status / 100 == 3 ? "; redirects are not followed, so correct --to"
-                                             : "");
-    } else {
-        snprintf(out, FAILURE_SIZE, "%s: %s%s",
-                 exchange->has_sent_body ? "no answer" : "no connection", exchange->failure,
-                 exchange->result == HTTP_UNTRUSTED ? "; check the certificate and --remote-ca"
-                                                    : "");
+    LIST_FOR_EACH(&webhook->queue.deliveries, link)
+    {
+        delivery_of(link)->outage.count_in_row = 0;
     }
 }
 
 static void on_success(struct webhook *webhook, struct delivery *delivery)
 {
-    LIST_FOR_EACH(&webhook->deliveries, link)
-    {
-        delivery_of(link)->outage.count_in_row = 0;
-    }
+    note_progress(webhook);
     tell_group(webhook, (struct acknowledgement){ACK_ONE, delivery->place, delivery->id});
-    remove_delivery(webhook, delivery);
+    finish_delivery(webhook, delivery);
     progress_update(&webhook->progress, ++webhook->delivered, clock_now());
 }
 
 static void on_refusal(struct webhook *webhook, struct delivery *delivery)
 {
     char id[WEIR_ID_TEXT_SIZE];
-    char reason[FAILURE_SIZE];
+    char reason[WEBHOOK_FAILURE_SIZE];
     weir_id_format(delivery->id, id);
-    describe_failure(&delivery->exchange, reason);
+    delivery_describe_failure(delivery, reason);
     progress_clear(&webhook->progress);
     cli_say("event %s, attempt %" PRIu32 ": %s", id, delivery->attempt, reason);
     uint32_t delay_ms =
         webhook->has_backoff ? 0 : retry_backoff_ms(DEFAULT_BACKOFF, delivery->attempt - 1);
     tell_group(webhook,
                (struct acknowledgement){ACK_NOT, delivery->place, delivery->id, delay_ms, reason});
-    remove_delivery(webhook, delivery);
+    finish_delivery(webhook, delivery);
     webhook->failed++;
 }
 
 static void on_outage(struct webhook *webhook, struct delivery *delivery)
 {
-    int64_t pause_s = delivery->exchange.retry_after_s;
-    if (pause_s > 0) {
-        struct instant at =
-            clock_after_ms(1000 * (pause_s < RETRY_AFTER_S_MAX ? pause_s : RETRY_AFTER_S_MAX));
-        webhook->resume_at = instant_reached(at, webhook->resume_at) ? webhook->resume_at : at;
-    }
-    if (delivery->outage.count == 0) {
+    if (delivery->tries.outages == 1) {
         delivery->outage.stuck_at = clock_after_ms(STUCK_AFTER_MS);
+        note_progress(webhook);
     }
-    delivery->outage.retry_at = clock_after_ms(attempts_pause_ms(delivery->outage.count++));
-    describe_failure(&delivery->exchange, delivery->outage.reason);
-    end_request(webhook, delivery);
-    if (++delivery->outage.count_in_row == ONCE_OUTAGES_MAX && webhook->options->is_once) {
+    delivery->outage.count_in_row++;
+    delivery->outage.has_status = delivery_status(delivery) != 0;
+    delivery_describe_failure(delivery, delivery->outage.reason);
+    end_request(delivery);
+    // An event that is sent for the first time may still succeed.
+    const struct webhook_counts counts = webhook_queue_count(&webhook->queue);
+    bool is_hopeless = (delivery->outage.count_in_row >= ONCE_OUTAGES_MAX &&
+                        counts.running == counts.running_retries) ||
+                       webhook->pace.pauses_in_row >= ONCE_OUTAGES_MAX;
+    if (is_hopeless && webhook->options->is_once) {
         end_with_error(webhook, ERR_CONNECT,
                        "the receiver is still unavailable; run this again later");
     }
 }
 
+static void on_answer(struct webhook *webhook, struct delivery *delivery)
+{
+    const struct http_exchange *exchange = &delivery->exchange;
+    const struct webhook_answer answer = {.status = delivery_status(delivery),
+                                          .was_sent = exchange->has_sent_body,
+                                          .retry_after_s = exchange->retry_after_s};
+    const size_t held_count = webhook_queue_count(&webhook->queue).held;
+    switch (webhook_pace_judge(&webhook->pace, &delivery->tries, answer, held_count, clock_now())) {
+    case WEBHOOK_DONE:
+        on_success(webhook, delivery);
+        break;
+    case WEBHOOK_HELD:
+        on_outage(webhook, delivery);
+        break;
+    case WEBHOOK_REFUSED:
+        on_refusal(webhook, delivery);
+        break;
+    }
+}
+
 static void take_answers(struct webhook *webhook)
 {
-    LIST_FOR_EACH(&webhook->deliveries, link)
+    LIST_FOR_EACH(&webhook->queue.deliveries, link)
     {
         struct delivery *delivery = delivery_of(link);
         const struct http_exchange *exchange = &delivery->exchange;
@@ -356,16 +381,11 @@ static void take_answers(struct webhook *webhook)
             continue;
         }
         if (exchange->has_invalid_url) {
-            end_request(webhook, delivery);
+            end_request(delivery);
             end_with_error(webhook, ERR_INVALID,
                            "--to is not a valid URL: check its host, port and escapes");
-        } else if (exchange->status / 100 == 2) {
-            on_success(webhook, delivery);
-        } else if (exchange->status == 429 || exchange->status == 503 ||
-                   (!has_status(exchange) && !exchange->has_sent_body)) {
-            on_outage(webhook, delivery);
         } else {
-            on_refusal(webhook, delivery);
+            on_answer(webhook, delivery);
         }
     }
 }
@@ -374,9 +394,9 @@ static void take_answers(struct webhook *webhook)
 static void show_outage(struct webhook *webhook)
 {
     const struct delivery *held = NULL;
-    LIST_FOR_EACH(&webhook->deliveries, link)
+    LIST_FOR_EACH(&webhook->queue.deliveries, link)
     {
-        if (!held && delivery_of(link)->outage.count > 0) {
+        if (!held && delivery_of(link)->tries.outages > 0) {
             held = delivery_of(link);
         }
     }
@@ -406,6 +426,51 @@ static void on_tuning(struct webhook *webhook, const struct weir_definition *act
     webhook->extend_at = clock_now();
 }
 
+static void adopt_subscription(struct webhook *webhook, const struct weir_definition *actual)
+{
+    webhook->knows_subscription = true;
+    webhook_queue_set_key(&webhook->queue, actual);
+    if (!webhook_ids_are_unique(webhook->options, actual)) {
+        message_ids_deinit(&webhook->ids);
+        webhook->ids.follows_retries = true;
+    }
+}
+
+// For a subscription that the node did not know before the attach. Returns 0 or the exit status.
+static int adopt_attached(struct webhook *webhook)
+{
+    const struct weir_definition *actual = &webhook->definition;
+    if (!webhook->member.has_created) {
+        const struct weir_subscription_row *row;
+        struct reason reason = {.text = "it was deleted"};
+        int outcome = bookmark_read(webhook->options->name, webhook->member.weir, &row, &reason);
+        if (outcome == WEIR_WOKEN) {
+            return cli_status_of_signal(webhook->cli);
+        }
+        if (!row) {
+            cli_say("cannot read subscription \"%s\": %s", webhook->options->name, reason.text);
+            return outcome != 0 ? STATUS_CANNOT_CONNECT : STATUS_FAILURE;
+        }
+        actual = row->definition;
+    }
+    adopt_subscription(webhook, actual);
+    return 0;
+}
+
+// Returns 0 or the exit status.
+static int prepare_ids(struct webhook *webhook)
+{
+    if (!webhook->ids.follows_retries) {
+        return webhook_ids_prepare(webhook->cli, webhook->options, webhook->member.weir,
+                                   ONCE_OUTAGES_MAX, &webhook->ids);
+    }
+    if (webhook->options->message_ids == CONNECT_IDS_AS_CREATED) {
+        cli_remark(webhook->cli, "this subscription was created by hand or by version 1.1.0, so "
+                                 "other clusters may send the same ids; see --message-ids");
+    }
+    return 0;
+}
+
 // An existing subscription with other patterns would send events that the receiver must not see.
 // Returns 0 or the exit status.
 static int check_definition(struct webhook *webhook)
@@ -417,6 +482,7 @@ static int check_definition(struct webhook *webhook)
         return status;
     }
     on_tuning(webhook, actual);
+    adopt_subscription(webhook, actual);
     const struct weir_definition selection = {
         .patterns = webhook->definition.patterns,
         .patterns_count = webhook->definition.patterns_count,
@@ -446,8 +512,11 @@ static void on_attached(struct webhook *webhook)
     webhook->has_all_places = true;
     webhook->attach.definition = NULL;
     bool accepts_loss = webhook->options->continues_after_gone || webhook->member.has_created;
-    int status =
-        loss_marker_check(webhook->cli, webhook->member.weir, webhook->options, accepts_loss);
+    int status = webhook->knows_subscription ? 0 : adopt_attached(webhook);
+    if (status == 0) {
+        status =
+            loss_marker_check(webhook->cli, webhook->member.weir, webhook->options, accepts_loss);
+    }
     while (status == 0 && webhook->member.places_count < webhook->options->webhook.jobs) {
         status = group_member_attach(&webhook->member, &webhook->attach);
     }
@@ -493,6 +562,7 @@ static void on_notice(struct webhook *webhook, const struct weir_notice *notice)
     if (kind == WEIR_NOTICE_MARK && notice->mark->kind == WEIR_MARK_MOVED) {
         webhook->extend_at = clock_now(); // the new coordinator does not know our deliveries
     }
+    const size_t places_count = webhook->member.places_count;
     int status;
     if (group_member_notice(&webhook->member, notice, &status)) {
         // The unit must not restart the connector, which would create a deleted subscription again.
@@ -506,6 +576,8 @@ static void on_notice(struct webhook *webhook, const struct weir_notice *notice)
     } else if (webhook->member.is_standing_by) {
         remove_deliveries(webhook);
         webhook->has_all_places = false;
+    } else if (webhook->member.places_count < places_count) {
+        webhook->grow_at = clock_after_ms(PLACE_RETRY_MS);
     }
 }
 
@@ -541,7 +613,7 @@ static struct instant check_backlog(struct webhook *webhook)
     }
     // The node counts the lag for each question, so a busy connector seldom asks. It must ask,
     // because a steady producer may leave no idle moment.
-    struct instant due = !list_is_empty(&webhook->deliveries)
+    struct instant due = !list_is_empty(&webhook->queue.deliveries)
                              ? webhook->check_at
                              : instant_earlier(webhook->check_at, webhook->idle_at);
     if (!instant_reached(due, clock_now())) {
@@ -585,7 +657,8 @@ static void deliver_events(struct webhook *webhook)
         show_outage(webhook);
         until = instant_earlier(until, check_backlog(webhook));
         until = instant_earlier(until, start_requests(webhook));
-        if (is_ending(webhook) && webhook->running_count == 0) {
+        until = take_spare_place(webhook) ? clock_now() : until;
+        if (is_ending(webhook) && webhook_queue_count(&webhook->queue).running == 0) {
             return;
         }
         wait_for_work(webhook, until);
@@ -638,6 +711,7 @@ static int attach_and_follow(struct webhook *webhook)
     struct group_member *member = &webhook->member;
     int status;
     if ((status = open_member(webhook)) || (status = check_definition(webhook)) ||
+        (status = prepare_ids(webhook)) ||
         (status = group_member_attach(member, &webhook->attach))) {
         return status;
     }
@@ -666,6 +740,9 @@ static int open_http(struct webhook *webhook, struct reason *reason)
         .discards_bodies = true,
     };
     int err = webhook_secret_read(options->webhook.secret_file, &webhook->key, reason);
+    if (!err && options->webhook.headers_file) {
+        err = webhook_headers_read(&webhook->headers, options->webhook.headers_file, reason);
+    }
     return err ? err : http_client_open(&settings, &webhook->http, reason);
 }
 
@@ -682,11 +759,13 @@ int webhook_main(const struct cli *cli, const struct connect_options *options)
                    .name = options->name,
                    .definition = &webhook.definition,
                    .in_flight = 1},
+        .queue.jobs = options->webhook.jobs,
         .unit = UNIT_STATUS_INIT,
         .stop_at = INSTANT_NEVER,
         .member.wakes.fd = -1,
     };
-    list_init(&webhook.deliveries);
+    webhook.definition.queue = WEBHOOK_QUEUE;
+    list_init(&webhook.queue.deliveries);
     on_tuning(&webhook, &webhook.definition);
 
     struct reason reason = {0};
@@ -700,6 +779,8 @@ int webhook_main(const struct cli *cli, const struct connect_options *options)
         group_member_close(&webhook.member);
     }
     http_client_close(webhook.http);
+    message_ids_deinit(&webhook.ids);
+    webhook_headers_deinit(&webhook.headers);
     buffer_deinit(&webhook.key);
     return status;
 }

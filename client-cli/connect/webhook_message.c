@@ -1,25 +1,24 @@
-// The signature is the HMAC-SHA-256 of "ID.TIME.BODY". No text of an event becomes a header: the
-// attribute retry_of is parsed as an id, and formatted again.
+// The signature is the HMAC-SHA-256 of "ID.TIME.BODY". An event cannot add headers: its namespace
+// is escaped, and its attribute content-type counts only if that is printable ASCII.
 
 #include "client-cli/connect/webhook_message.h"
 
 #include <assert.h>
 #include <ctype.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "client-cli/common/print_event.h"
-#include "client-cli/common/whole_file.h"
+#include "client-cli/common/views.h"
 #include "proto/base/base64.h"
 #include "proto/base/hmac.h"
-#include "proto/model/parked_event.h"
+#include "proto/base/utf8.h"
+#include "proto/text/json_embed.h"
+#include "proto/text/json_writer.h"
 
 #define SECRET_PREFIX "whsec_"
 
-enum { KEY_BYTES_MIN = 24, SECRET_FILE_BYTES_MAX = 4096, LINE_SIZE = 80 };
+enum { KEY_BYTES_MIN = 24, TYPE_BYTES_MAX = 255, LINE_SIZE = 80 };
 
 static bool decode_secret(struct bytes text, struct buffer *key)
 {
@@ -38,52 +37,83 @@ int webhook_secret_read(const char *path, struct buffer *key, struct reason *rea
 {
     assert(path && key->length == 0);
     struct buffer text = {0};
-    int err = 0;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || !read_whole(fd, SECRET_FILE_BYTES_MAX, &text)) {
-        err = reason_set(reason, ERR_IO, "cannot read --secret-file %s: %s", path, strerror(errno));
-    } else if (!decode_secret(buffer_bytes(&text), key)) {
+    int err = webhook_file_read("--secret-file", path, &text, reason);
+    if (!err && !decode_secret(buffer_bytes(&text), key)) {
         err = reason_set(reason, ERR_INVALID,
                          "--secret-file must contain " SECRET_PREFIX " and at least %d bytes in "
                          "base64; make a secret with: echo whsec_$(openssl rand -base64 32)",
                          KEY_BYTES_MIN);
     }
-    if (fd >= 0) {
-        close(fd);
-    }
     buffer_deinit(&text);
     return err;
 }
 
-static struct weir_id first_id(const struct weir_event *event)
+static struct bytes type_of_data(const struct weir_event *event)
 {
-    struct weir_attribute original;
-    char text[WEIR_ID_TEXT_SIZE] = "";
-    if (weir_event_find(event, RETRY_ATTRIBUTE, &original) != 0 ||
-        original.value.length != sizeof text - 1) {
-        return event->id;
+    struct weir_attribute given;
+    if (weir_event_find(event, "content-type", &given) == 0) {
+        const struct bytes type = bytes_from(given.value);
+        if (type.length <= TYPE_BYTES_MAX && ascii_is_printable(type.data, type.length) &&
+            memchr(type.data, '/', type.length)) {
+            return type;
+        }
     }
-    memcpy(text, original.value.data, original.value.length);
-    struct weir_id id;
-    return weir_id_parse(text, &id, NULL) == 0 ? id : event->id;
+    if (!weir_is_text(event->data)) {
+        return bytes_of_text("application/octet-stream");
+    }
+    return bytes_of_text(json_can_embed(bytes_from(event->data)) ? "application/json"
+                                                                 : "text/plain; charset=utf-8");
 }
 
-int webhook_message_init(struct webhook_message *message, const struct weir_event *event)
+static int append_line(struct buffer *lines, const char *start, struct bytes rest)
+{
+    bool has_failed = buffer_append(lines, bytes_of_text(start)) || buffer_append(lines, rest) ||
+                      buffer_append(lines, bytes_of("", 1));
+    return has_failed ? ERR_MEMORY : 0;
+}
+
+// The namespace is escaped as the path of a URL is.
+static int describe_event(const struct weir_event *event, struct buffer *lines)
+{
+    const struct bytes name = bytes_from(event->name);
+    struct json_writer to = {.out = lines};
+    json_write(&to, "weir-namespace: ");
+    for (size_t i = 0; i < name.length; i++) {
+        const uint8_t byte = name.data[i];
+        bool is_plain = byte > ' ' && byte <= '~' && (isalnum(byte) || strchr("/-._~", byte));
+        json_write_format(&to, is_plain ? "%c" : "%%%02X", byte);
+    }
+    if (to.err != 0 || buffer_append(lines, bytes_of("", 1)) != 0) {
+        return ERR_MEMORY;
+    }
+    char id[WEIR_ID_TEXT_SIZE];
+    weir_id_format(event->id, id);
+    return append_line(lines, "weir-event-id: ", bytes_of_text(id));
+}
+
+int webhook_message_init(struct webhook_message *message, const struct weir_event *event,
+                         const struct message_ids *ids, bool is_raw)
 {
     struct output output = {0};
-    int err = print_event(&output, FORMAT_JSON_EMBEDDED, event);
-    message->body = output.buffer;
-    weir_id_format(first_id(event), message->id);
-    return err;
+    int err = print_event(&output, is_raw ? FORMAT_DATA : FORMAT_JSON_EMBEDDED, event);
+    *message = (struct webhook_message){.body = output.buffer};
+    message_id_format(ids, event, message->id);
+    if (err || (is_raw && (err = describe_event(event, &message->headers)))) {
+        return err;
+    }
+    return append_line(&message->type, "Content-Type: ",
+                       is_raw ? type_of_data(event) : bytes_of_text("application/json"));
 }
 
 void webhook_message_deinit(struct webhook_message *message)
 {
     buffer_deinit(&message->body);
+    buffer_deinit(&message->type);
+    buffer_deinit(&message->headers);
 }
 
-int webhook_message_sign(const struct webhook_message *message, struct bytes key, int64_t time_s,
-                         struct buffer *headers)
+int webhook_message_sign(const struct webhook_message *message, const struct webhook_headers *extra,
+                         struct bytes key, int64_t time_s, struct buffer *headers)
 {
     assert(key.length >= KEY_BYTES_MIN);
     char prefix[LINE_SIZE];
@@ -103,9 +133,13 @@ int webhook_message_sign(const struct webhook_message *message, struct bytes key
     *base64_put(BASE64_STANDARD, bytes_of(hash, sizeof hash), digits) = '\0';
 
     // The empty Expect keeps libcurl from waiting for permission to send a large body.
-    const char *lines[] = {"Content-Type: application/json", "Expect:", id, timestamp, signature};
+    const char *lines[] = {"Expect:", id, timestamp, signature};
     for (size_t i = 0; i < sizeof lines / sizeof lines[0] && !err; i++) {
         err = buffer_append(headers, bytes_of(lines[i], strlen(lines[i]) + 1));
     }
-    return err;
+    if (err || (!extra->has_type && (err = buffer_append(headers, buffer_bytes(&message->type)))) ||
+        (err = buffer_append(headers, buffer_bytes(&message->headers)))) {
+        return err;
+    }
+    return buffer_append(headers, buffer_bytes(&extra->lines));
 }

@@ -108,6 +108,7 @@ integration_tests = {
     'projection_life': 400,
     'projection_values': 180,
     'safe_points': 300,
+    'webhook_receivers': 300,
   },
   'deploy': {
     'cluster': 180,

@@ -680,6 +680,8 @@ unit_tests += {
       'common/position_check',
       'common/print_event',
       'common/text_decoder',
+      'connect/message_id',
+      'connect/webhook_pace',
       'consume/cursor_file',
       'follow/attempts',
       'link/copier',

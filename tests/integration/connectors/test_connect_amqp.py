@@ -66,7 +66,7 @@ def numbers(count: int) -> list[str]:
 
 
 def first_arrivals(messages: list[Message]) -> list[str]:
-    return list(dict.fromkeys(message.headers["weir-id"] for message in messages))
+    return list(dict.fromkeys(message.headers["weir-id"][:25] for message in messages))
 
 
 def expect_said(node: Server, arguments: tuple[str, ...], status: int, *words: str) -> str:
@@ -108,9 +108,11 @@ def a_message_has_the_events_data_namespace_and_attributes(folder: str) -> None:
     time = datetime.datetime.strptime(first.headers.pop("weir-time"), "%Y-%m-%dT%H:%M:%S.%f%z")
     expect_equal(int(time.timestamp()), first.properties.timestamp)
     expect(first.headers.pop("weir-cluster") in json.dumps(node.status()), "another cluster")
-    own = {"weir-id": first_id, "weir-namespace": "/mail/ü", "weir-parent": parent}
+    message_id = first.properties.message_id
+    expect(message_id.startswith(f"{first_id}-"), "another event's id", message_id)
+    own = {"weir-id": message_id, "weir-namespace": "/mail/ü", "weir-parent": parent}
     expect_equal(first.headers, {**own, "type": "Sent", "note": attributes["note"]})
-    expect_equal((first.key, first.properties.message_id), ("/mail/ü", first_id))
+    expect_equal(first.key, "/mail/ü")
     expect_equal((second.body, second.headers["weir-number"]), (b"", "1"))
     expect_said(node, declared("another"), FAILED, "--reset")
 
@@ -271,7 +273,33 @@ def a_restored_cluster_goes_on_from_the_position_in_its_backup(folder: str) -> N
     link_tools.restore(node, f"{folder}/backup")
     node.produce("/mail/a", "three")
     expect_said(node, arguments, 0, "was restored")
-    expect_equal(texts(rabbit().take("restored")), ["one", "two", "lost", "two", "three"])
+    messages = rabbit().take("restored")
+    expect_equal(texts(messages), ["one", "two", "lost", "two", "three"])
+    expect_equal(messages[1].properties.message_id, messages[3].properties.message_id)
+
+
+@slow_test
+def ids_differ_between_clusters_except_for_an_older_connector(folder: str) -> None:
+    def sent_ids(node: Server, *options: str) -> list[str]:
+        once(node, *arguments, *options)
+        return [message.properties.message_id for message in rabbit().take("ids")]
+
+    arguments, position = declared("ids"), "/.links/connect/mail"
+    first, second = link_tools.start(folder, "first"), link_tools.start(folder, "second")
+    ids = first.produce("/mail/a", "sale")
+    expect_equal(second.produce("/mail/a", "sale"), ids)
+    unique = sent_ids(first)
+    expect(unique != sent_ids(second), "two clusters have sent the same id")
+    expect_equal(sent_ids(first, "--reset"), unique)
+
+    newest = first.events("-n", position)[-1]
+    older = json.loads(newest["data"])
+    del older["ids"]
+    first.produce(position, json.dumps(older), options=("--expect", str(newest["number"])))
+    ids += first.produce("/mail/a", "more")
+    expect_equal(sent_ids(first), ids[1:])
+    expect_equal(sent_ids(first, "--reset"), ids)
+    expect_equal(sent_ids(first, "--reset", "--message-ids", "unique")[:1], unique)
 
 
 @slow_test

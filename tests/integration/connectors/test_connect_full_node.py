@@ -97,7 +97,9 @@ def a_first_run_drains_and_stores_its_position_when_there_is_space(folder: str) 
         running.stop()
         node.produce("/mail/a", "three")
         once(node, *arguments)
-        expect_equal(taken("first"), ["three"])
+        (message,) = rabbit().take("first")
+        expect_equal(message.body, b"three")
+        expect("-" in message.properties.message_id, "it has fallen back to plain ids")
 
 
 @slow_test

@@ -147,8 +147,10 @@ def the_units_pass_on_secrets_and_never_start_over(folder: str) -> None:
     expect_equal(run_unit(node, "project", "-n /orders/** --accept-changes", **files), USAGE)
     with Webhook() as receiver:
         files = {"token": token, "to": receiver.url, "secret": receiver.secret}
+        files["headers"] = "Authorization: Bearer key"
         expect_equal(run_unit(node, "connect", "-n /orders/**", **files), 0)
         expect_equal(set(receiver.ids()), set(ids))
+        expect_equal(receiver.requests[0].headers["authorization"], "Bearer key")
 
 
 @test

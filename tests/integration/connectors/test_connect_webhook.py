@@ -73,7 +73,8 @@ def posts_each_event_signed_and_in_order(folder: str) -> None:
         expect_ordered(hook)
         expect_equal(hook.requests[hook.ids().index(ids[0])].event["data"], {"a": 1})
         for request in hook.requests:
-            signed = f"{request.id}.{request.headers['webhook-timestamp']}.".encode() + request.body
+            prefix = f"{request.message_id}.{request.headers['webhook-timestamp']}."
+            signed = prefix.encode() + request.body
             digest = base64.b64encode(hmac.digest(hook.key, signed, "sha256")).decode()
             expect_equal(request.headers["webhook-signature"], f"v1,{digest}")
             expect_equal(request.headers["content-type"], "application/json")

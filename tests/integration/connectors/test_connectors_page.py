@@ -80,11 +80,12 @@ def an_event_travels_through_rabbitmq(folder: str) -> None:
 def a_webhook_is_signed_with_the_new_key(folder: str) -> None:
     with Webhook() as receiver:
         places = {"https://crm.example/hook": receiver.url}
-        with manual_section("Webhooks", Server(folder), places) as section:
+        with manual_section("Sending events", Server(folder), places, "webhooks.md") as section:
             section.run_examples()
-    request = receiver.requests[0]
+    request, raw = receiver.requests
+    expect_equal((raw.body, raw.headers["authorization"]), (b'{"name":"Ada"}', "Bearer 7c1f09"))
     key = base64.b64decode(Path(folder, "hook.key").read_bytes().removeprefix(b"whsec_"))
-    signed = f"{request.id}.{request.headers['webhook-timestamp']}.".encode() + request.body
+    signed = f"{request.message_id}.{request.headers['webhook-timestamp']}.".encode() + request.body
     signature = base64.b64encode(hmac.digest(key, signed, "sha256")).decode()
     expect_equal(request.headers["webhook-signature"], f"v1,{signature}")
 

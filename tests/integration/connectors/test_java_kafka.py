@@ -93,7 +93,9 @@ def events_become_records_in_the_partitions_that_java_chooses(folder: str) -> No
     expect_equal(records[b"/out/null"].value, None)
     (event,) = node.events("-n", "/out/full")
     headers = [header for header in records[b"/out/full"].headers if header[0] != "weir-cluster"]
-    expected = {"weir-id": event["id"], "weir-namespace": "/out/full", "weir-number": "1"}
+    message_id = dict(headers)["weir-id"].decode()
+    expect(message_id.startswith(event["id"] + "-"), "another event's id", message_id)
+    expected = {"weir-id": message_id, "weir-namespace": "/out/full", "weir-number": "1"}
     expected |= {"weir-time": event["timestamp"], "weir-parent": parent, "weir-topic": topic}
     expected |= {"type": "Paid", "empty": ""}
     expect_equal(sorted(headers), sorted((name, text.encode()) for name, text in expected.items()))

@@ -28,8 +28,13 @@ class Request:
     time: float  # of time.monotonic
 
     @property
-    def id(self) -> str:
+    def message_id(self) -> str:
         return self.headers["webhook-id"]
+
+    @property
+    def id(self) -> str:
+        """The first id that the event had."""
+        return self.message_id.partition("-")[0]
 
     @property
     def event(self) -> Any:

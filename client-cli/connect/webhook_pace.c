@@ -1,0 +1,87 @@
+// A proxy answers 502 or 504 both when the receiver is down and when one event makes it fail. Only
+// a success that began after the event's last failure, and ended before its next request, tells
+// these apart: other successes may come from before or after an outage.
+//
+// Retry-After always holds back its event. Only an event's first answer also pauses the others, or
+// one key that never succeeds would stop all keys for good.
+
+#include "client-cli/connect/webhook_pace.h"
+
+#include <sys/param.h>
+
+#include "client-cli/follow/attempts.h"
+
+enum {
+    HOUR_MS = 3600 * 1000,
+    RETRY_AFTER_S_MAX = 3600,
+    GATEWAY_PATIENCE_MS = 24 * HOUR_MS,
+    GATEWAY_GAP_MS = 2 * HOUR_MS, // longer than any pause of a held event, so it ends an outage
+    UNAVAILABLE_PAUSE_MS = 1000,  // for other events, because 503 may concern only one key
+    RETRIES_APART_MS = 20,        // on average, however many events are held
+    QUICK_RETRIES = 2, // of each event are exempt from that, because its failure may be brief
+};
+
+static bool has_passed(struct instant since, int64_t ms, struct instant now)
+{
+    return instant_reached(instant_add(since, duration_ms(ms)), now);
+}
+
+void webhook_pace_start(const struct webhook_pace *pace, struct webhook_tries *tries,
+                        struct instant now)
+{
+    tries->started_at = now;
+    tries->follows_success =
+        tries->outages > 0 && instant_reached(tries->failed_at, pace->success_started_at);
+}
+
+// Returns whether the error uses an attempt.
+static bool note_gateway_error(struct webhook_pace *pace, const struct webhook_tries *tries,
+                               struct instant now)
+{
+    if (!pace->has_gateway_errors || has_passed(pace->gateway_last_at, GATEWAY_GAP_MS, now)) {
+        pace->gateway_first_at = now;
+    }
+    pace->has_gateway_errors = true;
+    pace->gateway_last_at = now;
+    return tries->follows_success || has_passed(pace->gateway_first_at, GATEWAY_PATIENCE_MS, now);
+}
+
+static void hold(struct webhook_pace *pace, struct webhook_tries *tries,
+                 struct webhook_answer answer, size_t held_count, struct instant now)
+{
+    const int64_t asked_ms = 1000 * MIN(MAX(answer.retry_after_s, 0), RETRY_AFTER_S_MAX);
+    if (asked_ms > 0 && tries->outages == 0) {
+        const bool is_rate_limit = answer.status == 429;
+        pace->pauses_in_row += is_rate_limit && instant_reached(pace->resume_at, now);
+        struct instant end =
+            instant_add(now, duration_ms(is_rate_limit ? asked_ms : UNAVAILABLE_PAUSE_MS));
+        pace->resume_at.ns = MAX(pace->resume_at.ns, end.ns);
+    }
+    const int64_t backoff_ms = attempts_pause_ms(tries->outages++);
+    const int64_t spread_ms =
+        tries->outages > QUICK_RETRIES ? (int64_t)held_count * RETRIES_APART_MS : 0;
+    tries->failed_at = now;
+    tries->retry_at = instant_add(now, duration_ms(MAX(asked_ms, MAX(backoff_ms, spread_ms))));
+}
+
+enum webhook_verdict webhook_pace_judge(struct webhook_pace *pace, struct webhook_tries *tries,
+                                        struct webhook_answer answer, size_t held_count,
+                                        struct instant now)
+{
+    if (answer.status / 100 == 2) {
+        pace->success_started_at.ns = MAX(pace->success_started_at.ns, tries->started_at.ns);
+        pace->has_gateway_errors = false;
+        pace->pauses_in_row = 0;
+        return WEBHOOK_DONE;
+    }
+    bool is_outage =
+        answer.status == 429 || answer.status == 503 || (answer.status == 0 && !answer.was_sent);
+    if (answer.status == 502 || answer.status == 504) {
+        is_outage = !note_gateway_error(pace, tries, now);
+    }
+    if (!is_outage) {
+        return WEBHOOK_REFUSED;
+    }
+    hold(pace, tries, answer, held_count, now);
+    return WEBHOOK_HELD;
+}
