@@ -84,7 +84,7 @@ enum {
     POLL_MS_MIN = 5,
     POLL_MS_MAX = 250,
     POLL_SHARE = 10, // the pause before a selection is this fraction of the time without rows
-    PRUNE_INTERVAL_MS = 1000,
+    PRUNE_INTERVAL_MS = 2000,
     PARAMETERS_MAX = 5,
     NUMBER_SIZE = sizeof "18446744073709551615",
 };
@@ -474,12 +474,25 @@ static uint32_t poll_pause_ms(const struct outbox *outbox, uint32_t wait_ms)
     return ms < wait_ms ? (uint32_t)ms : wait_ms;
 }
 
+// Polls once, with a query that is cheaper to plan than SELECT_ROWS.
+static enum run_outcome poll_table(struct outbox *outbox, uint32_t wait_ms)
+{
+    enum run_outcome outcome = run_pause(outbox->run, poll_pause_ms(outbox, wait_ms));
+    if (outcome != RUN_OK) {
+        return outcome;
+    }
+    outcome = send_query(outbox, SELECT_END, PARAMETERS(NULL));
+    outbox->is_empty = take_text(&outbox->answer)[0] == '\0';
+    return outcome;
+}
+
+// While the table is empty, the record is compared only before each pruning.
 static enum run_outcome select_rows(struct outbox *outbox, uint32_t wait_ms)
 {
     struct connect_run *run = outbox->run;
-    enum run_outcome outcome =
-        outbox->is_empty ? run_pause(run, poll_pause_ms(outbox, wait_ms)) : RUN_OK;
-    if (outcome != RUN_OK) {
+    enum run_outcome outcome = outbox->is_empty ? poll_table(outbox, wait_ms) : RUN_OK;
+    bool is_due = instant_reached(outbox->prune_at, clock_now());
+    if (outcome != RUN_OK || (outbox->is_empty && !is_due)) {
         return outcome;
     }
     outcome =
@@ -493,7 +506,7 @@ static enum run_outcome select_rows(struct outbox *outbox, uint32_t wait_ms)
     outbox->is_empty = has_more(&outbox->rows) && outbox->rows.texts.data[0] == '\0';
     if (outbox->is_empty) {
         clear_answer(&outbox->rows);
-        return instant_reached(outbox->prune_at, clock_now()) ? prune_rows(outbox) : RUN_OK;
+        return is_due ? prune_rows(outbox) : RUN_OK;
     }
     return has_more(&outbox->rows) ? RUN_OK : settle_position(outbox);
 }
