@@ -27,6 +27,8 @@ SESSION = """
 SELECT name, setting FROM pg_settings WHERE name NOT LIKE 'plpgsql.%';
 SELECT name FROM pg_prepared_statements WHERE name NOT LIKE 'PGBOUNCER%';
 SELECT pg_listening_channels();
+SELECT relname FROM pg_class WHERE relnamespace = pg_my_temp_schema();
+SELECT proname FROM pg_proc WHERE pronamespace = pg_my_temp_schema();
 SELECT objid FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid();
 """
 
@@ -182,6 +184,10 @@ def a_rebuild_gets_the_new_types_of_its_columns(folder: str) -> None:
     file = pathlib.Path(command[1])
     file.write_text(file.read_text().replace("bigint", "numeric"))
     once(shop.node, *command, "--rebuild")
+    expect_equal(shop.sql("SELECT cents FROM small"), [["1.5"]])
+    shop.expect_clean_session()
+    shop.deposit("small", "ten")
+    once(shop.node, *command, "--rebuild", status=1)
     expect_equal(shop.sql("SELECT cents FROM small"), [["1.5"]])
     shop.expect_clean_session()
 
