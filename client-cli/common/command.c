@@ -131,7 +131,9 @@ int cli_open_peer(const struct cli *cli, struct weir_options *options, int64_t t
     }
     options->size = sizeof *options;
     options->name = "weir " WEIR_VERSION;
-    options->connect_timeout_ms = CONNECT_TIMEOUT_MS;
+    options->connect_timeout_ms = cli->connection.connect_timeout_ms
+                                      ? cli->connection.connect_timeout_ms
+                                      : CONNECT_TIMEOUT_MS;
     options->wake_fd = cli->wake_fd;
     options->on_gone = cli->connection.fails_on_gone ? WEIR_ON_GONE_FAIL : WEIR_ON_GONE_CONTINUE;
     int err = connection_options_secure(&cli->connection, options, token, &why);

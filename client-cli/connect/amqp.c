@@ -49,6 +49,7 @@
     X(amqp_parse_url)                                                                              \
     X(amqp_send_frame)                                                                             \
     X(amqp_send_method)                                                                            \
+    X(amqp_set_handshake_timeout)                                                                  \
     X(amqp_set_rpc_timeout)                                                                        \
     X(amqp_simple_wait_frame_noblock)                                                              \
     X(amqp_socket_open_noblock)                                                                    \
@@ -73,8 +74,8 @@ enum {
     HEADER_OVERHEAD = 6,      // two lengths and a type
     PROPERTIES_OVERHEAD = 64, // the frame, and the properties other than headers
     PIECE_BYTES = 4096 - 8,   // fits the smallest frame, and a socket that is writable
-    HANDSHAKE_SECONDS = 12,   // as the library's login; a signal does not end these waits
-    HEARTBEAT_SECONDS = RUN_SILENCE_MS / 2000, // two missing heartbeats end a connection
+    HANDSHAKE_MS = 12000,     // at first; a signal does not end these waits
+    HANDSHAKE_MS_MAX = 48000,
     POLL_MS = 500,
 };
 
@@ -108,6 +109,8 @@ struct amqp_sink {
     bool has_channel;        // the broker closes it to refuse a message that is too large
     uint64_t next_tag;       // of the channel
     struct instant deadline; // for the broker's next answer
+    uint32_t silence_ms;     // for that answer, and for two heartbeats
+    struct instant left_at;  // when the last call ended; no heartbeats are sent between calls
     size_t round_size;
     struct round round;
     char message_ids[EVENTS_MAX][MESSAGE_ID_SIZE]; // of the batch
@@ -188,6 +191,9 @@ static enum run_outcome check_status(struct amqp_sink *self, int status)
         return run_fail(self->run, RUN_STOP,
                         "%s takes no passwords. Add PLAIN to its auth_mechanisms", url);
     default:
+        if (status == AMQP_STATUS_TIMEOUT || status == AMQP_STATUS_HEARTBEAT_TIMEOUT) {
+            run_note_timeout(self->run);
+        }
         return run_fail(self->run, RUN_OUTAGE, "no connection to RabbitMQ at %s: %s", url,
                         api.amqp_error_string2(status));
     }
@@ -309,9 +315,11 @@ static enum run_outcome set_up_tls(struct amqp_sink *self, amqp_socket_t *socket
 static enum run_outcome open_socket(struct amqp_sink *self)
 {
     const struct amqp_connection_info *server = &self->address.server;
-    struct timeval timeout = {.tv_sec = HANDSHAKE_SECONDS};
+    const uint32_t timeout_ms = run_timeout_ms(self->run, HANDSHAKE_MS);
+    struct timeval timeout = {.tv_sec = MIN(timeout_ms, (uint32_t)HANDSHAKE_MS_MAX) / 1000};
     self->connection = api.amqp_new_connection();
     if (!self->connection ||
+        api.amqp_set_handshake_timeout(self->connection, &timeout) != AMQP_STATUS_OK ||
         api.amqp_set_rpc_timeout(self->connection, &timeout) != AMQP_STATUS_OK) {
         return check_status(self, AMQP_STATUS_NO_MEMORY);
     }
@@ -338,8 +346,9 @@ static enum run_outcome log_in(struct amqp_sink *self, const char *vhost)
          {AMQP_FIELD_KIND_UTF8, {.bytes = view_text(self->run->options->name)}}},
     };
     const amqp_table_t properties = {sizeof entries / sizeof *entries, entries};
+    const int heartbeat_s = (int)self->silence_ms / 2000;
     const amqp_rpc_reply_t reply = api.amqp_login_with_properties(
-        self->connection, vhost, CHANNEL, AMQP_DEFAULT_FRAME_SIZE, HEARTBEAT_SECONDS, &properties,
+        self->connection, vhost, CHANNEL, AMQP_DEFAULT_FRAME_SIZE, heartbeat_s, &properties,
         AMQP_SASL_METHOD_PLAIN, self->address.server.user, self->address.server.password);
     return check_reply(self, reply);
 }
@@ -435,7 +444,7 @@ static enum run_outcome take_method(struct amqp_sink *self, amqp_method_t method
 
 static void note_progress(struct amqp_sink *self)
 {
-    self->deadline = instant_add(clock_now(), duration_ms(RUN_SILENCE_MS));
+    self->deadline = clock_after_ms(self->silence_ms);
 }
 
 // Takes the frames that have arrived. The library exchanges heartbeats meanwhile.
@@ -479,8 +488,10 @@ static enum run_outcome await_socket(struct amqp_sink *self, short wanted)
             return outcome;
         }
         if (instant_reached(self->deadline, clock_now())) {
-            return run_fail(self->run, RUN_OUTAGE, "RabbitMQ at %s has confirmed nothing for %d s",
-                            self->run->options->shown_url, RUN_SILENCE_MS / 1000);
+            run_note_timeout(self->run);
+            return run_fail(self->run, RUN_OUTAGE,
+                            "RabbitMQ at %s has confirmed nothing for %" PRIu32 " s",
+                            self->run->options->shown_url, self->silence_ms / 1000);
         }
         if (wanted == POLLIN) {
             return RUN_OK;
@@ -692,9 +703,13 @@ static enum run_outcome sink_write(struct sink *sink, struct sink_batch *batch)
             return RUN_MISFIT;
         }
     }
+    if (instant_reached(instant_add(self->left_at, duration_ms(self->silence_ms)), clock_now())) {
+        run_note_timeout(self->run); // weir was slow, so the broker may have closed the connection
+    }
     size_t done = take_confirmed(self, batch);
     const enum run_outcome outcome =
         batch->count > 0 ? send_batch(self, batch, &done) : take_frames(self);
+    self->left_at = clock_now();
     self->round = (struct round){0};
     self->is_healthy = outcome == RUN_OK || outcome == RUN_MISFIT;
     if (outcome == RUN_MISFIT) {
@@ -763,6 +778,7 @@ enum run_outcome amqp_sink_open(struct connect_run *run, struct sink **sink_out)
         .disconnect = sink_close,
     };
     self->run = run;
+    self->silence_ms = run_timeout_ms(run, RUN_SILENCE_MS);
     self->round_size = 1;
     const enum run_outcome outcome = connect_sink(self);
     if (outcome != RUN_OK) {
@@ -770,6 +786,7 @@ enum run_outcome amqp_sink_open(struct connect_run *run, struct sink **sink_out)
         return outcome;
     }
     self->is_healthy = true;
+    self->left_at = clock_now();
     *sink_out = &self->sink;
     return RUN_OK;
 }

@@ -20,7 +20,9 @@
 enum {
     CONFIG_BYTES_MAX = 1024 * 1024,
     FIRST_WAIT_MS = 500,
-    LONGEST_WAIT_MS = 8000,
+    LONGEST_WAIT_MS = 30000, // as in Kafka's own clients
+    TRIES_MAX = 5,
+    LONG_TRY = 4, // a request that fails only in this try or a later one has met a slow broker
     RETRY_PAUSE_MS = 200, // lets a change of leader pass
     SCRAM_FIXED_VERSION = 0x02060100,
 };
@@ -102,17 +104,21 @@ typedef rd_kafka_resp_err_t kafka_request(struct kafka *kafka, int wait_ms);
 // second wait, in which librdkafka tries the host's other addresses.
 static enum run_outcome retry_request(struct kafka *kafka, kafka_request *request)
 {
-    for (int wait_ms = FIRST_WAIT_MS;; wait_ms *= 2) {
-        rd_kafka_resp_err_t err = request(kafka, wait_ms);
+    uint32_t wait_ms = run_timeout_ms(kafka->run, FIRST_WAIT_MS);
+    for (int try = 1;; try++, wait_ms *= 2) {
+        rd_kafka_resp_err_t err =
+            request(kafka, wait_ms < LONGEST_WAIT_MS ? (int)wait_ms : LONGEST_WAIT_MS);
         if (!err) {
             return RUN_OK;
         }
         enum run_outcome health = kafka_check_health(kafka);
-        if (health != RUN_OK && (wait_ms > FIRST_WAIT_MS || *kafka->run->cli->signal)) {
-            return health;
-        }
-        if (wait_ms == LONGEST_WAIT_MS) {
-            return kafka_fail(kafka, err);
+        bool is_down = health != RUN_OK && (try > 1 || *kafka->run->cli->signal);
+        if (is_down || try == TRIES_MAX) {
+            if (try >= LONG_TRY && (is_down || err == RD_KAFKA_RESP_ERR__TIMED_OUT ||
+                                    err == RD_KAFKA_RESP_ERR__TRANSPORT)) {
+                run_note_timeout(kafka->run);
+            }
+            return is_down ? health : kafka_fail(kafka, err);
         }
         if (run_pause(kafka->run, RETRY_PAUSE_MS) != RUN_OK) {
             return RUN_OUTAGE;
@@ -213,6 +219,24 @@ static void set_properties(struct kafka *kafka, rd_kafka_conf_t *config,
     }
 }
 
+// The usual values are librdkafka's defaults.
+static void set_timeouts(struct kafka *kafka, rd_kafka_conf_t *config)
+{
+    static const struct {
+        const char *name;
+        uint32_t usual_ms;
+    } timeouts[] = {
+        {"api.version.request.timeout.ms", 10000},
+        {"socket.connection.setup.timeout.ms", 30000},
+        {"socket.timeout.ms", 60000},
+    };
+    for (size_t i = 0; i < sizeof timeouts / sizeof *timeouts; i++) {
+        char ms[sizeof "4294967295"];
+        snprintf(ms, sizeof ms, "%" PRIu32, run_timeout_ms(kafka->run, timeouts[i].usual_ms));
+        set_properties(kafka, config, (struct kafka_property[]){{timeouts[i].name, ms}, {0}});
+    }
+}
+
 static char *trim_spaces(char *text)
 {
     size_t length = strlen(text);
@@ -306,6 +330,7 @@ static enum run_outcome fill_config(struct kafka *kafka, rd_kafka_conf_t *config
     (void)kafka->api.rd_kafka_conf_set(config, "ssl.endpoint.identification.algorithm", "https",
                                        NULL, 0);
     set_properties(kafka, config, defaults);
+    set_timeouts(kafka, config);
     set_properties(kafka, config, role->defaults);
     const char *path = kafka->run->options->kafka_config;
     enum run_outcome outcome = path ? set_file(kafka, config, path) : RUN_OK;

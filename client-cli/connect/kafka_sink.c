@@ -112,6 +112,7 @@ static void close_producer(struct kafka_sink *self)
 static enum run_outcome await_reports(struct kafka_sink *self)
 {
     struct kafka *kafka = &self->kafka;
+    const struct duration timeout = duration_ms(run_timeout_ms(kafka->run, RUN_SILENCE_MS));
     struct instant progress_at = clock_now();
     while (self->unconfirmed > 0 && self->failure <= 0) {
         size_t before = self->unconfirmed;
@@ -121,7 +122,8 @@ static enum run_outcome await_reports(struct kafka_sink *self)
             return outcome;
         }
         progress_at = self->unconfirmed < before ? clock_now() : progress_at;
-        if (instant_reached(instant_add(progress_at, duration_ms(RUN_SILENCE_MS)), clock_now())) {
+        if (instant_reached(instant_add(progress_at, timeout), clock_now())) {
+            run_note_timeout(kafka->run);
             return run_fail(kafka->run, RUN_OUTAGE,
                             "Kafka confirms nothing; check the leaders and in-sync replicas of %s",
                             kafka->topic_name);

@@ -420,7 +420,12 @@ static enum run_outcome open_node(struct connect_run *run)
     char *cluster = run->state->cluster;
     run->has_met_full_disk = false;
     run->opened_at = clock_now();
+    run->node.connect_timeout_ms = run_timeout_ms(run, LINK_END_CONNECT_TIMEOUT_MS);
+    struct instant late_at = clock_after_ms(run->node.connect_timeout_ms);
     int result = link_end_open(&run->node);
+    if (result < 0 && instant_reached(late_at, clock_now())) {
+        run_note_timeout(run);
+    }
     if (result == 0) {
         const struct patterns *patterns = &run->options->patterns;
         result = first_end_take(&run->first_end, &run->node, patterns->texts, patterns->count);

@@ -43,6 +43,7 @@ enum {
     BUSY_CHECK_MS = 2000,
     IDLE_AFTER_MS = 10,
     POLL_MS_MAX = 1000,
+    ONLY_NODE_TIMEOUT_MS = 60000, // for its greeting; there is no other node to try
 };
 
 // For a subscription that was created without a retry delay.
@@ -751,6 +752,11 @@ int webhook_main(const struct cli *cli, const struct connect_options *options)
     assert(options->webhook.jobs > 0 && options->webhook.jobs <= HTTP_EXCHANGES_MAX);
     struct cli tolerant = *cli;
     tolerant.connection.fails_on_gone = false; // on_gone decides
+    struct connection_addresses addresses;
+    connection_options_addresses(&cli->connection, &addresses);
+    if (addresses.count == 1) {
+        tolerant.connection.connect_timeout_ms = ONLY_NODE_TIMEOUT_MS;
+    }
     struct webhook webhook = {
         .cli = &tolerant,
         .options = options,

@@ -14,8 +14,6 @@
 #include "proto/base/message.h"
 #include "proto/model/token.h"
 
-enum { CONNECT_TIMEOUT_MS = 10000 };
-
 static bool begins_with_option(const char *text)
 {
     static const char *const OPTIONS[] = {"--ca", "--tls", "--insecure", "--token-file"};
@@ -156,7 +154,8 @@ static int open_any(struct link_end *end, const char *const *addresses, size_t c
         .addresses_count = count,
         .begins_with_first = true,
         .name = "weir link " WEIR_VERSION,
-        .connect_timeout_ms = CONNECT_TIMEOUT_MS,
+        .connect_timeout_ms =
+            end->connect_timeout_ms ? end->connect_timeout_ms : LINK_END_CONNECT_TIMEOUT_MS,
         .silence_ms = end->silence_ms,
         .wake_fd = end->wake_fd,
         .reconnect = WEIR_RECONNECT_NEVER,

@@ -102,6 +102,7 @@ integration_tests = {
     'connect_pooler': 400,
     'connect_postgres': 600,
     'connect_projection': 180,
+    'connect_slow_servers': 600,
     'connect_usage': 180,
     'connect_webhook': 300,
     'connectors_page': 300,

@@ -357,6 +357,27 @@ def the_next_host_is_tried_and_commits_are_durable(folder: str) -> None:
 
 
 @slow_test
+def a_host_that_accepts_the_connection_and_says_nothing_is_passed_over(folder: str) -> None:
+    shop = Shop(folder)
+    shop.deposit(1)
+    with socket.create_server(("127.0.0.1", 0)) as frozen:
+        ports = (frozen.getsockname()[1], free_port(), postgres().port)
+        hosts = ",".join(f"127.0.0.1:{port}" for port in ports)
+        url = shop.url.replace(f"127.0.0.1:{postgres().port}", hosts) + "?connect_timeout=2"
+        once(shop.node, *shop.project[:-1], url)
+        expect_equal(shop.total(), 1)
+
+        shop.deposit(1)
+        url = shop.url.replace(f"127.0.0.1:{postgres().port}", "")
+        env = {"PGHOST": "127.0.0.1,localhost", "PGPORT": f"{ports[0]},{ports[2]}"}
+        env |= {"PGHOSTADDR": "127.0.0.1,127.0.0.1", "PGCONNECT_TIMEOUT": "2"}
+        once(shop.node, *shop.project[:-1], url, env=env)
+        expect_equal(shop.total(), 2)
+        said = once(shop.node, *shop.project[:-1], url + "x", env=env, status=1).stderr
+        expect_words(said, f"port {ports[0]} did not answer", "does not exist")
+
+
+@slow_test
 def a_refused_login_stops_it_without_showing_the_password(folder: str) -> None:
     shop, file = Shop(folder), pathlib.Path(folder, "url")
     shop.sql("CREATE USER clerk PASSWORD 'sesame'; REVOKE CREATE ON SCHEMA public FROM PUBLIC")

@@ -15,6 +15,7 @@ from harness.certificates import Authority
 from harness.connectors import WAIT_SECONDS, Connector, manual_section, once
 from harness.kafka_server import Kafka, Record
 from harness.small_disk import fill_with_file, small_disk
+from harness.slow_proxy import SlowProxy
 from harness.weir_test import Process, Server, expect, expect_equal, free_port, main, test
 from harness.weir_test import wait_until
 
@@ -71,6 +72,16 @@ def the_examples_of_the_manual_work(folder: str) -> None:
     with manual_section("Kafka", Server(folder), {"//broker": f"//{kafka().address}"}) as section:
         section.run_examples()
     expect_equal(first_arrivals(orders), ["paid"])
+
+
+@test
+def a_broker_that_greets_slowly_gets_more_time(folder: str) -> None:
+    node, topic = Server(folder), kafka().create_topic()
+    node.produce("/out/a", "one")
+    with SlowProxy(kafka().port, greeting_seconds=11) as proxy:
+        url = f"kafka://127.0.0.1:{proxy.port}/{topic}"
+        node.weir(*to(topic)[:-1], url, "--once", seconds=4 * WAIT_SECONDS)
+    expect_equal(sent(topic), ["one"])
 
 
 @test
