@@ -226,6 +226,7 @@ static void set_result(struct http_exchange *exchange, CURLcode code)
                           has_met_only_dead_connections(exchange, code);
     exchange->has_sent_body = !is_unconnected && has_sent_anything(exchange);
     exchange->has_invalid_url = code == CURLE_URL_MALFORMAT;
+    exchange->has_timed_out = code == CURLE_OPERATION_TIMEDOUT;
 }
 
 static int advance_all(struct http_client *client)

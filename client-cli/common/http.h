@@ -38,6 +38,7 @@ struct http_exchange {
     int64_t retry_after_s;         // the header Retry-After, from now; 0 or less: none
     bool has_sent_body;            // or a part, or the head of an empty one: the server may act
     bool has_invalid_url;
+    bool has_timed_out;
 
     // Private.
     struct http_client *client;

@@ -28,6 +28,7 @@ void delivery_describe_failure(const struct delivery *delivery, char out[WEBHOOK
         snprintf(out, WEBHOOK_FAILURE_SIZE, "%s: %s%s",
                  exchange->has_sent_body ? "no answer" : "no connection", exchange->failure,
                  exchange->result == HTTP_UNTRUSTED ? "; check the certificate and --remote-ca"
+                 : exchange->has_timed_out          ? "; if it is only slow, raise --timeout"
                                                     : "");
     }
 }

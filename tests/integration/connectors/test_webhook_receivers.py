@@ -386,7 +386,8 @@ def an_unanswered_empty_body_uses_an_attempt(folder: str) -> None:
     with Webhook(lambda _: (204 if released.wait(WAIT_SECONDS) else 500, {})) as hook:
         once(node, *command(hook, *ONE_ATTEMPT, "--body", "raw", "--timeout", "500ms"))
         released.set()
-    expect_equal(parked(node), ["no answer: Timeout was reached"])
+    advice = "if it is only slow, raise --timeout"
+    expect_equal(parked(node), [f"no answer: Timeout was reached; {advice}"])
 
 
 main()
