@@ -69,12 +69,29 @@ static bool creates_kind(const struct projection_step *step, const char *kinds)
     return is_keyword(at, kinds);
 }
 
+// Within the list of columns, AS belongs to a cast or a generated column.
+static bool has_query(const struct projection_step *step)
+{
+    int depth = 0;
+    for (const char *at = skip_blanks(step->statement.sql); *at; at = skip_blanks(at + 1)) {
+        if (depth == 0 && is_keyword(at, "AS")) {
+            return true;
+        }
+        depth += (*at == '(') - (*at == ')');
+        if (word_length(at) > 0) {
+            at += word_length(at) - 1;
+        } else if (strchr("'\"`", *at) && !(at = strchr(at + 1, *at))) {
+            return true;
+        }
+    }
+    return depth != 0;
+}
+
 // CREATE TABLE AS, a materialized view or a virtual table.
 static bool creates_rows(const struct projection_step *step)
 {
     return step->statement.created.length > 0 && !creates_kind(step, "VIEW") &&
-           (creates_kind(step, "VIRTUAL MATERIALIZED") || mentions_keyword(step, "SELECT") ||
-            (mentions_keyword(step, "AS") && !mentions_keyword(step, "GENERATED")));
+           (creates_kind(step, "VIRTUAL") || has_query(step));
 }
 
 bool setup_step_is_seed(const struct projection_step *step)

@@ -36,6 +36,7 @@ def try_projection(folder: str, client: str, places: dict[str, str]) -> None:
             expect_equal(section.run(section.command("FROM balances")), "", "the table")
     with manual_section("Changing the file", node, places, "projections.md") as section:
         section.run_examples()
+        expect("name text)" in section.run("cat balances.yaml"), "the setup lacks the new column")
     with manual_section("Erasing a customer", node, places, "projections.md") as section:
         section.run_examples(end=2)
         project = section.command("balances.yaml")

@@ -332,7 +332,8 @@ namespaces: /accounts/*
 tables: [balances, entries]
 setup: |
   {TABLE};
-  CREATE TABLE entries (id {shop.SERIAL}, account text REFERENCES balances);
+  CREATE TABLE entries (id {shop.SERIAL}, account text REFERENCES balances,
+    CHECK (CAST(id AS text) <> ')'));
   INSERT INTO balances VALUES ('bank', 7)
 events:
   Moved:
@@ -347,6 +348,15 @@ events:
     expect_equal(
         shop.sql("SELECT min(id), max(id) FROM entries;\nDROP INDEX added"), [["1", "5000"]]
     )
+
+
+@in_both
+def a_table_that_a_query_fills_is_made_again(shop: Shop) -> None:
+    query = "  CREATE TABLE rates AS SELECT 7 AS rate\nevents:"
+    shop.write(FILE.replace("[balances]", "[balances, rates]").replace("events:", query))
+    for options in (), ("--rebuild",):
+        shop.project(*options)
+        expect_equal(shop.sql("SELECT * FROM rates"), [["7"]])
 
 
 @in_both
