@@ -145,6 +145,13 @@ int link_end_choose_best(struct link_end *end)
     return 0;
 }
 
+static uint32_t connect_timeout_ms_of(const struct link_end *end)
+{
+    uint32_t ms =
+        end->connect_timeout_ms ? end->connect_timeout_ms : end->options->connect_timeout_ms;
+    return ms ? ms : LINK_END_CONNECT_TIMEOUT_MS;
+}
+
 static int open_any(struct link_end *end, const char *const *addresses, size_t count)
 {
     assert(!end->weir);
@@ -154,8 +161,7 @@ static int open_any(struct link_end *end, const char *const *addresses, size_t c
         .addresses_count = count,
         .begins_with_first = true,
         .name = "weir link " WEIR_VERSION,
-        .connect_timeout_ms =
-            end->connect_timeout_ms ? end->connect_timeout_ms : LINK_END_CONNECT_TIMEOUT_MS,
+        .connect_timeout_ms = connect_timeout_ms_of(end),
         .silence_ms = end->silence_ms,
         .wake_fd = end->wake_fd,
         .reconnect = WEIR_RECONNECT_NEVER,

@@ -12,7 +12,7 @@ enum { LINK_END_CONNECT_TIMEOUT_MS = 10000 };
 struct link_end {
     const struct connection_options *options;
     uint32_t silence_ms;         // as in struct weir_options
-    uint32_t connect_timeout_ms; // 0: LINK_END_CONNECT_TIMEOUT_MS
+    uint32_t connect_timeout_ms; // 0: as in `options`, or LINK_END_CONNECT_TIMEOUT_MS
     int wake_fd;
     size_t first;        // the address that is tried first, modulo their number
     bool avoids_cut_off; // link_end_open calls link_end_choose_best
