@@ -165,11 +165,37 @@ static int measure_events(struct fy_parser *parser, int *line_out, struct reason
     return err;
 }
 
+// libfyaml may scan all nested brackets, and a whole line within them, before its next event. It
+// needs over 200 bytes for each token.
+static int check_tokens(struct bytes text, int *line_out, struct reason *reason)
+{
+    int line = 1;
+    size_t brackets = 0;
+    size_t commas = 0;
+    for (size_t i = 0; i < text.length; i++) {
+        line += text.data[i] == '\n';
+        brackets += text.data[i] == '[' || text.data[i] == '{';
+        commas = text.data[i] == '\n' ? 0 : commas + (text.data[i] == ',');
+        if (MAX(brackets, commas) > YAML_VALUES_MAX) {
+            *line_out = line;
+            return reason_set(reason, ERR_INVALID,
+                              commas > brackets
+                                  ? "the line has over %d commas: split it"
+                                  : "the file has over %d opening brackets: use fewer",
+                              YAML_VALUES_MAX);
+        }
+    }
+    return 0;
+}
+
 int yaml_size_check(struct bytes text, int *line_out, struct reason *reason)
 {
     assert(line_out && reason);
     if (text.length == 0) {
         return 0;
+    }
+    if (check_tokens(text, line_out, reason) != 0) {
+        return ERR_INVALID;
     }
     struct fy_diag_cfg diag_config;
     fy_diag_cfg_default(&diag_config);

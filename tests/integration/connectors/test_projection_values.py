@@ -201,6 +201,8 @@ def aliases_work_but_cannot_take_all_memory(folder: str) -> None:
         (f"  k0: &k0 x\n{nested}", "p.yaml:12: the file has over 32768 values"),
         (f"  m0: &m0 {{a: b}}\n{merged}", "counting each alias"),
         (f"  C: &long SELECT '{'x' * 500_000}'\n  D: [{'*long, ' * 9}]\n", "4 MiB"),
+        (f"  C: {'[' * 400_000}\n", "p.yaml:7: the file has over 32768 opening brackets"),
+        (f"  C: [[{'a,' * 400_000}]]\n", "p.yaml:7: the line has over 32768 commas"),
         ("  C: &loop [*loop]\n", "p.yaml:7: not valid YAML: the alias *loop"),
         ("  C: */events/B\n", "the alias */events/B"),
     ):
