@@ -19,6 +19,9 @@
 enum {
     NAME_SIZE = 272,      // two quoted identifiers
     PAUSE_PER_EFFORT = 4, // a table's compactions take at most a fifth of the time
+    // Each dropped key holds five locks until the commit. All sessions share one table of locks,
+    // which often has only a few thousand places.
+    DROPPED_KEYS_MAX = 64,
 };
 
 enum place { REAL, SHADOW, SPARE, PLACES_COUNT };
@@ -26,17 +29,19 @@ enum place { REAL, SHADOW, SPARE, PLACES_COUNT };
 struct shadow {
     char names[PLACES_COUNT][NAME_SIZE];
     bool has_keys; // foreign keys, from or to it
+    size_t dropped_keys_count;
     struct instant due;
 };
 
-// $1 is the SQL of all events. Returns a row if that SQL names its tables directly.
+// $1 is the SQL of all events. Returns a row if that SQL names its tables directly. A shadow
+// has other names for its constraints, and owns no sequence.
 static const char IS_DIRECT[] =
     "WITH words AS (SELECT regexp_split_to_array(lower($1), '[^a-z0-9_]+') AS list), "
     "indirect(name) AS (SELECT proname FROM pg_proc p JOIN pg_language l ON l.oid = prolang "
     "WHERE p.oid >= 16384 AND provolatile <> 'i' AND lanname NOT IN ('c', 'internal') "
     "UNION SELECT relname FROM pg_class c WHERE c.oid >= 16384 AND (relhasrules OR relrowsecurity "
     "OR EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND NOT tgisinternal)) "
-    "UNION SELECT 'constraint') "
+    "UNION VALUES ('constraint'), ('pg_get_serial_sequence')) "
     "SELECT 1 WHERE has_database_privilege(current_database(), 'TEMP') "
     "AND current_setting('search_path') !~ 'pg_temp' "
     "AND NOT EXISTS (SELECT FROM indirect, words WHERE lower(name) = ANY (list) "
@@ -260,17 +265,66 @@ enum run_outcome shadows_run_setup(struct projection *projection)
     return outcome == RUN_OK ? create_like(projection, SHADOW, SPARE, "") : outcome;
 }
 
+// Keeps the keys, but copies and checks the rows of all tables that have any.
+static enum run_outcome compact_together(struct projection *projection)
+{
+    struct connect_run *run = projection->run;
+    LINES names = {0};
+    LINES spares = {0};
+    LINES returns = {0};
+    enum run_outcome outcome = RUN_OK;
+    for (size_t i = 0; outcome == RUN_OK && i < projection->shadows_count; i++) {
+        const char *name = projection->shadows[i].names[SHADOW];
+        const char *spare = projection->shadows[i].names[SPARE];
+        const char *comma = names.length > 0 ? ", " : "";
+        if (projection->shadows[i].has_keys &&
+            (outcome = lines_add(run, &names, "%s%s", comma, name)) == RUN_OK &&
+            (outcome = lines_add(run, &spares, "%s%s", comma, spare)) == RUN_OK &&
+            (outcome = lines_add(run, &returns, "%si%zu AS (INSERT INTO %s TABLE %s)", comma, i,
+                                 name, spare)) == RUN_OK) {
+            outcome = projection_execute(projection, "INSERT INTO %s TABLE %s", spare, name);
+        }
+    }
+    if (outcome != RUN_OK) {
+        return outcome;
+    }
+    // The next TRUNCATE would refuse a table with pending checks.
+    return projection_execute(projection,
+                              "TRUNCATE %s; WITH %s SELECT; TRUNCATE %s; "
+                              "SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED",
+                              lines_text(&names), lines_text(&returns), lines_text(&spares));
+}
+
+// Counts the keys, one in each line, unless they are too many.
+static bool reserve_drops(struct projection *projection, struct shadow *shadow,
+                          const struct buffer *drops)
+{
+    size_t wanted = 0;
+    struct bytes line;
+    for (struct bytes rest = buffer_bytes(drops); lines_take(&rest, &line);) {
+        wanted++;
+    }
+    size_t total = wanted;
+    for (size_t i = 0; i < projection->shadows_count; i++) {
+        total += projection->shadows[i].dropped_keys_count;
+    }
+    shadow->dropped_keys_count += total <= DROPPED_KEYS_MAX ? wanted : 0;
+    return total <= DROPPED_KEYS_MAX;
+}
+
 static enum run_outcome compact_table(struct projection *projection, struct shadow *shadow)
 {
     const char *name = shadow->names[SHADOW];
     const char *spare = shadow->names[SPARE];
     LINES drops = {0};
     LINES adds = {0};
-    struct instant begin = clock_now();
     enum run_outcome outcome = RUN_OK;
     if (shadow->has_keys &&
         (outcome = projection_query_lines(projection, DROP_KEYS, TEXTS(name), &drops)) == RUN_OK) {
         outcome = projection_query_lines(projection, ADD_KEYS, TEXTS(name), &adds);
+    }
+    if (outcome == RUN_OK && !reserve_drops(projection, shadow, &drops)) {
+        return compact_together(projection);
     }
     if (outcome != RUN_OK ||
         (outcome = projection_execute_lines(projection, "ALTER TABLE ", &drops)) != RUN_OK) {
@@ -279,12 +333,8 @@ static enum run_outcome compact_table(struct projection *projection, struct shad
     outcome = projection_execute(
         projection, "INSERT INTO %s TABLE %s; TRUNCATE %s; INSERT INTO %s TABLE %s; TRUNCATE %s",
         spare, name, name, name, spare, spare);
-    if (outcome == RUN_OK) {
-        outcome = projection_execute_lines(projection, "ALTER TABLE ", &adds);
-    }
-    shadow->due = clock_now();
-    shadow->due.ns += PAUSE_PER_EFFORT * (shadow->due.ns - begin.ns);
-    return outcome;
+    return outcome == RUN_OK ? projection_execute_lines(projection, "ALTER TABLE ", &adds)
+                             : outcome;
 }
 
 enum run_outcome shadows_compact(struct projection *projection)
@@ -298,7 +348,10 @@ enum run_outcome shadows_compact(struct projection *projection)
                                             TEXTS(shadow->names[SHADOW]), is_needed);
         }
         if (outcome == RUN_OK && is_needed[0]) {
+            struct instant begin = clock_now();
             outcome = compact_table(projection, shadow);
+            shadow->due = clock_now();
+            shadow->due.ns += PAUSE_PER_EFFORT * (shadow->due.ns - begin.ns);
         }
     }
     return outcome;
