@@ -36,6 +36,17 @@ static bool has_applied_nothing(const struct outbound *out)
            (cursor[1] == '\0' || cursor[1] == RESUME_CURSOR_SEPARATOR);
 }
 
+static const char *gone_advice(const struct outbound *out, const struct weir_gone *gone)
+{
+    if (out->run->is_rebuilding) {
+        return REBUILD_GONE_ADVICE;
+    }
+    return gone->is_erased && outbound_is_projection(out)
+               ? ". `weir rm' has erased them: use --rebuild. With --on-gone continue, the tables "
+                 "keep what was made of erased events"
+               : ". To go on without them, use --on-gone continue";
+}
+
 // A rival may have stored the events before they were removed. An erasure passes only before the
 // first event. Later it could leave a person's rows, but take the event that deletes them.
 static enum run_outcome take_loss(struct outbound *out, const struct weir_gone *gone)
@@ -51,10 +62,7 @@ static enum run_outcome take_loss(struct outbound *out, const struct weir_gone *
         return run_fail(run, RUN_OUTAGE, "events were erased during the rebuild");
     }
     if (!is_erased && !run->options->continues_after_gone) {
-        return outbound_fail_gone(run, gone,
-                                  run->is_rebuilding
-                                      ? REBUILD_GONE_ADVICE
-                                      : ". To go on without them, use --on-gone continue");
+        return outbound_fail_gone(run, gone, gone_advice(out, gone));
     }
     outcome = outbound_fail_gone(
         run, gone,

@@ -116,7 +116,10 @@ bool setup_is_repeatable(const struct projection_steps *setup)
         // A seed must meet the same triggers and columns as at first.
         bool is_late = has_seeds &&
                        (mentions_keyword(step, "TRIGGER RULE") || begins_with(step, "ALTER DROP"));
-        if (is_late || creates_rows(step) ||
+        // Emptying a table restarts only its own sequences, and only at their first value.
+        bool sets_sequence = (begins_with(step, "DROP") && mentions_keyword(step, "SEQUENCE")) ||
+                             (begins_with(step, "ALTER") && mentions_keyword(step, "RESTART"));
+        if (is_late || sets_sequence || creates_rows(step) ||
             !begins_with(step, "CREATE ALTER DROP GRANT REVOKE COMMENT ANALYZE")) {
             return false;
         }

@@ -29,6 +29,7 @@ struct projection {
 
     // During a rebuild.
     enum { TABLES_CREATED, TABLES_EMPTIED, TABLES_REPLACED_AT_END } tables;
+    bool must_replace; // the tables have refused the deletion of their rows
     struct shadow *shadows;
     size_t shadows_count;
 };

@@ -363,6 +363,18 @@ static enum run_outcome delete_all_rows(struct projection *projection)
     }
 }
 
+// A trigger may forbid DELETE, as in a ledger. RUN_CONFLICT: the next try replaces the tables.
+static enum run_outcome delete_or_give_way(struct projection *projection)
+{
+    enum run_outcome outcome = delete_all_rows(projection);
+    if ((outcome != RUN_MISFIT && outcome != RUN_STOP) || !projection_has_setup(projection)) {
+        return outcome;
+    }
+    run_say(projection->run, "cannot delete the old rows: %s", projection->run->failure);
+    projection->must_replace = true;
+    return run_fail(projection->run, RUN_CONFLICT, "the rebuild begins again");
+}
+
 static enum run_outcome empty_tables(struct projection *projection)
 {
     LINES restarts = {0};
@@ -383,7 +395,7 @@ static enum run_outcome empty_tables(struct projection *projection)
                 "the foreign key %.*s has no index, so deleting the old rows is slow",
                 (int)key.length, (const char *)key.data);
     }
-    if (outcome != RUN_OK || (outcome = delete_all_rows(projection)) != RUN_OK ||
+    if (outcome != RUN_OK || (outcome = delete_or_give_way(projection)) != RUN_OK ||
         (outcome = projection_execute_lines(projection, "", &restarts)) != RUN_OK) {
         return outcome;
     }
@@ -429,7 +441,7 @@ enum run_outcome projection_tables_start(struct projection *projection, bool is_
     if (outcome != RUN_OK) {
         return outcome;
     }
-    bool can_keep = count == projection->file.tables_count &&
+    bool can_keep = count == projection->file.tables_count && !projection->must_replace &&
                     (are_current || projection->run->accepts_changes) &&
                     setup_is_repeatable(&projection->file.setup);
     return can_keep || !projection_has_setup(projection) ? begin_keeping(projection)
@@ -451,6 +463,8 @@ enum run_outcome projection_tables_finish(struct projection *projection)
 
 enum run_outcome projection_tables_accept(struct projection *projection)
 {
+    LINES filled = {0};
+    LINES strange = {0};
     enum run_outcome outcome = record_load(projection);
     for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
         struct table table;
@@ -459,8 +473,16 @@ enum run_outcome projection_tables_accept(struct projection *projection)
             return fail_missing(projection, &table);
         }
     }
-    if (outcome != RUN_OK || (outcome = claim_tables(projection)) != RUN_OK) {
+    if (outcome != RUN_OK || (outcome = list_filled(projection, &filled, &strange)) != RUN_OK ||
+        (outcome = claim_tables(projection)) != RUN_OK) {
         return outcome;
+    }
+    struct bytes line;
+    for (struct bytes rest = buffer_bytes(&strange); lines_take(&rest, &line);) {
+        run_say(projection->run,
+                "warning: a rebuild will not ask before it removes %.*s. To keep them, take that "
+                "table out of 'tables'",
+                (int)line.length, (const char *)line.data);
     }
     return record_store(projection, RECORD_KEPT);
 }

@@ -9,7 +9,8 @@ enum run_outcome projection_tables_check(struct projection *projection);
 // The remaining functions need an open transaction.
 
 // Readies the tables for a first run or a rebuild. `is_same_file`: the position was stored with
-// this file. RUN_CONFLICT: the user has agreed to a loss, and the transaction must begin again.
+// this file. RUN_CONFLICT: the transaction must begin again, as after the user has agreed to a
+// loss.
 enum run_outcome projection_tables_start(struct projection *projection, bool is_same_file);
 
 // Completes the tables at the end of a rebuild. Has the same outcomes.

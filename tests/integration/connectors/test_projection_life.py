@@ -50,6 +50,7 @@ class Shop:
     # A statement that does not end.
     GATE = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c) SELECT max(n) FROM c"
     SERIAL = "integer PRIMARY KEY AUTOINCREMENT"
+    GUARD = "CREATE TRIGGER guard BEFORE DELETE ON balances BEGIN SELECT RAISE(ABORT, 'no'); END"
 
     def __init__(self, folder: str) -> None:
         self.node = link_tools.start(folder, "node")
@@ -137,6 +138,7 @@ class Shop:
 class PostgresShop(Shop):
     GATE = "SELECT pg_advisory_xact_lock_shared(1)"
     SERIAL = "serial PRIMARY KEY"
+    GUARD = "CREATE RULE guard AS ON DELETE TO balances DO INSTEAD NOTHING"
 
     def __init__(self, folder: str) -> None:
         url = postgres().create_database()
@@ -360,6 +362,18 @@ def a_table_that_a_query_fills_is_made_again(shop: Shop) -> None:
 
 
 @in_both
+def tables_that_forbid_deleting_are_replaced(shop: Shop) -> None:
+    shop.write(FILE.replace("events:", f"  {shop.GUARD}\nevents:"))
+    shop.move(ann=5)
+    shop.project()
+    shop.sql("UPDATE balances SET cents = 0;\nCREATE INDEX added ON balances (cents)")
+    shop.project("--rebuild", status=FAILED, says=("cannot delete", "removes the index added"))
+    expect_equal(shop.rows(), ["ann 0"])
+    shop.project("--rebuild", "--yes")
+    expect_equal(shop.rows(), ["ann 5"])
+
+
+@in_both
 def tables_of_version_1_1_0_are_kept_too(shop: Shop) -> None:
     deploy(shop)
     shop.sql("DROP TABLE weir_definitions")
@@ -436,6 +450,30 @@ def erasures_pass_but_hide_no_other_loss(folder: str) -> None:
     expect_equal(shop.rows(), ["ann 1", "bob 5"])
     shop.url += ".new"
     shop.project("--name", "new", status=GONE)
+
+
+@test
+def an_erasure_of_unread_events_advises_a_rebuild(folder: str) -> None:
+    shop = Shop(folder)
+    shop.write(WITH_NAMES)
+    shop.move(ann=1, eve=2)
+    shop.project()
+    shop.emit("Erased", ("eve", ""))
+    shop.node.weir("rm", "-n", "/accounts/eve", "--yes")
+    shop.project(status=GONE, says=("use --rebuild",))
+    shop.project("--rebuild")
+    expect_equal(shop.rows(), ["ann 1"])
+
+
+@test
+def accepting_a_table_with_rows_gives_a_warning(folder: str) -> None:
+    shop = Shop(folder)
+    shop.move(ann=1)
+    shop.project()
+    shop.sql("CREATE TABLE users AS SELECT 'ann' AS name;\nCREATE TABLE notes (note text)")
+    shop.write(FILE.replace(SETUP, "").replace("[balances]", "[balances, notes, users]"))
+    said = shop.project("--accept-changes", says=("removes the rows of users",))
+    expect_equal(said.count("removes"), 1, said)
 
 
 @test
@@ -525,6 +563,59 @@ def no_row_piles_up_versions_and_no_statement_misses_a_table(folder: str) -> Non
         shop.write(changed.replace(" FROM balances", f" FROM {source}"))
         shop.project("--rebuild")
         expect_equal(shop.sql("SELECT cents FROM sizes"), [["12000"]])
+
+
+@slow_test
+def a_rebuild_with_foreign_keys_holds_few_locks(folder: str) -> None:
+    """All sessions share one table of locks. The second rebuild has too many keys to drop."""
+    shop = PostgresShop(folder)
+    shop.emit("Moved", *[("ann", {"cents": 1})] * 12000)
+    shop.emit("Measured", ("ann", ""))
+    for count in 20, 100:
+        keys = "".join(f", k{i} text REFERENCES balances INITIALLY DEFERRED" for i in range(count))
+        shop.write(f"""\
+namespaces: /accounts/*
+tables: [balances, entries]
+setup: |
+  {TABLE};
+  CREATE TABLE entries (cents bigint{keys})
+events:
+  Moved:
+    - INSERT INTO balances VALUES ('ann', 1) ON CONFLICT (account)
+      DO UPDATE SET cents = balances.cents + 1
+    - INSERT INTO entries (cents, k0) SELECT cents, account FROM balances WHERE cents % 1000 = 1
+  Measured: >
+    INSERT INTO balances SELECT 'locks', count(*) FROM pg_locks
+    WHERE locktype = 'object' AND pid = pg_backend_pid()
+    UNION SELECT 'size', pg_relation_size('balances')
+""")
+        shop.project("--rebuild")
+        cents, locks, size = (int(row.split()[1]) for row in shop.rows())
+        expect(cents == 12000 and locks < 400 and size < 12000 * 40, "a pile", cents, locks, size)
+        entries = shop.sql("SELECT cents FROM entries WHERE k0 = 'ann' ORDER BY 1")
+        expect_equal(entries, [[str(n)] for n in range(1, 12000, 1000)])
+
+
+@slow_test
+def a_rebuild_gives_the_ids_of_the_first_run(folder: str) -> None:
+    shop = PostgresShop(folder)
+    shop.move(ann=1, bob=2)
+    for more, first in ("", 1), ("ALTER SEQUENCE orders_id_seq RESTART WITH 50", 50):
+        shop.write(f"""\
+namespaces: /accounts/*
+tables: [orders, items]
+setup: |
+  CREATE TABLE orders (id serial, account text);
+  CREATE TABLE items (order_id int);
+  {more}
+events:
+  Moved:
+    - INSERT INTO orders (account) VALUES (:namespace.2)
+    - INSERT INTO items VALUES (currval(pg_get_serial_sequence('orders', 'id')))
+""")
+        for _ in range(2):
+            shop.project("--rebuild")
+            expect_equal(shop.sql("TABLE items ORDER BY 1"), [[str(first)], [str(first + 1)]])
 
 
 if __name__ == "__main__":
