@@ -17,7 +17,8 @@ from harness.weir_test import Server, expect, expect_equal, main, slow_test, tes
 @test
 def every_example_has_a_test(_: str) -> None:
     tests = "".join(path.read_text("utf-8") for path in Path(__file__).parent.glob("test_*.py"))
-    sections = (read_page("connectors.md") + read_page("projections.md")).split("\n## ")
+    pages = "connectors.md", "projections.md", "webhooks.md"
+    sections = "".join(map(read_page, pages)).split("\n## ")
     headings = {text.partition("\n")[0] for text in sections if examples_in(text)}
     expect_equal(headings, set(re.findall(r'manual_section\("(.*?)"', tests)), "the sections")
 
