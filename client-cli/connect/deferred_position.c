@@ -43,6 +43,13 @@ static enum run_outcome read_marker(struct connect_run *run, const struct bookma
     return run_check_node(run, link_end_take(&run->node, result, &reason));
 }
 
+// A user's own subscription may have the marker's name.
+static bool is_marker(const struct weir_subscription_row *row)
+{
+    const char *key = row ? row->definition->key_attribute : NULL;
+    return key && strncmp(key, PROCESSOR_OWNER_PREFIX, strlen(PROCESSOR_OWNER_PREFIX)) == 0;
+}
+
 static size_t bare_length(const char *cursor)
 {
     return (size_t)(strchrnul(cursor, RESUME_CURSOR_SEPARATOR) - cursor);
@@ -80,7 +87,7 @@ enum run_outcome deferred_position_load(struct connect_run *run, const struct si
         return outcome;
     }
     if (!row || base.version != position->version || !bookmark_is_own(&marker, row->definition)) {
-        position->has_marker = row != NULL;
+        position->has_marker = is_marker(row);
         return RUN_OK;
     }
     const char *accounted = base.cursor ? base.cursor + bare_length(base.cursor) : "";
@@ -125,6 +132,12 @@ static enum run_outcome move_marker(struct connect_run *run, const struct bookma
     enum run_outcome outcome = read_marker(run, marker, &row);
     if (outcome != RUN_OK) {
         return outcome;
+    }
+    if (row && !is_marker(row)) {
+        return run_fail(run, RUN_OUTAGE,
+                        "weir's disk is full, and %s cannot take the position, because a consumer "
+                        "has that name. Free some space, or delete that subscription",
+                        marker->name);
     }
     if (row && bookmark_is_own(marker, row->definition)) {
         if (have_same_events(row->cursor, to)) {

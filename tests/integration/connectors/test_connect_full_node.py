@@ -121,6 +121,21 @@ def the_removal_of_an_unsent_event_still_stops_it(folder: str) -> None:
 
 
 @slow_test
+def a_consumers_subscription_with_the_markers_name_stays(folder: str) -> None:
+    with small_disk(folder, 64) as disk:
+        node, arguments = Server(disk), declared("named")
+        node.weir("subscriptions", "create", MARKER, "-n", "/other")
+        once(node, *arguments)
+        node.produce("/mail/a", "one")
+        fill_with_file(node, disk)
+        running = Connector(node, *arguments)
+        running.wait_said("a consumer has that name")
+        running.stop()
+        [row] = node.weir("subscriptions", "show", MARKER, "-o", "json").json_lines()
+        expect_equal(row["patterns"], ["/other"])
+
+
+@slow_test
 def a_cluster_drains_although_every_disk_is_full(folder: str) -> None:
     with contextlib.ExitStack() as stack:
         disks = [stack.enter_context(small_disk(folder, 64 + i)) for i in range(3)]
