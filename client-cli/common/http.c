@@ -199,12 +199,19 @@ static bool has_met_only_dead_connections(const struct http_exchange *exchange, 
     return code == CURLE_SEND_ERROR && new_count == 0;
 }
 
+// The size of the head includes a CONNECT to a proxy, which the server does not see.
 static bool has_sent_anything(const struct http_exchange *exchange)
 {
+    if (!exchange->has_empty_body) {
+        return number_of(exchange, CURLINFO_SIZE_UPLOAD_T) > 0;
+    }
     long head_bytes = 0;
+    long tunnel_status = 0;
     (void)exchange->client->easy_getinfo(exchange->handle, CURLINFO_REQUEST_SIZE, &head_bytes);
-    return exchange->has_empty_body ? head_bytes > 0
-                                    : number_of(exchange, CURLINFO_SIZE_UPLOAD_T) > 0;
+    (void)exchange->client->easy_getinfo(exchange->handle, CURLINFO_HTTP_CONNECTCODE,
+                                         &tunnel_status);
+    return head_bytes > 0 && tunnel_status < 300 &&
+           number_of(exchange, CURLINFO_PRETRANSFER_TIME_T) > 0;
 }
 
 static void set_result(struct http_exchange *exchange, CURLcode code)

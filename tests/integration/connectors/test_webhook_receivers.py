@@ -380,6 +380,17 @@ def a_raw_body_is_the_signed_data(folder: str) -> None:
 
 
 @test
+def an_empty_body_uses_no_attempt_if_a_proxy_refuses_the_tunnel(folder: str) -> None:
+    node = Server(folder)
+    node.produce("/in/a", "")
+    with Webhook() as proxy, Webhook() as hook:  # it answers CONNECT with 501
+        hook.url = hook.url.replace("http:", "https:")
+        env = {"https_proxy": f"http://127.0.0.1:{proxy.port}", "no_proxy": "", "NO_PROXY": ""}
+        once(node, *command(hook, *ONE_ATTEMPT, "--body", "raw"), env=env, status=UNREACHABLE)
+    expect_equal(parked(node), [])
+
+
+@test
 def an_unanswered_empty_body_uses_an_attempt(folder: str) -> None:
     node, released = Server(folder), threading.Event()
     node.produce("/in/a", "")
