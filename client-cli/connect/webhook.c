@@ -181,6 +181,7 @@ static void on_event(struct webhook *webhook, uint64_t place, const struct weir_
             delivery_of(link)->place = place;
             delivery_of(link)->attempt = event->attempt;
             delivery_of(link)->arrived_at = clock_now();
+            delivery_of(link)->generation = (struct weir_id){0};
             return;
         }
     }
@@ -274,6 +275,22 @@ static void finish_delivery(struct webhook *webhook, struct delivery *delivery)
     if (webhook->member.places_count >
         webhook->queue.jobs + webhook_queue_count(&webhook->queue).spare_places) {
         group_member_release(&webhook->member, place);
+    }
+}
+
+// After a reset, an event from before it would overtake those that come again, or be sent although
+// the reset has skipped it. A new delivery gets its generation once no question about that is open.
+static void forget_reset_deliveries(struct webhook *webhook)
+{
+    const struct generation *current = &webhook->member.generation;
+    LIST_FOR_EACH(&webhook->queue.deliveries, link)
+    {
+        struct delivery *delivery = delivery_of(link);
+        if (delivery->generation.counter == 0) {
+            delivery->generation = current->ticket == 0 ? current->id : delivery->generation;
+        } else if (weir_id_compare(delivery->generation, current->id) && !delivery->is_running) {
+            finish_delivery(webhook, delivery);
+        }
     }
 }
 
@@ -655,6 +672,7 @@ static void deliver_events(struct webhook *webhook)
         if (*webhook->cli->signal) {
             begin_ending(webhook, cli_status_of_signal(webhook->cli));
         }
+        forget_reset_deliveries(webhook);
         show_outage(webhook);
         until = instant_earlier(until, check_backlog(webhook));
         until = instant_earlier(until, start_requests(webhook));

@@ -20,8 +20,9 @@ struct delivery {
     struct weir_id id;
     uint32_t attempt;
     struct instant arrived_at;
-    uint64_t key;        // from webhook_queue_key
-    uint64_t gone_count; // of the webhook, at its arrival
+    struct weir_id generation; // of the subscription; zeros: not known yet
+    uint64_t key;              // from webhook_queue_key
+    uint64_t gone_count;       // of the webhook, at its arrival
     struct webhook_message message;
     bool is_running;
     struct http_exchange exchange;

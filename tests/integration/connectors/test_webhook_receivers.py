@@ -255,6 +255,29 @@ def busy_namespaces_block_no_others_after_a_crash(folder: str) -> None:
 
 
 @test
+def a_reset_takes_back_held_events(folder: str) -> None:
+    node = Server(folder)
+    ids = produce(node, 3 * ["a"])
+    with Webhook(lambda request: OK if request.id in ids else (503, {})) as hook:
+        connector = Connector(node, *command(hook))
+        produce(node, ["a"])
+        connector.wait_said("HTTP status 503")
+        node.weir("subscriptions", "reset", "crm", "--from", "end", "--yes")
+        connector.wait_said("no longer waiting")
+        hook.answer = lambda _: (503, {})
+        (held,) = produce(node, ["a"])
+        wait_for(lambda: held in hook.ids(), "the held event")
+        node.weir("subscriptions", "reset", "crm", "--from", "beginning")
+        wait_for(lambda: hook.ids().count(ids[0]) > 4, "retries of the first event")
+        expected = [event["id"] for event in node.events("-n", "/in/a")]
+        accepted: list[str] = []
+        hook.answer = lambda request: accepted.append(request.id) or OK
+        wait_for(lambda: len(accepted) >= len(expected), "the events")
+        connector.stop()
+    expect_equal(accepted, expected)
+
+
+@test
 def slow_retries_leave_requests_for_other_namespaces(folder: str) -> None:
     released = threading.Event()
 
