@@ -494,29 +494,17 @@ static int prepare_ids(struct webhook *webhook)
 static int check_definition(struct webhook *webhook)
 {
     const char *name = webhook->options->name;
-    const struct weir_definition *actual;
-    int status = definition_find(webhook->cli, webhook->member.weir, name, &actual);
+    const struct weir_definition *actual = NULL;
+    int status = webhook_patterns_recover(webhook->cli, webhook->member.weir, name);
+    if (status == 0) {
+        status = definition_find(webhook->cli, webhook->member.weir, name, &actual);
+    }
     if (!actual) {
         return status;
     }
     on_tuning(webhook, actual);
     adopt_subscription(webhook, actual);
-    const struct weir_definition selection = {
-        .patterns = webhook->definition.patterns,
-        .patterns_count = webhook->definition.patterns_count,
-        .order = webhook->definition.order,
-    };
-    const char *changed_option = definition_difference(&selection, actual);
-    if (changed_option && webhook->options->accepts_changes) {
-        return webhook_patterns_change(webhook->cli, webhook->member.weir, webhook->options);
-    }
-    if (changed_option) {
-        cli_say("subscription \"%s\" already exists with a different %s: choose another name, go "
-                "on with --accept-changes, or start over with `weir subscriptions delete %s'",
-                name, changed_option, name);
-        return STATUS_FAILURE;
-    }
-    return status;
+    return webhook_patterns_check(webhook->cli, webhook->member.weir, webhook->options, actual);
 }
 
 static void on_attached(struct webhook *webhook)

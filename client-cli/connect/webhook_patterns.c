@@ -1,13 +1,22 @@
 // A subscription's patterns cannot change, so it is deleted, and created again at its position with
 // its other settings. Events after that position may be sent again.
+//
+// A draft of the new subscription is created first. So a refusal comes before the deletion, and
+// after a kill the next run finds the position, the settings and the kind of ids.
 #include "client-cli/connect/webhook_patterns.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "client-cli/common/answer.h"
+#include "client-cli/common/link_name.h"
 #include "client-cli/connect/pattern_changes.h"
 #include "client-cli/follow/bookmark.h"
-#include "client-cli/follow/link_scan.h"
+#include "client-cli/subscriptions/definition_found.h"
+
+#define DRAFT_FORMAT PROCESSOR_BOOKMARK_PREFIX "%s.replacement"
+
+enum { DRAFT_SIZE = sizeof DRAFT_FORMAT + LINK_NAME_BYTES_MAX };
 
 // A copy of the subscription, since each request ends the previous result.
 struct old_subscription {
@@ -51,70 +60,119 @@ static int copy_subscription(const struct weir_subscription_row *row, struct old
     return is_complete ? 0 : reason_set(reason, ERR_MEMORY, "out of memory");
 }
 
-// Fails if the token may not read the patterns. The worker's connection must not get its notices.
-static int try_patterns(const struct cli *cli, const struct patterns *patterns,
-                        struct reason *reason)
-{
-    const struct weir_subscribe_options options = {.patterns = patterns->texts,
-                                                   .patterns_count = patterns->count,
-                                                   .start = WEIR_START_END,
-                                                   .stop = WEIR_STOP_NOW};
-    struct link_end node = {
-        .options = &cli->connection, .silence_ms = ANSWER_TIMEOUT_MS, .wake_fd = cli->wake_fd};
-    char *cursor = NULL;
-    int result = link_end_open(&node);
-    if (result == 0) {
-        result = link_scan_find_start(&node, options, &cursor);
-    }
-    free(cursor);
-    link_end_close(&node);
-    return result < 0 ? reason_set(reason, result, "%s", node.failure) : result;
-}
+// These functions return 0, WEIR_WOKEN, or an error with a reason.
 
-static int await_change(struct weir *weir, int err, uint64_t ticket, struct reason *reason)
+static int read_subscription(struct weir *weir, const char *name, struct old_subscription *old,
+                             struct reason *reason)
 {
-    const struct weir_result *result;
-    return answer_await_success(weir, err, ticket, ANSWER_TIMEOUT_MS, &result, reason);
-}
-
-static int replace_subscription(struct weir *weir, const struct connect_options *options,
-                                const struct old_subscription *old, struct reason *reason)
-{
-    struct weir_definition wanted = old->settings;
-    wanted.patterns = options->patterns.texts;
-    wanted.patterns_count = options->patterns.count;
-    wanted.order = options->order;
-    cli_say("%s: replacing the subscription at %s. If that fails, create it there by hand",
-            options->name, old->cursor);
-    uint64_t ticket = 0;
-    int err = weir_subscriptions_delete(weir, options->name, NULL, &ticket);
-    int result = await_change(weir, err, ticket, reason);
+    const struct weir_subscription_row *row;
+    int result = bookmark_read(name, weir, &row, reason);
     if (result != 0) {
         return result;
     }
-    err = weir_subscriptions_create(weir, options->name, &wanted, NULL, &ticket);
-    return await_change(weir, err, ticket, reason);
+    return row ? copy_subscription(row, old, reason)
+               : reason_set(reason, ERR_BUSY, "another process has deleted %s; run this again",
+                            name);
 }
 
-int webhook_patterns_change(const struct cli *cli, struct weir *weir,
-                            const struct connect_options *options)
+static int create_subscription(struct weir *weir, const char *name,
+                               const struct weir_definition *definition, struct reason *reason)
 {
-    struct old_subscription old = {0};
-    const struct weir_subscription_row *row = NULL;
+    const struct weir_result *answer;
+    uint64_t ticket = 0;
+    int err = weir_subscriptions_create(weir, name, definition, NULL, &ticket);
+    return answer_await_success(weir, err, ticket, ANSWER_TIMEOUT_MS, &answer, reason);
+}
+
+static int delete_subscription(struct weir *weir, const char *name, struct reason *reason)
+{
+    const struct weir_result *answer;
+    uint64_t ticket = 0;
+    int err = weir_subscriptions_delete(weir, name, NULL, &ticket);
+    int result = answer_await_success(weir, err, ticket, ANSWER_TIMEOUT_MS, &answer, reason);
+    return result == ERR_NOT_FOUND ? 0 : result;
+}
+
+static int change_patterns(struct weir *weir, const struct connect_options *options,
+                           const char *draft, struct reason *reason)
+{
+    __attribute__((cleanup(old_subscription_deinit))) struct old_subscription old = {0};
+    int result = read_subscription(weir, options->name, &old, reason);
+    if (result != 0) {
+        return result;
+    }
+    struct weir_definition wanted = old.settings;
+    wanted.patterns = options->patterns.texts;
+    wanted.patterns_count = options->patterns.count;
+    wanted.order = options->order;
+    if ((result = create_subscription(weir, draft, &wanted, reason)) ||
+        (result = delete_subscription(weir, options->name, reason)) ||
+        (result = create_subscription(weir, options->name, &wanted, reason))) {
+        return result;
+    }
+    pattern_changes_say(options->name, old.settings.patterns, old.settings.patterns_count,
+                        &options->patterns);
+    return delete_subscription(weir, draft, reason);
+}
+
+static int restore_draft(struct weir *weir, const char *name, const char *draft,
+                         struct reason *reason)
+{
+    __attribute__((cleanup(old_subscription_deinit))) struct old_subscription found = {0};
+    int result = read_subscription(weir, draft, &found, reason);
+    if (result != 0 || (result = create_subscription(weir, name, &found.settings, reason))) {
+        return result;
+    }
+    cli_say("%s: an interrupted --accept-changes is now complete", name);
+    return delete_subscription(weir, draft, reason);
+}
+
+static int status_of(const struct cli *cli, const char *name, int result,
+                     const struct reason *reason)
+{
+    if (result == 0 || result == WEIR_WOKEN) {
+        return result == 0 ? 0 : cli_status_of_signal(cli);
+    }
+    cli_say("cannot change the subscription \"%s\": %s", name, reason->text);
+    return cli_status(result);
+}
+
+int webhook_patterns_recover(const struct cli *cli, struct weir *weir, const char *name)
+{
+    char draft[DRAFT_SIZE];
+    snprintf(draft, sizeof draft, DRAFT_FORMAT, name);
+    const struct weir_definition *found;
+    int status = definition_find(cli, weir, draft, &found);
+    if (!found || (status = definition_find(cli, weir, name, &found))) {
+        return status;
+    }
     struct reason reason = {0};
-    int result = try_patterns(cli, &options->patterns, &reason);
-    if (result == 0) {
-        result = bookmark_read(options->name, weir, &row, &reason);
+    int result = found ? delete_subscription(weir, draft, &reason)
+                       : restore_draft(weir, name, draft, &reason);
+    return status_of(cli, name, result, &reason);
+}
+
+int webhook_patterns_check(const struct cli *cli, struct weir *weir,
+                           const struct connect_options *options,
+                           const struct weir_definition *actual)
+{
+    const char *name = options->name;
+    const struct weir_definition *asked = &options->webhook.definition.definition;
+    const struct weir_definition selection = {.patterns = asked->patterns,
+                                              .patterns_count = asked->patterns_count,
+                                              .order = asked->order};
+    const char *changed_option = definition_difference(&selection, actual);
+    if (!changed_option) {
+        return 0;
     }
-    if (result == 0 && row && (result = copy_subscription(row, &old, &reason)) == 0) {
-        result = replace_subscription(weir, options, &old, &reason);
+    if (!options->accepts_changes) {
+        cli_say("subscription \"%s\" already exists with a different %s: choose another name, go "
+                "on with --accept-changes, or start over with `weir subscriptions delete %s'",
+                name, changed_option, name);
+        return STATUS_FAILURE;
     }
-    if (result == 0) {
-        pattern_changes_say(options->name, old.settings.patterns, old.settings.patterns_count,
-                            &options->patterns);
-    } else if (result != WEIR_WOKEN) {
-        cli_say("cannot change the subscription \"%s\": %s", options->name, reason.text);
-    }
-    old_subscription_deinit(&old);
-    return result == WEIR_WOKEN ? cli_status_of_signal(cli) : result == 0 ? 0 : cli_status(result);
+    char draft[DRAFT_SIZE];
+    snprintf(draft, sizeof draft, DRAFT_FORMAT, name);
+    struct reason reason = {0};
+    return status_of(cli, name, change_patterns(weir, options, draft, &reason), &reason);
 }

@@ -1,9 +1,14 @@
-// Gives a webhook's subscription other patterns or another order, for --accept-changes.
+// Checks and changes the patterns and the order of a webhook's subscription. These functions return
+// 0, or print the cause and return the exit status.
 #pragma once
 
 #include "client-cli/common/command.h"
 #include "client-cli/connect/options.h"
 
-// Waits for the node. Returns 0, or prints the cause and returns the exit status.
-int webhook_patterns_change(const struct cli *cli, struct weir *weir,
-                            const struct connect_options *options) MUST_CHECK;
+// Completes or undoes a change that an earlier run has left unfinished. Call it first.
+int webhook_patterns_recover(const struct cli *cli, struct weir *weir, const char *name) MUST_CHECK;
+
+// Refuses other patterns or another order, or with --accept-changes replaces the subscription.
+int webhook_patterns_check(const struct cli *cli, struct weir *weir,
+                           const struct connect_options *options,
+                           const struct weir_definition *actual) MUST_CHECK;

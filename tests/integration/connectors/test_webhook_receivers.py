@@ -12,6 +12,7 @@ from collections.abc import Callable
 from harness import link_tools
 from harness.cluster import Cluster
 from harness.connectors import WAIT_SECONDS, Connector, once
+from harness.slow_proxy import SlowProxy
 from harness.webhook_server import Answer, Request, Webhook
 from harness.weir_test import (
     Failure,
@@ -156,6 +157,29 @@ def an_older_subscription_keeps_plain_ids(folder: str) -> None:
     expect(unique != ids, "the option has no effect")
 
 
+@test
+def a_killed_change_of_patterns_keeps_the_position_and_the_ids(folder: str) -> None:
+    def names() -> list[str]:
+        rows = node.weir("subscriptions", "list", "--output", "json").json_lines()
+        return [row["name"] for row in rows]
+
+    def hold_the_deletion(_: bytes) -> float:
+        if "crm" not in names():
+            deleted.set()
+        return 10 * WAIT_SECONDS if deleted.is_set() else 0
+
+    node, deleted = Server(folder), threading.Event()
+    produce(node, ["sent"])
+    node.weir("subscriptions", "create", "crm", "-n", "/in/**", "--from", "end")
+    waiting = produce(node, ["a"])
+    change = ("-n", "/more/**", "--start", "end", "--accept-changes")
+    with SlowProxy(node.port, delay_of=hold_the_deletion) as proxy, Webhook() as hook:
+        connector = Connector(node, *command(hook, *change, "-H", f"127.0.0.1:{proxy.port}"))
+        wait_for(deleted.is_set, "the deletion")
+        connector.kill()
+    expect_equal((sent_ids(node, *change), names()), (waiting, ["crm"]))
+
+
 @slow_test
 def every_node_gives_the_same_ids(folder: str) -> None:
     with Cluster(folder, 3) as cluster, Webhook() as hook:
@@ -220,6 +244,29 @@ def busy_namespaces_block_no_others(folder: str) -> None:
 
 
 @test
+def a_reset_takes_back_held_events(folder: str) -> None:
+    node = Server(folder)
+    ids = produce(node, 3 * ["a"])
+    with Webhook(lambda request: OK if request.id in ids else (503, {})) as hook:
+        connector = Connector(node, *command(hook))
+        produce(node, ["a"])
+        connector.wait_said("HTTP status 503")
+        node.weir("subscriptions", "reset", "crm", "--from", "end", "--yes")
+        connector.wait_said("no longer waiting")
+        hook.answer = lambda _: (503, {})
+        (held,) = produce(node, ["a"])
+        wait_for(lambda: held in hook.ids(), "the held event")
+        node.weir("subscriptions", "reset", "crm", "--from", "beginning")
+        wait_for(lambda: hook.ids().count(ids[0]) > 4, "retries of the first event")
+        expected = [event["id"] for event in node.events("-n", "/in/a")]
+        accepted: list[str] = []
+        hook.answer = lambda request: accepted.append(request.id) or OK
+        wait_for(lambda: len(accepted) >= len(expected), "the events")
+        connector.stop()
+    expect_equal(accepted, expected)
+
+
+@test
 def a_long_retry_after_holds_back_only_its_key(folder: str) -> None:
     node = Server(folder)
     bad = produce(node, 2 * [f"bad{number}" for number in range(8)])
@@ -252,29 +299,6 @@ def busy_namespaces_block_no_others_after_a_crash(folder: str) -> None:
                 if is_last:
                     raise
         connector.stop()
-
-
-@test
-def a_reset_takes_back_held_events(folder: str) -> None:
-    node = Server(folder)
-    ids = produce(node, 3 * ["a"])
-    with Webhook(lambda request: OK if request.id in ids else (503, {})) as hook:
-        connector = Connector(node, *command(hook))
-        produce(node, ["a"])
-        connector.wait_said("HTTP status 503")
-        node.weir("subscriptions", "reset", "crm", "--from", "end", "--yes")
-        connector.wait_said("no longer waiting")
-        hook.answer = lambda _: (503, {})
-        (held,) = produce(node, ["a"])
-        wait_for(lambda: held in hook.ids(), "the held event")
-        node.weir("subscriptions", "reset", "crm", "--from", "beginning")
-        wait_for(lambda: hook.ids().count(ids[0]) > 4, "retries of the first event")
-        expected = [event["id"] for event in node.events("-n", "/in/a")]
-        accepted: list[str] = []
-        hook.answer = lambda request: accepted.append(request.id) or OK
-        wait_for(lambda: len(accepted) >= len(expected), "the events")
-        connector.stop()
-    expect_equal(accepted, expected)
 
 
 @test
