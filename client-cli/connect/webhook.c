@@ -262,18 +262,15 @@ static bool take_spare_place(struct webhook *webhook)
 static void finish_delivery(struct webhook *webhook, struct delivery *delivery)
 {
     const uint64_t place = delivery->place;
-    remove_delivery(webhook, delivery);
-    if (webhook->member.places_count <= webhook->queue.jobs || is_ending(webhook)) {
-        return;
-    }
+    bool may_release = webhook->member.places_count > webhook->queue.jobs && !is_ending(webhook);
     LIST_FOR_EACH(&webhook->queue.deliveries, link)
     {
-        if (delivery_of(link)->place == place) {
-            return;
-        }
+        may_release &= delivery_of(link) == delivery || delivery_of(link)->place != place;
     }
-    if (webhook->member.places_count >
-        webhook->queue.jobs + webhook_queue_count(&webhook->queue).spare_places) {
+    remove_delivery(webhook, delivery);
+    if (may_release &&
+        webhook->member.places_count >
+            webhook->queue.jobs + webhook_queue_count(&webhook->queue).spare_places) {
         group_member_release(&webhook->member, place);
     }
 }

@@ -94,23 +94,19 @@ static int delete_subscription(struct weir *weir, const char *name, struct reaso
 }
 
 static int change_patterns(struct weir *weir, const struct connect_options *options,
-                           const char *draft, struct reason *reason)
+                           const char *draft, const struct old_subscription *old,
+                           struct reason *reason)
 {
-    __attribute__((cleanup(old_subscription_deinit))) struct old_subscription old = {0};
-    int result = read_subscription(weir, options->name, &old, reason);
-    if (result != 0) {
-        return result;
-    }
-    struct weir_definition wanted = old.settings;
+    struct weir_definition wanted = old->settings;
     wanted.patterns = options->patterns.texts;
     wanted.patterns_count = options->patterns.count;
     wanted.order = options->order;
-    if ((result = create_subscription(weir, draft, &wanted, reason)) ||
-        (result = delete_subscription(weir, options->name, reason)) ||
+    int result = create_subscription(weir, draft, &wanted, reason);
+    if (result != 0 || (result = delete_subscription(weir, options->name, reason)) ||
         (result = create_subscription(weir, options->name, &wanted, reason))) {
         return result;
     }
-    pattern_changes_say(options->name, old.settings.patterns, old.settings.patterns_count,
+    pattern_changes_say(options->name, old->settings.patterns, old->settings.patterns_count,
                         &options->patterns);
     return delete_subscription(weir, draft, reason);
 }
@@ -118,9 +114,13 @@ static int change_patterns(struct weir *weir, const struct connect_options *opti
 static int restore_draft(struct weir *weir, const char *name, const char *draft,
                          struct reason *reason)
 {
-    __attribute__((cleanup(old_subscription_deinit))) struct old_subscription found = {0};
+    struct old_subscription found = {0};
     int result = read_subscription(weir, draft, &found, reason);
-    if (result != 0 || (result = create_subscription(weir, name, &found.settings, reason))) {
+    if (result == 0) {
+        result = create_subscription(weir, name, &found.settings, reason);
+    }
+    old_subscription_deinit(&found);
+    if (result != 0) {
         return result;
     }
     cli_say("%s: an interrupted --accept-changes is now complete", name);
@@ -174,5 +174,11 @@ int webhook_patterns_check(const struct cli *cli, struct weir *weir,
     char draft[DRAFT_SIZE];
     snprintf(draft, sizeof draft, DRAFT_FORMAT, name);
     struct reason reason = {0};
-    return status_of(cli, name, change_patterns(weir, options, draft, &reason), &reason);
+    struct old_subscription old = {0};
+    int result = read_subscription(weir, name, &old, &reason);
+    if (result == 0) {
+        result = change_patterns(weir, options, draft, &old, &reason);
+    }
+    old_subscription_deinit(&old);
+    return status_of(cli, name, result, &reason);
 }
