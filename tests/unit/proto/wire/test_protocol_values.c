@@ -240,7 +240,7 @@ START_TEST(errors_have_the_numbers_and_names_of_the_document)
     do {
         ck_assert(text_next_line(&document.rest, &line));
     } while (!text_is(line, "## Errors"));
-    while (text_next_line(&document.rest, &line) && !text_is(line, "## Limits")) {
+    while (text_next_line(&document.rest, &line) && !text_is(line, "### Details")) {
         struct bytes bar;
         struct bytes code;
         struct bytes name;
