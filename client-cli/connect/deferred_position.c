@@ -46,8 +46,7 @@ static enum run_outcome read_marker(struct connect_run *run, const struct bookma
 // A user's own subscription may have the marker's name.
 static bool is_marker(const struct weir_subscription_row *row)
 {
-    const char *key = row ? row->definition->key_attribute : NULL;
-    return key && strncmp(key, PROCESSOR_OWNER_PREFIX, strlen(PROCESSOR_OWNER_PREFIX)) == 0;
+    return row && bookmark_is_of_processor(row->definition);
 }
 
 static size_t bare_length(const char *cursor)

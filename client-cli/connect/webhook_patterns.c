@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client-cli/common/answer.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/connect/pattern_changes.h"
 #include "client-cli/follow/bookmark.h"
@@ -75,24 +74,6 @@ static int read_subscription(struct weir *weir, const char *name, struct old_sub
                             name);
 }
 
-static int create_subscription(struct weir *weir, const char *name,
-                               const struct weir_definition *definition, struct reason *reason)
-{
-    const struct weir_result *answer;
-    uint64_t ticket = 0;
-    int err = weir_subscriptions_create(weir, name, definition, NULL, &ticket);
-    return answer_await_success(weir, err, ticket, ANSWER_TIMEOUT_MS, &answer, reason);
-}
-
-static int delete_subscription(struct weir *weir, const char *name, struct reason *reason)
-{
-    const struct weir_result *answer;
-    uint64_t ticket = 0;
-    int err = weir_subscriptions_delete(weir, name, NULL, &ticket);
-    int result = answer_await_success(weir, err, ticket, ANSWER_TIMEOUT_MS, &answer, reason);
-    return result == ERR_NOT_FOUND ? 0 : result;
-}
-
 static int change_patterns(struct weir *weir, const struct connect_options *options,
                            const char *draft, const struct old_subscription *old,
                            struct reason *reason)
@@ -101,14 +82,14 @@ static int change_patterns(struct weir *weir, const struct connect_options *opti
     wanted.patterns = options->patterns.texts;
     wanted.patterns_count = options->patterns.count;
     wanted.order = options->order;
-    int result = create_subscription(weir, draft, &wanted, reason);
-    if (result != 0 || (result = delete_subscription(weir, options->name, reason)) ||
-        (result = create_subscription(weir, options->name, &wanted, reason))) {
+    int result = bookmark_create(draft, weir, &wanted, reason);
+    if (result != 0 || (result = bookmark_delete(options->name, weir, reason)) ||
+        (result = bookmark_create(options->name, weir, &wanted, reason))) {
         return result;
     }
     pattern_changes_say(options->name, old->settings.patterns, old->settings.patterns_count,
                         &options->patterns);
-    return delete_subscription(weir, draft, reason);
+    return bookmark_delete(draft, weir, reason);
 }
 
 static int restore_draft(struct weir *weir, const char *name, const char *draft,
@@ -117,14 +98,14 @@ static int restore_draft(struct weir *weir, const char *name, const char *draft,
     struct old_subscription found = {0};
     int result = read_subscription(weir, draft, &found, reason);
     if (result == 0) {
-        result = create_subscription(weir, name, &found.settings, reason);
+        result = bookmark_create(name, weir, &found.settings, reason);
     }
     old_subscription_deinit(&found);
     if (result != 0) {
         return result;
     }
     cli_say("%s: an interrupted --accept-changes is now complete", name);
-    return delete_subscription(weir, draft, reason);
+    return bookmark_delete(draft, weir, reason);
 }
 
 static int status_of(const struct cli *cli, const char *name, int result,
@@ -147,8 +128,8 @@ int webhook_patterns_recover(const struct cli *cli, struct weir *weir, const cha
         return status;
     }
     struct reason reason = {0};
-    int result = found ? delete_subscription(weir, draft, &reason)
-                       : restore_draft(weir, name, draft, &reason);
+    int result =
+        found ? bookmark_delete(draft, weir, &reason) : restore_draft(weir, name, draft, &reason);
     return status_of(cli, name, result, &reason);
 }
 

@@ -42,6 +42,12 @@ static struct key encode_owner(const struct bookmark_owner *owner)
     return key;
 }
 
+bool bookmark_is_of_processor(const struct weir_definition *definition)
+{
+    const char *key = definition->key_attribute;
+    return key && strncmp(key, PROCESSOR_OWNER_PREFIX, strlen(PROCESSOR_OWNER_PREFIX)) == 0;
+}
+
 struct bookmark_owner bookmark_link_owner(const struct weir_definition *definition)
 {
     const char *key = definition->key_attribute;
@@ -178,8 +184,7 @@ int bookmark_replace(const struct bookmark *bookmark, struct weir *weir,
             return outcome;
         }
     }
-    int err = weir_subscriptions_create(weir, bookmark->name, &wanted, NULL, &ticket);
-    return await_change(weir, err, ticket, reason);
+    return bookmark_create(bookmark->name, weir, &wanted, reason);
 }
 
 static int write_own(const struct bookmark *bookmark, struct weir *weir, const char *cursor,
@@ -199,6 +204,22 @@ int bookmark_write(const struct bookmark *bookmark, struct weir *weir, const cha
 {
     int outcome = write_own(bookmark, weir, cursor, reason);
     return outcome == ERR_DENIED ? write_own(bookmark, weir, cursor, reason) : outcome;
+}
+
+int bookmark_create(const char *name, struct weir *weir, const struct weir_definition *definition,
+                    struct reason *reason)
+{
+    uint64_t ticket = 0;
+    int err = weir_subscriptions_create(weir, name, definition, NULL, &ticket);
+    return await_change(weir, err, ticket, reason);
+}
+
+int bookmark_delete(const char *name, struct weir *weir, struct reason *reason)
+{
+    uint64_t ticket = 0;
+    int err = bookmark_send_delete(name, weir, &ticket);
+    int outcome = await_change(weir, err, ticket, reason);
+    return outcome == ERR_NOT_FOUND ? 0 : outcome;
 }
 
 int bookmark_send_marker(const char *name, struct weir *weir, const struct patterns *patterns,

@@ -34,6 +34,8 @@ struct bookmark {
 // Decodes the owner of a subscription, as far as a link must know it.
 struct bookmark_owner bookmark_link_owner(const struct weir_definition *definition);
 
+bool bookmark_is_of_processor(const struct weir_definition *definition);
+
 // Whether the subscription has this bookmark's owner.
 bool bookmark_is_own(const struct bookmark *bookmark, const struct weir_definition *found);
 
@@ -52,6 +54,12 @@ int bookmark_write(const struct bookmark *bookmark, struct weir *weir, const cha
 int bookmark_replace(const struct bookmark *bookmark, struct weir *weir,
                      const struct weir_subscription_row *row, const char *cursor,
                      struct reason *reason) MUST_CHECK;
+
+// A webhook's subscription is its bookmark, and has settings of its own. These two replace it.
+int bookmark_create(const char *name, struct weir *weir, const struct weir_definition *definition,
+                    struct reason *reason) MUST_CHECK;
+// A missing subscription is no error.
+int bookmark_delete(const char *name, struct weir *weir, struct reason *reason) MUST_CHECK;
 
 // These two only send a request, as libweir's functions do. A marker is a processor's bookmark that
 // follows nothing, and carries reports. The token must be allowed to consume its patterns.
