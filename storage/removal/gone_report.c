@@ -19,7 +19,8 @@ void report_clear(struct gone_report *report)
 // The report is certain if any of its losses is, and then has the names of such a loss.
 //
 // Links trim their positions all the time, and some readers ignore that. So losses within
-// LINK_FOLDER count as those of one pattern, and other names are preferred to it.
+// LINK_FOLDER count as those of one pattern, and other names are preferred to it. Likewise
+// some readers pass erasures, so the name of another loss is preferred to an erased one.
 static int report_add_names(struct gone_report *report, const struct loss *loss)
 {
     bool is_first = report->names.length == 0;
@@ -41,7 +42,8 @@ static int report_add_names(struct gone_report *report, const struct loss *loss)
     if (!was_maybe || !is_maybe) {
         report->flags &= ~(uint32_t)GONE_MAYBE;
     }
-    bool is_better = was_maybe == is_maybe ? had_positions && !has_positions : was_maybe;
+    bool is_graver = !has_positions && (had_positions || (was_erased && !is_erased));
+    bool is_better = was_maybe == is_maybe ? is_graver : was_maybe;
     if (!is_first && !widens && !is_better) {
         return 0;
     }
