@@ -43,6 +43,11 @@ struct database {
     // Prepares exactly one statement, inside a transaction. It lasts until `disconnect`.
     enum run_outcome (*prepare)(struct database *database, const char *sql, size_t *statement_out);
 
+    // Finds the tables and views that a statement writes, without running it. A row has a name, and
+    // the trigger that writes there or NULL. `found` must not use the database. NULL in PostgreSQL.
+    enum run_outcome (*list_targets)(struct database *database, const char *sql,
+                                     database_row_found *found, void *context);
+
     // Prepares the fastest way to insert rows with all columns: COPY in PostgreSQL. `table` is a
     // quoted identifier. No other statement may be queued together with this one.
     enum run_outcome (*prepare_insert)(struct database *database, const char *table,

@@ -18,6 +18,7 @@
 #include "client-cli/common/views.h"
 #include "client-cli/connect/deferred_position.h"
 #include "client-cli/connect/outbound_start.h"
+#include "client-cli/connect/partial_erasure.h"
 #include "proto/base/hash.h"
 #include "proto/model/resume_cursor.h"
 
@@ -36,6 +37,8 @@ static bool has_applied_nothing(const struct outbound *out)
            (cursor[1] == '\0' || cursor[1] == RESUME_CURSOR_SEPARATOR);
 }
 
+#define GONE_ADVICE ". To go on without them, use --on-gone continue"
+
 static const char *gone_advice(const struct outbound *out, const struct weir_gone *gone)
 {
     if (out->run->is_rebuilding) {
@@ -44,7 +47,7 @@ static const char *gone_advice(const struct outbound *out, const struct weir_gon
     return gone->is_erased && outbound_is_projection(out)
                ? ". `weir rm' has erased them: use --rebuild. With --on-gone continue, the tables "
                  "keep what was made of erased events"
-               : ". To go on without them, use --on-gone continue";
+               : GONE_ADVICE;
 }
 
 // A rival may have stored the events before they were removed. An erasure passes only before the
@@ -63,6 +66,12 @@ static enum run_outcome take_loss(struct outbound *out, const struct weir_gone *
     }
     if (!is_erased && !run->options->continues_after_gone) {
         return outbound_fail_gone(run, gone, gone_advice(out, gone));
+    }
+    if (!run->options->continues_after_gone && !out->are_erasures_whole) {
+        outcome =
+            partial_erasure_check(out, run->is_rebuilding ? REBUILD_GONE_ADVICE : GONE_ADVICE);
+        out->are_erasures_whole = outcome == RUN_OK;
+        return outcome == RUN_OK ? outbound_read_from_position(out) : outcome; // repeats the notice
     }
     outcome = outbound_fail_gone(
         run, gone,

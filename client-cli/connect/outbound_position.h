@@ -34,7 +34,8 @@ struct outbound {
     // During an attempt.
     struct sink *sink;
     uint64_t definition;
-    bool has_new_bookmark; // the rebuild has created it
+    bool are_erasures_whole; // partial_erasure_check has passed since the start
+    bool has_new_bookmark;   // the rebuild has created it
     struct reading reading;
 };
 

@@ -75,7 +75,9 @@ static enum run_outcome check_history(struct outbound *out)
             return run_check_node(run, result);
         }
         if (outbound_tells_of_loss(notice) && !notice->mark->gone->is_erased) {
-            outcome = outbound_fail_gone(run, notice->mark->gone, REBUILD_GONE_ADVICE);
+            outcome = outbound_fail_gone(run, notice->mark->gone,
+                                         ". Only the erasure of a whole namespace passes, not a "
+                                         "policy, trim, time to live or loss" REBUILD_GONE_ADVICE);
         }
     }
     return outcome;
@@ -395,6 +397,7 @@ static enum run_outcome resume_position(struct outbound *out)
 // The goal outlasts the attempt, or --once would never end beside a busy rival.
 enum run_outcome outbound_start(struct outbound *out)
 {
+    out->are_erasures_whole = false;
     out->definition = hash_definition(out->sink, out->sink->patterns, out->run->options->order);
     enum run_outcome outcome = outbound_load_position(out, &out->position);
     if (outcome == RUN_OK && out->run->options->is_once && !out->goal) {

@@ -20,6 +20,7 @@
 #include "client-cli/connect/projection_record.h"
 #include "client-cli/connect/projection_shadow.h"
 #include "client-cli/connect/projection_tables.h"
+#include "client-cli/connect/projection_writes.h"
 #include "proto/base/hash.h"
 #include "proto/model/resume_cursor.h"
 
@@ -378,11 +379,16 @@ static enum run_outcome begin_batch(struct projection *projection, const struct 
     if (outcome == RUN_OK) {
         outcome = ready_tables(projection, batch);
     }
-    if (outcome == RUN_OK && !projection->is_prepared) {
+    LINES written = {0};
+    if (outcome == RUN_OK && !projection->is_prepared &&
+        (outcome = writes_list_earlier(projection, &written)) == RUN_OK) {
         outcome = prepare_statements(projection);
         if (outcome == RUN_STOP) {
             return run_fail(projection->run, RUN_STOP, "%s%s", projection->run->failure,
                             mismatch_advice(projection, batch));
+        }
+        if (outcome == RUN_OK) {
+            outcome = writes_check_statements(projection, &written);
         }
     }
     if (outcome == RUN_OK && !batch->stays_open) {
@@ -541,7 +547,7 @@ static enum run_outcome projection_commit_rebuild(struct sink *sink)
     struct database *database = projection->database;
     assert(projection->run->is_rebuilding);
     enum run_outcome outcome = projection_tables_finish(projection);
-    if (outcome == RUN_OK) {
+    if (outcome == RUN_OK && (outcome = writes_warn(projection)) == RUN_OK) {
         outcome = database->commit(database);
     }
     return outcome == RUN_MISFIT ? RUN_STOP : outcome == RUN_CONFLICT ? RUN_OUTAGE : outcome;

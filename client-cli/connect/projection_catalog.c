@@ -9,7 +9,9 @@ struct catalog {
     const char *table;
     const char *referrer; // $2 is the projection's name in SQLite, and its tables in PostgreSQL
     const char *columns;
+    const char *defaults;
     const char *objects;
+    const char *reader; // $2 is a view
     const char *views;
     const char *restarts;
     const char *slow_keys;
@@ -28,6 +30,13 @@ static const struct catalog sqlite_catalog = {
                "FROM (SELECT name FROM sqlite_master WHERE type = 'table' "
                "AND name = " BARE_NAME " COLLATE NOCASE) m, pragma_table_xinfo(m.name) c "
                "ORDER BY c.cid",
+    .defaults = "SELECT 'the default ' || c.dflt_value || ' of ' || m.name || '.' || c.name "
+                "FROM (SELECT name FROM sqlite_master WHERE type = 'table' "
+                "AND name = " BARE_NAME " COLLATE NOCASE) m, pragma_table_xinfo(m.name) c "
+                "WHERE c.dflt_value IS NOT NULL",
+    .reader = "SELECT 1 FROM sqlite_master WHERE type = 'view' "
+              "AND name = trim($2, '\"`[]') COLLATE NOCASE AND lower(sql) || ' ' "
+              "GLOB '*[^a-z0-9_]' || lower(" BARE_NAME ") || '[^a-z0-9_]*'",
     .objects = "SELECT 'the ' || type || ' ' || name FROM sqlite_master "
                "WHERE type IN ('index', 'trigger') AND sql IS NOT NULL "
                "AND tbl_name = " BARE_NAME " COLLATE NOCASE",
@@ -49,6 +58,14 @@ static const struct catalog postgres_catalog = {
                "format_type(atttypid, atttypmod)) FROM pg_attribute JOIN pg_class c "
                "ON c.oid = attrelid WHERE attrelid = to_regclass($1) AND relkind IN ('r', 'p') "
                "AND attnum > 0 AND NOT attisdropped ORDER BY attnum",
+    .defaults = "SELECT format('the default %s of %s.%I', value, relname, attname) "
+                "FROM pg_attrdef JOIN pg_class c ON c.oid = adrelid JOIN pg_attribute "
+                "ON attrelid = adrelid AND attnum = adnum, pg_get_expr(adbin, adrelid) value "
+                "WHERE adrelid = to_regclass($1) AND value NOT LIKE 'nextval(%'",
+    .reader = "SELECT 1 FROM pg_rewrite r JOIN pg_depend ON objid = r.oid "
+              "AND classid = 'pg_rewrite'::regclass AND refclassid = 'pg_class'::regclass "
+              "WHERE ev_class = to_regclass($2) AND rulename = '_RETURN' "
+              "AND refobjid = to_regclass($1) AND refobjid <> ev_class",
     .objects =
         "WITH t AS (SELECT oid AS id, relname AS name, relacl, relowner, relrowsecurity "
         "FROM pg_class WHERE oid = to_regclass($1)) "
@@ -152,6 +169,51 @@ enum run_outcome catalog_find_referrer(struct projection *projection, const char
 enum run_outcome catalog_list_columns(struct projection *projection, struct buffer *lines)
 {
     return list_all(projection, catalog_of(projection)->columns, lines);
+}
+
+enum run_outcome catalog_list_defaults(struct projection *projection, struct buffer *lines)
+{
+    return list_all(projection, catalog_of(projection)->defaults, lines);
+}
+
+enum run_outcome catalog_find_source(struct projection *projection, const char *view,
+                                     bool *is_found_out)
+{
+    char found[WORD_SIZE] = "";
+    enum run_outcome outcome = RUN_OK;
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
+        const char *table = projection->file.tables[i];
+        if (strcasecmp(table, view) != 0) {
+            outcome = projection_query_word(projection, catalog_of(projection)->reader,
+                                            TEXTS(table, view), found);
+        }
+    }
+    *is_found_out = found[0] != '\0';
+    return outcome;
+}
+
+enum run_outcome catalog_list_working_views(struct projection *projection, struct buffer *lines)
+{
+    LINES views = {0};
+    enum run_outcome outcome = RUN_OK;
+    if (projection_is_sqlite(projection)) {
+        outcome = projection_query_lines(
+            projection, "SELECT printf('\"%w\"', name) FROM sqlite_master WHERE type = 'view'",
+            TEXTS(NULL), &views);
+    }
+    struct bytes view;
+    for (struct bytes rest = buffer_bytes(&views); outcome == RUN_OK && lines_take(&rest, &view);) {
+        const char *name = (const char *)view.data;
+        outcome =
+            projection_execute(projection, "SELECT * FROM %.*s LIMIT 0", (int)view.length, name);
+        if (outcome == RUN_OK) {
+            outcome = lines_add(projection->run, lines, "a column that the view %.*s needs",
+                                (int)view.length, name);
+        } else if (outcome == RUN_STOP) {
+            outcome = RUN_OK;
+        }
+    }
+    return outcome;
 }
 
 enum run_outcome catalog_list_objects(struct projection *projection, struct buffer *lines)

@@ -15,6 +15,10 @@ bool catalog_has_own_rows(const char *kind);
 enum run_outcome catalog_find_referrer(struct projection *projection, const char *table,
                                        char name_out[WORD_SIZE]);
 
+// Sets whether this is a view that reads another entry of `tables`.
+enum run_outcome catalog_find_source(struct projection *projection, const char *view,
+                                     bool *is_found_out);
+
 // The remaining functions append lines.
 
 // The names in `tables`.
@@ -22,6 +26,12 @@ enum run_outcome catalog_list_tables(struct projection *projection, struct buffe
 
 // Describes the columns of all tables.
 enum run_outcome catalog_list_columns(struct projection *projection, struct buffer *lines);
+
+// Describes the defaults of these columns, apart from sequences.
+enum run_outcome catalog_list_defaults(struct projection *projection, struct buffer *lines);
+
+// Has a line for each view of SQLite that can be read. There a view outlives the columns it needs.
+enum run_outcome catalog_list_working_views(struct projection *projection, struct buffer *lines);
 
 // Describes all else that is lost with the tables: grants, indexes, triggers, views and so on.
 enum run_outcome catalog_list_objects(struct projection *projection, struct buffer *lines);

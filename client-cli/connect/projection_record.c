@@ -153,6 +153,12 @@ enum run_outcome record_check_tables(struct projection *projection, bool *are_sa
     return outcome;
 }
 
+bool record_has_other_setup(const struct projection *projection)
+{
+    return projection->record.length > 0 && projection->file.setup.count > 0 &&
+           !has_hash(projection, "setup ", hash_setup(projection));
+}
+
 bool record_has_made(const struct projection *projection, struct bytes description)
 {
     return projection->record.length == 0 ? has_prefix(description, "the column ")
@@ -206,8 +212,7 @@ void record_say_changes(struct projection *projection)
                     (int)type.length, (const char *)type.data);
         }
     }
-    if (projection->file.setup.count > 0 &&
-        !has_hash(projection, "setup ", hash_setup(projection))) {
+    if (record_has_other_setup(projection)) {
         run_say(run,
                 "'setup' has changed, but was not run. In the old rows, a column that you have "
                 "added has only its default");

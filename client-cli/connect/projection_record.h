@@ -19,6 +19,9 @@ enum run_outcome record_store(struct projection *projection, enum record_cause c
 // Finds out whether `setup` and the columns of the tables are as recorded.
 enum run_outcome record_check_tables(struct projection *projection, bool *are_same_out);
 
+// Whether the file has another `setup` than the record.
+bool record_has_other_setup(const struct projection *projection);
+
 // Whether the recorded `setup` made the column or object with this description.
 bool record_has_made(const struct projection *projection, struct bytes description);
 

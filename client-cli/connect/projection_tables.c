@@ -80,7 +80,15 @@ static enum run_outcome fail_missing(struct projection *projection, const struct
 static enum run_outcome check_replaceable(struct projection *projection, const struct table *table)
 {
     const char *name = projection->options->name;
-    if (table->kind[0] && !table->is_own) {
+    // A rebuild may take over a view of its tables, since that has no rows of its own.
+    bool is_own_view = false;
+    if (table->kind[0] && !catalog_has_own_rows(table->kind) && projection->run->starts_over) {
+        enum run_outcome outcome = catalog_find_source(projection, table->name, &is_own_view);
+        if (outcome != RUN_OK) {
+            return outcome;
+        }
+    }
+    if (table->kind[0] && !table->is_own && !is_own_view) {
         return run_fail(projection->run, RUN_STOP,
                         "the table %s exists, and the projection %s did not create it: use "
                         "another table, or drop it yourself%s",
@@ -230,6 +238,9 @@ static enum run_outcome create_tables(struct projection *projection)
 static enum run_outcome list_parts(struct projection *projection, struct buffer *lines)
 {
     enum run_outcome outcome = catalog_list_columns(projection, lines);
+    if (outcome == RUN_OK) {
+        outcome = catalog_list_working_views(projection, lines);
+    }
     return outcome == RUN_OK ? catalog_list_objects(projection, lines) : outcome;
 }
 
@@ -423,6 +434,84 @@ static enum run_outcome begin_keeping(struct projection *projection)
     return shadows_copy_tables(projection);
 }
 
+// --- Keeping the tables although `setup` has changed ---
+
+static enum run_outcome list_definitions(struct projection *projection, struct buffer *lines)
+{
+    enum run_outcome outcome = catalog_list_columns(projection, lines);
+    return outcome == RUN_OK ? catalog_list_defaults(projection, lines) : outcome;
+}
+
+// In PostgreSQL, temporary tables hide the real ones, so no reader waits. The caller rolls back.
+static enum run_outcome try_setup(struct projection *projection)
+{
+    enum run_outcome outcome = RUN_OK;
+    if (projection_is_sqlite(projection)) {
+        for (size_t i = projection->file.tables_count; outcome == RUN_OK && i > 0; i--) {
+            outcome = drop_table(projection, i - 1);
+        }
+    } else {
+        outcome = projection_execute(projection, "SELECT set_config('search_path', 'pg_temp,' || "
+                                                 "current_setting('search_path'), true)");
+    }
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.setup.count; i++) {
+        const struct projection_step *step = &projection->file.setup.list[i];
+        if (setup_step_is_table(step) && step->statement.created.length > 0) {
+            outcome = projection_execute(projection, "%s", step->statement.sql);
+        }
+    }
+    return outcome;
+}
+
+// Lists the columns and defaults that `setup` creates. If the trial fails, it lists none.
+static enum run_outcome list_wanted(struct projection *projection, struct buffer *wanted)
+{
+    enum run_outcome outcome = projection_execute(projection, "SAVEPOINT weir_trial");
+    if (outcome == RUN_OK && (outcome = try_setup(projection)) == RUN_OK) {
+        outcome = list_definitions(projection, wanted);
+    }
+    if (outcome == RUN_STOP || outcome == RUN_MISFIT) {
+        run_say(projection->run, "warning: cannot compare the columns with 'setup': %s",
+                projection->run->failure);
+    } else if (outcome != RUN_OK) {
+        return outcome;
+    }
+    return projection_execute(projection, "ROLLBACK TO weir_trial; RELEASE weir_trial");
+}
+
+// A column of another type or default would silently change the rebuilt rows. ALTER in `setup` is
+// not tried, and may be the reason for a difference, so --yes goes on.
+static enum run_outcome check_accepted_setup(struct projection *projection)
+{
+    struct connect_run *run = projection->run;
+    LINES present = {0};
+    LINES wanted = {0};
+    enum run_outcome outcome = list_definitions(projection, &present);
+    if (outcome != RUN_OK || (outcome = list_wanted(projection, &wanted)) != RUN_OK) {
+        return outcome;
+    }
+    bool differs = false;
+    struct bytes line;
+    for (struct bytes rest = buffer_bytes(&wanted); lines_take(&rest, &line);) {
+        if (!lines_have(&present, "", line)) {
+            differs = true;
+            run_say(run, "'setup' has %.*s, but the table does not", (int)line.length,
+                    (const char *)line.data);
+        }
+    }
+    if (differs && !projection->options->is_sure) {
+        return run_fail(run, RUN_STOP,
+                        "--accept-changes does not run 'setup', so alter the tables first, or "
+                        "leave that option out to replace them. To fill them as they are, add "
+                        "--yes");
+    }
+    if (record_has_other_setup(projection)) {
+        run_say(run, "'setup' has changed, but was not run. The tables keep their own columns, "
+                     "constraints and indexes");
+    }
+    return RUN_OK;
+}
+
 // --- Transactions ---
 
 enum run_outcome projection_tables_start(struct projection *projection, bool is_same_file)
@@ -444,6 +533,11 @@ enum run_outcome projection_tables_start(struct projection *projection, bool is_
     bool can_keep = count == projection->file.tables_count && !projection->must_replace &&
                     (are_current || projection->run->accepts_changes) &&
                     setup_is_repeatable(&projection->file.setup);
+    if (can_keep && !are_current && projection->file.setup.count > 0 &&
+        ((outcome = projection_tables_check(projection)) != RUN_OK ||
+         (outcome = check_accepted_setup(projection)) != RUN_OK)) {
+        return outcome;
+    }
     return can_keep || !projection_has_setup(projection) ? begin_keeping(projection)
                                                          : begin_replacing(projection, count > 0);
 }

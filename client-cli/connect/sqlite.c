@@ -37,6 +37,7 @@
     X(sqlite3_prepare_v2)                                                                          \
     X(sqlite3_progress_handler)                                                                    \
     X(sqlite3_reset)                                                                               \
+    X(sqlite3_set_authorizer)                                                                      \
     X(sqlite3_sql)                                                                                 \
     X(sqlite3_step)                                                                                \
     X(sqlite3_system_errno)
@@ -252,6 +253,42 @@ static enum run_outcome sqlite_prepare(struct database *database, const char *sq
     return check_code(sqlite, code);
 }
 
+struct target_search {
+    database_row_found *found;
+    void *context;
+    enum run_outcome outcome;
+};
+
+static int report_target(void *context, int action, const char *table, const char *column,
+                         const char *schema, const char *trigger)
+{
+    (void)column;
+    (void)schema;
+    struct target_search *search = context;
+    bool is_write = action == SQLITE_INSERT || action == SQLITE_UPDATE || action == SQLITE_DELETE;
+    if (is_write && search->outcome == RUN_OK) {
+        const struct database_value values[] = {
+            {DATABASE_TEXT, bytes_of_text(table)},
+            {trigger ? DATABASE_TEXT : DATABASE_NULL, bytes_of_text(trigger ? trigger : "")}};
+        search->outcome = search->found(search->context, (struct database_row){values, 2});
+    }
+    return SQLITE_OK;
+}
+
+static enum run_outcome sqlite_list_targets(struct database *database, const char *sql,
+                                            database_row_found *found, void *context)
+{
+    struct sqlite *sqlite = sqlite_of(database);
+    struct target_search search = {found, context, RUN_OK};
+    sqlite3_stmt *statement = NULL;
+    api.sqlite3_set_authorizer(sqlite->handle, report_target, &search);
+    enum run_outcome outcome =
+        check_code(sqlite, api.sqlite3_prepare_v2(sqlite->handle, sql, -1, &statement, NULL));
+    api.sqlite3_finalize(statement);
+    api.sqlite3_set_authorizer(sqlite->handle, NULL, NULL);
+    return outcome == RUN_OK ? search.outcome : outcome;
+}
+
 static enum run_outcome sqlite_prepare_insert(struct database *database, const char *table,
                                               size_t columns_count, size_t *statement_out)
 {
@@ -381,6 +418,7 @@ enum run_outcome sqlite_open(struct connect_run *run, struct database **database
         .script = sqlite_script,
         .query = sqlite_query,
         .prepare = sqlite_prepare,
+        .list_targets = sqlite_list_targets,
         .prepare_insert = sqlite_prepare_insert,
         .queue = sqlite_queue,
         .flush = sqlite_flush,

@@ -446,10 +446,99 @@ def erasures_pass_but_hide_no_other_loss(folder: str) -> None:
     shop.project()
     shop.node.weir("retention", "set", "/accounts/*", "--last", "1", "--yes")
     wait_until(lambda: len(shop.node.events("-n", "/accounts/bob")) == 1, "a removal", WAIT_SECONDS)
-    shop.project("--rebuild", status=GONE, says=("the tables stay",))
+    shop.project("--rebuild", status=GONE, says=("the tables stay", "a policy"))
     expect_equal(shop.rows(), ["ann 1", "bob 5"])
     shop.url += ".new"
     shop.project("--name", "new", status=GONE)
+
+
+@test
+def a_refused_rebuild_names_the_loss_that_does_not_pass(folder: str) -> None:
+    shop = Shop(folder)
+    shop.move(ann=1, bob=2, eve=3)
+    shop.move(bob=4)
+    shop.node.weir("rm", "-n", "/accounts/ann", "--yes")
+    shop.node.weir("retention", "set", "/accounts/bob", "--last", "1", "--yes")
+    wait_until(lambda: len(shop.node.events("-n", "/accounts/bob")) == 1, "a removal", WAIT_SECONDS)
+    shop.node.weir("rm", "-n", "/accounts/eve", "--yes")
+    shop.project("--rebuild", status=GONE, says=("/accounts/bob",))
+
+
+@test
+def a_clean_up_is_no_erasure(folder: str) -> None:
+    shop = Shop(folder)
+    shop.move(eve=1, zoe=2, **{f"c{i}": 0 for i in range(70)})  # more than one page of names
+    [newest] = shop.move(zoe=3)
+    shop.project()
+    shop.node.weir("rm", "-n", "/accounts/eve", "--yes")
+    shop.node.weir("rm", "-n", "/accounts/zoe", "--before", newest, "--yes")
+    shop.project("--rebuild", status=GONE, says=("/accounts/zoe", "the tables stay"))
+    expect_equal(shop.sql(TOTAL), [["6"]])
+    shop.project("--rebuild", "--on-gone", "continue")
+    expect_equal(shop.sql(TOTAL), [["3"]])
+    shop.url += ".new"
+    for _ in range(2):
+        shop.project("--name", "new", status=GONE, says=("/accounts/zoe",))
+    shop.node.weir("rm", "-n", "/accounts/zoe", "--yes")
+    shop.project("--name", "new", says=("has erased",))
+
+
+@in_both
+def a_rebuild_names_the_tables_that_it_would_fill_twice(shop: Shop) -> None:
+    counting = FILE + "  Counted: UPDATE counts SET n = n + 1\n"
+    shop.sql("CREATE TABLE counts AS SELECT 0 AS n;\nCREATE TABLE audit (cents bigint)")
+    shop.write(counting)
+    shop.emit("Counted", ("ann", ""))
+    shop.move(ann=1)
+    shop.project()
+    body = "BEGIN INSERT INTO audit VALUES (1); END"
+    if isinstance(shop, PostgresShop):
+        body = body.replace("END", "RETURN NULL; END")
+        shop.sql(f"CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS '{body}'")
+        body = "EXECUTE FUNCTION note()"
+    for action in "INSERT", "DELETE":
+        shop.sql(f"CREATE TRIGGER on_{action} AFTER {action} ON balances FOR EACH ROW {body}")
+    shop.write(counting.replace(SETUP, ""))
+    shop.project("--rebuild", status=FAILED, says=("the table counts", "add it to 'tables'"))
+    expect_equal(shop.sql("SELECT n FROM counts"), [["1"]])
+    for text, options in (counting.replace(SETUP, ""), ("--yes",)), (counting, ()):
+        shop.write(text)
+        said = shop.project("--rebuild", *options, says=("the table counts", "the table audit"))
+        expect_equal(said.count("warning"), 2, said)
+    shop.write(FILE.replace(SETUP, ""))
+    shop.project("--rebuild", says=("the table audit",))
+
+
+@in_both
+def a_rebuild_accepts_only_a_setup_that_fits_the_columns(shop: Shop) -> None:
+    both = "--accept-changes", "--rebuild"
+    shop.move(ann=1)
+    shop.project()
+    before = shop.state()
+    shop.write(FILE.replace("bigint NOT NULL", "numeric NOT NULL DEFAULT 7"))
+    differences = "the column balances.cents numeric", "the default 7 of balances.cents"
+    shop.project(*both, status=FAILED, says=differences)
+    expect_equal(shop.state(), before)
+    shop.write(FILE.replace("NOT NULL)", "NOT NULL, name text DEFAULT 'x')"))
+    shop.sql("ALTER TABLE balances ADD name text DEFAULT 'x';\nCREATE INDEX i ON balances (name)")
+    expect("warning" not in shop.project(*both, says=("was not run",)), "the trial failed")
+    expect_equal(shop.sql("SELECT * FROM balances;\nDROP INDEX i"), [["ann", "1", "x"]])
+
+
+@in_both
+def a_view_that_a_rebuild_would_break_can_move_into_setup(shop: Shop) -> None:
+    shop.move(ann=1)
+    shop.project()
+    shop.sql(f"CREATE VIEW total AS {TOTAL};\nCREATE VIEW other AS SELECT 1")
+    shop.write(FILE.replace("cents", "sum").replace("data.sum", "data.cents"))
+    said = shop.project("--rebuild", status=FAILED, says=("total", "add them to 'setup'"))
+    expect_equal(said.count("removes"), 1, said)
+    renamed = shop.file.read_text(encoding="utf-8")
+    for view, status in ("other", FAILED), ("total", 0):
+        setup = f"  CREATE VIEW {view} AS SELECT sum FROM balances\nevents:"
+        shop.write(renamed.replace("[balances]", f"[balances, {view}]").replace("events:", setup))
+        shop.project("--rebuild", status=status)
+    expect_equal(shop.sql("SELECT * FROM total"), [["1"]])
 
 
 @test
