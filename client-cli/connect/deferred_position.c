@@ -20,6 +20,7 @@
 #define MARKER_FORMAT PROCESSOR_BOOKMARK_PREFIX "%s.sent"
 
 enum { MARKER_SIZE = sizeof MARKER_FORMAT + LINK_NAME_BYTES_MAX };
+enum { DEFINITION_UNKNOWN = 1 }; // in place of the hash of a definition that was never stored
 
 // The result points into `name`.
 static struct bookmark define_marker(const struct connect_run *run, const struct sink *sink,
@@ -85,7 +86,11 @@ enum run_outcome deferred_position_load(struct connect_run *run, const struct si
     if (outcome != RUN_OK) {
         return outcome;
     }
-    if (!row || base.version != position->version || !bookmark_is_own(&marker, row->definition)) {
+    const bool is_own = row && bookmark_is_own(&marker, row->definition);
+    if (!is_own && position->version == 0 && is_marker(row)) {
+        // No position has made it void, so a first run with another definition has left it.
+        base.definition = DEFINITION_UNKNOWN;
+    } else if (!is_own || base.version != position->version) {
         position->has_marker = is_marker(row);
         return RUN_OK;
     }

@@ -103,6 +103,25 @@ def a_first_run_drains_and_stores_its_position_when_there_is_space(folder: str) 
 
 
 @slow_test
+def a_first_run_at_a_full_node_keeps_its_position_and_patterns(folder: str) -> None:
+    with small_disk(folder, 64) as disk:
+        node, arguments = Server(disk), (*declared("changed"), "--start", "end")
+        fill_with_file(node, disk)
+        once(node, *arguments)
+        free_disk(node, disk)
+        node.produce("/mail/a", "one")
+        fill_with_file(node, disk)
+        once(node, *arguments)
+        expect_equal(taken("changed"), ["one"])
+        free_disk(node, disk)
+        node.produce("/mail/a", "two")
+        said = once(node, *arguments, "-n", "/more", status=FAILED).stderr
+        expect("--accept-changes" in said, "the remedy", said)
+        once(node, *arguments, "-n", "/more", "--accept-changes")
+        expect_equal((taken("changed"), has_marker(node)), (["two"], False))
+
+
+@slow_test
 def the_removal_of_an_unsent_event_still_stops_it(folder: str) -> None:
     with small_disk(folder, 64) as disk:
         node, arguments = Server(disk), declared("lost", "/mail/a")
