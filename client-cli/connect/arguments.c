@@ -304,6 +304,9 @@ static void complete_definition(struct connect_options *options, struct option_p
     if (definition_options_check(options->name, definition, &reason) != 0) {
         option_refuse(parser, "%s", reason.text);
     }
+    if (!option_value(parser, "retry-delay")) {
+        definition->retry_delay_ms = 0; // an existing subscription may differ from the default
+    }
 }
 
 static void check_connect(void *input, struct option_parser *parser)

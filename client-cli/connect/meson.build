@@ -31,6 +31,7 @@ connect_sources = files(
   'statement.c',
   'url.c',
   'webhook.c',
+  'webhook_erasure.c',
   'webhook_headers.c',
   'webhook_ids.c',
   'webhook_message.c',

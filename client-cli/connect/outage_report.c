@@ -1,23 +1,59 @@
 // A cluster calls a connected worker `ok` until it is 15 minutes behind, and takes reports only for
 // bookmarks. So a bookmark exists for as long as the outage, and carries the reason. Each process
 // first deletes the bookmark that a killed one may have left; a living owner creates it again.
+//
+// A run with --once that gives up leaves the bookmark. Its reason also tells the next run for how
+// long 502 and 504 have lasted, because a worker's token may store nothing else.
 
 #include "client-cli/connect/outage_report.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "client-cli/common/answer.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/follow/bookmark.h"
 
-enum { INTERVAL_MS = 2000, CLOSE_TIMEOUT_MS = 2000 };
+#define GATEWAY_TEXT "; 502 and 504 have lasted for "
+
+enum {
+    INTERVAL_MS = 2000,
+    TIMEOUT_MS = 2000,
+    ONCE_DELAY_MS = 10000, // the previous run's row stays while this run may still fail too
+    REASON_SIZE = 481,
+};
+
+static void inherit_outage(const struct outage_report *report, struct webhook_pace *pace)
+{
+    const struct weir_result *result;
+    const struct weir_follower *row;
+    uint64_t ticket = 0;
+    int err = weir_followers_show(report->weir, report->bookmark, NULL, &ticket);
+    if (answer_await_success(report->weir, err, ticket, ANSWER_TIMEOUT_MS, &result, NULL) != 0 ||
+        weir_result_follower(result, &row) != 0 || row->reason.length == 0) {
+        return;
+    }
+    char reason[REASON_SIZE];
+    snprintf(reason, sizeof reason, "%.*s", (int)row->reason.length,
+             (const char *)row->reason.data);
+    const char *found = strstr(reason, GATEWAY_TEXT);
+    if (found) {
+        webhook_pace_inherit(pace, (uint32_t)strtoul(found + strlen(GATEWAY_TEXT), NULL, 10),
+                             row->heard_ago_ms == WEIR_FOLLOWER_UNKNOWN ? 0 : row->heard_ago_ms,
+                             clock_now());
+    }
+}
 
 void outage_report_init(struct outage_report *report, struct weir *weir,
-                        const struct connect_options *options)
+                        const struct connect_options *options, struct webhook_pace *pace)
 {
-    *report = (struct outage_report){
-        .weir = weir, .patterns = &options->patterns, .row = OUTAGE_ROW_POSSIBLE};
+    *report = (struct outage_report){.weir = weir, .options = options, .row = OUTAGE_ROW_POSSIBLE};
     snprintf(report->bookmark, sizeof report->bookmark,
              PROCESSOR_BOOKMARK_PREFIX "%s" OUTAGE_SUFFIX, options->name);
+    if (options->is_once) {
+        inherit_outage(report, pace);
+        report->due = clock_after_ms(ONCE_DELAY_MS);
+    }
 }
 
 static int send_request(struct outage_report *report, const char *reason)
@@ -33,7 +69,8 @@ static int send_request(struct outage_report *report, const char *reason)
     }
     report->request = OUTAGE_CREATE;
     report->row = OUTAGE_ROW_POSSIBLE;
-    return bookmark_send_marker(report->bookmark, report->weir, report->patterns, &report->ticket);
+    return bookmark_send_marker(report->bookmark, report->weir, &report->options->patterns,
+                                &report->ticket);
 }
 
 void outage_report_update(struct outage_report *report, const char *reason)
@@ -59,10 +96,41 @@ void outage_report_notice(struct outage_report *report, const struct weir_notice
     }
 }
 
-void outage_report_close(struct outage_report *report)
+// `err` and `*ticket` come from a request.
+static void await_answer(struct weir *weir, int err, const uint64_t *ticket)
 {
     const struct weir_result *result;
-    if (report->row == OUTAGE_ROW_POSSIBLE && send_request(report, NULL) == 0) {
-        (void)!weir_wait_result(report->weir, report->ticket, CLOSE_TIMEOUT_MS, &result);
+    (void)!answer_await(weir, err, *ticket, TIMEOUT_MS, &result, NULL);
+}
+
+static void leave_failure(const struct outage_report *report, const char *failure,
+                          uint32_t gateway_s)
+{
+    struct weir *weir = report->weir;
+    char reason[REASON_SIZE];
+    if (gateway_s > 0) {
+        snprintf(reason, sizeof reason, "%s" GATEWAY_TEXT "%u s", failure, gateway_s);
+        failure = reason;
+    }
+    uint64_t ticket = 0;
+    await_answer(weir,
+                 bookmark_send_marker(report->bookmark, weir, &report->options->patterns, &ticket),
+                 &ticket);
+    await_answer(weir,
+                 weir_followers_report(weir, report->bookmark, failure, true, 0, NULL, &ticket),
+                 &ticket);
+    // The worker is expected back at its next run, so it is away and not silent.
+    await_answer(weir,
+                 weir_followers_report(weir, report->options->name, NULL, true, 0, NULL, &ticket),
+                 &ticket);
+}
+
+void outage_report_close(struct outage_report *report, const char *failure,
+                         const struct webhook_pace *pace)
+{
+    if (failure[0] != '\0') {
+        leave_failure(report, failure, webhook_pace_gateway_s(pace));
+    } else if (report->row == OUTAGE_ROW_POSSIBLE) {
+        await_answer(report->weir, send_request(report, NULL), &report->ticket);
     }
 }

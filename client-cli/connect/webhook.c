@@ -21,6 +21,7 @@
 #include "client-cli/common/unit_status.h"
 #include "client-cli/connect/loss_marker.h"
 #include "client-cli/connect/outage_report.h"
+#include "client-cli/connect/webhook_erasure.h"
 #include "client-cli/connect/webhook_ids.h"
 #include "client-cli/connect/webhook_patterns.h"
 #include "client-cli/connect/webhook_queue.h"
@@ -46,7 +47,7 @@ enum {
     ONLY_NODE_TIMEOUT_MS = 60000, // for its greeting; there is no other node to try
 };
 
-// For a subscription that was created without a retry delay.
+// For a new subscription, and for one that was created without a retry delay.
 static const struct retry_backoff DEFAULT_BACKOFF = {.delay_ms = 1000};
 
 struct webhook {
@@ -75,7 +76,8 @@ struct webhook {
     struct webhook_pace pace;
     uint64_t gone_count; // notices of removed events
 
-    char outage[WEBHOOK_FAILURE_SIZE]; // as printed last; "": none
+    char outage[WEBHOOK_FAILURE_SIZE];  // as printed last; "": none
+    char failure[WEBHOOK_FAILURE_SIZE]; // because of which --once has given up; likewise
     struct outage_report report;
     struct unit_status unit;
     struct progress progress;
@@ -175,18 +177,16 @@ static void on_event(struct webhook *webhook, uint64_t place, const struct weir_
         return;
     }
     webhook->extend_at = instant_earlier(webhook->extend_at, clock_after_ms(FIRST_EXTENSION_MS));
-    LIST_FOR_EACH(&webhook->queue.deliveries, link)
-    {
-        if (weir_id_compare(delivery_of(link)->id, event->id) == 0) {
-            delivery_of(link)->place = place;
-            delivery_of(link)->attempt = event->attempt;
-            delivery_of(link)->arrived_at = clock_now();
-            delivery_of(link)->generation = (struct weir_id){0};
-            return;
-        }
+    struct delivery *delivery = webhook_queue_find(&webhook->queue, event->id);
+    if (delivery) {
+        delivery->place = place;
+        delivery->attempt = event->attempt;
+        delivery->arrived_at = clock_now();
+        delivery->generation = (struct weir_id){0};
+        return;
     }
     make_room(webhook, place);
-    struct delivery *delivery = malloc(sizeof *delivery);
+    delivery = malloc(sizeof *delivery);
     if (!delivery) {
         end_with_error(webhook, ERR_MEMORY, err_text(ERR_MEMORY));
         return;
@@ -196,6 +196,7 @@ static void on_event(struct webhook *webhook, uint64_t place, const struct weir_
                                   .attempt = event->attempt,
                                   .arrived_at = clock_now(),
                                   .key = webhook_queue_key(&webhook->queue, event),
+                                  .may_be_retry = webhook_erasure_may_be_retry(event),
                                   .gone_count = webhook->gone_count};
     list_init(&delivery->node);
     list_append(&webhook->queue.deliveries, &delivery->node);
@@ -277,13 +278,16 @@ static void finish_delivery(struct webhook *webhook, struct delivery *delivery)
 
 // After a reset, an event from before it would overtake those that come again, or be sent although
 // the reset has skipped it. A new delivery gets its generation once no question about that is open.
-static void forget_reset_deliveries(struct webhook *webhook)
+static void forget_void_deliveries(struct webhook *webhook)
 {
     const struct generation *current = &webhook->member.generation;
     LIST_FOR_EACH(&webhook->queue.deliveries, link)
     {
         struct delivery *delivery = delivery_of(link);
-        if (delivery->generation.counter == 0) {
+        if (delivery->is_erased && !delivery->is_running) {
+            tell_group(webhook, (struct acknowledgement){ACK_ONE, delivery->place, delivery->id});
+            finish_delivery(webhook, delivery);
+        } else if (delivery->generation.counter == 0) {
             delivery->generation = current->ticket == 0 ? current->id : delivery->generation;
         } else if (weir_id_compare(delivery->generation, current->id) && !delivery->is_running) {
             finish_delivery(webhook, delivery);
@@ -312,18 +316,9 @@ static void keep_in_flight(struct webhook *webhook)
 
 // --- Answers -----------------------------------------------------------------------------------
 
-// Keeps --once going while other events may still succeed.
-static void note_progress(struct webhook *webhook)
-{
-    LIST_FOR_EACH(&webhook->queue.deliveries, link)
-    {
-        delivery_of(link)->outage.count_in_row = 0;
-    }
-}
-
 static void on_success(struct webhook *webhook, struct delivery *delivery)
 {
-    note_progress(webhook);
+    webhook_queue_note_progress(&webhook->queue);
     tell_group(webhook, (struct acknowledgement){ACK_ONE, delivery->place, delivery->id});
     finish_delivery(webhook, delivery);
     progress_update(&webhook->progress, ++webhook->delivered, clock_now());
@@ -349,7 +344,7 @@ static void on_outage(struct webhook *webhook, struct delivery *delivery)
 {
     if (delivery->tries.outages == 1) {
         delivery->outage.stuck_at = clock_after_ms(STUCK_AFTER_MS);
-        note_progress(webhook);
+        webhook_queue_note_progress(&webhook->queue);
     }
     delivery->outage.count_in_row++;
     delivery->outage.has_status = delivery_status(delivery) != 0;
@@ -360,7 +355,8 @@ static void on_outage(struct webhook *webhook, struct delivery *delivery)
     bool is_hopeless = (delivery->outage.count_in_row >= ONCE_OUTAGES_MAX &&
                         counts.running == counts.running_retries) ||
                        webhook->pace.pauses_in_row >= ONCE_OUTAGES_MAX;
-    if (is_hopeless && webhook->options->is_once) {
+    if (is_hopeless && webhook->options->is_once && !is_ending(webhook)) {
+        memcpy(webhook->failure, delivery->outage.reason, sizeof webhook->failure);
         end_with_error(webhook, ERR_CONNECT,
                        "the receiver is still unavailable; run this again later");
     }
@@ -408,13 +404,7 @@ static void take_answers(struct webhook *webhook)
 // Tells the log, systemd and the cluster why the oldest held delivery waits.
 static void show_outage(struct webhook *webhook)
 {
-    const struct delivery *held = NULL;
-    LIST_FOR_EACH(&webhook->queue.deliveries, link)
-    {
-        if (!held && delivery_of(link)->tries.outages > 0) {
-            held = delivery_of(link);
-        }
-    }
+    const struct delivery *held = webhook_queue_oldest_held(&webhook->queue);
     const char *reason = held ? held->outage.reason : "";
     bool is_stuck = held && instant_reached(held->outage.stuck_at, clock_now());
     outage_report_update(&webhook->report, is_stuck ? reason : NULL);
@@ -535,7 +525,7 @@ static bool note_node_outage(struct webhook *webhook)
     return ++webhook->node_outages < ONCE_OUTAGES_MAX || !webhook->options->is_once;
 }
 
-static void on_gone(struct webhook *webhook, const struct weir_gone *gone)
+static void on_gone(struct webhook *webhook, uint64_t place, const struct weir_gone *gone)
 {
     if (!gone->has_others && link_folder_has(gone->names.data, gone->names.length)) {
         return;
@@ -545,6 +535,8 @@ static void on_gone(struct webhook *webhook, const struct weir_gone *gone)
     if (!webhook->options->continues_after_gone && webhook->gone_count == 1) {
         end_with_error(webhook, WEIR_ERR_GONE, LOSS_MARKER_TEXT);
         loss_marker_set(webhook->member.weir, webhook->options);
+    } else if (gone->is_erased && !is_ending(webhook)) {
+        webhook_erasure_check(&webhook->queue, webhook->member.weir, place);
     }
 }
 
@@ -559,7 +551,7 @@ static void on_notice(struct webhook *webhook, const struct weir_notice *notice)
     }
     progress_clear(&webhook->progress);
     if (kind == WEIR_NOTICE_MARK && notice->mark->kind == WEIR_MARK_GONE) {
-        on_gone(webhook, notice->mark->gone);
+        on_gone(webhook, notice->subscription, notice->mark->gone);
         return;
     }
     if (kind == WEIR_NOTICE_MARK && notice->mark->kind == WEIR_MARK_MOVED) {
@@ -568,6 +560,9 @@ static void on_notice(struct webhook *webhook, const struct weir_notice *notice)
     const size_t places_count = webhook->member.places_count;
     int status;
     if (group_member_notice(&webhook->member, notice, &status)) {
+        if (status == STATUS_NOT_FOUND && !is_ending(webhook)) {
+            webhook_patterns_explain_end(webhook->member.weir, webhook->options->name);
+        }
         // The unit must not restart the connector, which would create a deleted subscription again.
         begin_ending(webhook, status == STATUS_NOT_FOUND ? STATUS_FAILURE : status);
     } else if (webhook->member.generation.has_tuning) {
@@ -657,7 +652,7 @@ static void deliver_events(struct webhook *webhook)
         if (*webhook->cli->signal) {
             begin_ending(webhook, cli_status_of_signal(webhook->cli));
         }
-        forget_reset_deliveries(webhook);
+        forget_void_deliveries(webhook);
         show_outage(webhook);
         until = instant_earlier(until, check_backlog(webhook));
         until = instant_earlier(until, start_requests(webhook));
@@ -681,7 +676,7 @@ static void leave_group(struct webhook *webhook)
     }
     group_member_leave(member);
     backlog_report_end(&webhook->backlog, member->weir);
-    outage_report_close(&webhook->report);
+    outage_report_close(&webhook->report, webhook->failure, &webhook->pace);
     if (webhook->failed > 0) {
         cli_remark(webhook->cli, "`weir subscriptions show %s' says whether events were parked",
                    member->name);
@@ -715,14 +710,16 @@ static int attach_and_follow(struct webhook *webhook)
     struct group_member *member = &webhook->member;
     int status;
     if ((status = open_member(webhook)) || (status = check_definition(webhook)) ||
-        (status = prepare_ids(webhook)) ||
-        (status = group_member_attach(member, &webhook->attach))) {
+        (status = prepare_ids(webhook))) {
+        return status;
+    }
+    outage_report_init(&webhook->report, member->weir, options, &webhook->pace);
+    if ((status = group_member_attach(member, &webhook->attach))) {
         return status;
     }
     member->follows_tuning = true;
     member->is_standby = true;
     member->asked = &options->webhook.definition.definition;
-    outage_report_init(&webhook->report, member->weir, options);
     progress_init(&webhook->progress, webhook->cli->connection.is_quiet, clock_now());
     backlog_init(&webhook->backlog, options->is_once ? options->name : NULL);
     deliver_events(webhook);
@@ -774,6 +771,9 @@ int webhook_main(const struct cli *cli, const struct connect_options *options)
         .member.wakes.fd = -1,
     };
     webhook.definition.queue = WEBHOOK_QUEUE;
+    if (webhook.definition.retry_delay_ms == 0) {
+        webhook.definition.retry_delay_ms = DEFAULT_BACKOFF.delay_ms;
+    }
     list_init(&webhook.queue.deliveries);
     on_tuning(&webhook, &webhook.definition);
 

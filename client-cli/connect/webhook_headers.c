@@ -13,6 +13,7 @@
 
 #include "client-cli/common/text_decoder.h"
 #include "client-cli/common/whole_file.h"
+#include "proto/base/hash.h"
 
 #define OPTION "--extra-headers"
 
@@ -174,7 +175,7 @@ void webhook_headers_deinit(struct webhook_headers *headers)
 int webhook_headers_refresh(struct webhook_headers *headers, struct reason *reason)
 {
     const int err = headers->path ? replace_lines(headers, headers->path, reason) : 0;
-    const bool is_repeated = headers->is_failing;
-    headers->is_failing = err != 0;
-    return is_repeated ? 0 : err;
+    const uint64_t previous = headers->failure;
+    headers->failure = err ? hash64(bytes_of_text(reason->text)) : 0;
+    return headers->failure == previous ? 0 : err;
 }

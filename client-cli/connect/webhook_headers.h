@@ -8,7 +8,7 @@ struct webhook_headers {
     const char *path;    // of a file that can be read again
     struct buffer lines; // each ends with a NUL
     bool has_type;       // one of them is Content-Type
-    bool is_failing;     // the last reading has failed
+    uint64_t failure;    // a hash of the last reading's reason; 0: it has succeeded
 };
 
 // Keeps `path`. ERR_IO, ERR_INVALID or ERR_MEMORY, with a reason.
@@ -16,8 +16,8 @@ int webhook_headers_read(struct webhook_headers *headers, const char *path,
                          struct reason *reason) MUST_CHECK;
 void webhook_headers_deinit(struct webhook_headers *headers);
 
-// Reads the file again. After a failure the headers stay, and only the first failure in a row is
-// returned.
+// Reads the file again. After a failure the headers stay, and the failure is returned unless
+// the previous reading had the same.
 int webhook_headers_refresh(struct webhook_headers *headers, struct reason *reason) MUST_CHECK;
 
 // Appends a small file as UTF-8, without a byte order mark. `option` names it in the reason.

@@ -72,8 +72,9 @@ static int append_line(struct buffer *lines, const char *start, struct bytes res
     return has_failed ? ERR_MEMORY : 0;
 }
 
-// The namespace is escaped as the path of a URL is.
-static int describe_event(const struct weir_event *event, struct buffer *lines)
+// The namespace is escaped as the path of a URL is. A message id begins with the event's first id.
+static int describe_event(const struct weir_event *event, const char *message_id,
+                          struct buffer *lines)
 {
     const struct bytes name = bytes_from(event->name);
     struct json_writer to = {.out = lines};
@@ -86,9 +87,7 @@ static int describe_event(const struct weir_event *event, struct buffer *lines)
     if (to.err != 0 || buffer_append(lines, bytes_of("", 1)) != 0) {
         return ERR_MEMORY;
     }
-    char id[WEIR_ID_TEXT_SIZE];
-    weir_id_format(event->id, id);
-    return append_line(lines, "weir-event-id: ", bytes_of_text(id));
+    return append_line(lines, "weir-event-id: ", bytes_of(message_id, WEIR_ID_TEXT_SIZE - 1));
 }
 
 int webhook_message_init(struct webhook_message *message, const struct weir_event *event,
@@ -98,7 +97,7 @@ int webhook_message_init(struct webhook_message *message, const struct weir_even
     int err = print_event(&output, is_raw ? FORMAT_DATA : FORMAT_JSON_EMBEDDED, event);
     *message = (struct webhook_message){.body = output.buffer};
     message_id_format(ids, event, message->id);
-    if (err || (is_raw && (err = describe_event(event, &message->headers)))) {
+    if (err || (is_raw && (err = describe_event(event, message->id, &message->headers)))) {
         return err;
     }
     return append_line(&message->type, "Content-Type: ",

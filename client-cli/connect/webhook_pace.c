@@ -26,12 +26,31 @@ static bool has_passed(struct instant since, int64_t ms, struct instant now)
     return instant_reached(instant_add(since, duration_ms(ms)), now);
 }
 
+// Nothing is known about the time between two runs, so a long gap counts only in part.
+void webhook_pace_inherit(struct webhook_pace *pace, uint32_t lasted_s, uint64_t ended_ago_ms,
+                          struct instant now)
+{
+    const int64_t ms = MIN(1000 * (int64_t)lasted_s, GATEWAY_PATIENCE_MS) +
+                       (int64_t)MIN(ended_ago_ms, (uint64_t)GATEWAY_GAP_MS);
+    pace->gateway_first_at.ns = now.ns - duration_ms(ms).ns;
+    pace->gateway_last_at = now;
+    pace->has_gateway_errors = pace->is_inherited = true;
+}
+
+uint32_t webhook_pace_gateway_s(const struct webhook_pace *pace)
+{
+    const int64_t ns = pace->gateway_last_at.ns - pace->gateway_first_at.ns;
+    return pace->has_own_errors ? (uint32_t)(ns / duration_ms(1000).ns) + 1 : 0;
+}
+
 void webhook_pace_start(const struct webhook_pace *pace, struct webhook_tries *tries,
                         struct instant now)
 {
     tries->started_at = now;
+    tries->may_have_failed |= pace->is_inherited;
     tries->follows_success =
-        tries->outages > 0 && instant_reached(tries->failed_at, pace->success_started_at);
+        tries->outages > 0 && (instant_reached(tries->failed_at, pace->success_started_at) ||
+                               (tries->may_have_failed && !pace->is_inherited));
 }
 
 // Returns whether the error uses an attempt.
@@ -41,7 +60,7 @@ static bool note_gateway_error(struct webhook_pace *pace, const struct webhook_t
     if (!pace->has_gateway_errors || has_passed(pace->gateway_last_at, GATEWAY_GAP_MS, now)) {
         pace->gateway_first_at = now;
     }
-    pace->has_gateway_errors = true;
+    pace->has_gateway_errors = pace->has_own_errors = true;
     pace->gateway_last_at = now;
     return tries->follows_success || has_passed(pace->gateway_first_at, GATEWAY_PATIENCE_MS, now);
 }
@@ -70,7 +89,7 @@ enum webhook_verdict webhook_pace_judge(struct webhook_pace *pace, struct webhoo
 {
     if (answer.status / 100 == 2) {
         pace->success_started_at.ns = MAX(pace->success_started_at.ns, tries->started_at.ns);
-        pace->has_gateway_errors = false;
+        pace->has_gateway_errors = pace->has_own_errors = pace->is_inherited = false;
         pace->pauses_in_row = 0;
         return WEBHOOK_DONE;
     }

@@ -15,6 +15,8 @@ struct webhook_pace {
     struct instant gateway_first_at;   // 502 and 504 since the last success
     struct instant gateway_last_at;
     bool has_gateway_errors;
+    bool has_own_errors; // this run has had some of these errors
+    bool is_inherited;   // from an earlier run, and nothing has succeeded since
 };
 
 // Of one event. Zero-initialised is an event that has not been sent yet.
@@ -24,6 +26,7 @@ struct webhook_tries {
     struct instant failed_at;
     struct instant retry_at;
     bool follows_success; // another event has succeeded during the last pause
+    bool may_have_failed; // in that earlier run, so any success is later than its failure
 };
 
 struct webhook_answer {
@@ -37,6 +40,14 @@ enum webhook_verdict {
     WEBHOOK_HELD,    // send it again at `retry_at`; it has used no attempt
     WEBHOOK_REFUSED, // it has used an attempt
 };
+
+// Continues the 502 and 504 of an earlier run, which had lasted for `lasted_s` when it ended.
+void webhook_pace_inherit(struct webhook_pace *pace, uint32_t lasted_s, uint64_t ended_ago_ms,
+                          struct instant now);
+
+// Returns for how long 502 and 504 have lasted, rounded up, or 0 if this run has had none
+// since its last success.
+uint32_t webhook_pace_gateway_s(const struct webhook_pace *pace);
 
 void webhook_pace_start(const struct webhook_pace *pace, struct webhook_tries *tries,
                         struct instant now);

@@ -1,17 +1,22 @@
 // A subscription's patterns cannot change, so it is deleted, and created again at its position with
-// its other settings. Events after that position may be sent again.
+// its other settings. Events after that position may be sent again. A new subscription would
+// park the waiting retries, and only an administrator can put them back, so they prevent a change.
 //
 // A draft of the new subscription is created first. So a refusal comes before the deletion, and
 // after a kill the next run finds the position, the settings and the kind of ids.
 #include "client-cli/connect/webhook_patterns.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
+#include "client-cli/common/answer.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/connect/pattern_changes.h"
 #include "client-cli/follow/bookmark.h"
 #include "client-cli/subscriptions/definition_found.h"
+#include "proto/model/parked_event.h"
 
 #define DRAFT_FORMAT PROCESSOR_BOOKMARK_PREFIX "%s.replacement"
 
@@ -23,6 +28,8 @@ struct old_subscription {
     char *patterns[PATTERNS_MAX];
     char *key_attribute;
     char *cursor;
+    struct weir_id generation;
+    uint64_t lag_events; // includes the waiting retries
 };
 
 static void old_subscription_deinit(struct old_subscription *old)
@@ -50,6 +57,8 @@ static int copy_subscription(const struct weir_subscription_row *row, struct old
         old->patterns[i] = strdup(found->patterns[i]);
         is_complete = old->patterns[i] != NULL;
     }
+    old->generation = row->generation;
+    old->lag_events = row->lag_events;
     old->settings = *found;
     old->settings.size = sizeof old->settings;
     old->settings.patterns = (const char *const *)old->patterns;
@@ -74,6 +83,75 @@ static int read_subscription(struct weir *weir, const char *name, struct old_sub
                             name);
 }
 
+// Counts the unfinished events without the retries. UINT64_MAX: the node cannot tell.
+static uint64_t count_unfinished(struct weir *weir, const char *name)
+{
+    const struct weir_change change = {
+        .size = sizeof change, .kind = WEIR_CHANGE_DELETE, .name = name, .is_dry_run = true};
+    const struct weir_result *answer;
+    const struct weir_skipped *skipped;
+    uint64_t ticket = 0;
+    int err = weir_subscriptions_change(weir, &change, NULL, &ticket);
+    bool is_known =
+        answer_await_success(weir, err, ticket, ANSWER_TIMEOUT_MS, &answer, NULL) == 0 &&
+        weir_result_skipped(answer, &skipped) == 0 && !skipped->is_at_least;
+    return is_known ? skipped->events : UINT64_MAX;
+}
+
+// A worker's token may not read the retry copies, but they show in the lag. `unfinished` was
+// counted before that lag, and is counted again because events may have arrived.
+static int refuse_retries(struct weir *weir, const char *name, const struct old_subscription *old,
+                          uint64_t unfinished, struct reason *reason)
+{
+    char copies[sizeof RETRY_NAMESPACE + LINK_NAME_BYTES_MAX];
+    snprintf(copies, sizeof copies, RETRY_NAMESPACE "%s", name);
+    const struct weir_request_options options = {
+        .size = sizeof options, .names = (const char *[]){copies}, .names_count = 1};
+    const struct weir_result *answer;
+    const struct weir_event *copy;
+    uint64_t ticket = 0;
+    int err = weir_last(weir, 1, &options, &ticket);
+    int result = answer_await_success(weir, err, ticket, ANSWER_TIMEOUT_MS, &answer, reason);
+    if (result != 0 && result != ERR_DENIED) {
+        return result;
+    }
+    bool has_retries = result == 0 ? weir_result_event(answer, &copy) == 0 &&
+                                         weir_id_compare(copy->id, old->generation) > 0
+                                   : old->lag_events > unfinished &&
+                                         old->lag_events > count_unfinished(weir, name);
+    return has_retries
+               ? reason_set(reason, ERR_INVALID,
+                            "events of `weir subscriptions retry' are waiting, and would be "
+                            "parked again. First run this with the old patterns and order "
+                            "until they are done")
+               : 0;
+}
+
+// Counts the finished events after the position, with a draft that has the old patterns.
+static int count_repeats(struct weir *weir, const char *draft, const struct old_subscription *old,
+                         uint64_t *count_out, struct reason *reason)
+{
+    const struct weir_subscription_row *row;
+    int result = bookmark_create(draft, weir, &old->settings, reason);
+    if (result != 0 || (result = bookmark_read(draft, weir, &row, reason))) {
+        return result;
+    }
+    *count_out = row ? row->lag_events - MIN(row->lag_events, old->lag_events) : 0;
+    return bookmark_delete(draft, weir, reason);
+}
+
+static void say_position(const char *name, const struct old_subscription *old, uint64_t repeats)
+{
+    cli_say("%s: the position is %s, and all events of the new patterns after it are sent", name,
+            old->cursor);
+    if (old->lag_events > 0) {
+        cli_say("%s: after the position, %" PRIu64 " unfinished event%s with fresh attempts, and "
+                "%" PRIu64 " finished event%s again, unless the new patterns leave them out",
+                name, old->lag_events, old->lag_events == 1 ? " comes" : "s come", repeats,
+                repeats == 1 ? " comes" : "s come");
+    }
+}
+
 static int change_patterns(struct weir *weir, const struct connect_options *options,
                            const char *draft, const struct old_subscription *old,
                            struct reason *reason)
@@ -82,11 +160,14 @@ static int change_patterns(struct weir *weir, const struct connect_options *opti
     wanted.patterns = options->patterns.texts;
     wanted.patterns_count = options->patterns.count;
     wanted.order = options->order;
-    int result = bookmark_create(draft, weir, &wanted, reason);
-    if (result != 0 || (result = bookmark_delete(options->name, weir, reason)) ||
+    uint64_t repeats = 0;
+    int result = old->lag_events > 0 ? count_repeats(weir, draft, old, &repeats, reason) : 0;
+    if (result != 0 || (result = bookmark_create(draft, weir, &wanted, reason)) ||
+        (result = bookmark_delete(options->name, weir, reason)) ||
         (result = bookmark_create(options->name, weir, &wanted, reason))) {
         return result;
     }
+    say_position(options->name, old, repeats);
     pattern_changes_say(options->name, old->settings.patterns, old->settings.patterns_count,
                         &options->patterns);
     return bookmark_delete(draft, weir, reason);
@@ -156,10 +237,27 @@ int webhook_patterns_check(const struct cli *cli, struct weir *weir,
     snprintf(draft, sizeof draft, DRAFT_FORMAT, name);
     struct reason reason = {0};
     struct old_subscription old = {0};
+    const uint64_t unfinished = count_unfinished(weir, name);
     int result = read_subscription(weir, name, &old, &reason);
-    if (result == 0) {
+    if (result == 0 && (result = refuse_retries(weir, name, &old, unfinished, &reason)) == 0) {
         result = change_patterns(weir, options, draft, &old, &reason);
     }
     old_subscription_deinit(&old);
     return status_of(cli, name, result, &reason);
+}
+
+// The draft exists from before the deletion until after the new subscription is created.
+void webhook_patterns_explain_end(struct weir *weir, const char *name)
+{
+    char draft[DRAFT_SIZE];
+    snprintf(draft, sizeof draft, DRAFT_FORMAT, name);
+    const struct weir_subscription_row *row;
+    struct reason reason = {0};
+    if ((bookmark_read(draft, weir, &row, &reason) == 0 && row) ||
+        (bookmark_read(name, weir, &row, &reason) == 0 && row)) {
+        cli_say(
+            "%s: another process has replaced the subscription, as --accept-changes does. Start "
+            "this again with the patterns that `weir subscriptions show %s' shows",
+            name, name);
+    }
 }

@@ -1,5 +1,5 @@
-// Checks and changes the patterns and the order of a webhook's subscription. These functions return
-// 0, or print the cause and return the exit status.
+// Checks and changes the patterns and the order of a webhook's subscription. Functions with a
+// result return 0, or print the cause and return the exit status.
 #pragma once
 
 #include "client-cli/common/command.h"
@@ -12,3 +12,6 @@ int webhook_patterns_recover(const struct cli *cli, struct weir *weir, const cha
 int webhook_patterns_check(const struct cli *cli, struct weir *weir,
                            const struct connect_options *options,
                            const struct weir_definition *actual) MUST_CHECK;
+
+// Call it when the subscription was deleted. Says so if that was part of a change.
+void webhook_patterns_explain_end(struct weir *weir, const char *name);

@@ -47,6 +47,36 @@ struct instant delivery_extends_from(const struct delivery *delivery, uint32_t a
     return instant_add(delivery->arrived_at, duration_ms(delay_ms));
 }
 
+struct delivery *webhook_queue_find(struct webhook_queue *queue, struct weir_id id)
+{
+    LIST_FOR_EACH(&queue->deliveries, link)
+    {
+        if (weir_id_compare(delivery_of(link)->id, id) == 0) {
+            return delivery_of(link);
+        }
+    }
+    return NULL;
+}
+
+const struct delivery *webhook_queue_oldest_held(struct webhook_queue *queue)
+{
+    LIST_FOR_EACH(&queue->deliveries, link)
+    {
+        if (delivery_of(link)->tries.outages > 0) {
+            return delivery_of(link);
+        }
+    }
+    return NULL;
+}
+
+void webhook_queue_note_progress(struct webhook_queue *queue)
+{
+    LIST_FOR_EACH(&queue->deliveries, link)
+    {
+        delivery_of(link)->outage.count_in_row = 0;
+    }
+}
+
 void webhook_queue_set_key(struct webhook_queue *queue, const struct weir_definition *definition)
 {
     queue->key = definition->key;

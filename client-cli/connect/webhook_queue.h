@@ -24,6 +24,8 @@ struct delivery {
     uint64_t key;              // from webhook_queue_key
     uint64_t gone_count;       // of the webhook, at its arrival
     struct webhook_message message;
+    bool may_be_retry; // so its id is that of a copy, which the token may be unable to read
+    bool is_erased;
     bool is_running;
     struct http_exchange exchange;
     struct webhook_tries tries;
@@ -64,6 +66,13 @@ void delivery_describe_failure(const struct delivery *delivery, char out[WEBHOOK
 
 // Returns the time before which the event should not be extended.
 struct instant delivery_extends_from(const struct delivery *delivery, uint32_t ack_wait_ms);
+
+// These return NULL if there is no such delivery.
+struct delivery *webhook_queue_find(struct webhook_queue *queue, struct weir_id id);
+const struct delivery *webhook_queue_oldest_held(struct webhook_queue *queue);
+
+// Keeps --once going while other events may still succeed.
+void webhook_queue_note_progress(struct webhook_queue *queue);
 
 void webhook_queue_set_key(struct webhook_queue *queue, const struct weir_definition *definition);
 

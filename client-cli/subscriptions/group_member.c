@@ -250,7 +250,7 @@ static bool on_end(struct group_member *member, uint64_t place, const struct wei
     bool is_full = end->reason == WEIR_END_ERROR && end->err == WEIR_ERR_BUSY;
     if (is_full && !member->has_ended) {
         if (!member->is_full) {
-            cli_say("%s; continuing with fewer commands at a time",
+            cli_say("%s; continuing with fewer jobs at a time",
                     end->text ? end->text : weir_err_text(end->err));
         }
         member->is_full = true;

@@ -367,13 +367,14 @@ def an_outage_outlasts_a_shortened_ack_wait_a_restart_and_a_kill(folder: str) ->
 
 
 @slow_test
-def an_event_that_is_removed_during_an_outage_is_not_overtaken(folder: str) -> None:
+def an_event_that_a_policy_removes_during_an_outage_is_not_overtaken(folder: str) -> None:
     node = Server(folder)
     ids = produce(node, 2, 1)
     with Webhook(lambda _: (503, {})) as hook:
         connector = Connector(node, *command(hook, "--on-gone", "continue"))
         hook.wait_count(7)  # the next pause is long
-        node.weir("rm", ids[0], "--yes")
+        node.weir("retention", "set", "/in/**", "--events", "1", "--yes")
+        wait_until(lambda: len(node.events("-n", "/in/**")) == 1, "the removal", WAIT_SECONDS)
         node.restart()  # the group takes the event back
         connector.wait_said("gone")
         hook.answer = lambda _: OK

@@ -7,6 +7,8 @@ import json
 import pathlib
 import re
 import threading
+import urllib.parse
+import urllib.request
 from collections.abc import Callable
 
 from harness import link_tools
@@ -28,6 +30,7 @@ from harness.weir_test import (
 OK: Answer = (204, {})
 FAILED, UNREACHABLE = 1, 3
 ONE_ATTEMPT = ("--attempts", "1")
+OUTAGE = "process.crm.outage"
 
 
 def command(hook: Webhook, *options: str) -> tuple[str, ...]:
@@ -339,6 +342,111 @@ def held_events_are_bounded_in_number_and_size(folder: str) -> None:
         expect(8 < len(large) <= 8 + 17, "the held megabytes", len(large))
 
 
+def followers(node: Server) -> dict[str, tuple[str, str | None]]:
+    rows = node.weir("followers", "--output", "json").json_lines()
+    return {row["name"]: (row["state"], row["reason"]) for row in rows}
+
+
+@test
+def a_single_run_that_gives_up_is_stuck_until_a_run_succeeds(folder: str) -> None:
+    node = Server(folder)
+    produce(node, ["bad"])
+    with Selective((503, {})) as hook:
+        once(node, *command(hook), status=UNREACHABLE)
+    expect_equal(followers(node)[OUTAGE], ("stuck", "HTTP status 503"))
+    expect_equal(followers(node)["crm"][0], "away")
+    node.weir("followers", "--check", status=FAILED)
+    sent_ids(node)
+    expect_equal(list(followers(node)), ["crm"])
+
+
+@test
+def the_day_of_gateway_errors_outlasts_a_single_run(folder: str) -> None:
+    def pretend(seconds: int) -> None:
+        reason = urllib.parse.quote(f"HTTP status 502; 502 and 504 have lasted for {seconds} s")
+        url = f"http://127.0.0.1:{node.port}/followers/{OUTAGE}/report?ended=true&reason={reason}"
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        opener.open(urllib.request.Request(url, method="POST"), timeout=WAIT_SECONDS).close()
+
+    node = Server(folder)
+    produce(node, ["bad"])
+    with Selective((502, {})) as hook:
+        once(node, *command(hook, *ONE_ATTEMPT), status=UNREACHABLE)
+        pretend(80000)
+        once(node, *command(hook), status=UNREACHABLE)
+        reason = str(followers(node)[OUTAGE][1])
+        expect(re.search(r"lasted for 80\d\d\d s", reason) and not parked(node), "the sum", reason)
+        pretend(86400)
+        once(node, *command(hook))
+    expect_equal((parked(node), list(followers(node))), (["HTTP status 502"], ["crm"]))
+
+
+@test
+def an_erased_event_is_no_longer_held(folder: str) -> None:
+    node = Server(folder)
+    erased, kept, successor = produce(node, ["bad1", "bad2", "bad1"])
+    with Selective((503, {"Retry-After": "3600"})) as hook:
+        connector = Connector(node, *command(hook, "--on-gone", "continue"))
+        hook.wait_count(2)
+        hook.failure = None
+        node.weir("rm", erased, "--yes")
+        wait_for(lambda: successor in hook.ids(), "the next event of the namespace")
+        connector.stop()
+        expect_equal(hook.ids().count(erased), 1)
+    expect_equal([message_id[:25] for message_id in sent_ids(node)], [kept])
+
+
+# --- Changes ---
+
+
+@test
+def a_change_of_patterns_says_what_comes_again(folder: str) -> None:
+    node = Server(folder)
+    produce(node, ["bad", "a", "a", "a"])
+    node.produce("/more/old", "sale")
+    with Selective((503, {})) as hook:
+        running = Connector(node, *command(hook))
+        wait_for(lambda: len(hook.accepted) == 3, "the other events")
+        show = ("subscriptions", "show", "crm", "--output", "json")
+        wait_for(lambda: node.weir(*show).json_lines()[0]["lag_events"] == 1, "the lag")
+        with Webhook() as other:
+            said = once(node, *command(other, "-n", "/more/**", "--accept-changes")).stderr
+        running.expect_exit(FAILED, "has replaced the subscription")
+    expect("1 unfinished event comes" in said and "3 finished events" in said, "the counts", said)
+    expect_equal(len(other.requests), 5)
+
+
+@test
+def a_waiting_retry_prevents_a_change_of_patterns(folder: str) -> None:
+    node = Server(folder)
+    ids = produce(node, ["a"])
+    sent_ids(node, *ONE_ATTEMPT, answer=(500, {}))
+    node.weir("subscriptions", "retry", "crm")
+    rights = ("--consume", "/in/**", "--consume", "/more/**")
+    token = {"WEIR_TOKEN": node.weir("access", "add", "crm", *rights).lines[0]}
+    with Webhook() as hook:
+        change = command(hook, "-n", "/more/**", "--accept-changes")
+        for env in {}, token:
+            said = once(node, *change, env=env, status=FAILED).stderr
+            expect("with the old patterns" in said, "the remedy", said)
+            if not env:
+                node.weir("access", "on")
+        once(node, *command(hook, "--body", "raw"), env=token)
+        once(node, *change, env=token)
+    expect_equal([request.headers["weir-event-id"] for request in hook.requests], ids)
+
+
+@test
+def only_a_given_retry_delay_is_compared(folder: str) -> None:
+    node = Server(folder)
+    with Webhook() as hook:
+        once(node, *command(hook))
+        for options, differs in (("--retry-delay", "1s"), False), (("--retry-delay", "0s"), True):
+            expect_equal("is kept" in once(node, *command(hook, *options)).stderr, differs)
+        node.weir("subscriptions", "set", "crm", "--retry-delay", "100ms")
+        expect("is kept" not in once(node, *command(hook)).stderr, "a false warning")
+
+
 # --- Headers and bodies ---
 
 
@@ -368,11 +476,15 @@ def headers_come_from_a_file_that_may_be_replaced(folder: str) -> None:
         for content in b"private3", b"private4":
             replace(content)
             expect_equal(next_headers()["authorization"], "Bearer private2")
+        file.unlink()
+        next_headers()
+        replace(b"private3")
+        next_headers()
         replace(b"Authorization: Bearer private5\n")
         expect_equal(next_headers()["authorization"], "Bearer private5")
         connector.stop()
         said = connector.stderr.text()
-        expect(said.count("previous headers") == 1 and "private" not in said, "the log", said)
+        expect(said.count("previous headers") == 3 and "private" not in said, "the log", said)
 
 
 @test

@@ -45,6 +45,20 @@ START_TEST(a_gateway_error_counts_after_a_day_without_a_success)
 }
 END_TEST
 
+START_TEST(a_run_continues_the_gateway_errors_of_the_previous_run)
+{
+    struct webhook_pace pace = {0};
+    struct webhook_tries tries = {0};
+    webhook_pace_inherit(&pace, 10, UINT64_C(1000) * 7 * DAY_S, at(1));
+    ck_assert_int_eq(request(&pace, &tries, 502, 1), WEBHOOK_HELD);
+    ck_assert_uint_eq(webhook_pace_gateway_s(&pace), 2 * HOUR_S + 11);
+    succeed(&pace, 0); // it began before this failure, but after that of the previous run
+    ck_assert_uint_eq(webhook_pace_gateway_s(&pace), 0);
+    ck_assert_int_eq(request(&pace, &tries, 502, 2), WEBHOOK_REFUSED);
+    ck_assert_int_eq(request(&pace, &(struct webhook_tries){0}, 502, 3), WEBHOOK_HELD);
+}
+END_TEST
+
 START_TEST(two_short_outages_are_not_a_day)
 {
     struct webhook_pace pace = {0};
@@ -92,6 +106,7 @@ int main(void)
 {
     Suite *suite = suite_create("client-cli/webhook_pace");
     suite_add(suite, a_gateway_error_counts_after_a_day_without_a_success);
+    suite_add(suite, a_run_continues_the_gateway_errors_of_the_previous_run);
     suite_add(suite, two_short_outages_are_not_a_day);
     suite_add(suite, only_a_success_between_two_failures_counts);
     suite_add(suite, only_a_first_retry_after_pauses_other_events);
