@@ -218,7 +218,8 @@ static int write_bookmark(const struct run_state *state, const struct run_bookma
         .owner = state->owner,
         .patterns = (const char *const *)wanted->patterns,
         .patterns_count = wanted->patterns_count,
-        .skips_same_cursor = wanted->was_written,
+        // A full node gets no changes from others, so a coordinator's cursor may not be its own.
+        .skips_same_cursor = wanted->was_written && !wanted->is_behind,
     };
     struct reason reason = {0};
     return link_end_take(node, bookmark_write(&bookmark, node->weir, wanted->cursor, &reason),

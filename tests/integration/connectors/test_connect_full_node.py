@@ -167,8 +167,10 @@ def a_cluster_drains_although_every_disk_is_full(folder: str) -> None:
         cluster[2].produce("/mail/a", "one", "two")
         cluster[2].weir(*DONE_BY)
         cluster.wait_equal()
-        for node, disk in zip(cluster.nodes.values(), disks, strict=True):
-            fill_with_file(node, disk)
+        # A full leader hands over. It then lacks the new term, and rightly refuses the position.
+        leader = cluster[cluster[1].cluster_status()["leader"]]
+        for node in sorted(cluster.nodes.values(), key=lambda node: node is leader):
+            fill_with_file(node, os.path.dirname(node.data))
         for node in cluster.nodes.values():
             once(node, *arguments)
             wait_left(node, [])
