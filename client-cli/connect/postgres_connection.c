@@ -296,7 +296,7 @@ static void list_servers(const PGconn *connection, const PQconninfoOption *setti
     }
 }
 
-// Tries the URL's other servers if that of `silent` is frozen. LOGIN_SILENT if there are none.
+// Tries the URL's other servers if that of `silent` is frozen. LOGIN_SILENT: the URL has no other.
 static enum login_result try_others(struct login *login, PGconn *silent, bool is_known_frozen)
 {
     PQconninfoOption *settings = api.PQconninfo(silent);

@@ -348,7 +348,7 @@ static enum run_outcome ready_tables(struct projection *projection, const struct
                               : projection_tables_accept(projection);
 }
 
-// What to do if the statements do not fit the tables.
+// Returns the advice for statements that do not fit the tables.
 static const char *mismatch_advice(const struct projection *projection,
                                    const struct sink_batch *batch)
 {

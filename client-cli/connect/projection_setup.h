@@ -1,4 +1,4 @@
-// What a rebuild may do with the statements of `setup`. In doubt, the answer is false.
+// Decides how a rebuild may use the statements of `setup`. In doubt, the answer is false.
 #pragma once
 
 #include "client-cli/connect/projection_file.h"

@@ -102,7 +102,7 @@ enum run_outcome run_claim_bookmark(struct connect_run *run, uint32_t owner,
 enum run_outcome run_save_bookmark(struct connect_run *run) MUST_CHECK;
 void run_restore_bookmark(struct connect_run *run);
 
-// The patterns of the saved bookmark, until the next save. There are none if it did not exist.
+// Gives the saved bookmark's patterns, valid until the next save. A missing bookmark has none.
 void run_saved_patterns(const struct connect_run *run, struct patterns *patterns_out);
 
 // Saves and claims the bookmark, but leaves it as it is. If it does not exist, it is created at the
