@@ -21,9 +21,11 @@ static inline struct duration duration_ms(int64_t ms)
     return (struct duration){.ns = ms * 1000000};
 }
 
+// A sum beyond the range is INSTANT_NEVER. A negative duration gives an earlier instant.
 static inline struct instant instant_add(struct instant at, struct duration after)
 {
-    return at.ns > INT64_MAX - after.ns ? INSTANT_NEVER : (struct instant){.ns = at.ns + after.ns};
+    bool overflows = after.ns > 0 && at.ns > INT64_MAX - after.ns;
+    return overflows ? INSTANT_NEVER : (struct instant){.ns = at.ns + after.ns};
 }
 
 static inline bool instant_reached(struct instant at, struct instant now)

@@ -14,6 +14,7 @@ unit_tests += {
       'err',
       'hash',
       'hmac',
+      'instant',
       'list',
       'random',
       'slab',
