@@ -68,7 +68,7 @@ static void on_dialled(struct weir *weir, int outcome, int fd, const struct reas
         // A host that swallows packets takes its share of the time, not all of it.
         struct instant now = clock_instant();
         uint32_t left = dialing_left(&weir->driver->dialing);
-        struct duration share = {.ns = (weir_deadline(weir) - now.ns) / (left + 1)};
+        struct duration share = {.ns = (weir->until.ns - now.ns) / (left + 1)};
         weir->driver->dial_until = instant_add(now, share);
         return;
     }
@@ -210,7 +210,7 @@ static bool tick(struct weir *weir)
         int fd = -1;
         int outcome = dialing_skip(&driver->dialing, weir_address(weir), &fd, &reason);
         on_dialled(weir, outcome, fd, &reason);
-    } else if (is_greeting(weir) && weir_deadline(weir) <= weir_clock()) {
+    } else if (is_greeting(weir) && instant_reached(weir->until, clock_instant())) {
         struct reason reason;
         reason_set(&reason, ERR_CONNECT,
                    "%s has not answered the TLS handshake in time; is weir-server running there?",

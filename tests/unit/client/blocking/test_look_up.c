@@ -8,8 +8,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client/blocking/driver.h"
 #include "client/blocking/look_up.h"
 #include "client/weir.h"
+#include "client/weir_state.h"
 #include "tests/unit/check_main.h"
 
 static const struct weir_address_parts SLOW = {.host = "slow", .port = "3000"};
@@ -18,6 +20,7 @@ static const struct weir_address_parts OTHER = {.host = "other", .port = "3000"}
 static sem_t answers; // that may be given
 static sem_t freed;   // answers that were
 static atomic_int asked;
+static struct sockaddr_in answered; // the address of every name
 
 struct answer {
     struct addrinfo info;
@@ -36,7 +39,7 @@ int getaddrinfo(const char *host, const char *service, const struct addrinfo *hi
     }
     struct answer *answer = calloc(1, sizeof *answer);
     ck_assert_ptr_nonnull(answer);
-    answer->address.sin_family = AF_INET;
+    answer->address = answered;
     answer->info = (struct addrinfo){.ai_family = AF_INET,
                                      .ai_socktype = SOCK_STREAM,
                                      .ai_addr = (struct sockaddr *)&answer->address,
@@ -56,6 +59,7 @@ static void setup(void)
     sem_init(&answers, 0, 0);
     sem_init(&freed, 0, 0);
     atomic_store(&asked, 0);
+    answered = (struct sockaddr_in){.sin_family = AF_INET};
 }
 
 static void wait_for(sem_t *semaphore)
@@ -115,6 +119,68 @@ START_TEST(an_attempt_that_ends_before_the_answer_names_the_cause)
 }
 END_TEST
 
+// A blocking client that has not connected yet, and may take a minute for that.
+static struct weir *new_connecting_client(void)
+{
+    const char *const addresses[] = {"slow:3000"};
+    const struct weir_options options = {.size = sizeof options,
+                                         .addresses = addresses,
+                                         .addresses_count = 1,
+                                         .connect_timeout_ms = 60000};
+    struct weir *weir;
+    ck_assert_int_eq(weir_new(&options, weir_clock(), &weir, NULL), 0);
+    weir->driver = driver_new(false);
+    weir->driver_free = driver_free;
+    ck_assert_ptr_nonnull(weir->driver);
+    return weir;
+}
+
+static void expect_attempt_to_outlast_a_produce(struct weir *weir)
+{
+    const struct weir_draft draft = {.size = sizeof draft, .name = "/a"};
+    const struct weir_produce_options options = {
+        .size = sizeof options, .key = "k", .timeout_ms = 100};
+    uint64_t ticket;
+    ck_assert_int_eq(weir_produce(weir, &draft, 1, &options, &ticket), 0);
+    struct weir_produced produced;
+    ck_assert_int_eq(weir_wait_produced(weir, ticket, -1, &produced), 0);
+    ck_assert_int_eq(produced.err, WEIR_ERR_TIMEOUT);
+    ck_assert_uint_eq(weir->driver->losses, 0);
+}
+
+START_TEST(the_time_limit_of_a_produce_does_not_end_a_look_up)
+{
+    struct weir *weir = new_connecting_client();
+    expect_attempt_to_outlast_a_produce(weir);
+    weir_free(weir);
+    sem_post(&answers);
+    wait_for(&freed);
+}
+END_TEST
+
+START_TEST(the_time_limit_of_a_produce_does_not_end_a_tls_handshake)
+{
+    int silent = socket(AF_INET, SOCK_STREAM, 0);
+    socklen_t length = sizeof answered;
+    answered.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    ck_assert_int_eq(bind(silent, (struct sockaddr *)&answered, length), 0);
+    ck_assert_int_eq(getsockname(silent, (struct sockaddr *)&answered, &length), 0);
+    ck_assert_int_eq(listen(silent, 1), 0);
+    sem_post(&answers);
+
+    struct weir *weir = new_connecting_client();
+    struct reason reason = {0};
+    ck_assert_int_eq(driver_use_tls(weir->driver, NULL, &reason), 0);
+    while (!weir->driver->tls) {
+        const struct weir_notice *notice;
+        ck_assert_int_eq(weir_wait_next(weir, 1, &notice), WEIR_LATE);
+    }
+    expect_attempt_to_outlast_a_produce(weir);
+    weir_free(weir);
+    close(silent);
+}
+END_TEST
+
 START_TEST(a_name_is_asked_for_once_until_it_is_answered)
 {
     struct look_up *list = NULL;
@@ -170,6 +236,8 @@ int main(void)
     const TTest *tests[] = {
         opening_a_client_ends_at_its_timeout_although_no_name_server_answers,
         an_attempt_that_ends_before_the_answer_names_the_cause,
+        the_time_limit_of_a_produce_does_not_end_a_look_up,
+        the_time_limit_of_a_produce_does_not_end_a_tls_handshake,
         a_name_is_asked_for_once_until_it_is_answered,
         ending_does_not_wait_and_an_answer_that_nobody_wants_is_freed,
         the_child_of_a_fork_can_end_a_look_up_of_its_parent,
